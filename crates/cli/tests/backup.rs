@@ -122,7 +122,7 @@ fn the_keys_of_a_lost_cluster_are_put_into_a_new_one_and_replace_nothing() {
 fn r17_the_journals_of_honest_replicas_name_the_liar_and_nobody_else() {
     let mut network = Network::start(Some("equivocate"));
     assert_eq!(network.json(&["put", "a", "1", "--timeout", "30s"]).0, 0);
-    assert!(!network.evidence().is_empty());
+    network.wait_until_all_hold_the_evidence();
     let genesis = network.genesis();
     let homes: Vec<PathBuf> = (1..4).map(|replica| network.home(replica)).collect();
     let audit = |homes: &[&Path], more: &[&str]| {

@@ -1,4 +1,4 @@
-use pbft_protocol::agreement::{JournalPosition, Unpersisted};
+use pbft_protocol::agreement::{JournalPosition, Record, Unpersisted};
 use std::collections::VecDeque;
 
 /// How many bytes of records may wait for the journal, whatever their number.
@@ -10,12 +10,17 @@ pub struct Backlog {
     durable: JournalPosition,
     waiting: VecDeque<(JournalPosition, usize)>,
     bytes: usize,
+    /// Where the newest piece of evidence stands.
+    evidence: JournalPosition,
 }
 
 impl Backlog {
     /// These are about to be handed on.
     pub fn add(&mut self, effects: &Unpersisted) {
         self.wait_for(effects.position(), effects.size());
+        if effects.records().iter().any(|record| matches!(record, Record::Evidence(_))) {
+            self.evidence = effects.position();
+        }
     }
 
     fn wait_for(&mut self, position: JournalPosition, bytes: usize) {
@@ -41,6 +46,11 @@ impl Backlog {
     /// How many bytes of records wait for the journal.
     pub const fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// A crash would lose some of the evidence that the core holds.
+    pub fn has_evidence(&self) -> bool {
+        self.evidence > self.durable
     }
 
     /// No more is to be handed on before some of it is durable.

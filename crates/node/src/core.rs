@@ -329,7 +329,8 @@ impl Core {
         };
         drop(standing);
         let mut evidence = self.shared.evidence();
-        if evidence.len() != self.replica.evidence().len() {
+        // Whoever was shown a proof finds it in the journal too (R17).
+        if evidence.len() != self.replica.evidence().len() && !self.backlog.has_evidence() {
             *evidence = self.replica.evidence().iter().map(|evidence| (**evidence).clone()).collect();
         }
         drop(evidence);

@@ -139,6 +139,20 @@ impl Network {
         }
     }
 
+    /// Until each honest replica tells of all lies that anybody knows of, two proposals among them: they are then in its journal.
+    pub fn wait_until_all_hold_the_evidence(&self) {
+        let started = Instant::now();
+        loop {
+            let (_, status) = self.json(&["status"]);
+            let lies = self.evidence();
+            assert!(lies.iter().any(|lie| lie["kind"] == "two_pre_prepares"), "{lies:?}");
+            if (1..4).all(|replica| status["replicas"][replica]["evidence"].as_u64() >= Some(lies.len() as u64)) {
+                return;
+            }
+            assert!(started.elapsed() < Duration::from_secs(60), "{lies:?} do not spread: {status}");
+        }
+    }
+
     /// Runs a client command that reads standard input, with `-o json`.
     pub fn json_with_input(&self, arguments: &[&str], input: &[u8]) -> (i32, Value) {
         let home = self.client();
