@@ -1,9 +1,10 @@
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use std::cmp::Ordering;
 use std::fmt;
 
 /// A SHA-256 digest, 32 bytes. Prints as lowercase hexadecimal.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Digest(#[serde(with = "crate::fixed")] [u8; 32]);
 
 impl Digest {
@@ -14,6 +15,7 @@ impl Digest {
     ///
     /// The domain keeps digests of different kinds apart. The parts are not delimited: where more than one
     /// of them varies in length, the caller makes the division unambiguous.
+    #[inline]
     pub fn of(domain: &str, parts: &[&[u8]]) -> Self {
         let mut hasher = Sha256::new();
         hasher.update((domain.len() as u64).to_le_bytes());
@@ -37,6 +39,20 @@ impl Digest {
     /// The first four bytes in hexadecimal, for people.
     pub fn short(&self) -> String {
         hex::encode(self.0.first_chunk::<4>().unwrap_or(&[0; 4]))
+    }
+}
+
+impl Ord for Digest {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        crate::fixed::compare(&self.0, &other.0)
+    }
+}
+
+impl PartialOrd for Digest {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 

@@ -6,6 +6,7 @@
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::ser::SerializeTuple;
 use serde::{Deserializer, Serializer};
+use std::cmp::Ordering;
 use std::fmt;
 
 pub fn serialize<S: Serializer, const N: usize>(bytes: &[u8; N], serializer: S) -> Result<S::Ok, S::Error> {
@@ -28,6 +29,13 @@ pub fn deserialize<'de, D: Deserializer<'de>, const N: usize>(deserializer: D) -
         return deserializer.deserialize_str(FixedVisitor::<N>);
     }
     deserializer.deserialize_tuple(elements::<N>(), FixedVisitor::<N>)
+}
+
+/// The order of the bytes. By words, which takes no call of `memcmp`: maps by digest and by key are many.
+#[inline]
+pub fn compare(one: &[u8; 32], other: &[u8; 32]) -> Ordering {
+    let words = |bytes: &[u8; 32]| [bytes.first_chunk(), bytes.last_chunk()].map(|word| word.copied().map(u128::from_be_bytes));
+    words(one).cmp(&words(other))
 }
 
 /// The bytes of a word.
@@ -64,5 +72,19 @@ impl<'de, const N: usize> Visitor<'de> for FixedVisitor<N> {
         let mut bytes = [0; N];
         hex::decode_to_slice(text, &mut bytes).map_err(|_| E::invalid_value(serde::de::Unexpected::Str(text), &self))?;
         Ok(bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r20_words_compare_as_their_bytes_do() {
+        let with = |place: usize| [0, 1, 255].map(|byte| std::array::from_fn(|index| if index == place { byte } else { 7 }));
+        let all: Vec<[u8; 32]> = (0..32).flat_map(with).collect();
+        for one in &all {
+            assert!(all.iter().all(|other| compare(one, other) == one.cmp(other)), "{one:?}");
+        }
     }
 }

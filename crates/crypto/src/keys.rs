@@ -1,11 +1,12 @@
 use crate::Digest;
 use ed25519_dalek::{Signer, SigningKey};
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 use std::{fmt, str::FromStr};
 use zeroize::Zeroizing;
 
 /// An Ed25519 public key as 32 bytes. Bytes off the wire may be no point at all: verification finds out.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PublicKey(#[serde(with = "crate::fixed")] [u8; 32]);
 
 /// The key is of small order, not canonically encoded, or no point of the curve (R20).
@@ -67,6 +68,20 @@ impl PublicKey {
     /// The first four bytes in hexadecimal, for people.
     pub fn short(&self) -> String {
         Digest::from_bytes(self.0).short()
+    }
+}
+
+impl Ord for PublicKey {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        crate::fixed::compare(&self.0, &other.0)
+    }
+}
+
+impl PartialOrd for PublicKey {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 

@@ -1,6 +1,7 @@
 use crate::{Digest, PublicKey, Signature};
 use ed25519_zebra::{VerificationKey, VerificationKeyBytes, batch};
 use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
+use std::hash::{Hash, Hasher};
 
 /// The signature is not the key's over the digest, or the key is unusable (R20).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -8,7 +9,7 @@ use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
 pub struct InvalidSignature;
 
 /// What a signature claims: this key signed this digest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SignedDigest {
     /// The claimed signer.
     pub key: PublicKey,
@@ -16,6 +17,13 @@ pub struct SignedDigest {
     pub digest: Digest,
     /// The signature to check.
     pub signature: Signature,
+}
+
+/// By the half of the signature that depends on all the rest, if the claim holds.
+impl Hash for SignedDigest {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        hasher.write(self.signature.as_bytes().split_at(32).1);
+    }
 }
 
 impl SignedDigest {
