@@ -18,10 +18,16 @@ pub(super) struct Bucket {
 }
 
 impl Bucket {
-    pub(super) fn put(&mut self, entry: Stored) {
+    pub(super) fn get(&self, key: &[u8]) -> Option<&Stored> {
+        self.entries.get(key)
+    }
+
+    /// Whether its key is new.
+    pub(super) fn put(&mut self, entry: Stored) -> bool {
         self.bytes = self.bytes.saturating_add(size_of(&entry));
         let replaced = self.entries.put(entry);
         self.bytes = self.bytes.saturating_sub(replaced.as_ref().map_or(0, size_of));
+        replaced.is_none()
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) {
@@ -43,7 +49,7 @@ impl Bucket {
     /// Not one list: a client can choose keys that fall into one bucket, and let it grow beyond what the codec
     /// decodes at once.
     pub(super) fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
+        let mut bytes = Vec::with_capacity(usize::try_from(self.bytes).unwrap_or(0));
         for entry in self.entries() {
             bytes.extend_from_slice(&(entry.encoding().len() as u64).to_le_bytes());
             bytes.extend_from_slice(entry.encoding());

@@ -1,6 +1,7 @@
 use super::entries::{Entries, Found, Stored};
 use super::limits::{Limits, result_too_large};
 use super::result::{EMPTY_RANGE_BYTES, EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
+use super::table::Table;
 use super::{Compare, Entry, Expected, KvError, KvResult, Operation, RangeEnd, Step, StepResult};
 use pbft_message::Blob;
 
@@ -22,7 +23,7 @@ impl Changes {
 /// dropped, and nothing has happened.
 pub(super) struct Draft<'a> {
     /// The store's entries.
-    entries: &'a Entries,
+    entries: &'a Table,
     limits: &'a Limits,
     /// The store's revision.
     base: u64,
@@ -34,7 +35,7 @@ pub(super) struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    pub(super) fn new(entries: &'a Entries, limits: &'a Limits, revision: u64, max_result_bytes: usize) -> Self {
+    pub(super) fn new(entries: &'a Table, limits: &'a Limits, revision: u64, max_result_bytes: usize) -> Self {
         Self { entries, limits, base: revision, changes: Changes::default(), max_result_bytes, room: max_result_bytes }
     }
 
@@ -165,8 +166,8 @@ impl<'a> Draft<'a> {
     /// The entries from a key on, as changed. None is copied: a transaction may have many ranges pass over many large ones.
     fn entries_from(&self, start: &[u8]) -> impl Iterator<Item = &Stored> {
         let Changes { put, deleted } = &self.changes;
-        let is_unchanged = |entry: &&Stored| put.get(entry.key()).is_none() && deleted.get(entry.key()).is_none();
-        let mut unchanged = self.entries.from(start).filter(is_unchanged).peekable();
+        let is_unchanged = |key: &&[u8]| put.get(key).is_none() && deleted.get(key).is_none();
+        let mut unchanged = self.entries.keys_from(start).filter(is_unchanged).filter_map(|key| self.entries.get(key)).peekable();
         let mut changed = put.from(start).peekable();
         std::iter::from_fn(move || match (unchanged.peek(), changed.peek()) {
             (Some(left), Some(right)) if right < left => changed.next(),

@@ -19,7 +19,7 @@ pub(super) struct Found<'a> {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Entries(BTreeSet<Stored>);
 
-/// An entry as its encoding: one piece of memory, shared by the store, its bucket, and the frozen states. Compared by its
+/// An entry as its encoding: one piece of memory, shared by the store and its frozen states. Compared by its
 /// key alone.
 #[derive(Clone, Debug)]
 pub(super) struct Stored(Arc<[u8]>);
@@ -113,12 +113,6 @@ impl Entries {
     }
 }
 
-impl FromIterator<Stored> for Entries {
-    fn from_iter<I: IntoIterator<Item = Stored>>(entries: I) -> Self {
-        Self(entries.into_iter().collect())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -131,7 +125,7 @@ mod tests {
 
     #[test]
     fn entries_are_found_by_their_keys_alone_and_in_their_order() {
-        let entries: Entries = ["b", "", "ab", "a"].map(|key| stored(key, 1)).into_iter().collect();
+        let entries = Entries(["b", "", "ab", "a"].map(|key| stored(key, 1)).into());
         let keys = |from: &str| entries.from(from.as_bytes()).map(|entry| entry.key().to_vec()).collect::<Vec<_>>();
         assert_eq!(keys(""), [&b""[..], b"a", b"ab", b"b"]);
         assert_eq!(keys("aa"), [&b"ab"[..], b"b"]);
@@ -140,7 +134,7 @@ mod tests {
 
     #[test]
     fn an_entry_is_looked_at_as_it_is() {
-        let entries: Entries = [stored("a", 7)].into_iter().collect();
+        let entries = Entries([stored("a", 7)].into());
         let found = Found { value: b"value", create_revision: 2, mod_revision: 3, version: 7 };
         assert_eq!(entries.get(b"a").map(Stored::found), Some(found));
         assert!(entries.get(b"").is_none());

@@ -21,6 +21,7 @@ mod result;
 mod shelves;
 mod snapshot;
 mod store;
+mod table;
 #[cfg(test)]
 #[allow(clippy::arithmetic_side_effects)]
 mod tests;

@@ -1,9 +1,10 @@
-use super::bucket::{Bucket, bucket_of, size_of};
+use super::bucket::{Bucket, size_of};
 use super::draft::{Changes, Draft};
 use super::entries::{Entries, Stored};
 use super::limits::Limits;
 use super::shelves::Shelves;
 use super::snapshot::{FrozenStore, Header, chunk_of};
+use super::table::Table;
 use super::{KvError, KvResult, Operation};
 use pbft_message::{ClientId, SequenceNumber, ServiceParameters, codec};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
@@ -21,9 +22,7 @@ pub(super) const FIRST_REVISION: u64 = 1;
 pub struct KeyValueStore {
     limits: Limits,
     revision: u64,
-    /// Every entry, in the order of the keys, for reading. Derived from the buckets, which hold the same entries.
-    entries: Entries,
-    buckets: Shelves,
+    entries: Table,
     /// The chunks that changed since they were last asked for.
     changed: BTreeSet<u32>,
     /// Whose operations run, and in which batch. No part of the state, which is saved between batches.
@@ -38,8 +37,7 @@ impl KeyValueStore {
         Self {
             limits: Limits::new(limits),
             revision: FIRST_REVISION,
-            entries: Entries::default(),
-            buckets: Shelves::empty(limits.buckets),
+            entries: Table::new(Shelves::empty(limits.buckets)),
             changed: (0..=limits.buckets).collect(),
             running: None,
             wasted: 0,
@@ -65,52 +63,34 @@ impl KeyValueStore {
         self.wasted = wasted.saturating_add(draft.used());
         let (changes, revision) = draft.finish();
         let result = result?;
-        let places = self.places(&changes.put)?;
-        self.take_over(changes, &places, revision);
+        self.check_room(&changes.put)?;
+        self.take_over(&changes, revision);
         // It was not in vain.
         self.wasted = wasted;
         Ok(result)
     }
 
-    /// The bucket of each entry. None may grow beyond its bound, counted as if all entries fell into it.
-    fn places(&self, put: &Entries) -> Result<Vec<u32>, KvError> {
+    /// No bucket may grow beyond its bound, counted as if all entries fell into it.
+    fn check_room(&self, put: &Entries) -> Result<(), KvError> {
         let growth = |entry: &Stored| size_of(entry).saturating_sub(self.entries.get(entry.key()).map_or(0, size_of));
         let bytes = put.iter().map(growth).fold(0, u64::saturating_add);
-        let place = |entry: &Stored| {
-            let number = bucket_of(entry.key(), self.buckets.count());
-            let has_room = self
-                .buckets
-                .get(number)
-                .is_none_or(|bucket| bytes == 0 || bucket.bytes().saturating_add(bytes) <= self.limits.bucket_bytes);
-            if has_room { Ok(number) } else { Err(self.limits.bucket_too_large()) }
-        };
-        put.iter().map(place).collect()
+        let mut buckets = put.iter().filter_map(|entry| self.entries.bucket(entry.key()));
+        let has_room = bytes == 0 || buckets.all(|bucket| bucket.bytes().saturating_add(bytes) <= self.limits.bucket_bytes);
+        if has_room { Ok(()) } else { Err(self.limits.bucket_too_large()) }
     }
 
-    fn take_over(&mut self, changes: Changes, places: &[u32], revision: u64) {
+    fn take_over(&mut self, changes: &Changes, revision: u64) {
         if changes.is_empty() {
             return;
         }
         self.revision = revision;
         self.changed.insert(0);
         for entry in changes.deleted.iter() {
-            if let Some(bucket) = self.bucket_mut(bucket_of(entry.key(), self.buckets.count())) {
-                bucket.remove(entry.key());
-            }
-            self.entries.remove(entry.key());
+            self.changed.insert(chunk_of(self.entries.remove(entry.key())));
         }
-        for (entry, number) in changes.put.iter().zip(places) {
-            if let Some(bucket) = self.bucket_mut(*number) {
-                bucket.put(entry.clone());
-            }
-            self.entries.put(entry.clone());
+        for entry in changes.put.iter() {
+            self.changed.insert(chunk_of(self.entries.put(entry)));
         }
-    }
-
-    /// The bucket of this number, to change it.
-    fn bucket_mut(&mut self, number: u32) -> Option<&mut Bucket> {
-        self.changed.insert(chunk_of(number));
-        self.buckets.get_mut(number)
     }
 
     fn header(&self) -> Header {
@@ -144,7 +124,7 @@ impl Service for KeyValueStore {
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
-        Arc::new(FrozenStore { header: self.header(), buckets: self.buckets.clone() })
+        Arc::new(FrozenStore { header: self.header(), buckets: self.entries.buckets().clone() })
     }
 
     fn changed_chunks(&mut self) -> Vec<u32> {
@@ -152,15 +132,14 @@ impl Service for KeyValueStore {
     }
 
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
-        let (header, buckets) = decode_chunks(chunks, self.buckets.count())?;
-        let entries: Entries = buckets.iter().flat_map(Bucket::entries).cloned().collect();
+        let (header, buckets) = decode_chunks(chunks, self.entries.buckets().count())?;
+        let entries = Table::new(buckets);
         if entries.len() as u64 != header.keys {
             let reason = format!("it counts {} keys, the buckets have {}", header.keys, entries.len());
             return Err(RestoreError { chunk: 0, reason });
         }
         self.revision = header.revision;
         self.entries = entries;
-        self.buckets = buckets;
         self.changed.clear();
         Ok(())
     }

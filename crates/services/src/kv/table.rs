@@ -1,0 +1,62 @@
+use super::bucket::{Bucket, bucket_of};
+use super::entries::Stored;
+use super::shelves::Shelves;
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+/// All entries of a store. One is found through its bucket, among a few: the way through a tree of all of them misses the
+/// processor's caches at every step.
+#[derive(Debug)]
+pub(super) struct Table {
+    buckets: Shelves,
+    /// The keys of the buckets in order, for ranges.
+    keys: BTreeSet<Box<[u8]>>,
+}
+
+impl Table {
+    pub(super) fn new(buckets: Shelves) -> Self {
+        let keys = buckets.iter().flat_map(Bucket::entries).map(|entry| entry.key().into()).collect();
+        Self { buckets, keys }
+    }
+
+    pub(super) const fn buckets(&self) -> &Shelves {
+        &self.buckets
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.keys.len()
+    }
+
+    /// Where a key stands, or would.
+    pub(super) fn bucket(&self, key: &[u8]) -> Option<&Bucket> {
+        self.buckets.get(bucket_of(key, self.buckets.count()))
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Option<&Stored> {
+        self.bucket(key)?.get(key)
+    }
+
+    /// The keys from this one on.
+    pub(super) fn keys_from(&self, key: &[u8]) -> impl Iterator<Item = &[u8]> {
+        self.keys.range::<[u8], _>((Bound::Included(key), Bound::Unbounded)).map(|key| &**key)
+    }
+
+    /// Returns the number of the bucket that changed.
+    pub(super) fn put(&mut self, entry: &Stored) -> u32 {
+        let number = bucket_of(entry.key(), self.buckets.count());
+        if self.buckets.get_mut(number).is_some_and(|bucket| bucket.put(entry.clone())) {
+            self.keys.insert(entry.key().into());
+        }
+        number
+    }
+
+    /// Returns the number of the bucket that changed.
+    pub(super) fn remove(&mut self, key: &[u8]) -> u32 {
+        let number = bucket_of(key, self.buckets.count());
+        if let Some(bucket) = self.buckets.get_mut(number) {
+            bucket.remove(key);
+        }
+        self.keys.remove(key);
+        number
+    }
+}
