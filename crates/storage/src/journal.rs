@@ -282,6 +282,9 @@ impl<D: Disk> Journal<D> {
     }
 
     fn prepare(&mut self, size: u64) -> Result<(), JournalError> {
+        if size <= self.prepared {
+            return Ok(());
+        }
         let file = segment::temporary_name(self.segment.number.saturating_add(1));
         prewrite(&mut self.disk, &file, &mut self.prepared, size).map_err(JournalError::of_temporary)
     }

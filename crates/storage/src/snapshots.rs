@@ -17,6 +17,8 @@ pub fn is_snapshot(file: &str) -> bool {
 
 /// Between two syncs of a snapshot that is being written.
 const UNSYNCED_BYTES: usize = 16 << 20;
+/// Small chunks are written together, from so many bytes on: there are thousands.
+const GATHERED_BYTES: usize = 8 << 10;
 
 /// The snapshots of one replica: files `snapshot-<sequence, 20 digits>.bin`.
 ///
@@ -197,24 +199,30 @@ fn fill<D: Disk>(
     let mut everything = Everything::new();
     let mut written = 0u32;
     let mut unsynced = 0_usize;
+    let mut gathered = Vec::new();
     let blob_and_chunks = std::iter::once(Ok(header.to_vec())).chain(chunks);
     for chunk in blob_and_chunks {
         let chunk = chunk?;
-        let mut bytes = format::chunk_header(&chunk).ok_or_else(too_large)?.to_vec();
-        bytes.extend_from_slice(&chunk);
-        disk.write_at(file, end, &bytes)?;
+        gathered.extend_from_slice(&format::chunk_header(&chunk).ok_or_else(too_large)?);
+        gathered.extend_from_slice(&chunk);
         everything.add(&chunk);
-        end = end.saturating_add(bytes.len() as u64);
-        unsynced = unsynced.saturating_add(bytes.len());
+        written = written.checked_add(1).ok_or_else(too_large)?;
+        if gathered.len() < GATHERED_BYTES {
+            continue;
+        }
+        disk.write_at(file, end, &gathered)?;
+        end = end.saturating_add(gathered.len() as u64);
+        unsynced = unsynced.saturating_add(gathered.len());
+        gathered.clear();
         // One sync of it all would hold up the journal's.
         if unsynced >= UNSYNCED_BYTES {
             disk.sync(file)?;
             unsynced = 0;
         }
-        written = written.checked_add(1).ok_or_else(too_large)?;
     }
     let header = Header { identity: *identity, sequence, chunks: written.saturating_sub(1) };
     disk.write_at(file, 0, &header.encode())?;
-    disk.write_at(file, end, everything.finish(&header).as_bytes())?;
+    gathered.extend_from_slice(everything.finish(&header).as_bytes());
+    disk.write_at(file, end, &gathered)?;
     Ok(disk.sync(file)?)
 }

@@ -9,6 +9,10 @@ use std::sync::Arc;
 
 const LOCK: &str = "LOCK";
 
+/// The most bytes of one call of the system. Linux caches a file in units as large as the writes that made it, and later looks
+/// through a whole unit for each small write into it, as the journal's are.
+const WRITE: usize = 64 << 10;
+
 /// A real directory, locked against any other process for as long as this or a handle from `share` lives.
 #[derive(Debug)]
 pub struct FileDisk {
@@ -212,7 +216,7 @@ impl Disk for FileDisk {
     fn write_at(&mut self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
         let write = |handle: &mut Handle| {
             handle.is_owed = true;
-            handle.file.write_all_at(bytes, offset)
+            bytes.chunks(WRITE).zip((offset..).step_by(WRITE)).try_for_each(|(part, at)| handle.file.write_all_at(part, at))
         };
         let written = fault("write", file).and_then(|()| write(self.handle(file)?));
         written.map_err(|source| DiskError::new("write", file, source))?;

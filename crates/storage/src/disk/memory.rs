@@ -23,7 +23,6 @@ pub struct MemoryDisk {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct MemoryFile {
-    content: Vec<u8>,
     durable: Vec<u8>,
     unsynced: Vec<(u64, Vec<u8>)>,
     /// Of a sync that failed: it can be read, and no later sync makes it durable, as where a system takes such pages for clean.
@@ -31,6 +30,25 @@ struct MemoryFile {
 }
 
 impl MemoryFile {
+    /// The writes that a reader sees over what is durable, oldest first.
+    fn volatile(&self) -> impl Iterator<Item = &(u64, Vec<u8>)> {
+        self.stranded.iter().chain(&self.unsynced).filter(|(_, bytes)| !bytes.is_empty())
+    }
+
+    fn size(&self) -> u64 {
+        self.volatile().map(|(offset, bytes)| offset.saturating_add(bytes.len() as u64)).fold(self.durable.len() as u64, u64::max)
+    }
+
+    fn read(&self, start: u64, length: u64) -> Vec<u8> {
+        let end = start.saturating_add(length).min(self.size());
+        let mut content = inside(0, &self.durable, start, end).to_vec();
+        content.resize(end.saturating_sub(start) as usize, 0);
+        for (offset, bytes) in self.volatile() {
+            overwrite(&mut content, offset.saturating_sub(start), inside(*offset, bytes, start, end));
+        }
+        content
+    }
+
     fn strand(&mut self) {
         self.stranded.append(&mut self.unsynced);
     }
@@ -92,7 +110,7 @@ impl MemoryDisk {
     /// Bytes in all files.
     pub fn used(&self) -> u64 {
         let files = self.names.values().filter_map(|id| self.files.get(id));
-        files.fold(0, |sum, file| sum.saturating_add(file.content.len() as u64))
+        files.fold(0, |sum, file| sum.saturating_add(file.size()))
     }
 
     /// The power goes. `keep` is asked for every unsynced thing, in the order of the operations, names first, and tells whether
@@ -116,7 +134,6 @@ impl MemoryDisk {
                     }
                 }
             }
-            file.content = file.durable.clone();
         }
         self.fail_at = None;
     }
@@ -124,10 +141,8 @@ impl MemoryDisk {
     /// Changes a file behind its owner's back, durably: rot, a cut, a forgery. Nothing happens if it does not exist.
     pub fn damage(&mut self, file: &str, change: impl FnOnce(&mut Vec<u8>)) {
         let Some(file) = self.names.get(file).and_then(|id| self.files.get_mut(id)) else { return };
-        change(&mut file.content);
-        file.durable = file.content.clone();
-        file.unsynced.clear();
-        file.stranded.clear();
+        *file = MemoryFile { durable: file.read(0, u64::MAX), ..MemoryFile::default() };
+        change(&mut file.durable);
     }
 
     fn file(&self, operation: &'static str, name: &str) -> Result<&MemoryFile, DiskError> {
@@ -185,16 +200,23 @@ fn sectors(mut offset: u64, mut bytes: &[u8]) -> impl Iterator<Item = (u64, &[u8
     })
 }
 
+/// What of a write is from `start` on and before `end`.
+fn inside(offset: u64, bytes: &[u8], start: u64, end: u64) -> &[u8] {
+    let at = |place: u64| place.saturating_sub(offset).min(bytes.len() as u64) as usize;
+    bytes.get(at(start)..at(end)).unwrap_or_default()
+}
+
 /// What of a write is before `start`, and what from `end` on.
 fn outside((offset, bytes): &(u64, Vec<u8>), start: u64, end: u64) -> impl Iterator<Item = (u64, Vec<u8>)> {
-    let at = |place: u64| bytes.split_at(place.saturating_sub(*offset).min(bytes.len() as u64) as usize);
-    let ((before, _), (_, after)) = (at(start), at(end));
-    let parts = [(*offset, before.to_vec()), (end.max(*offset), after.to_vec())];
+    let parts = [(0, start), (end, u64::MAX)].map(|(start, end)| (start.max(*offset), inside(*offset, bytes, start, end).to_vec()));
     parts.into_iter().filter(|(_, part)| !part.is_empty())
 }
 
 fn overwrite(content: &mut Vec<u8>, offset: u64, bytes: &[u8]) {
     let start = offset as usize;
+    if start == content.len() {
+        return content.extend_from_slice(bytes);
+    }
     let end = start.saturating_add(bytes.len());
     if content.len() < end && !bytes.is_empty() {
         content.resize(end, 0);
@@ -210,13 +232,11 @@ impl Disk for MemoryDisk {
     }
 
     fn size(&mut self, file: &str) -> Result<u64, DiskError> {
-        Ok(self.file("read the size of", file)?.content.len() as u64)
+        Ok(self.file("read the size of", file)?.size())
     }
 
     fn read_at(&mut self, file: &str, offset: u64, length: u64) -> Result<Vec<u8>, DiskError> {
-        let content = &self.file("read", file)?.content;
-        let rest = content.get(offset as usize..).unwrap_or_default();
-        Ok(rest.get(..length as usize).unwrap_or(rest).to_vec())
+        Ok(self.file("read", file)?.read(offset, length))
     }
 
     fn create(&mut self, file: &str) -> Result<(), DiskError> {
@@ -231,14 +251,12 @@ impl Disk for MemoryDisk {
     }
 
     fn write_at(&mut self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        let there = self.file("write", file)?.content.len() as u64;
+        let there = self.file("write", file)?.size();
         let growth = offset.saturating_add(bytes.len() as u64).saturating_sub(there);
         if growth > 0 && self.capacity.is_some_and(|capacity| self.used().saturating_add(growth) > capacity) {
             return Err(DiskError::new("write", file, io::ErrorKind::StorageFull.into()));
         }
-        let written = self.file_mut("write", file)?;
-        overwrite(&mut written.content, offset, bytes);
-        written.unsynced.push((offset, bytes.to_vec()));
+        self.file_mut("write", file)?.unsynced.push((offset, bytes.to_vec()));
         self.count("write", file)
     }
 
@@ -297,6 +315,20 @@ mod tests {
         disk.crash(|_| false);
         assert_eq!(disk.list().unwrap(), ["a"]);
         assert_eq!(disk.read_at("a", 0, 9).unwrap(), b"old");
+    }
+
+    #[test]
+    fn every_part_of_a_file_reads_as_it_was_written_before_it_is_synced() {
+        let mut disk = disk_with("a", b"old");
+        for (offset, bytes) in [(1, "ne"), (6, "far"), (2, "XY"), (20, "")] {
+            disk.write_at("a", offset, bytes.as_bytes()).unwrap();
+        }
+        let whole = b"onXY\0\0far";
+        assert_eq!(disk.size("a").unwrap(), 9);
+        for (start, length) in (0..12).flat_map(|start| (0..12).map(move |length| (start, length))) {
+            let expected: Vec<u8> = whole.iter().copied().skip(start).take(length).collect();
+            assert_eq!(disk.read_at("a", start as u64, length as u64).unwrap(), expected, "{length} from {start}");
+        }
     }
 
     #[test]

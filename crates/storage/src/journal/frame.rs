@@ -193,6 +193,7 @@ pub fn is_torn(bytes: &[u8], marks: &Marks, counter: u64) -> bool {
     frame.chunks(SECTOR).any(is_zero) && is_zero(behind)
 }
 
-fn is_zero(bytes: &[u8]) -> bool {
-    bytes.iter().all(|byte| *byte == 0)
+/// Without an early end the compiler takes many bytes at once: most of a segment may be zeros.
+pub fn is_zero(bytes: &[u8]) -> bool {
+    bytes.iter().fold(0, |all, byte| all | byte) == 0
 }

@@ -206,7 +206,10 @@ impl Walk {
     /// What is behind the last frame of the newest segment: zeros, or a frame that was never acknowledged.
     fn torn_tail(&self, header: &Header, bytes: &[u8]) -> Result<Option<TornTail>, OpenError> {
         let tail = self.tail(bytes);
-        let Some(last) = tail.iter().rposition(|byte| *byte != 0) else { return Ok(None) };
+        if frame::is_zero(tail) {
+            return Ok(None);
+        }
+        let last = tail.iter().rposition(|byte| *byte != 0).unwrap_or(0);
         if !frame::is_torn(tail, &self.marks, self.chain.counter) {
             return Err(self.damaged(header, Damage::Frame));
         }
