@@ -3,8 +3,8 @@ use crate::greeter::ClientGreeter;
 use crate::joining::Operation;
 use crate::{Accepted, ClientConfig, ClientError};
 use pbft_message::{
-    Blob, ClientId, ClientMessage, Evidence, Genesis, ReplicaId, ReplicaMessage, ReplicaReport, Request, RequestState,
-    SequenceNumber, Signed, Timestamp,
+    Authenticator, Blob, ClientId, ClientMessage, Evidence, Genesis, ReplicaId, ReplicaMessage, ReplicaReport, Request,
+    RequestState, SequenceNumber, Signed, Timestamp,
 };
 use pbft_network::{Channels, Class, DialProblem, Directory, Endpoint};
 use pbft_protocol::session::Session;
@@ -67,7 +67,7 @@ impl Client {
         let addresses = config.genesis.replicas.iter().zip(&config.addresses);
         let dials = addresses.map(|(entry, address)| endpoint.dial(entry.transport_key, address)).collect::<Result<_, _>>()?;
 
-        let session = Session::new(config.genesis.clone(), config.signing_key);
+        let session = Session::new(Authenticator::new(config.genesis.clone()), config.signing_key);
         let (commands, commands_receiver) = mpsc::channel(CHANNEL);
         let (connected_sender, connected) = watch::channel(BTreeSet::new());
         let id = session.client();
@@ -206,7 +206,7 @@ impl Client {
     }
 
     /// The evidence that each replica holds, of those that answered in time. It is not checked:
-    /// [`Authenticator::verify_evidence`](pbft_message::Authenticator::verify_evidence) does that.
+    /// [`Authenticator::verify_evidence`] does that.
     pub async fn evidence(&self, time: Duration) -> Vec<(ReplicaId, Vec<Evidence>)> {
         let take = |message| match message {
             ReplicaMessage::Evidence { evidence, .. } => Some(evidence),

@@ -101,6 +101,15 @@ impl Authenticator {
         Signer::new(replica, self.domain, key).remembered_by(self.memory.clone())
     }
 
+    /// Signs a request with a client's key. As with [`signer`](Self::signer), that signature need not be verified here.
+    pub fn sign_request(&self, request: Request, key: &SecretKey) -> Signed<Request> {
+        let signed = sign_request(request, &self.domain, key);
+        if let Some(memory) = &self.memory {
+            memory.remember(self.claim(&signed, key.public()));
+        }
+        signed
+    }
+
     /// Names the claims that do not hold, by index.
     fn check(&self, claims: &[SignedDigest]) -> Result<(), Vec<usize>> {
         match &self.memory {

@@ -4,7 +4,7 @@ use pbft_crypto::{Digest, SecretKey, Signature, SignedDigest};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::DeserializeOwned};
 use std::fmt;
 use std::ops::Deref;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 /// Who signs a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -46,21 +46,23 @@ impl Domain {
     }
 }
 
-/// A body with the bytes it was received as and a signature that nobody has checked yet.
+/// A body with the bytes it was received as and a signature that nobody has checked yet. Cheap to clone and to move.
 #[derive(Clone)]
-pub struct Signed<T> {
+pub struct Signed<T>(Arc<Parts<T>>);
+
+struct Parts<T> {
     body: T,
     bytes: Blob,
     signature: Signature,
     /// What it covers in the domain that was asked for first: several parts of a replica want to know.
-    covers: OnceLock<Box<(Domain, Digest)>>,
+    covers: OnceLock<(Domain, Digest)>,
 }
 
 impl<T: Body> Signed<T> {
     /// What the signature must cover: the received bytes, never a re-encoding.
     pub fn digest(&self, domain: &Domain) -> Digest {
-        let hash = || domain.digest(T::TYPE, &self.bytes);
-        let (known, digest) = &**self.covers.get_or_init(|| Box::new((*domain, hash())));
+        let hash = || domain.digest(T::TYPE, &self.0.bytes);
+        let (known, digest) = self.0.covers.get_or_init(|| (*domain, hash()));
         if known == domain { *digest } else { hash() }
     }
 
@@ -71,40 +73,44 @@ impl<T: Body> Signed<T> {
     }
 
     /// As the signed bytes that were received decode.
-    pub(crate) const fn received(body: T, bytes: Blob, signature: Signature) -> Self {
-        Self { body, bytes, signature, covers: OnceLock::new() }
+    pub(crate) fn received(body: T, bytes: Blob, signature: Signature) -> Self {
+        Self(Arc::new(Parts { body, bytes, signature, covers: OnceLock::new() }))
     }
 
     fn sign(body: T, domain: &Domain, key: &SecretKey) -> Self {
         let bytes = Blob::from(codec::encode(&body));
         let digest = domain.digest(T::TYPE, &bytes);
-        Self { body, bytes, signature: key.sign(&digest), covers: Box::new((*domain, digest)).into() }
+        Self(Arc::new(Parts { body, bytes, signature: key.sign(&digest), covers: (*domain, digest).into() }))
     }
 }
 
 impl Signed<Request> {
     /// The same with bytes of its own: those of a request in a batch are the batch's, which they would keep in memory.
     pub(crate) fn apart(&self) -> Self {
-        let bytes = Blob::from(&*self.bytes);
+        let bytes = Blob::from(&*self.0.bytes);
         let operations = Blobs::end_of(&bytes, codec::encoded_size(&self.operations));
-        Self { body: Request { operations, ..self.body }, bytes, signature: self.signature, covers: self.covers.clone() }
+        let apart = Self::received(Request { operations, ..**self }, bytes, self.0.signature);
+        apart.recall(self);
+        apart
     }
 
     /// Takes over what the same request covers, that was decoded from other memory.
-    pub(crate) fn recall(&mut self, same: &Self) {
-        self.covers = same.covers.clone();
+    pub(crate) fn recall(&self, same: &Self) {
+        if let Some(covers) = same.0.covers.get() {
+            self.0.covers.get_or_init(|| *covers);
+        }
     }
 }
 
 impl<T> Signed<T> {
     /// The signature as it came.
     pub fn signature(&self) -> Signature {
-        self.signature
+        self.0.signature
     }
 
     /// The size of the encoded body and signature, in bytes.
     pub fn size(&self) -> usize {
-        self.bytes.len().saturating_add(72)
+        self.0.bytes.len().saturating_add(72)
     }
 }
 
@@ -112,20 +118,20 @@ impl<T> Deref for Signed<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
-        &self.body
+        &self.0.body
     }
 }
 
 /// The rest follows from these.
 impl<T: fmt::Debug> fmt::Debug for Signed<T> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Signed").field("body", &self.body).field("signature", &self.signature).finish()
+        formatter.debug_struct("Signed").field("body", &self.0.body).field("signature", &self.0.signature).finish()
     }
 }
 
 impl<T> PartialEq for Signed<T> {
     fn eq(&self, other: &Self) -> bool {
-        self.bytes == other.bytes && self.signature == other.signature
+        self.0.bytes == other.0.bytes && self.0.signature == other.0.signature
     }
 }
 
@@ -133,7 +139,7 @@ impl<T> Eq for Signed<T> {}
 
 impl<T> Serialize for Signed<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        (&self.bytes, &self.signature).serialize(serializer)
+        (&self.0.bytes, &self.0.signature).serialize(serializer)
     }
 }
 
@@ -203,7 +209,7 @@ impl Signer {
         let signed = Signed::sign(body, &self.domain, &self.key);
         if let Some(memory) = &self.memory {
             let digest = signed.digest(&self.domain);
-            memory.remember(SignedDigest { key: self.key.public(), digest, signature: signed.signature });
+            memory.remember(SignedDigest { key: self.key.public(), digest, signature: signed.signature() });
         }
         Verified::new(signed)
     }

@@ -16,8 +16,8 @@ mod tests;
 use crate::time_for;
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{
-    Blob, Blobs, ClientId, ClientMessage, Domain, Epoch, Genesis, Outcome, Parameters, ReplicaId, ReplicaMessage, Reply, Request,
-    RequestRefusal, SequenceNumber, Signed, Timestamp, View, codec, sign_request,
+    Authenticator, Blob, Blobs, ClientId, ClientMessage, Genesis, Outcome, Parameters, ReplicaId, ReplicaMessage, Reply, Request,
+    RequestRefusal, SequenceNumber, Signed, Timestamp, View, codec,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -57,7 +57,7 @@ const SAMPLE: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Session {
     genesis: Arc<Genesis>,
-    domain: Domain,
+    authenticator: Authenticator,
     client: ClientId,
     key: SecretKey,
     last: Timestamp,
@@ -67,7 +67,7 @@ pub struct Session {
     spent: BTreeSet<Timestamp>,
     /// The highest view that each replica reported. A correct one's views only grow (R13).
     views: BTreeMap<ReplicaId, View>,
-    outstanding: BTreeMap<RequestId, Outstanding>,
+    outstanding: BTreeMap<RequestId, Box<Outstanding>>,
     /// Nothing is due before: looking through all that is in flight for each message would cost more than the message.
     wake: Option<Duration>,
     /// The size of all that is in flight.
@@ -149,12 +149,12 @@ pub enum SubmitError {
 }
 
 impl Session {
-    /// A session of the client whose signing key this is, in the first epoch of the genesis.
-    pub fn new(genesis: Arc<Genesis>, key: SecretKey) -> Self {
+    /// A session of the client whose signing key this is, in the authenticator's cluster and epoch.
+    pub fn new(authenticator: Authenticator, key: SecretKey) -> Self {
         Self {
-            domain: Domain { cluster: genesis.cluster_id(), epoch: Epoch(0) },
+            genesis: authenticator.genesis().clone(),
+            authenticator,
             client: ClientId(key.public()),
-            genesis,
             key,
             last: Timestamp(0),
             sampled: None,
@@ -193,8 +193,9 @@ impl Session {
     /// Signs a request with a timestamp of the caller's choice, to be given to [`resubmit`](Self::resubmit).
     /// Fails with [`SubmitError::Refused`] if it breaks a limit of the genesis.
     pub fn sign(&self, timestamp: Timestamp, operations: Vec<Blob>) -> Result<Signed<Request>, SubmitError> {
-        let request =
-            sign_request(Request { client: self.client, timestamp, operations: Blobs::new(&operations) }, &self.domain, &self.key);
+        let request = self
+            .authenticator
+            .sign_request(Request { client: self.client, timestamp, operations: Blobs::new(&operations) }, &self.key);
         self.genesis.parameters.check_request(&request).map_err(SubmitError::Refused)?;
         Ok(request)
     }
@@ -245,7 +246,7 @@ impl Session {
                 outstanding.set_timer(now, first);
             }
         }
-        self.wake = self.outstanding.values().map(Outstanding::due).min();
+        self.wake = self.outstanding.values().map(|outstanding| outstanding.due()).min();
     }
 
     /// When to call [`handle_timeout`](Self::handle_timeout): when something is due, or may have been if it was not answered since.
@@ -308,7 +309,7 @@ impl Session {
         if self.outstanding.is_empty() && now.saturating_sub(self.answered) > MOST_PATIENCE {
             self.usual = self.usual.min(RETRY_INITIAL);
         }
-        let digest = request.digest(&self.domain);
+        let digest = request.digest(self.authenticator.domain());
         let (answers, busy) = (Vec::new(), BTreeMap::new());
         let mut outstanding = Outstanding { request, digest, since: now, answers, primary, attempts: 0, deadline: now, busy };
         match primary {
@@ -318,7 +319,7 @@ impl Session {
         self.bytes = self.bytes.saturating_add(outstanding.request.size());
         outstanding.set_timer(now, self.first_delay());
         self.wake_by(outstanding.deadline);
-        self.outstanding.insert(id, outstanding);
+        self.outstanding.insert(id, Box::new(outstanding));
         if id.0 == self.client {
             self.spent.insert(id.1);
             self.last = self.last.max(id.1);

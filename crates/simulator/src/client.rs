@@ -48,7 +48,7 @@ impl Client {
         Self {
             id,
             name: ClientId(key.public()),
-            session: Session::new(authenticator.genesis().clone(), key),
+            session: Session::new(authenticator.clone(), key),
             lies,
             operates,
             left: if lies || operates { plan.requests.min(30) } else { plan.requests },
@@ -92,7 +92,7 @@ impl Client {
         let key = client_key(STRANGERS + self.random.below(STRANGER_COUNT) as u32);
         let operations: Vec<Vec<u8>> = (0..self.random.between(1, 3)).map(|_| self.operation().encode()).collect();
         let request = Request { client: ClientId(key.public()), timestamp, operations: Blobs::new(&operations) };
-        Some(sign_request(request, authenticator.domain(), &key))
+        Some(authenticator.sign_request(request, &key))
     }
 
     fn operation(&mut self) -> Operation {
@@ -156,7 +156,7 @@ impl Client {
 
     /// Another process goes on with this client's key, and knows nothing of what it asked.
     pub fn begin_anew(&mut self, authenticator: &Authenticator) {
-        self.session = Session::new(authenticator.genesis().clone(), client_key(self.id));
+        self.session = Session::new(authenticator.clone(), client_key(self.id));
     }
 
     /// What a lying client sends next: to whom, and what. All of it is signed with its own key, more or less.
@@ -195,7 +195,7 @@ impl Client {
 
     fn signed(&self, authenticator: &Authenticator, timestamp: u64, operations: &[Blob]) -> Signed<Request> {
         let request = Request { client: self.name, timestamp: Timestamp(timestamp), operations: Blobs::new(operations) };
-        sign_request(request, authenticator.domain(), &client_key(self.id))
+        authenticator.sign_request(request, &client_key(self.id))
     }
 
     /// In the name of another client.

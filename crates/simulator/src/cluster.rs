@@ -1,6 +1,8 @@
 use crate::plan::Plan;
 use pbft_crypto::SecretKey;
 use pbft_message::{ClientEntry, ClientId, Genesis, ReplicaEntry, ServiceParameters};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Keys are numbered by who has them; nobody else does.
@@ -18,9 +20,13 @@ pub fn client_entry(id: u32) -> ClientEntry {
 }
 
 fn key(kind: u8, id: u32) -> SecretKey {
+    thread_local! {
+        /// Each costs as much as a signature, and is the same in all runs.
+        static KEYS: RefCell<BTreeMap<[u8; 32], SecretKey>> = RefCell::default();
+    }
     let mut seed = [kind; 32];
     seed[..4].copy_from_slice(&id.to_le_bytes());
-    SecretKey::from_seed(&seed)
+    KEYS.with_borrow_mut(|keys| keys.entry(seed).or_insert_with(|| SecretKey::from_seed(&seed)).clone())
 }
 
 pub fn genesis(plan: &Plan) -> Arc<Genesis> {

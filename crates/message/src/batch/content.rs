@@ -34,8 +34,8 @@ impl Content {
     pub(super) fn encode(time: u64, requests: Vec<Signed<Request>>) -> (Self, Blob) {
         let bytes = Blob::from(codec::encode(&(time, &requests)));
         // What was just encoded decodes.
-        let Ok(mut content) = Self::decode(&bytes) else { return (Self { time, requests }, bytes) };
-        content.requests.iter_mut().zip(&requests).for_each(|(decoded, same)| decoded.recall(same));
+        let Ok(content) = Self::decode(&bytes) else { return (Self { time, requests }, bytes) };
+        content.requests.iter().zip(&requests).for_each(|(decoded, same)| decoded.recall(same));
         (content, bytes)
     }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use pbft_crypto::PublicKey;
-use pbft_message::{Blobs, ClientEntry, Parameters, ReplicaEntry, RequestState, ServiceParameters};
+use pbft_message::{Blobs, ClientEntry, Epoch, Parameters, ReplicaEntry, RequestState, ServiceParameters, sign_request};
 
 const WALL: u64 = 1_700_000_000_000_000;
 
@@ -37,7 +37,7 @@ fn fresh_session(n: u8) -> Session {
         clients: vec![ClientEntry { signing_key: ClientId(key(200)), transport_key: key(201) }],
     };
     genesis.check().unwrap();
-    Session::new(Arc::new(genesis), secret(200))
+    Session::new(Authenticator::new(Arc::new(genesis)), secret(200))
 }
 
 fn submit(session: &mut Session, now: Duration) -> Signed<Request> {
@@ -85,7 +85,7 @@ fn reply(session: &Session, request: &Signed<Request>, view: u64, result: &[u8])
         view: View(view),
         client: request.client,
         timestamp: request.timestamp,
-        request: request.digest(&session.domain),
+        request: request.digest(session.authenticator.domain()),
         sequence: SequenceNumber(7),
         outcome: Outcome::Executed(Blobs::new(&[result])),
     }
@@ -306,7 +306,7 @@ fn r02_an_unanswered_request_goes_to_all_again_and_again_with_backoff() {
 fn r02_a_client_whose_requests_are_large_gives_the_primary_more_time() {
     let mut large = session(4);
     let request = Request { client: large.client, timestamp: Timestamp(1), operations: Blobs::new(&[vec![0; 1 << 20]]) };
-    large.resubmit(ms(0), sign_request(request, &large.domain, &large.key)).unwrap();
+    large.resubmit(ms(0), sign_request(request, large.authenticator.domain(), &large.key)).unwrap();
     let due = large.poll_timeout().unwrap();
     assert!(due > ms(800) * 3 / 4 && due <= ms(801), "half a second more for a MiB: {due:?}");
 }
@@ -548,7 +548,7 @@ fn a_request_of_another_client_gets_its_refusal() {
     let mut session = session(4);
     let operations = Blobs::new(&[b"put"]);
     let body = Request { client: ClientId(key(100)), timestamp: Timestamp(u64::MAX), operations };
-    let request = sign_request(body, &session.domain, &secret(100));
+    let request = sign_request(body, session.authenticator.domain(), &secret(100));
     session.resubmit(ms(0), request.clone()).unwrap();
     assert_eq!(receivers(&mut session), [0, 1, 2, 3]);
     assert_eq!(hear_refusal(&mut session, ms(0), 0, &request, RequestRefusal::UnknownClient), None);
