@@ -19,6 +19,9 @@ const RESULT_OVERHEAD: usize = 32;
 pub(super) type Requests = BTreeMap<Timestamp, Remembered>;
 pub(super) type Bucket = BTreeMap<ClientId, Entry>;
 
+/// By their numbers, without the empty ones: in most clusters that is nearly all.
+type Buckets = BTreeMap<u32, Arc<Bucket>>;
+
 /// What is known of a client.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
@@ -34,7 +37,7 @@ pub(super) struct Entry {
 pub struct ClientTable {
     requests_in_flight: usize,
     max_cached_bytes: usize,
-    buckets: Vec<Arc<Bucket>>,
+    buckets: Buckets,
     /// The requests whose results are cached, oldest first: the order of eviction.
     cached: BTreeMap<(SequenceNumber, u32), Cached>,
     cached_bytes: usize,
@@ -108,7 +111,7 @@ impl Entry {
 impl ClientTable {
     /// The table at genesis: its clients are authorised, none has executed anything.
     pub fn new(genesis: &Genesis) -> Self {
-        let mut table = Self::of_buckets(genesis, vec![Bucket::new(); usize::try_from(CLIENT_CHUNKS).unwrap_or(usize::MAX)]);
+        let mut table = Self::of_buckets(genesis, Vec::new());
         for ClientEntry { signing_key, transport_key } in &genesis.clients {
             table.put(*signing_key, Standing::Client { transport_key: *transport_key, role: ClientRole::Write });
         }
@@ -146,7 +149,11 @@ impl ClientTable {
         Self {
             requests_in_flight: genesis.parameters.requests_in_flight,
             max_cached_bytes: genesis.parameters.max_cached_result_bytes.min(most),
-            buckets: buckets.into_iter().map(Arc::new).collect(),
+            buckets: (0..)
+                .zip(buckets)
+                .filter(|(_, bucket)| !bucket.is_empty())
+                .map(|(number, bucket)| (number, Arc::new(bucket)))
+                .collect(),
             cached,
             cached_bytes,
             changed: BTreeSet::new(),
@@ -246,27 +253,26 @@ impl ClientTable {
 
     /// All keys, bucket by bucket.
     pub(super) fn entries(&self) -> impl Iterator<Item = (&ClientId, &Entry)> {
-        self.buckets.iter().flat_map(|bucket| bucket.iter())
+        self.buckets.values().flat_map(|bucket| bucket.iter())
     }
 
     /// The keys that come after this one, or all.
     pub(super) fn entries_after(&self, after: Option<ClientId>) -> impl Iterator<Item = (&ClientId, &Entry)> {
-        let first = after.and_then(position).unwrap_or(0);
-        let is_after = move |client: &ClientId| after.is_none_or(|after| position(*client) > position(after) || *client > after);
-        self.buckets.iter().skip(first).flat_map(|bucket| bucket.iter()).filter(move |(client, _)| is_after(client))
+        let first = after.map_or(0, bucket_of);
+        let is_after = move |client: &ClientId| after.is_none_or(|after| bucket_of(*client) > first || *client > after);
+        self.buckets.range(first..).flat_map(|(_, bucket)| bucket.iter()).filter(move |(client, _)| is_after(client))
     }
 
     /// A key gets a standing, and has executed nothing.
     pub(super) fn put(&mut self, client: ClientId, standing: Standing) {
-        if let Some(bucket) = position(client).and_then(|position| self.buckets.get_mut(position)) {
-            Arc::make_mut(bucket).insert(client, Entry { standing, requests: Arc::default() });
-            self.changed.insert(bucket_of(client));
-        }
+        let bucket = self.buckets.entry(bucket_of(client)).or_default();
+        Arc::make_mut(bucket).insert(client, Entry { standing, requests: Arc::default() });
+        self.changed.insert(bucket_of(client));
     }
 
     /// A key that is in the table gets another standing.
     pub(super) fn set_standing(&mut self, client: ClientId, standing: Standing) {
-        let bucket = position(client).and_then(|position| self.buckets.get_mut(position));
+        let bucket = self.buckets.get_mut(&bucket_of(client));
         if let Some(entry) = bucket.and_then(|bucket| Arc::make_mut(bucket).get_mut(&client)) {
             entry.standing = standing;
             self.changed.insert(bucket_of(client));
@@ -283,7 +289,7 @@ impl ClientTable {
     }
 
     fn entry(&self, client: ClientId) -> Option<&Entry> {
-        self.buckets.get(position(client)?)?.get(&client)
+        self.buckets.get(&bucket_of(client))?.get(&client)
     }
 
     fn requests(&self, client: ClientId) -> Option<&Requests> {
@@ -293,7 +299,7 @@ impl ClientTable {
     /// A client's requests for changing: copies what a frozen table shares.
     fn requests_mut(&mut self, client: ClientId) -> Option<&mut Requests> {
         self.requests(client)?;
-        let bucket = self.buckets.get_mut(position(client)?)?;
+        let bucket = self.buckets.get_mut(&bucket_of(client))?;
         self.changed.insert(bucket_of(client));
         Arc::make_mut(bucket).get_mut(&client).map(|entry| Arc::make_mut(&mut entry.requests))
     }
@@ -310,11 +316,7 @@ pub(super) fn bucket_of(client: ClientId) -> u32 {
     u32::from(u16::from_le_bytes([first, second])) % CLIENT_CHUNKS
 }
 
-fn position(client: ClientId) -> Option<usize> {
-    usize::try_from(bucket_of(client)).ok()
-}
-
-struct FrozenTable(Vec<Arc<Bucket>>);
+struct FrozenTable(Buckets);
 
 impl Snapshot for FrozenTable {
     fn chunk_count(&self) -> u32 {
@@ -322,7 +324,6 @@ impl Snapshot for FrozenTable {
     }
 
     fn chunk(&self, index: u32) -> Vec<u8> {
-        let bucket = usize::try_from(index).ok().and_then(|index| self.0.get(index));
-        bucket.map(|bucket| encode_bucket(bucket)).unwrap_or_default()
+        self.0.get(&index).map(|bucket| encode_bucket(bucket)).unwrap_or_default()
     }
 }

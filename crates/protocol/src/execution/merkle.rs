@@ -1,6 +1,7 @@
 use crate::service::Snapshot;
 use pbft_crypto::Digest;
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 /// A Merkle tree over the digests of a state's chunks. A changed chunk costs a path, not the whole tree.
 ///
@@ -16,7 +17,9 @@ pub struct MerkleTree {
 
 /// The digest of a chunk's bytes: a leaf.
 pub fn chunk_digest(chunk: &[u8]) -> Digest {
-    Digest::of("pbft chunk", &[chunk])
+    const DOMAIN: &str = "pbft chunk";
+    static EMPTY: LazyLock<Digest> = LazyLock::new(|| Digest::of(DOMAIN, &[]));
+    if chunk.is_empty() { *EMPTY } else { Digest::of(DOMAIN, &[chunk]) }
 }
 
 /// The root over a list of leaves.
@@ -29,8 +32,7 @@ impl MerkleTree {
     pub fn new(leaves: Vec<Digest>) -> Self {
         let mut levels = vec![leaves];
         while let Some(level) = levels.last().filter(|level| level.len() > 1) {
-            let above = level.chunks(2).map(node).collect();
-            levels.push(above);
+            levels.push(above(level));
         }
         Self { levels, dirty: BTreeSet::new() }
     }
@@ -84,6 +86,18 @@ impl MerkleTree {
         let top = self.levels.last().and_then(|level| level.first()).copied().unwrap_or(Digest::ZERO);
         Digest::of("pbft merkle root", &[&(self.leaves().len() as u64).to_le_bytes(), top.as_bytes()])
     }
+}
+
+/// The next level. Empty chunks make long runs of equal pairs, each of which is hashed once.
+fn above(level: &[Digest]) -> Vec<Digest> {
+    let mut last = (&[][..], Digest::ZERO);
+    let hash = |pair| {
+        if last.0 != pair {
+            last = (pair, node(pair));
+        }
+        last.1
+    };
+    level.chunks(2).map(hash).collect()
 }
 
 fn rehash(below: &[Digest], level: &mut [Digest], dirty: &BTreeSet<usize>) {

@@ -28,6 +28,9 @@ impl RequestWindow {
 
     /// Whether a request with this timestamp would run.
     pub fn admits(&self, timestamp: Timestamp) -> Admission {
+        if self.timestamps.last().is_none_or(|highest| timestamp > *highest) {
+            return Admission::New;
+        }
         if self.timestamps.contains(&timestamp) {
             return Admission::Ordered;
         }
