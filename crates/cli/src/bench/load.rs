@@ -49,7 +49,7 @@ impl Load {
             let meter = Arc::new(Meter::new()?);
             for _ in 0..lanes {
                 let lane = Lane { due: load.due.get(number).cloned(), operations: load.operations, meter: meter.clone() };
-                let (asker, content, stop) = (asker.clone(), content.clone(), load.stop.clone());
+                let (asker, content, stop) = (asker.clone(), content.clone(), load.stop.child_token());
                 load.lanes.spawn(lane.run(stop, move || ask(asker.clone(), content.clone())));
             }
             load.meters.push(meter);
