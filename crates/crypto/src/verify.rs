@@ -19,7 +19,8 @@ pub struct SignedDigest {
     pub signature: Signature,
 }
 
-/// By the half of the signature that depends on all the rest, if the claim holds.
+/// By the half of the signature that depends on all the rest, if the claim holds: keys of small order, for which it would
+/// not, are refused (R20).
 impl Hash for SignedDigest {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         hasher.write(self.signature.as_bytes().split_at(32).1);

@@ -150,6 +150,7 @@ impl Network {
                 return;
             }
             assert!(started.elapsed() < Duration::from_secs(60), "{lies:?} do not spread: {status}");
+            std::thread::sleep(Duration::from_millis(50));
         }
     }
 

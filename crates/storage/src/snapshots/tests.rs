@@ -63,21 +63,23 @@ fn a_real_directory_serves_journal_and_snapshots_through_shared_handles() {
 
 #[test]
 fn r15_a_crash_at_any_operation_of_a_save_leaves_all_or_nothing_of_it() {
+    // Of several writes.
+    let large = Snapshot { chunks: [5000, 5000, 0, 9000, 3].map(|size| vec![8; size]).into(), ..snapshot(8) };
     let before = saved(&[7]);
     let mut whole = before.clone();
-    save(&mut Snapshots { disk: &mut whole, identity: identity(2) }, &snapshot(8)).unwrap();
+    save(&mut Snapshots { disk: &mut whole, identity: identity(2) }, &large).unwrap();
     let mut durable = whole.clone();
     durable.crash(|_| false);
-    assert_eq!(open(durable).load_newest().unwrap(), Some(snapshot(8)));
+    assert_eq!(open(durable).load_newest().unwrap(), Some(large.clone()));
     for operation in before.operations()..whole.operations() {
         let mut disk = before.clone();
         disk.fail_at(operation);
-        assert!(save(&mut Snapshots { disk: &mut disk, identity: identity(2) }, &snapshot(8)).is_err());
+        assert!(save(&mut Snapshots { disk: &mut disk, identity: identity(2) }, &large).is_err());
         for kept in [false, true] {
             let mut disk = disk.clone();
             disk.crash(|unsynced| kept || matches!(unsynced, Unsynced::Name { .. }));
             let newest = open(&mut disk).load_newest().unwrap().unwrap();
-            assert!(newest == snapshot(7) || newest == snapshot(8));
+            assert!(newest == snapshot(7) || newest == large);
             assert!(disk.list().unwrap().iter().all(|file| format::sequence(file).is_some()), "leftovers are removed");
             assert_eq!(open(&mut disk).load(7).unwrap(), snapshot(7));
         }
