@@ -4,7 +4,8 @@
 //! correct primary has three excuses for one that waits: batches in flight, for requests gather meanwhile; large batches, for
 //! others came first; and many requests of the same client, beyond which it takes no more. So time is wasted when nothing is in
 //! flight, or a batch comes that had room. What a lying client sends to backups alone harms no primary: it gets it from them.
-//! Throughput itself is not compared: it does not tell a slow primary from another load.
+//! Throughput is not compared with what it was, which does not tell a slow primary from another load, but with the least that a
+//! network carries: a batch excuses the idle time that its bytes may take, and no more.
 
 use super::propose::LARGE_BATCH;
 use super::*;
@@ -68,6 +69,12 @@ impl Pace {
         self.agreement = self.agreement.saturating_mul(7).saturating_add(took).checked_div(8).unwrap_or_default();
     }
 
+    /// For how long nothing has been in flight although the primary has the request that is measured.
+    fn idle_for(&self, now: Duration) -> Duration {
+        let since = self.idle_since.zip(self.probe.as_ref()).map(|(idle, probe)| idle.max(probe.arrived()));
+        now.saturating_sub(since.unwrap_or(now))
+    }
+
     fn note(&mut self, now: Duration, patience: Duration, wasted: bool) {
         match self.stretches.back_mut() {
             Some((began, seen)) if now < began.saturating_add(patience) => *seen |= wasted,
@@ -110,11 +117,12 @@ impl Replica {
                     self.pass_on();
                 }
             }
-            (false, Some(idle)) => {
+            (false, Some(_)) => {
+                let idle = self.pace.idle_for(now);
                 self.pace.idle_since = None;
                 // Only a proposal tells something: a certificate or a state that comes instead shows that this replica lags.
                 if self.is_measured() && self.is_next_accepted() {
-                    self.judge(arrived.is_some_and(|since| now.saturating_sub(since.max(idle)) > self.patience()));
+                    self.judge(idle > self.patience());
                 }
             }
             _ => {}
@@ -202,8 +210,10 @@ impl Replica {
         let header = self.log.slot(sequence).and_then(log::Slot::accepted);
         let batch = header.and_then(|header| self.bodies.get(&header.digest));
         let requests = batch.map_or(&[][..], |batch| batch.requests());
-        let large = self.is_large(requests.len(), batch.map_or(0, |batch| batch.bytes().len()));
+        let bytes = batch.map_or(0, |batch| batch.bytes().len());
+        let large = self.is_large(requests.len(), bytes);
         let (now, patience) = (self.now.monotonic, self.patience());
+        let was_held = self.pace.idle_for(now) > patience.saturating_add(time_for(bytes));
         let many = self.genesis().parameters.requests_in_flight.div_ceil(MANY_OF_A_CLIENT);
         let passed_over = self.pace.probe.as_mut().is_some_and(|probe| {
             let others = requests.iter().filter(|other| other.client == probe.client).count();
@@ -223,7 +233,7 @@ impl Replica {
             // It may have been long on its way.
             self.pace.idle_since = None;
         }
-        if passed_over {
+        if passed_over || was_held {
             self.judge(true);
         }
         // Where execution lags, or something is always in flight, no idle moment comes to do this.

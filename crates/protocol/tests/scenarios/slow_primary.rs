@@ -53,6 +53,30 @@ fn r18_a_primary_that_holds_its_proposals_within_the_timeout_is_replaced() {
 }
 
 #[test]
+fn r18_a_large_batch_excuses_the_time_that_its_bytes_take_and_no_more() {
+    // Large by the number of its requests, or by those of one client. 512 KiB may take 250 ms.
+    for (batch_requests, requests_in_flight, bytes, is_left) in [(4, 256, 1, true), (1024, 4, 1, true), (4, 256, 512 << 10, false)]
+    {
+        let parameters = Parameters { requests_in_flight, checkpoint_interval: 64, log_window: 256, ..Parameters::default() };
+        let mut cluster = Cluster::with_limits(4, parameters, Limits { batch_requests, ..Limits::default() });
+        let holds = |from, message: &Message| from == 0 && matches!(message, Message::PrePrepare { .. });
+        cluster.delay = Box::new(move |from, _, message| if holds(from, message) { MS * 250 } else { MS });
+        for _ in 0..12 {
+            let _ = cluster.submit(0, &"x".repeat(bytes));
+            cluster.submit_to_all("measured");
+            cluster.run(300);
+        }
+        let expected = (is_left, !is_left);
+        assert_eq!(
+            (left_for_slowness(&cluster), is_first_view(&cluster)),
+            expected,
+            "{batch_requests}, {bytes}: {:?}",
+            cluster.events
+        );
+    }
+}
+
+#[test]
 fn r18_a_primary_that_lets_one_client_wait_while_it_serves_another_is_replaced() {
     // The backups know of the favoured client's requests too, or do not; batches have room for another one, or are full; the
     // favoured client waits as well, or does not.
