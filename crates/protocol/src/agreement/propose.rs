@@ -6,6 +6,11 @@ use super::*;
 /// A batch is large from this part of the largest one on.
 pub(super) const LARGE_BATCH: usize = 4;
 
+/// Behind a full batch in flight, requests gather for this part of the base time-out at most; behind a smaller one for less.
+const GATHERING: u32 = 5;
+/// Behind a batch of up to this part of a full one they do not gather.
+const SMALL_BATCH: usize = 16;
+
 impl Replica {
     /// Before its first pre-prepare in a view the primary makes durable that it is about to propose (R15).
     pub(super) fn open_view(&mut self) {
@@ -20,12 +25,12 @@ impl Replica {
     }
 
     /// Proposes what waits. A lone request goes at once; under load requests gather while batches are in flight, and make
-    /// a larger batch: up to two are in flight in any case, and up to `pipeline` if they are large.
+    /// a larger batch: up to two are in flight, and up to `pipeline` if they are large.
     pub(super) fn propose(&mut self) {
         if !self.may_propose() {
             return;
         }
-        while self.requests.has_unproposed() && self.has_room_to_propose() {
+        while self.requests.has_unproposed() && self.has_room_to_propose() && !self.is_gathering() {
             let most_bytes = self.genesis().parameters.max_batch_bytes;
             let requests = self.requests.next_batch(self.now.monotonic, self.config.limits.batch_requests, most_bytes);
             if requests.is_empty() {
@@ -56,6 +61,28 @@ impl Replica {
     fn may_propose_next(&self) -> bool {
         let next = self.view_changes.next_sequence;
         next <= self.log.high() && self.ordering.committed(next).is_none()
+    }
+
+    /// The backups are still verifying the many requests of the last batch. Another one would only wait behind it: it may as well
+    /// grow here, until it is full. Not for long, for where replicas are far apart they are idle meanwhile. It takes no timer: votes
+    /// and heartbeats have it looked at again.
+    fn is_gathering(&self) -> bool {
+        let last = self.view_changes.next_sequence.minus(1);
+        let Some(slot) = self.log.slot(last).filter(|_| last > self.ordering.frontier) else { return false };
+        let Some(batch) = slot.accepted().and_then(|header| self.bodies.get(&header.digest)) else { return false };
+        let (requests, bytes) = self.requests.size_unproposed();
+        let is_full = requests >= self.config.limits.batch_requests || bytes >= self.genesis().parameters.max_batch_bytes;
+        !is_full && self.now.monotonic < slot.accepted_at.saturating_add(self.time_to_gather(batch.requests().len()))
+    }
+
+    /// Behind so many requests in flight.
+    fn time_to_gather(&self, requests: usize) -> Duration {
+        let full = self.config.limits.batch_requests;
+        if requests <= full.div_ceil(SMALL_BATCH) {
+            return Duration::ZERO;
+        }
+        let [requests, full] = [requests.min(full), full].map(|count| u32::try_from(count).unwrap_or(u32::MAX));
+        self.config.timing.base_timeout.saturating_mul(requests).checked_div(full.saturating_mul(GATHERING)).unwrap_or_default()
     }
 
     /// What a batch costs hardly depends on its size: many small ones in flight would take from all what large ones save.

@@ -53,6 +53,13 @@ struct Waiting {
     reminded: Option<(Timestamp, Duration)>,
 }
 
+impl Waiting {
+    /// A client has `most` in flight. But others may have answered those that are proposed, before they are committed here.
+    fn is_full(&self, most: usize) -> bool {
+        self.unproposed.len() >= most || self.requests.len() >= most.saturating_mul(2)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Pending {
     request: Verified<Signed<Request>>,
@@ -152,7 +159,7 @@ impl Requests {
         let full = self.count >= self.limits.count || bytes > self.limits.bytes;
         let waiting = self.waiting.get(&client);
         let has_relayed = |waiting: &Waiting| waiting.requests.values().any(|pending| pending.relayed);
-        let is_busy = full || waiting.is_some_and(|waiting| waiting.requests.len() >= self.limits.per_client);
+        let is_busy = full || waiting.is_some_and(|waiting| waiting.is_full(self.limits.per_client));
         // Nor do a few clients that fill all room keep out one that has nothing here.
         let may_be_reserved = relayed || waiting.is_none();
         let is_reserved = may_be_reserved && !waiting.is_some_and(has_relayed) && bytes <= self.limits.bytes.saturating_mul(2);

@@ -13,6 +13,7 @@ mod cluster;
 
 mod accountability;
 mod amnesia;
+mod batching;
 mod bounds;
 mod catch_up;
 mod chaos;

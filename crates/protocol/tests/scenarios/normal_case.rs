@@ -75,34 +75,6 @@ fn r07_without_a_quorum_nothing_is_executed() {
 }
 
 #[test]
-fn requests_that_come_while_batches_are_in_flight_share_a_batch() {
-    let mut cluster = Cluster::new(4);
-    for number in 0..50 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-    }
-    cluster.run(50);
-    assert!(cluster.all_served(50));
-    assert_eq!(cluster.replica(0).executed(), SequenceNumber(3), "two lone requests, then one batch of all the others");
-}
-
-#[test]
-fn r19_large_batches_fill_the_pipeline_and_go_no_further() {
-    let limits = Limits { batch_requests: 8, pipeline: 4, ..Limits::default() };
-    let mut cluster = Cluster::with_limits(4, Parameters::default(), limits);
-    for number in 0..50 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-    }
-    let proposals = cluster.sent.iter().filter_map(|(_, _, message)| match message {
-        Message::PrePrepare { header, .. } => Some(header.sequence),
-        _ => None,
-    });
-    assert_eq!(proposals.max(), Some(SequenceNumber(4)), "two lone requests, and two batches of a quarter of the largest");
-    cluster.run(50);
-    assert!(cluster.all_served(50));
-    assert_eq!(cluster.replica(0).executed(), SequenceNumber(10), "six batches more for the other 44");
-}
-
-#[test]
 fn r09_checkpoints_become_stable_and_the_log_is_freed_for_every_n() {
     for n in [4, 5, 6, 7, 10] {
         let mut cluster = Cluster::new(n);
@@ -224,12 +196,13 @@ fn r19_the_primary_proposes_no_further_than_its_own_execution_allows() {
 
 #[test]
 fn r19_a_client_beyond_its_places_in_flight_is_told_to_wait() {
-    let mut cluster = Cluster::new(4);
+    let mut cluster = Cluster::with_limits(4, Parameters::default(), Limits { pipeline: 2, ..Limits::default() });
     for id in 1..4 {
         cluster.crash(id);
     }
     let places = cluster.genesis.parameters.requests_in_flight;
-    for number in 0..places {
+    // Two are proposed at once.
+    for number in 0..places + 2 {
         assert_eq!(cluster.submit(0, &format!("{number}")), Ok(()));
     }
     assert!(matches!(cluster.submit(0, "one too many"), Err(RequestRefusal::Busy { .. })));
@@ -307,7 +280,8 @@ fn r19_a_relayed_request_is_not_refused_because_its_client_has_many_in_flight() 
     for id in 2..4 {
         cluster.crash(id);
     }
-    for number in 0..4 {
+    // Two are proposed at once.
+    for number in 0..4 + 2 {
         cluster.submit(0, &format!("{number}")).unwrap();
     }
     cluster.rejections.clear();

@@ -113,6 +113,19 @@ fn r04_a_batch_takes_what_fits_and_who_does_not_fit_comes_next() {
 }
 
 #[test]
+fn r19_what_is_proposed_may_be_answered_elsewhere_and_leaves_room_for_as_many_again() {
+    let mut desk = Desk::new();
+    let one_more = desk.request(0, 100, &[0; 10]);
+    let is_busy = |desk: &mut Desk| matches!(desk.take(&one_more, 0, false), Err(RequestRefusal::Busy { .. }));
+    for first in [1, 50] {
+        desk.take_all(&(first..).take(IN_FLIGHT).map(|timestamp| (0, timestamp)).collect::<Vec<_>>());
+        assert!(is_busy(&mut desk));
+        assert_eq!(desk.next_batch(100).len(), IN_FLIGHT);
+    }
+    assert!(is_busy(&mut desk));
+}
+
+#[test]
 fn r10_what_is_ordered_frees_its_place() {
     let mut desk = Desk::new();
     desk.take_all(&[(0, 1), (0, 2), (1, 1)]);

@@ -1,0 +1,79 @@
+//! When the primary proposes, and how much.
+
+use crate::cluster::{Cluster, MS};
+use pbft_message::*;
+use pbft_protocol::agreement::*;
+
+fn last_proposed(cluster: &Cluster) -> Option<SequenceNumber> {
+    let proposals = cluster.sent.iter().filter_map(|(_, _, message)| match message {
+        Message::PrePrepare { header, .. } => Some(header.sequence),
+        _ => None,
+    });
+    proposals.max()
+}
+
+fn submit(cluster: &mut Cluster, count: usize) {
+    for number in 0..count {
+        cluster.submit(0, &format!("{number}")).unwrap();
+    }
+}
+
+/// The third batch has 128 requests and has just been proposed; 130 would be full.
+fn with_a_large_batch_in_flight() -> Cluster {
+    let mut cluster =
+        Cluster::with_limits(4, Parameters::default(), Limits { batch_requests: 130, pipeline: 2, ..Limits::default() });
+    submit(&mut cluster, 130);
+    cluster.run_until(50, |cluster| cluster.served(0) == 2);
+    assert_eq!(last_proposed(&cluster), Some(SequenceNumber(3)));
+    cluster
+}
+
+#[test]
+fn requests_that_come_while_batches_are_in_flight_share_a_batch() {
+    let mut cluster = Cluster::new(4);
+    submit(&mut cluster, 50);
+    cluster.run(50);
+    assert!(cluster.all_served(50));
+    assert_eq!(cluster.replica(0).executed(), SequenceNumber(3), "two lone requests, then one batch of all the others");
+}
+
+#[test]
+fn r19_large_batches_fill_the_pipeline_and_go_no_further() {
+    let limits = Limits { batch_requests: 8, pipeline: 4, ..Limits::default() };
+    let mut cluster = Cluster::with_limits(4, Parameters::default(), limits);
+    submit(&mut cluster, 50);
+    assert_eq!(last_proposed(&cluster), Some(SequenceNumber(4)), "two lone requests, a quarter of a batch, and a full one");
+    cluster.run(50);
+    assert!(cluster.all_served(50));
+    assert_eq!(cluster.replica(0).executed(), SequenceNumber(9), "five batches more for the other 38");
+}
+
+#[test]
+fn requests_gather_behind_a_large_batch_until_it_is_committed() {
+    let mut cluster = with_a_large_batch_in_flight();
+    submit(&mut cluster, 10);
+    assert_eq!(last_proposed(&cluster), Some(SequenceNumber(3)));
+    cluster.run_until(11, |cluster| cluster.served(0) == 130);
+    assert_eq!(last_proposed(&cluster), Some(SequenceNumber(4)));
+}
+
+#[test]
+fn a_full_batch_gathers_no_longer() {
+    let mut cluster = with_a_large_batch_in_flight();
+    submit(&mut cluster, 129);
+    assert_eq!(last_proposed(&cluster), Some(SequenceNumber(3)));
+    submit(&mut cluster, 1);
+    assert_eq!(last_proposed(&cluster), Some(SequenceNumber(4)));
+}
+
+#[test]
+fn requests_do_not_wait_for_backups_that_are_far_away() {
+    let mut cluster = with_a_large_batch_in_flight();
+    cluster.delay = Box::new(|_, _, _| MS * 200);
+    // A fifth of the time-out, times 128 of 130.
+    for (milliseconds, last) in [(96, 3), (3, 4)] {
+        cluster.run(milliseconds);
+        submit(&mut cluster, 1);
+        assert_eq!(last_proposed(&cluster), Some(SequenceNumber(last)));
+    }
+}
