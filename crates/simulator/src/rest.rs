@@ -141,10 +141,6 @@ impl World {
             self.checker.expect(forgets.is_none(), Invariant::ClientsAreKnown, || {
                 format!("replica {} says of an executed request: {forgets:?}", process.id)
             });
-            let (connect, authorised) = (&running.authorised, running.execution.authorised());
-            self.checker.expect(*connect == authorised, Invariant::ClientsAreKnown, || {
-                format!("replica {} lets {connect:?} connect, and its state authorises {authorised:?}", process.id)
-            });
         }
     }
 

@@ -58,6 +58,7 @@ pub fn guarded(seed: u64, world: &mut World, live: impl FnOnce(&mut World)) -> O
 }
 
 pub fn live(world: &mut World) {
+    world.checker.check_limits();
     begin(world);
     world.endure(world.plan.safety);
     world.heal();
@@ -107,6 +108,10 @@ impl World {
         for process in &self.processes {
             if let (true, Some(running)) = (process.correct, &process.running) {
                 self.checker.inspect(process.id.0, &running.replica);
+                let (connect, authorised) = (&running.authorised, running.execution.authorised());
+                self.checker.expect(*connect == authorised, Invariant::ClientsAreKnown, || {
+                    format!("replica {} lets {connect:?} connect, and its state authorises {authorised:?}", process.id)
+                });
                 let (least, most) = self.timeouts(&[process.id.0]);
                 let timeout = running.replica.progress().timeout;
                 self.checker.expect((least..=most).contains(&timeout), Invariant::TimeOutsFit, || {

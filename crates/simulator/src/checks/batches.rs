@@ -1,7 +1,9 @@
 //! Which bodies may be ordered at all (R4), read by the checker's own eyes.
 
 use super::checker::Checker;
-use pbft_message::{Blob, Request, Signed, batch_digest, codec};
+use super::invariant::Invariant;
+use crate::cluster::client_key;
+use pbft_message::{Blob, Blobs, ClientId, Proposal, Request, Signed, Timestamp, batch_digest, codec};
 
 /// A signature with its length.
 const SIGNATURE: usize = 72;
@@ -19,6 +21,34 @@ impl Checker {
         let sound = self.judge(body);
         self.seen.sound.insert(digest, sound);
         sound
+    }
+
+    /// Bodies at each limit, and just beyond it. Liars are too seldom primary to try them all.
+    pub fn check_limits(&mut self) {
+        let (limits, key) = (&self.genesis.parameters, client_key(0));
+        let signed = |operations: &[Vec<u8>]| {
+            let request = Request { client: ClientId(key.public()), timestamp: Timestamp(1), operations: Blobs::new(operations) };
+            self.authenticator.sign_request(request, &key)
+        };
+        let body = |requests: Vec<Signed<Request>>| Blob::from(codec::encode(&(0_u64, requests)));
+        let least = codec::encoded_size(&signed(&[vec![]]));
+        let of_size = |bytes: usize| signed(&[vec![0; bytes - least]]);
+        let (room, part) = (limits.max_batch_bytes - body(vec![]).len(), limits.max_request_bytes / 2);
+        let filling = vec![of_size(part); room / part - 1];
+        let mut cases = vec![("no request", vec![], false), ("no operation", vec![signed(&[])], false)];
+        for (more, is_valid) in [(0, true), (1, false)] {
+            cases.extend([
+                ("many operations", vec![signed(&vec![vec![]; limits.max_operations + more])], is_valid),
+                ("a large request", vec![of_size(limits.max_request_bytes + more)], is_valid),
+                ("many bytes", [filling.clone(), vec![of_size(part + room % part + more)]].concat(), is_valid),
+            ]);
+        }
+        for (what, requests, is_valid) in cases {
+            let is_taken = matches!(self.authenticator.verify_body(body(requests)), Proposal::Valid(_));
+            self.expect(is_taken == is_valid, Invariant::LimitsAreExact, || {
+                format!("a batch with {what} is {}", if is_taken { "valid beyond the limit" } else { "invalid within the limit" })
+            });
+        }
     }
 
     fn judge(&self, body: &Blob) -> bool {

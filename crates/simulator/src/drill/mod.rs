@@ -111,7 +111,9 @@ impl World {
         }
         let mut drills = Drill::ALL;
         self.random.shuffle(&mut drills);
-        for drill in drills.into_iter().take(DRILLS) {
+        // It is only possible while time-outs have not grown, and most of the others make them grow.
+        let first = self.random.percent(50).then_some(Drill::PassedOver);
+        for drill in first.into_iter().chain(drills.into_iter().take(DRILLS)) {
             if !self.is_sound() || self.checker.violation().is_some() {
                 return;
             }

@@ -159,13 +159,14 @@ impl World {
         if !self.expect_left(view, primary, self.now + most + SOON) {
             return;
         }
+        self.confine(client, &self.backups_of(primary));
         self.ask_one(client);
         self.expect_answer(client, self.now + RETRY * 2, "after the primary was cut off");
-        self.withhold(move |to, message| to == primary && matches!(message, Message::NewView(_) | Message::ViewChange(_)));
+        self.withhold(move |to, message| to == primary && !matches!(message, Message::Committed { .. }));
         self.network.join_all();
         self.run_until(self.now + RESENT);
-        self.confine(client, &[primary]);
-        self.ask_one(client);
+        // The client knows of the new view, and would ask its primary alone.
+        self.submit_to_all(client);
         self.run_until(self.now + SOON / 4);
     }
 
@@ -173,8 +174,8 @@ impl World {
     pub(super) fn held_proposals(&mut self) {
         let (view, primary, client) = (self.view_of(0), self.primary(), self.honest_client());
         let backups = self.backups_of(primary);
-        // What it holds them for is a while only where time-outs are short; and how long a large batch was on its way is not known.
-        if self.timeouts(&backups).1 > self.plan.timing.base_timeout * 2 || self.one_fills_a_batch() {
+        // What it holds them for is a while only where time-outs are short.
+        if self.timeouts(&backups).1 > self.plan.timing.base_timeout * 2 {
             return;
         }
         let context = Context {
@@ -212,6 +213,9 @@ impl World {
         let (other, name) = ((one + 1) % honest, self.clients[one as usize].name);
         self.confine(one, &backups);
         for _ in 0..A_HABIT {
+            if self.highest_view() > view {
+                break;
+            }
             self.withhold(move |to, message| to == primary && matches!(message, Message::Request(of) if of.client == name));
             self.submit_to_all(one);
             let (reminded, latest) = (self.now + least * 9 / 20, self.now + least);
