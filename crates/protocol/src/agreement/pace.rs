@@ -229,12 +229,11 @@ impl Replica {
         });
         // The primary is excused for that one: another may tell more.
         self.pace.probe.take_if(|probe| probe.others >= many);
-        if large {
-            // It may have been long on its way.
-            self.pace.idle_since = None;
-        }
-        if passed_over || was_held {
-            self.judge(true);
+        // It may have been long on its way: the idle time before it is judged here, with that in mind.
+        let ends_idle_time = large && self.pace.idle_since.take().is_some();
+        let wasted = passed_over || was_held;
+        if wasted || ends_idle_time {
+            self.judge(wasted);
         }
         // Where execution lags, or something is always in flight, no idle moment comes to do this.
         let pause = patience.checked_div(AGREEMENTS).unwrap_or_default();

@@ -77,6 +77,19 @@ fn r18_a_large_batch_excuses_the_time_that_its_bytes_take_and_no_more() {
 }
 
 #[test]
+fn r18_large_batches_in_time_count_for_their_primary() {
+    let parameters = Parameters { checkpoint_interval: 64, log_window: 256, ..Parameters::default() };
+    let mut cluster = Cluster::with_limits(4, parameters, Limits { batch_requests: 4, ..Limits::default() });
+    for round in 0..60 {
+        let held = if round % 5 == 0 { MS * 150 } else { MS };
+        cluster.delay = Box::new(move |_, _, message| if message.name() == "pre-prepare" { held } else { MS });
+        cluster.submit_to_all("measured");
+        cluster.run(200);
+    }
+    assert!(is_first_view(&cluster), "{:?}", cluster.events);
+}
+
+#[test]
 fn r18_a_primary_that_lets_one_client_wait_while_it_serves_another_is_replaced() {
     // The backups know of the favoured client's requests too, or do not; batches have room for another one, or are full; the
     // favoured client waits as well, or does not.
