@@ -41,6 +41,8 @@ pub struct Intake {
     /// For view-changes and new-views. They are sent until all have them, and repeat each other's certificates: thousands of
     /// signatures in a large cluster, each of which is verified once (R11).
     pub views: Authenticator,
+    /// For requests, which every backup passes on (R2). Apart, or they would push out what a view change needs.
+    pub relays: Authenticator,
     pub replicas: BTreeMap<PublicKey, ReplicaId>,
     pub core_replicas: Sender<ForCore>,
     pub core_clients: Sender<ForCore>,
@@ -180,8 +182,7 @@ impl Intake {
         }
         let (connections, messages): (Vec<_>, Vec<_>) = messages.into_iter().unzip();
         let senders: Vec<ReplicaId> = messages.iter().map(|(from, _)| *from).collect();
-        let concerns_views = messages.iter().any(|(_, message)| concerns_views(message));
-        let authenticator = if concerns_views { &self.views } else { &self.authenticator };
+        let authenticator = self.authenticator_for(&messages);
         let verified = self.share(messages, cpu, |part| authenticator.verify_messages(part));
         self.meters().verified.add("message", verified.iter().filter(|result| result.is_ok()).count() as u64);
         for (((connection, size), from), result) in connections.into_iter().zip(senders).zip(verified) {
@@ -205,6 +206,13 @@ impl Intake {
             }
         }
         true
+    }
+
+    fn authenticator_for(&self, messages: &[(ReplicaId, Message)]) -> &Authenticator {
+        if messages.iter().any(|(_, message)| concerns_views(message)) {
+            return &self.views;
+        }
+        if messages.iter().any(|(_, message)| matches!(message, Message::Request(_))) { &self.relays } else { &self.authenticator }
     }
 
     /// A full queue loses the message: state transfer asks again.

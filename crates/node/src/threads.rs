@@ -181,6 +181,7 @@ pub fn start<S: Service>(
     let batches_of_one = max_batch_bytes.saturating_mul(home.config.limits.pipeline.saturating_add(1) as usize);
     let intake = Intake {
         authenticator,
+        relays: Authenticator::with_memory(home.genesis.clone(), signatures),
         views: Authenticator::with_memory(home.genesis.clone(), signatures),
         replicas,
         core_replicas: for_core_replicas,

@@ -93,6 +93,7 @@ impl Rig {
         let ((core_replicas, core), (core_clients, _clients), (executor, questions)) = (bounded(4096), bounded(4096), bounded(64));
         let intake = Intake {
             authenticator,
+            relays: Authenticator::with_memory(genesis.clone(), 1000),
             views: Authenticator::with_memory(genesis.clone(), 1000),
             replicas: genesis.transport_keys().map(|(id, key)| (key, id)).collect(),
             core_replicas,

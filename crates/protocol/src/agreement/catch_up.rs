@@ -217,12 +217,28 @@ impl Replica {
             return;
         }
         if self.active {
-            if let Some(new_view) = &self.view_changes.current {
-                self.output.at_once(Action::Send(from, Message::NewView((**new_view).clone())));
-            }
-        } else if let Some(own) = self.view_changes.received.get(&self.id()).filter(|own| own.view == self.view) {
+            return self.send_new_view(from);
+        }
+        let own = self.view_changes.received.get(&self.id()).filter(|own| own.view == self.view);
+        // A large one is left to the timer that repeats it.
+        if let Some(own) = own.filter(|own| self.pause_for(own.size()).is_zero()) {
             self.output.at_once(Action::Send(from, Message::ViewChange((**own).clone())));
         }
+    }
+
+    fn send_new_view(&mut self, to: ReplicaId) {
+        let Some(new_view) = &self.view_changes.current else { return };
+        let (now, pause) = (self.now.monotonic, self.pause_for(new_view.size()));
+        let Some(peer) = self.peers.get_mut(&to).filter(|peer| peer.new_view_until <= now) else { return };
+        peer.new_view_until = now.saturating_add(pause);
+        self.output.at_once(Action::Send(to, Message::NewView((**new_view).clone())));
+    }
+
+    /// How much longer than a status period it takes that all send so many bytes to one, up to half of the time-out. Copies of
+    /// view-changes and new-views that come sooner keep a large cluster from ever entering a view (R23).
+    pub(super) fn pause_for(&self, bytes: usize) -> Duration {
+        let time = time_for(bytes.saturating_mul(self.peers.len())).saturating_sub(self.config.timing.status);
+        time.min(self.timeout().checked_div(2).unwrap_or_default())
     }
 
     fn answer_checkpoint(&mut self, from: ReplicaId, status: &Status) {

@@ -239,10 +239,27 @@ impl Replica {
         let taken = self.requests.take(request.clone(), self.config.authenticator.domain(), now.monotonic, watch, false)?;
         match taken {
             Taken::Ordered => self.output.at_once(Action::Answer(client, timestamp)),
-            Taken::Watched => self.output.at_once(Action::Broadcast(Message::Request(request.into_inner()))),
+            Taken::Watched => self.relay(request.into_inner()),
             Taken::Waiting => {}
         }
         Ok(())
+    }
+
+    /// Other backups need only what their timers would run for, a client's lowest request (R2, R10). To pass each on to all would take
+    /// n² messages a request, just when the cluster is so busy that clients ask everybody.
+    fn relay(&mut self, request: Signed<Request>) {
+        if self.requests.came_directly(request.client, request.timestamp) {
+            self.output.at_once(Action::Broadcast(Message::Request(request)));
+        } else if self.active {
+            self.output.at_once(Action::Send(self.primary(), Message::Request(request)));
+        }
+    }
+
+    fn relay_advanced(&mut self) {
+        let leads = self.leads();
+        for request in self.requests.take_advanced().into_iter().filter(|_| !leads) {
+            self.output.at_once(Action::Broadcast(Message::Request(request.into_inner())));
+        }
     }
 
     /// A request that another replica passed on: watched too, but not passed on again (R2).
@@ -352,6 +369,7 @@ impl Replica {
     /// What is to be done since the last call.
     pub fn poll_effects(&mut self) -> Effects {
         self.propose();
+        self.relay_advanced();
         self.watch_pace();
         self.timers.set_at_most(Timer::Status, self.now.monotonic.saturating_add(self.status_period()));
         let (base, adopt) = self.change_base();

@@ -114,6 +114,9 @@ impl Replica {
         self.dispatch();
         self.relay_waiting();
         let now = self.now.monotonic;
+        // Whoever lacks it may wait for it no longer than the base time-out, however long this replica's is.
+        let pause = self.pause_for(new_view.size()).min(self.config.timing.base_timeout.checked_div(4).unwrap_or_default());
+        self.peers.values_mut().for_each(|peer| peer.new_view_until = now.saturating_add(pause));
         for timer in [Timer::NewView, Timer::Resend, Timer::CatchUp, Timer::Reproposed] {
             self.timers.clear(timer);
         }

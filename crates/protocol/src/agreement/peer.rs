@@ -13,6 +13,8 @@ pub(super) struct Peer {
     pub served: (SequenceNumber, Duration),
     /// Until when proposals that it was sent again may be on their way.
     pub proposals_until: Duration,
+    /// Until when the new-view may be on its way to it, from this replica or from the primary.
+    pub new_view_until: Duration,
     /// Its highest votes, for when it comes back from its disk (R16).
     pub votes: Votes,
 }

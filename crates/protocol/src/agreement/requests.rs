@@ -29,6 +29,8 @@ pub(super) struct Requests {
     unproposed: usize,
     /// Since when each client's lowest watched request is watched (R10).
     watched: BTreeSet<(Duration, ClientId)>,
+    /// Clients of which a direct request is discharged: the next one may have to be passed on to all (R2).
+    advanced: BTreeSet<ClientId>,
     count: usize,
     bytes: usize,
     limits: Bounds,
@@ -47,6 +49,8 @@ struct Bounds {
 struct Waiting {
     requests: BTreeMap<Timestamp, Pending>,
     unproposed: BTreeSet<Timestamp>,
+    /// Those that are watched because the client itself sent them, and whether each was passed on to all.
+    direct: BTreeMap<Timestamp, bool>,
     /// The lowest watched request, and since when it has been the lowest (R10).
     lowest_watched: Option<(Timestamp, Duration)>,
     /// The watched request that was sent to the primary again, and when.
@@ -98,6 +102,7 @@ impl Requests {
             turn: VecDeque::new(),
             unproposed: 0,
             watched: BTreeSet::new(),
+            advanced: BTreeSet::new(),
             count: 0,
             bytes: 0,
             limits: Bounds { per_client, count, bytes },
@@ -181,6 +186,25 @@ impl Requests {
             return Ok(Taken::Watched);
         }
         Ok(Taken::Waiting)
+    }
+
+    /// A request that waits came from the client itself. Whether it is the lowest that did.
+    pub fn came_directly(&mut self, client: ClientId, timestamp: Timestamp) -> bool {
+        let Some(waiting) = self.waiting.get_mut(&client) else { return false };
+        let is_lowest = waiting.direct.range(..timestamp).next().is_none();
+        waiting.direct.insert(timestamp, is_lowest);
+        is_lowest
+    }
+
+    /// The direct requests that have become their clients' lowest, each once.
+    pub fn take_advanced(&mut self) -> Vec<Verified<Signed<Request>>> {
+        let lowest = |client| {
+            let waiting = self.waiting.get_mut(&client)?;
+            let (timestamp, is_passed_on) = waiting.direct.iter_mut().next().filter(|(_, is_passed_on)| !**is_passed_on)?;
+            *is_passed_on = true;
+            waiting.requests.get(timestamp).map(|pending| pending.request.clone())
+        };
+        std::mem::take(&mut self.advanced).into_iter().filter_map(lowest).collect()
     }
 
     /// Takes out of the queue what fits a batch, one request of each client in turn. They stay known until ordered.
@@ -295,6 +319,9 @@ impl Requests {
             if waiting.unproposed.is_empty() {
                 self.turn.retain(|other| *other != client);
             }
+        }
+        if waiting.direct.remove(&timestamp).is_some() {
+            self.advanced.insert(client);
         }
         if waiting.lowest_watched.is_some_and(|(lowest, _)| lowest == timestamp) {
             self.watch_lowest(client, now);

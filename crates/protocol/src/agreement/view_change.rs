@@ -128,7 +128,9 @@ impl Replica {
             .checked_rem(8)
             .unwrap_or(0);
         let jitter = resend.checked_div(32).unwrap_or_default().saturating_mul(u32::try_from(spread).unwrap_or(0));
-        self.now.monotonic.saturating_add(resend).saturating_add(jitter)
+        let own = self.view_changes.own.as_ref().or(self.view_changes.received.get(&self.id())).filter(|_| !self.active);
+        let pause = self.pause_for(own.map_or(0, |own| own.size()));
+        self.now.monotonic.saturating_add(resend).saturating_add(jitter).saturating_add(pause)
     }
 
     /// Whether this suspicion would be news to the others.

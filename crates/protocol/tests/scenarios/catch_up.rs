@@ -91,6 +91,29 @@ fn r23_a_committed_batch_is_not_served_again_while_it_may_be_on_its_way() {
     assert_eq!(served, once);
 }
 
+#[test]
+fn r23_large_view_changes_and_new_views_are_not_sent_again_with_every_status() {
+    let mut cluster = Cluster::with(10, Parameters { checkpoint_interval: 128, log_window: 256, ..Parameters::default() });
+    for number in 0..70 {
+        cluster.submit(0, &format!("{number}")).unwrap();
+        cluster.run(10);
+    }
+    let copies = |cluster: &Cluster, link: (u32, u32), name| {
+        cluster.sent.iter().filter(|(from, to, message)| (*from, *to) == link && message.name() == name).count()
+    };
+    cluster.lie =
+        Box::new(|from, to, message| if (from, to, message.name()) == (1, 9, "new-view") { vec![] } else { vec![message] });
+    cluster.delay = Box::new(|_, _, message| if message.name() == "view-change" { MS * 220 } else { MS });
+    cluster.crash(0);
+    cluster.run_until(2_000, |cluster| cluster.replica(2).view() == View(1) && cluster.replica(2).is_active());
+    assert_eq!(copies(&cluster, (2, 3), "view-change"), 1);
+    cluster.run(120);
+    assert_eq!(copies(&cluster, (2, 9), "new-view"), 0, "the primary's may be on its way");
+    cluster.run(120);
+    assert_eq!(copies(&cluster, (2, 9), "new-view"), 1);
+    assert!(cluster.replica(9).is_active() && cluster.replica(9).view() == View(1), "{}", cluster.describe());
+}
+
 /// It would drop them, and they would count as served.
 #[test]
 fn r23_a_replica_that_still_asks_what_it_signed_is_sent_no_batches() {

@@ -493,3 +493,42 @@ fn r10_a_primary_that_dies_right_after_its_new_view_is_left_without_requests() {
     cluster.crash(0);
     cluster.run_until(5_000, |cluster| cluster.views().iter().all(|view| *view >= 2));
 }
+
+#[test]
+fn r02_other_backups_get_one_request_of_a_client_at_a_time_and_yet_none_can_be_left_out() {
+    let mut cluster = Cluster::new(4);
+    let requests = [1, 2, 3].map(|timestamp| cluster.request_at(0, timestamp, "to one backup"));
+    let timestamp = |message: &Message| if let Message::Request(request) = message { Some(request.timestamp.0) } else { None };
+    let passed_on = |cluster: &Cluster, receiver| -> Vec<u64> {
+        cluster
+            .sent
+            .iter()
+            .filter(|(from, to, _)| (*from, *to) == (2, receiver))
+            .filter_map(|(.., message)| timestamp(message))
+            .collect()
+    };
+    cluster.lie = Box::new(move |_, to, message| if to == 0 && timestamp(&message) == Some(3) { vec![] } else { vec![message] });
+    for request in requests {
+        cluster.with_replica(2, |replica, now| replica.handle_request(now, request)).unwrap().unwrap();
+    }
+    assert_eq!((passed_on(&cluster, 0), passed_on(&cluster, 3)), (vec![1, 2], vec![1]));
+    cluster.run(50);
+    assert_eq!(passed_on(&cluster, 3), [1, 2, 3]);
+    cluster.run(700);
+    assert!(cluster.all_served(3), "{}", cluster.describe());
+    assert_eq!(cluster.views(), [1; 4]);
+}
+
+#[test]
+fn r19_a_request_that_becomes_the_lowest_again_and_again_is_passed_on_to_all_once() {
+    let mut cluster = Cluster::new(4);
+    let is_parked = |message: &Message| matches!(message, Message::Request(request) if request.timestamp == Timestamp(100));
+    cluster.lie = Box::new(move |_, to, message| if to == 0 && is_parked(&message) { vec![] } else { vec![message] });
+    for timestamp in [100, 1, 2, 3] {
+        let request = cluster.request_at(0, timestamp, "to one backup");
+        cluster.with_replica(2, |replica, now| replica.handle_request(now, request)).unwrap().unwrap();
+        cluster.run(20);
+    }
+    assert!(cluster.all_served(3));
+    assert_eq!(cluster.sent.iter().filter(|(_, to, message)| *to == 3 && is_parked(message)).count(), 1);
+}

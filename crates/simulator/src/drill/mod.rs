@@ -30,6 +30,8 @@ enum Drill {
     LostRelay,
     /// The same, and the next primary does not get it either, before it is the primary.
     RelayToTheNext,
+    /// A client reaches one backup only, and the primary gets only the first of its two requests.
+    SecondLeftOut,
     /// The primary gets no request, and a client sends one after the other.
     Neglected,
     /// The primary is cut off, or goes on without being heard.
@@ -75,10 +77,11 @@ enum Drill {
 }
 
 impl Drill {
-    const ALL: [Self; 24] = [
+    const ALL: [Self; 25] = [
         Self::OnePath,
         Self::LostRelay,
         Self::RelayToTheNext,
+        Self::SecondLeftOut,
         Self::Neglected,
         Self::LostPrimaries,
         Self::Boaster,
@@ -129,6 +132,7 @@ impl World {
             Drill::OnePath => self.one_path(),
             Drill::LostRelay => self.lost_relay(),
             Drill::RelayToTheNext => self.relay_to_the_next(),
+            Drill::SecondLeftOut => self.second_left_out(),
             Drill::Neglected => self.neglected(),
             Drill::LostPrimaries => self.lost_primaries(),
             Drill::Boaster => self.boaster(),

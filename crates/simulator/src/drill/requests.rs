@@ -4,6 +4,7 @@ use super::{RESENT, RETRY, SOON};
 use crate::checks::Invariant;
 use crate::world::World;
 use pbft_message::Message;
+use std::cell::OnceCell;
 use std::time::Duration;
 
 /// Of a client that a primary neglects.
@@ -17,6 +18,26 @@ impl World {
         // At half of its time the backup would remind the primary of it anyway.
         self.expect_answer(client, self.now + RETRY + Duration::from_millis(100), "that reached one backup");
         self.expect_no_press(before, "a client reached one backup only");
+    }
+
+    /// The other backups learn of the second when the first is ordered, and all leave the primary (R2).
+    pub(super) fn second_left_out(&mut self) {
+        if self.plan.value_bytes > 0 {
+            return;
+        }
+        let (view, primary, backups, client) = (self.view_of(0), self.primary(), self.backups(), self.honest_client());
+        let most = self.timeouts(&backups).1;
+        let first = OnceCell::new();
+        self.withhold(move |to, message| {
+            to == primary
+                && matches!(message, Message::Request(request) if *first.get_or_init(|| request.timestamp) != request.timestamp)
+        });
+        self.confine(client, &backups[..1]);
+        self.submit_to_all(client);
+        // Its clock makes its timestamps.
+        self.run_until(self.now + Duration::from_micros(1));
+        self.submit_to_all(client);
+        self.expect_left(view, primary, self.now + most + SOON * 2);
     }
 
     pub(super) fn lost_relay(&mut self) {
