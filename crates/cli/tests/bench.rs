@@ -115,6 +115,7 @@ fn wrong_use_is_refused() {
         (&["--rate", "0"], "greater than 0"),
         (&["--plot", "x.svg"], "--sweep"),
         (&["--home", "x", "--clients", "2"], "cannot be used with"),
+        (&["--rate", "200", "--plot", "x.svg"], "cannot be used with"),
         (&["--durability", "none"], "sync"),
     ] {
         let ended = bench(arguments);

@@ -66,6 +66,7 @@ fn wrong_use_is_refused_with_what_there_is() {
         (&["--seed", "1", "--seeds", "2"], &["cannot be used with"]),
         (&["--time", "0s"], &["longer than 0"]),
         (&["--seeds", "0"], &["0 is not in 1.."]),
+        (&["--twins", "0"], &["0 is not in 1.."]),
         (&["--threads", "0"], &["zero"]),
     ] {
         let ended = pbft(&[&["sim", "-o", "json"], arguments].concat());

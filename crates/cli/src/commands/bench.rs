@@ -71,8 +71,8 @@ pub struct Bench {
     /// Measure with 1, 2, 4 and so on operations in flight, up to --in-flight.
     #[arg(long, conflicts_with = "rate")]
     sweep: bool,
-    /// An SVG file for the curve of latency over throughput.
-    #[arg(long, value_name = "FILE", requires = "sweep")]
+    /// With --sweep: an SVG file for the curve of latency over throughput.
+    #[arg(long, value_name = "FILE", requires = "sweep", conflicts_with = "rate")]
     plot: Option<PathBuf>,
     /// Measure only what this machine can do at most: signatures, hashes, fsyncs, QUIC.
     #[arg(long, conflicts_with_all = ["home", "sweep", "rate", "byzantine"])]

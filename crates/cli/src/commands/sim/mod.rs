@@ -54,6 +54,7 @@ pub struct Sim {
     /// Instead of seeds: so many Twins scenarios, from --seed-start on. One or two replicas run as two honest processes
     /// with one key, and the network splits in enumerated ways.
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["seed", "seeds", "replicas", "byzantine", "faults", "requests"])]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     twins: Option<u64>,
     /// How many replicas; from 4 to 10, as the seed decides, if it is not given.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(4..=100))]
