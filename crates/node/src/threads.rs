@@ -136,7 +136,7 @@ pub fn start<S: Service>(
     let (wake, nudged) = Wake::new();
     let others: Vec<ReplicaId> = home.genesis.replica_ids().filter(|id| *id != home.config.replica).collect();
 
-    let policy = SnapshotPolicy { journal_bytes: home.config.limits.journal_bytes };
+    let policy = SnapshotPolicy::new(home.config.limits.journal_bytes, home.config.replica, home.genesis.replica_count());
     let failure = fail.clone();
     let on_failure = move |error| drop(failure.try_send(error));
     let (snapshots, snapshot_thread) =

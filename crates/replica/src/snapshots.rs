@@ -1,21 +1,30 @@
-use pbft_message::StableCertificate;
+use pbft_message::{ReplicaId, StableCertificate};
 use pbft_protocol::agreement::Record;
 use pbft_protocol::execution::FrozenState;
 use pbft_storage::{Disk, Snapshot, SnapshotError, Snapshots};
 use std::collections::BTreeSet;
 
-/// When a snapshot is due: when the journal has grown by as much as the last snapshot was large, and at least by the
-/// configured bytes. So the disk is bounded, and each byte is written about twice.
+/// When a snapshot is due: when the journal has grown by as much as the last snapshot was large, and, but for the first,
+/// by the configured bytes. So the disk is bounded, and each byte is written about twice.
 #[derive(Clone, Copy, Debug)]
 pub struct SnapshotPolicy {
     /// The least bytes of journal between two snapshots.
-    pub journal_bytes: u64,
+    journal_bytes: u64,
+    /// The bytes before the first one since the start.
+    first_bytes: u64,
 }
 
 impl SnapshotPolicy {
+    /// For one of so many replicas. Their journals grow alike, so each saves its first snapshot at another point: then their disks
+    /// are seldom busy at once.
+    pub fn new(journal_bytes: u64, replica: ReplicaId, replicas: usize) -> Self {
+        let earlier = journal_bytes.checked_div(replicas as u64).unwrap_or(0).saturating_mul(replica.0.into());
+        Self { journal_bytes, first_bytes: journal_bytes.saturating_sub(earlier) }
+    }
+
     /// Whether to save a stable state now; `last_size` in bytes, 0 for none.
     pub fn is_due(&self, journal_bytes: u64, last_size: u64) -> bool {
-        journal_bytes >= self.journal_bytes.max(last_size)
+        journal_bytes >= if last_size == 0 { self.first_bytes } else { self.journal_bytes.max(last_size) }
     }
 }
 
@@ -128,10 +137,19 @@ mod tests {
 
     #[test]
     fn r09_a_snapshot_is_due_when_the_journal_has_grown_by_the_last_one_and_by_the_least() {
-        let policy = SnapshotPolicy { journal_bytes: 64 };
+        let policy = SnapshotPolicy::new(64, ReplicaId(0), 4);
         assert_eq!([63, 64].map(|journal| policy.is_due(journal, 0)), [false, true]);
         assert_eq!([63, 64].map(|journal| policy.is_due(journal, 10)), [false, true]);
         assert_eq!([64, 999, 1000].map(|journal| policy.is_due(journal, 1000)), [false, false, true]);
+    }
+
+    #[test]
+    fn replicas_save_their_snapshots_in_turn() {
+        let due_at = |last_size| {
+            let policies = [0, 1, 2, 3].map(|id| SnapshotPolicy::new(64, ReplicaId(id), 4));
+            policies.map(|policy| (0..99).find(|journal| policy.is_due(*journal, last_size)).unwrap())
+        };
+        assert_eq!((due_at(0), due_at(10)), ([64, 48, 32, 16], [64; 4]));
     }
 
     #[test]

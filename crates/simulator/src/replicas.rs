@@ -509,7 +509,7 @@ impl World {
                     }
                     return;
                 }
-                let policy = SnapshotPolicy { journal_bytes: self.plan.snapshot_bytes };
+                let policy = SnapshotPolicy::new(self.plan.snapshot_bytes, id, self.plan.replicas as usize);
                 let due = installed || policy.is_due(running.writer.bytes(), running.last_snapshot_bytes);
                 if !due || (running.saving.is_some() && !installed) {
                     return;

@@ -17,6 +17,7 @@ use frame::{Chain, Marks};
 use pbft_crypto::Digest;
 use recovery::{Recovered, Walk};
 use segment::Header;
+use std::ops::Range;
 
 /// The ordinary length of a segment in bytes: 16 MiB.
 pub const SEGMENT_SIZE: u64 = 16 << 20;
@@ -28,7 +29,7 @@ const PIECE: usize = 1 << 20;
 ///
 /// `create` once, together with the replica's key; `open` at every start, which passes on the live records. Then `commit` each
 /// group, and say what rests on it only after it returns. Now and then, when `bytes` has grown, `begin_base` writes the records
-/// that are still needed, and `adopt_base` removes what is older. After an error of the disk the process must end, but for `Full`.
+/// that are still needed, and `adopt_base` gives up what is older. After an error of the disk the process must end, but for `Full`.
 ///
 /// A sector is assumed to be written whole or not at all, as disks promise. Then a frame that a crash has torn is told from one
 /// that was acknowledged and damaged later, wherever the damage is, with one exception: where sectors of the very last frame
@@ -40,7 +41,8 @@ pub struct Journal<D> {
     /// The newest segment.
     segment: Header,
     file: String,
-    oldest: u64,
+    /// The segments before the base that are still to be removed. The base is at its end.
+    obsolete: Range<u64>,
     end: u64,
     marks: Marks,
     chain: Chain,
@@ -119,7 +121,7 @@ impl<D: Disk> Journal<D> {
             disk,
             segment: header,
             file: segment::name(1),
-            oldest: 1,
+            obsolete: 1..1,
             end: segment::HEADER as u64,
             marks: Marks::new(marker),
             chain,
@@ -173,9 +175,9 @@ impl<D: Disk> Journal<D> {
         }
         let Walk { marks, chain, end, bytes_since_base, sealed, .. } = walk;
         let (end, pending, prepared, poisoned) = (end as u64, None, 0, false);
-        let segment = newest;
+        let (segment, obsolete) = (newest, oldest..oldest);
         let journal =
-            Self { disk, segment, file, oldest, end, marks, chain, bytes_since_base, pending, sealed, prepared, poisoned };
+            Self { disk, segment, file, obsolete, end, marks, chain, bytes_since_base, pending, sealed, prepared, poisoned };
         Ok((journal, torn))
     }
 
@@ -186,13 +188,19 @@ impl<D: Disk> Journal<D> {
             return Ok(());
         }
         self.unless_poisoned(|journal| {
+            let before = journal.bytes_since_base;
             journal.write_frame(records)?;
+            journal.remove_in_step(before)?;
             journal.prepare_ahead()
         })
     }
 
-    /// Appends an empty frame, unless the last one is of no use to whoever would take damage for a torn tail.
+    /// Appends an empty frame, unless the last one is of no use to whoever would take damage for a torn tail. As nobody
+    /// waits, one obsolete segment goes too.
     pub fn seal(&mut self) -> Result<(), JournalError> {
+        if !self.obsolete.is_empty() {
+            self.unless_poisoned(|journal| journal.remove_obsolete(1))?;
+        }
         if self.sealed {
             return Ok(());
         }
@@ -286,7 +294,13 @@ impl<D: Disk> Journal<D> {
             return Ok(());
         }
         let file = segment::temporary_name(self.segment.number.saturating_add(1));
-        prewrite(&mut self.disk, &file, &mut self.prepared, size).map_err(JournalError::of_temporary)
+        match prewrite(&mut self.disk, &file, &mut self.prepared, size).map_err(JournalError::of_temporary) {
+            Err(JournalError::Full(_)) if !self.obsolete.is_empty() => {
+                self.remove_obsolete(1)?;
+                self.prepare(size)
+            }
+            prepared => prepared,
+        }
     }
 
     fn enter_segment(&mut self, header: Header, end: u64) -> Result<(), DiskError> {

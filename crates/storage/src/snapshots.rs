@@ -16,7 +16,7 @@ pub fn is_snapshot(file: &str) -> bool {
 }
 
 /// Between two syncs of a snapshot that is being written.
-const UNSYNCED_BYTES: usize = 16 << 20;
+const UNSYNCED_BYTES: usize = 2 << 20;
 /// Small chunks are written together, from so many bytes on: there are thousands.
 const GATHERED_BYTES: usize = 8 << 10;
 

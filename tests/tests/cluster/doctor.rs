@@ -175,7 +175,10 @@ async fn another_genesis_and_a_client_that_is_not_in_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_that_follow_without_voting() {
-    let (mut network, home) = healthy(&Plan::of(4).with_short_log()).await;
+    let mut plan = Plan::of(4).with_short_log();
+    // No snapshot: a replica that has saved the certified state would be repaired by that.
+    plan.limits.journal_bytes = 64 << 20;
+    let (mut network, home) = healthy(&plan).await;
     for number in 0..6 {
         put(&network, &format!("key {number}")).await;
     }

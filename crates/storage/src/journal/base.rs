@@ -3,10 +3,15 @@
 
 use super::segment::{self, Header};
 use super::{Journal, JournalError, frame};
-use crate::{Disk, DiskError};
+use crate::Disk;
 
 /// A base is written in frames of about this many bytes.
 pub(super) const BASE_FRAME: usize = 4 << 20;
+
+/// So many obsolete segments are removed while one is written.
+const REMOVALS: u64 = 4;
+/// And one after so many frames, however small they are.
+const FRAMES: u64 = 256;
 
 /// A base that is not adopted yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,8 +30,9 @@ impl<D: Disk> Journal<D> {
         self.unless_poisoned(|journal| journal.write_base(live))
     }
 
-    /// From now on the journal begins with the newest base: what is older is removed. No base, no effect. A crash at any moment
-    /// leaves all the records, or those from the base on. It takes no room.
+    /// From now on the journal begins with the newest base: what is older is obsolete. One such segment is removed at once, the others
+    /// as writing goes on. No base, no effect. A crash at any moment leaves all the records, or those from the base on. It takes
+    /// no room.
     pub fn adopt_base(&mut self) -> Result<(), JournalError> {
         self.unless_poisoned(Self::mark_base)
     }
@@ -61,15 +67,25 @@ impl<D: Disk> Journal<D> {
         self.disk.write_at(&file, 0, &header.encode())?;
         self.disk.sync(&file)?;
         self.bytes_since_base = self.bytes_since_base.saturating_sub(bytes);
-        Ok(self.remove_before(header.number)?)
+        // With all that the base before has left, or they could pile up.
+        let left = self.obsolete.clone().count();
+        self.obsolete.end = header.number;
+        self.remove_obsolete(left.saturating_add(1))
+    }
+
+    /// A removal may take as long as a hundred syncs, and votes wait behind it: all at once could outlast the time-out (R10).
+    /// `before`: what `bytes` counted before the last frame.
+    pub(super) fn remove_in_step(&mut self, before: u64) -> Result<(), JournalError> {
+        let step = self.segment.ordinary_size / REMOVALS;
+        let is_due = before.checked_div(step) != self.bytes_since_base.checked_div(step);
+        self.remove_obsolete(usize::from(is_due || self.chain.counter.is_multiple_of(FRAMES)))
     }
 
     /// Whether these removals are durable does not matter: `open` ignores and removes what is older than the newest base.
-    fn remove_before(&mut self, number: u64) -> Result<(), DiskError> {
-        for older in self.oldest..number {
-            self.disk.remove(&segment::name(older))?;
+    pub(super) fn remove_obsolete(&mut self, most: usize) -> Result<(), JournalError> {
+        for number in self.obsolete.by_ref().take(most) {
+            self.disk.remove(&segment::name(number))?;
         }
-        self.oldest = number;
         Ok(())
     }
 }

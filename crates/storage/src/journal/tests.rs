@@ -2,6 +2,7 @@
 
 mod damage;
 mod full;
+mod obsolete;
 mod torn;
 
 use super::base::{BASE_FRAME, base_groups};
@@ -25,7 +26,8 @@ impl<D: Disk> Journal<D> {
     /// Begins anew at once.
     fn rebase(&mut self, live: &[impl AsRef<[u8]>]) -> Result<(), JournalError> {
         self.begin_base(live)?;
-        self.adopt_base()
+        self.adopt_base()?;
+        self.remove_obsolete(usize::MAX)
     }
 }
 
@@ -203,7 +205,7 @@ fn reading_tells_each_record_with_its_place_and_changes_nothing() {
     (9..20).for_each(|commit| journal.commit(&group(commit)).unwrap());
     fail_after(&mut journal, 1);
     assert!(journal.commit(&[vec![8; 900]]).is_err());
-    let (file, offset, first, newest) = (journal.file.clone(), journal.end, journal.oldest, journal.segment.number);
+    let (file, offset, first, newest) = (journal.file.clone(), journal.end, journal.obsolete.start, journal.segment.number);
     let marks = journal.marks.clone();
     let mut disk = journal.into_disk();
     disk.crash(prefix(1));
@@ -377,7 +379,7 @@ fn r15_a_crash_at_any_operation_of_a_rebase_leaves_the_old_records_or_the_new_ba
                 found[which.unwrap_or_else(|| panic!("{records:?}"))] = true;
                 assert_eq!(torn, None);
                 let files = journal.disk_mut().list().unwrap();
-                assert_eq!(files, (journal.oldest..=journal.segment.number).map(segment::name).collect::<Vec<_>>());
+                assert_eq!(files, (journal.obsolete.start..=journal.segment.number).map(segment::name).collect::<Vec<_>>());
                 journal.rebase(&new).unwrap();
                 journal.commit(&group(9)).unwrap();
                 assert_eq!(after_crash(journal.into_disk(), |_| false).unwrap().0, [new.clone(), group(9)].concat());
@@ -401,6 +403,7 @@ fn what_is_written_between_a_base_and_its_adoption_is_kept_however_much_it_is() 
     assert!(newest > oldest + 3);
     journal.adopt_base().unwrap();
     journal.adopt_base().unwrap();
+    journal.remove_obsolete(usize::MAX).unwrap();
     let mut segments = journal.disk.list().unwrap();
     segments.retain(|file| segment::number(file).is_some());
     assert_eq!(segments, (oldest..=newest).map(segment::name).collect::<Vec<_>>());
