@@ -73,7 +73,7 @@ pub struct LimitsConfig {
     /// Bytes of batches held for agreement and for replicas that lag. The same at all replicas: a primary with more than
     /// twice as many as others may propose more than they have room for, and is then replaced.
     pub body_bytes: usize,
-    /// The journal begins anew at a snapshot once it has grown by this many bytes.
+    /// The journal begins anew at a snapshot once it has grown by this many bytes; sooner the first time, in turn.
     pub journal_bytes: u64,
     /// Bytes of state a second that are served to replicas that were away, together; at least 1 MiB. Less disturbs the
     /// cluster less, more brings them back sooner.

@@ -78,7 +78,7 @@ impl Limits {
     /// How many of them may be of settled batches, which only replicas that lag still ask for. Who lags by more fetches the
     /// state.
     pub(super) fn settled_bytes(&self) -> usize {
-        self.body_bytes / 8
+        self.body_bytes / 16
     }
 }
 
