@@ -1,4 +1,5 @@
-//! Agreement on a batch of a hundred requests: four replicas with all their signatures, no network, no disk, no service.
+//! Agreement on a batch of a hundred requests: the cores of four replicas, which sign their votes. No network, no disk, no service, and
+//! no verification, which would hide the rest: what is signed here is remembered as valid.
 
 #![allow(missing_docs, clippy::unwrap_used, clippy::arithmetic_side_effects, clippy::indexing_slicing)]
 
@@ -59,10 +60,10 @@ impl Cluster {
             operators: Vec::new(),
             clients: vec![client],
         };
-        let authenticator = Authenticator::new(Arc::new(genesis));
+        let authenticator = Authenticator::with_memory(Arc::new(genesis), 1024);
         let config = Config { authenticator: authenticator.clone(), timing: Timing::default(), limits: Limits::default() };
         let now = Now { wall: 1_700_000_000_000_000, ..Now::default() };
-        let signer = |id: u8| Signer::new(ReplicaId(id.into()), *authenticator.domain(), key(id));
+        let signer = |id: u8| authenticator.signer(ReplicaId(id.into()), key(id));
         let replicas = (0..REPLICAS).map(|id| Replica::new(config.clone(), signer(id), now)).collect();
         Self { authenticator, replicas, sent: VecDeque::new(), now, timestamp: 0 }
     }

@@ -259,7 +259,7 @@ impl Replica {
         let mut room = ANSWER_BYTES;
         let mut answers = Vec::new();
         let (mut served, mut sent) = (status.executed, 0_usize);
-        let settled = self.now.monotonic.saturating_sub(self.config.timing.status.checked_div(2).unwrap_or_default());
+        let settled = self.now.monotonic.saturating_sub(self.time_on_the_way());
         let from_here = self.not_served_lately(from, status.executed);
         for (sequence, committed) in self.ordering.committed_above(from_here).take(ANSWER_NUMBERS) {
             if has_bit(&status.committed, sequence, status.low_watermark) {
@@ -296,6 +296,14 @@ impl Replica {
         for answer in answers {
             self.output.at_once(Action::Send(from, answer));
         }
+    }
+
+    /// For so long a peer may lack a message that is not lost. Where agreement is slow, messages wait in queues: copies of them,
+    /// from all to all, would make it slower still. A quarter of the time-out at most: the rest is for repairing a loss (R23).
+    fn time_on_the_way(&self) -> Duration {
+        let least = self.config.timing.status.checked_div(2).unwrap_or_default();
+        let most = self.config.timing.base_timeout.checked_div(4).unwrap_or_default();
+        self.pace.agreement().saturating_mul(2).min(most).max(least)
     }
 
     /// What was sent to a peer lately is not sent again at once: the next answer goes on from there.

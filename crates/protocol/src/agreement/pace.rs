@@ -65,6 +65,11 @@ impl Pace {
         *self = Self { began: now, agreement: self.agreement, ..Self::default() };
     }
 
+    /// How long it takes lately from an accepted proposal to its commit.
+    pub const fn agreement(&self) -> Duration {
+        self.agreement
+    }
+
     fn agreed(&mut self, took: Duration) {
         self.agreement = self.agreement.saturating_mul(7).saturating_add(took).checked_div(8).unwrap_or_default();
     }

@@ -8,7 +8,7 @@ pub(super) const LARGE_BATCH: usize = 4;
 
 /// Behind a full batch in flight, requests gather for this part of the base time-out at most; behind a smaller one for less.
 const GATHERING: u32 = 5;
-/// Behind a batch of up to this part of a full one they do not gather.
+/// Behind a batch of up to this part of a full one they do not gather, where there are four replicas.
 const SMALL_BATCH: usize = 16;
 
 impl Replica {
@@ -63,20 +63,28 @@ impl Replica {
         next <= self.log.high() && self.ordering.committed(next).is_none()
     }
 
-    /// The backups are still verifying the many requests of the last batch. Another one would only wait behind it: it may as well
+    /// Under load a second batch would only wait at the backups behind the one that is in flight: it may as well
     /// grow here, until it is full. Not for long, for where replicas are far apart they are idle meanwhile. It takes no timer: votes
     /// and heartbeats have it looked at again.
     fn is_gathering(&self) -> bool {
         let last = self.view_changes.next_sequence.minus(1);
         let Some(slot) = self.log.slot(last).filter(|_| last > self.ordering.frontier) else { return false };
-        let Some(batch) = slot.accepted().and_then(|header| self.bodies.get(&header.digest)) else { return false };
+        // Those who were answered together ask again together: the first of them went at once, and says nothing of the load.
+        let load = self.requests_at(last).max(self.requests_at(last.minus(1)));
         let (requests, bytes) = self.requests.size_unproposed();
         let is_full = requests >= self.config.limits.batch_requests || bytes >= self.genesis().parameters.max_batch_bytes;
-        !is_full && self.now.monotonic < slot.accepted_at.saturating_add(self.time_to_gather(batch.requests().len()))
+        !is_full && self.now.monotonic < slot.accepted_at.saturating_add(self.time_to_gather(load))
     }
 
-    /// Behind so many requests in flight.
+    fn requests_at(&self, sequence: SequenceNumber) -> usize {
+        let header = self.log.slot(sequence).and_then(log::Slot::accepted);
+        header.and_then(|header| self.bodies.get(&header.digest)).map_or(0, |batch| batch.requests().len())
+    }
+
+    /// Behind so many requests. Longer in a larger cluster: each replica verifies the votes of all, so only batches that grow with
+    /// it keep the cost of a request from growing with its square.
     fn time_to_gather(&self, requests: usize) -> Duration {
+        let requests = requests.saturating_mul(self.genesis().max_faulty());
         let full = self.config.limits.batch_requests;
         if requests <= full.div_ceil(SMALL_BATCH) {
             return Duration::ZERO;

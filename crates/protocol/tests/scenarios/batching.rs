@@ -77,3 +77,24 @@ fn requests_do_not_wait_for_backups_that_are_far_away() {
         assert_eq!(last_proposed(&cluster), Some(SequenceNumber(last)));
     }
 }
+
+#[test]
+fn requests_gather_behind_the_first_one_that_follows_a_large_batch() {
+    let mut cluster = with_a_large_batch_in_flight();
+    cluster.run_until(11, |cluster| cluster.served(0) == 130);
+    submit(&mut cluster, 10);
+    assert_eq!(last_proposed(&cluster), Some(SequenceNumber(4)), "the first goes at once, the second not alone");
+    cluster.run(50);
+    assert!(cluster.all_served(140));
+}
+
+#[test]
+fn a_larger_cluster_gathers_behind_smaller_batches() {
+    for (replicas, last) in [(4, 4), (7, 3)] {
+        let mut cluster = Cluster::with_limits(replicas, Parameters::default(), Limits::default());
+        submit(&mut cluster, 50);
+        cluster.run_until(50, |cluster| cluster.served(0) == 2);
+        submit(&mut cluster, 1);
+        assert_eq!(last_proposed(&cluster), Some(SequenceNumber(last)), "{replicas} replicas, 48 requests in flight");
+    }
+}

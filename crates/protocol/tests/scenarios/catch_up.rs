@@ -27,6 +27,50 @@ fn r23_one_lost_message_of_each_kind_costs_one_status_period_and_no_view_change(
     }
 }
 
+/// Every message takes so many milliseconds, and the replicas have seen that for 20 requests.
+fn used_to_a_delay_of(milliseconds: u32) -> Cluster {
+    let mut cluster = Cluster::new(4);
+    cluster.delay = Box::new(move |_, _, _| milliseconds * MS);
+    order_one_by_one(&mut cluster, 1..=20);
+    cluster.sent.clear();
+    cluster
+}
+
+fn order_one_by_one(cluster: &mut Cluster, numbers: std::ops::RangeInclusive<usize>) {
+    for number in numbers {
+        cluster.submit_to_all(&format!("{number}"));
+        cluster.run_until(2000, |cluster| cluster.all_served(number));
+    }
+}
+
+#[test]
+fn r23_where_agreement_is_slow_nothing_is_sent_twice_that_is_not_lost() {
+    let mut cluster = used_to_a_delay_of(40);
+    order_one_by_one(&mut cluster, 21..=30);
+    let count = |kind| cluster.sent.iter().filter(|(_, _, message)| message.name() == kind).count();
+    assert_eq!(["pre-prepare", "prepare", "commit", "committed"].map(count), [30, 90, 120, 0]);
+}
+
+#[test]
+fn r23_where_agreement_is_slow_a_lost_message_that_all_wait_for_makes_nobody_suspect() {
+    for (kind, pause) in
+        ["pre-prepare", "prepare", "commit"].into_iter().flat_map(|kind| [0, 25, 50, 75].map(|pause| (kind, pause)))
+    {
+        let mut cluster = used_to_a_delay_of(60);
+        cluster.crash(3);
+        cluster.run(pause);
+        let mut is_first = true;
+        cluster.lie = Box::new(move |_, to, message| {
+            let is_lost = to == 1 && message.name() == kind && std::mem::take(&mut is_first);
+            if is_lost { vec![] } else { vec![message] }
+        });
+        cluster.submit_to_all("one more");
+        cluster.run(1000);
+        let is_suspected = cluster.sent.iter().any(|(_, _, message)| matches!(message, Message::Suspect { .. }));
+        assert!(cluster.all_served(21) && !is_suspected, "{kind}, {pause}: {}", cluster.describe());
+    }
+}
+
 /// Copies of it would keep a slow network from ever delivering the first.
 #[test]
 fn r23_a_large_proposal_is_not_sent_again_while_it_may_be_on_its_way() {
