@@ -25,6 +25,8 @@ pub struct Plan {
     pub reach_clients: Vec<String>,
     /// What is replicated.
     pub service: Service,
+    /// The replicas' timers.
+    pub timing: TimingConfig,
 }
 
 /// What a network replicates.
@@ -117,7 +119,7 @@ pub fn make(output: &Path, plan: &Plan) -> Result<Network, Failure> {
             listen_clients: plan.listen_clients.as_ref().and_then(|listen| listen.get(number as usize).copied()),
             http: None,
             replicas: plan.reach.clone(),
-            timing: TimingConfig::default(),
+            timing: plan.timing.clone(),
             limits: LimitsConfig::default(),
         };
         keys.write(&home)?;

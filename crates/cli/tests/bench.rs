@@ -38,8 +38,8 @@ fn a_second_of_load_yields_the_documented_figures() {
     for figure in ["floor_fraction", "rss_mb", "mean_ops_per_request", "requests_per_batch", "written_bytes_per_op"] {
         assert!(found[figure].as_f64().unwrap() > 0.0, "{figure}: {found}");
     }
-    for absent_without_metrics in ["fsyncs_per_op", "journal_bytes_per_op", "sent_bytes_per_op"] {
-        assert!(found.as_object().unwrap().contains_key(absent_without_metrics), "{found}");
+    for figure in ["fsyncs_per_op", "journal_bytes_per_op", "sent_bytes_per_op", "least_client_share", "base_timeout_ms"] {
+        assert!(found[figure].as_f64().unwrap() > 0.0, "{figure}: {found}");
     }
     assert_eq!((&found["floor"]["keys"], &found["unanswered"]), (&Value::from(2), &Value::Null));
     let roles: Vec<&str> = found["by_replica"].as_array().unwrap().iter().map(|of| of["role"].as_str().unwrap()).collect();
@@ -66,7 +66,7 @@ fn a_cluster_that_runs_already_is_measured_at_a_rate() {
     let [one, other] = homes.each_ref().map(|home| path(home));
     let mut bench = command();
     bench.args(["bench", "--home", one, "--home", other, "--rate", "5000", "--in-flight", "1"]);
-    bench.args(["--warmup", "100ms", "--duration", "1s", "-o", "json"]);
+    bench.args(["--warmup", "100ms", "--duration", "3s", "-o", "json"]);
     // No replica has its home there.
     let found = Ended::from(bench.env("TMPDIR", "/nowhere").output().unwrap()).json();
     check_answers(&found);
@@ -75,8 +75,9 @@ fn a_cluster_that_runs_already_is_measured_at_a_rate() {
     let [mean, time, answered, unanswered] = names.map(|name| found[name].as_f64().unwrap());
     assert!((0.9..1.1).contains(&mean), "{found}");
     assert!(answered + unanswered < 5000.0 * (time + 1.0), "no more was due, with the warm-up: {found}");
-    assert!(found["cpu_us_per_op"]["client"].is_f64(), "{found}");
-    for of_replicas in [&found["cpu_us_per_op"]["primary"], &found["rss_mb"], &found["floor"], &found["floor_fraction"]] {
+    let cpu = &found["cpu_us_per_op"];
+    assert!(cpu["client"].is_f64(), "{found}");
+    for of_replicas in [&cpu["primary"], &cpu["total"], &found["rss_mb"], &found["floor"], &found["floor_fraction"]] {
         assert_eq!(of_replicas, &Value::Null, "{found}");
     }
 }
@@ -116,6 +117,8 @@ fn wrong_use_is_refused() {
         (&["--plot", "x.svg"], "--sweep"),
         (&["--home", "x", "--clients", "2"], "cannot be used with"),
         (&["--rate", "200", "--plot", "x.svg"], "cannot be used with"),
+        (&["--ops-per-request", "1025"], "1024 at most"),
+        (&["--payload", "9999999"], "--payload can be"),
         (&["--durability", "none"], "sync"),
     ] {
         let ended = bench(arguments);

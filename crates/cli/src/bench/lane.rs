@@ -33,7 +33,7 @@ impl Lane {
             while let Some(instant) = self.next().await {
                 asked = Some(instant);
                 let ended = ask().await;
-                self.meter.note(self.operations, ended.map(|()| instant.elapsed()));
+                self.meter.note(self.operations, instant.elapsed(), ended);
                 asked = None;
                 if ended.is_err() {
                     tokio::time::sleep(PAUSE).await;

@@ -71,6 +71,11 @@ impl Load {
         self.meters.iter().map(|meter| meter.readings().operations).sum()
     }
 
+    /// The same of the client that has the fewest.
+    pub fn least_answered(&self) -> u64 {
+        self.meters.iter().map(|meter| meter.readings().operations).min().unwrap_or(0)
+    }
+
     /// Sends nothing more, and gives up what is under way. Returns what was still seen; what was due and had no answer
     /// counts as unanswered, with the age it has.
     pub async fn stop(mut self) -> Result<Readings, Failure> {

@@ -1,3 +1,4 @@
+use crate::cluster::REQUEST_TIMEOUT;
 use crate::failure::Failure;
 use hdrhistogram::Histogram;
 use std::collections::BTreeMap;
@@ -37,7 +38,7 @@ impl Readings {
     }
 
     /// Operations that failed together.
-    pub fn failed(&mut self, operations: u64, error: &'static str) {
+    fn failed(&mut self, operations: u64, error: &'static str) {
         let count = self.errors.entry(error).or_default();
         *count = count.saturating_add(operations);
     }
@@ -80,12 +81,13 @@ impl Meter {
         Readings::new().map(Mutex::new).map(Self)
     }
 
-    /// Operations that ended together: how long they took, or what was wrong.
-    pub fn note(&self, operations: u64, ended: Result<Duration, &'static str>) {
+    /// Operations that ended together, after so long. Those that time out count with their time: they are the slowest of all.
+    pub fn note(&self, operations: u64, latency: Duration, ended: Result<(), &'static str>) {
         let mut readings = self.readings();
-        match ended {
-            Ok(latency) => readings.answered(operations, latency),
-            Err(error) => readings.failed(operations, error),
+        let Err(error) = ended else { return readings.answered(operations, latency) };
+        readings.failed(operations, error);
+        if latency >= REQUEST_TIMEOUT {
+            readings.record(operations, latency);
         }
     }
 
@@ -127,10 +129,11 @@ mod tests {
     #[test]
     fn what_was_taken_is_not_seen_again() {
         let meter = Meter::new().unwrap();
-        meter.note(3, Ok(Duration::from_secs(100)));
-        meter.note(2, Err("OutcomeUnknown"));
+        meter.note(3, Duration::from_secs(1), Ok(()));
+        meter.note(2, Duration::from_secs(10), Err("OutcomeUnknown"));
         let mut sum = meter.take().unwrap();
         sum.add(&meter.take().unwrap());
-        assert_eq!((sum.operations, sum.error_count(), sum.latency.len()), (3, 2, 3));
+        assert_eq!((sum.operations, sum.error_count(), sum.latency.len()), (3, 2, 5));
+        assert_eq!(sum.latency.max() / 1_000_000, 10, "what timed out is the slowest");
     }
 }

@@ -1,6 +1,7 @@
 //! What `pbft bench` does: clients keep a cluster busy, and it is told what an operation costs.
 //!
-//! - `target`: the cluster, started for this or there already, and its clients; `folder`: where the replicas' homes are.
+//! - `target`: the cluster, started for this or there already, and its clients; `folder`: where the replicas' homes are;
+//!   `timers`: how long they wait.
 //! - `workload`, `operations`: what the clients ask for. `load`: all of them at work, `lane` by `lane`; `pace` makes
 //!   operations due at a rate.
 //! - `meter`: what the clients see; `process` and `metrics`: what processes use and count.
@@ -24,6 +25,7 @@ mod run;
 mod show;
 mod sweep;
 mod target;
+mod timers;
 mod workload;
 
 pub use folder::Durability;

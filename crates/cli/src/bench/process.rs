@@ -14,7 +14,7 @@ pub struct Consumption {
     pub cpu: Duration,
     /// The same by threads, of those that still run; threads that differ by a number only count together.
     pub threads: BTreeMap<String, Duration>,
-    /// Memory that it has now, in bytes.
+    /// The most memory that it ever had, in bytes.
     pub resident_bytes: u64,
     /// What it wrote to files, in bytes. What the kernel says that reached disks counts whole folios, and is far too much.
     pub written_bytes: u64,
@@ -35,11 +35,11 @@ impl Consumption {
             let sum = threads.entry(without_number(name).to_owned()).or_default();
             *sum = sum.saturating_add(cpu);
         }
-        let resident_bytes = number_after(&status, "VmRSS:").unwrap_or(0).saturating_mul(1024);
+        let resident_bytes = number_after(&status, "VmHWM:").unwrap_or(0).saturating_mul(1024);
         Some(Self { cpu, threads, resident_bytes, written_bytes: number_after(&io, "wchar:").unwrap_or(0) })
     }
 
-    /// What was used since an earlier look; the memory is that of now.
+    /// What was used since an earlier look; the memory is the most since the start.
     pub fn since(&self, earlier: &Self) -> Self {
         let before = |name: &String| earlier.threads.get(name).copied().unwrap_or_default();
         Self {

@@ -26,10 +26,14 @@ pub struct Report {
     pub durability: Option<Durability>,
     /// Operations a second that were due, if there was a rate.
     pub rate: Option<f64>,
+    /// The replicas' time-out, if it is known.
+    pub base_timeout_ms: Option<f64>,
     pub duration_s: f64,
     /// Operations that were answered.
     pub operations: u64,
     pub throughput_ops_per_s: f64,
+    /// What the client that was served least got, of what one got on average: 1 is fair, 0 is left out.
+    pub least_client_share: Option<f64>,
     pub latency_ms: Option<Latency>,
     pub cpu_us_per_op: CpuPerOperation,
     /// By stage; what is in none of the others is the network's.
@@ -41,15 +45,16 @@ pub struct Report {
     /// What signatures alone would allow, and what the throughput is of that.
     pub floor: Option<Floor>,
     pub floor_fraction: Option<f64>,
-    /// Of one replica on average, as all that follows with `per_op`.
+    /// Of one honest replica on average, as all that follows with `per_op`.
     pub fsyncs_per_op: Option<f64>,
     pub journal_bytes_per_op: Option<f64>,
     /// All that it wrote to files: the journal, the room that is claimed for it ahead, snapshots, its log.
     pub written_bytes_per_op: Option<f64>,
     pub sent_bytes_per_op: Option<f64>,
-    /// Of the replica that has the most.
+    /// The most that an honest replica ever had.
     pub rss_mb: Option<f64>,
     pub view: Option<u64>,
+    /// Without those of the warm-up.
     pub view_changes: u64,
     /// Operations that were due and had no answer at the end; only where there was a rate.
     pub unanswered: Option<u64>,
@@ -117,7 +122,7 @@ struct Share<'a> {
     measured: &'a Measured,
     operations: f64,
     primary: Option<ReplicaId>,
-    honest_backups: Vec<ReplicaId>,
+    honest: Vec<ReplicaId>,
 }
 
 impl Report {
@@ -135,22 +140,24 @@ impl Report {
             let ops_per_s = signatures.floor(cores(), target.genesis.replica_count(), operations);
             Floor { cores: cores(), signatures: signatures.rounded(), ops_per_s: rounded(ops_per_s) }
         });
-        let written = measured.replicas.values().map(|used| used.written_bytes as f64);
+        let written = share.honest_use().map(|used| used.written_bytes as f64);
         let by_replica = measured.replicas.iter().map(|(id, used)| share.of_replica(*id, used, target));
         Self {
             ok: readings.operations > 0,
             replicas: target.genesis.replica_count(),
             clients: target.clients.len(),
-            in_flight: workload.in_flight,
+            in_flight: workload.operations_in_flight(),
             ops_per_request: workload.grouping,
             payload_bytes: workload.payload,
             keys: workload.keys,
             service: target.service.name(),
             durability: target.durability,
             rate: workload.rate,
+            base_timeout_ms: target.base_timeout.map(|time| rounded(time.as_secs_f64() * 1e3)),
             duration_s: rounded(measured.time.as_secs_f64()),
             operations: readings.operations,
             throughput_ops_per_s: rounded(throughput),
+            least_client_share: ratio(measured.least_answered as f64 * target.clients.len() as f64, share.operations),
             latency_ms: Latency::of(&readings.latency),
             cpu_us_per_op: share.cpu(),
             stage_us_per_op: share.stages(),
@@ -162,7 +169,7 @@ impl Report {
             journal_bytes_per_op: share.of_one(share.growth("pbft_journal_written_bytes_total")),
             written_bytes_per_op: share.of_one(written),
             sent_bytes_per_op: share.of_one(share.growth("pbft_network_sent_bytes_total")),
-            rss_mb: measured.replicas.values().map(|used| used.resident_bytes).max().map(megabytes),
+            rss_mb: share.honest_use().map(|used| used.resident_bytes).max().map(megabytes),
             view: measured.newest().map(|report| report.view.0),
             view_changes: measured.progress(|report| report.view_changes).map_or(0, |count| count as u64),
             unanswered: workload.rate.map(|_| readings.unanswered),
@@ -204,19 +211,22 @@ impl Measured {
 impl<'a> Share<'a> {
     fn new(target: &Target, measured: &'a Measured) -> Self {
         let primary = measured.newest().map(|report| target.genesis.primary(report.view));
-        let is_backup = |id: &ReplicaId| Some(*id) != primary && !target.liars.contains_key(id);
-        let honest_backups = measured.replicas.keys().copied().filter(is_backup).collect();
-        Self { measured, operations: measured.readings.operations as f64, primary, honest_backups }
+        let honest = measured.replicas.keys().copied().filter(|id| !target.liars.contains_key(id)).collect();
+        Self { measured, operations: measured.readings.operations as f64, primary, honest }
+    }
+
+    fn honest_use(&self) -> impl Iterator<Item = &Consumption> {
+        self.honest.iter().filter_map(|id| self.measured.replicas.get(id))
     }
 
     fn cpu(&self) -> CpuPerOperation {
-        let replicas: Duration = self.measured.replicas.values().map(|used| used.cpu).sum();
+        let replicas = self.measured.replicas.values().map(|used| used.cpu).reduce(Duration::saturating_add);
         let StageCost { primary, backup } = self.by_role(|id| Some(self.measured.replicas.get(&id)?.cpu.as_secs_f64()));
         CpuPerOperation {
             client: self.micros(self.measured.clients.cpu),
             primary,
             backup,
-            total: self.micros(replicas.saturating_add(self.measured.clients.cpu)),
+            total: replicas.and_then(|replicas| self.micros(replicas.saturating_add(self.measured.clients.cpu))),
         }
     }
 
@@ -239,7 +249,7 @@ impl<'a> Share<'a> {
 
     /// CPU seconds of replicas, as microseconds for each operation.
     fn by_role(&self, seconds: impl Fn(ReplicaId) -> Option<f64>) -> StageCost {
-        let backups: Vec<f64> = self.honest_backups.iter().filter_map(|id| seconds(*id)).collect();
+        let backups: Vec<f64> = self.honest.iter().filter(|id| Some(**id) != self.primary).filter_map(|id| seconds(*id)).collect();
         let each = |seconds: f64| ratio(seconds * 1e6, self.operations);
         StageCost {
             primary: self.primary.and_then(&seconds).and_then(each),
@@ -247,9 +257,10 @@ impl<'a> Share<'a> {
         }
     }
 
-    /// How much a counter grew at each replica that has it.
+    /// How much a counter grew at each honest replica that has it.
     fn growth(&self, counter: &str) -> impl Iterator<Item = f64> {
-        self.measured.metrics.values().filter_map(move |(before, after)| after.growth(before, counter))
+        let metrics = self.honest.iter().filter_map(|id| self.measured.metrics.get(id));
+        metrics.filter_map(move |(before, after)| after.growth(before, counter))
     }
 
     /// What one replica has of something on average, for each operation.
@@ -284,9 +295,14 @@ fn megabytes(bytes: u64) -> f64 {
     rounded(bytes as f64 / 1e6)
 }
 
-/// Three decimals are more than is true.
+/// To three decimals, or three digits of what is smaller: one sync for thousands of operations is not none.
 pub fn rounded(value: f64) -> f64 {
-    (value * 1e3).round() / 1e3
+    format!("{value:.*}", decimals(value).max(3)).parse().unwrap_or(value)
+}
+
+/// How many decimals make three digits.
+pub fn decimals(value: f64) -> usize {
+    if value.is_normal() { (2.0 - value.abs().log10().floor()) as usize } else { 0 }
 }
 
 fn grouping<S: Serializer>(grouping: &Grouping, serializer: S) -> Result<S::Ok, S::Error> {

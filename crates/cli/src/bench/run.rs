@@ -36,6 +36,8 @@ pub struct Measured {
     pub time: Duration,
     /// What the clients saw.
     pub readings: Readings,
+    /// The operations of the client that was served least.
+    pub least_answered: u64,
     /// What the clients used.
     pub clients: Consumption,
     /// What the replicas used.
@@ -58,6 +60,7 @@ struct Look {
 
 /// Measures a cluster under a load.
 pub async fn run(target: &mut Target, workload: &Workload, times: Times, progress: &Progress) -> Result<Report, Failure> {
+    workload.check(&target.genesis, target.service)?;
     let signatures = match target.is_own() {
         true => Some(signatures(target, workload, progress).await?),
         false => None,
@@ -66,11 +69,14 @@ pub async fn run(target: &mut Target, workload: &Workload, times: Times, progres
     wait(&load, "warming up", times.warmup, progress).await;
     let before = Look::now(target).await?;
     load.take()?;
+    let measure = async {
+        wait(&load, "measuring", times.duration, progress).await;
+        let after = Look::now(target).await?;
+        Ok::<_, Failure>((after, load.least_answered(), load.take()?, load.stop().await?))
+    };
     // A replica that does not answer is waited for, meanwhile.
-    let (first, ()) = tokio::join!(target.reports(), wait(&load, "measuring", times.duration, progress));
-    let after = Look::now(target).await?;
-    let mut readings = load.take()?;
-    let late = load.stop().await?;
+    let (first, measured) = tokio::join!(target.reports(), measure);
+    let (after, least_answered, mut readings, late) = measured?;
     let last = target.reports().await;
     if workload.rate.is_some() {
         readings.add_late(&late);
@@ -80,6 +86,7 @@ pub async fn run(target: &mut Target, workload: &Workload, times: Times, progres
         signatures,
         time: after.at.saturating_duration_since(before.at),
         readings,
+        least_answered,
         clients: after.clients.since(&before.clients),
         replicas: pairs(&before.replicas, &after.replicas).map(|(id, before, after)| (id, after.since(before))).collect(),
         metrics: pairs(&before.metrics, &after.metrics).map(|(id, before, after)| (id, (before.clone(), after.clone()))).collect(),

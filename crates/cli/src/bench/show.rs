@@ -1,15 +1,19 @@
 //! A report for people.
 
-use super::report::{Floor, Latency, OfReplica, Report};
+use super::folder::Durability;
+use super::report::{Floor, Latency, OfReplica, Report, decimals};
+use super::workload::Grouping;
 use crate::output::{print_table, print_text};
 
 impl Report {
     /// Shows it.
     pub fn show(&self) {
+        print_text(&self.settings());
         print_table(&["measured", ""], self.rows());
         if !self.stage_us_per_op.is_empty() {
             let stages = self.stage_us_per_op.iter();
-            let rows = stages.map(|(stage, cost)| [stage.clone(), number(cost.primary), number(cost.backup)]);
+            let rows = stages
+                .map(|(stage, cost)| [stage.replace("quic", "quic, and the rest"), number(cost.primary), number(cost.backup)]);
             print_table(&["CPU us/op by stage", "primary", "a backup"], rows);
         }
         if !self.by_replica.is_empty() {
@@ -20,34 +24,55 @@ impl Report {
         }
     }
 
+    /// What was measured, in a line.
+    pub fn settings(&self) -> String {
+        let Self { replicas, clients, in_flight, payload_bytes, service, duration_s, .. } = self;
+        let grouping = match self.ops_per_request {
+            Grouping::Fixed(count) => count.to_string(),
+            Grouping::Auto => "auto".to_owned(),
+        };
+        let rate = self.rate.map(|rate| format!(", {rate} due a second")).unwrap_or_default();
+        let timeout = self.base_timeout_ms.map(|time| format!(" with a time-out of {time} ms")).unwrap_or_default();
+        let disk = if self.durability == Some(Durability::Memory) { ", no disk" } else { "" };
+        format!(
+            "{replicas} replicas{timeout}{disk}, service {service}; {clients} x {in_flight} operations of {payload_bytes} bytes \
+             in flight{rate}, per request: {grouping}; {duration_s:.1} s"
+        )
+    }
+
     fn rows(&self) -> Vec<[String; 2]> {
         let cpu = &self.cpu_us_per_op;
-        let latency = self
-            .latency_ms
-            .map_or("-".to_owned(), |Latency { p50, p90, p99, p999, max, .. }| format!("{p50}, {p90}, {p99}, {p999}, {max} ms"));
+        let latency = self.latency_ms.map_or("-".to_owned(), |Latency { p50, p90, p99, p999, max, .. }| {
+            named([("p50", Some(p50)), ("p90", Some(p90)), ("p99", Some(p99)), ("p99.9", Some(p999)), ("max", Some(max))])
+        });
         let signatures = self.floor.map_or("-".to_owned(), |Floor { signatures: cost, .. }| {
-            format!("sign {} us, verify {} us (batches of {}, {} keys)", cost.sign_us, cost.verify_us, cost.batch, cost.keys)
+            let times = named([("sign", Some(cost.sign_us)), ("verify", Some(cost.verify_us))]);
+            format!("{times} (batch: {}, keys: {})", cost.batch, cost.keys)
         });
         let floor = self.floor.zip(self.floor_fraction).map_or("-".to_owned(), |(floor, fraction)| {
-            format!("{:.1} % of {:.0} operations/s on {} cores", fraction * 100.0, floor.ops_per_s, floor.cores)
+            format!("{:.0} operations/s on {} cores; reached: {:.1} %", floor.ops_per_s, floor.cores, fraction * 100.0)
         });
+        let least = self.least_client_share.map_or("-".to_owned(), |share| format!("{:.0} % of the average", share * 100.0));
+        let cpu = [("all", cpu.total), ("clients", cpu.client), ("primary", cpu.primary), ("a backup", cpu.backup)];
+        let bytes =
+            [("journal", self.journal_bytes_per_op), ("all files", self.written_bytes_per_op), ("sent", self.sent_bytes_per_op)];
+        let view = self.view.map_or("-".to_owned(), |view| format!("{view} (changes after the warm-up: {})", self.view_changes));
         let mut rows = vec![
             ("throughput", format!("{:.0} operations/s", self.throughput_ops_per_s)),
-            ("latency p50, p90, p99, p99.9, max", latency),
-            ("CPU per operation: clients, primary, a backup, all", numbers([cpu.client, cpu.primary, cpu.backup, cpu.total], "us")),
-            ("signatures on this machine", signatures),
-            ("of what signatures allow", floor),
-            ("operations a request, requests a batch", numbers([self.mean_ops_per_request, self.requests_per_batch], "")),
-            ("fsyncs per operation, of a replica", number(self.fsyncs_per_op)),
-            (
-                "bytes per operation, of a replica: journal, written, sent",
-                numbers([self.journal_bytes_per_op, self.written_bytes_per_op, self.sent_bytes_per_op], ""),
-            ),
-            ("memory of a replica", numbers([self.rss_mb], "MB")),
-            ("view, view changes", format!("{}, {}", number(self.view.map(|view| view as f64)), self.view_changes)),
+            ("latency, ms", latency),
+            ("the client served least", least),
+            ("CPU us/op", named(cpu)),
+            ("a signature here, us", signatures),
+            ("floor: signatures alone", floor),
+            ("operations a request", number(self.mean_ops_per_request)),
+            ("requests a batch", number(self.requests_per_batch)),
+            ("a replica's fsyncs/op", number(self.fsyncs_per_op)),
+            ("a replica's bytes/op", named(bytes)),
+            ("a replica's peak memory, MB", number(self.rss_mb)),
+            ("view", view),
         ];
         if let Some(unanswered) = self.unanswered {
-            rows.push(("due and not answered at the end", unanswered.to_string()));
+            rows.push(("due, and unanswered at the end", unanswered.to_string()));
         }
         rows.push(("errors", self.errors.to_string()));
         rows.into_iter().map(|(name, value)| [name.to_owned(), value]).collect()
@@ -59,15 +84,29 @@ impl OfReplica {
         let threads = self.threads_us_per_op.iter().filter_map(|(name, cpu)| Some((name, (*cpu)?)));
         let mut threads: Vec<_> = threads.filter(|(_, cpu)| *cpu > 0.0).collect();
         threads.sort_by(|one, other| other.1.total_cmp(&one.1));
-        let threads: Vec<String> = threads.iter().map(|(name, cpu)| format!("{name} {cpu}")).collect();
-        [self.replica.to_string(), self.role.clone(), number(self.cpu_us_per_op), threads.join(", "), self.rss_mb.to_string()]
+        let threads: Vec<String> = threads.iter().map(|(name, cpu)| format!("{name} {}", number(Some(*cpu)))).collect();
+        [self.replica.to_string(), self.role.clone(), number(self.cpu_us_per_op), threads.join(", "), number(Some(self.rss_mb))]
     }
 }
 
-fn number(value: Option<f64>) -> String {
-    value.map_or("-".to_owned(), |value| value.to_string())
+/// Three digits, or all before the point.
+pub fn number(value: Option<f64>) -> String {
+    value.map_or("-".to_owned(), |value| format!("{value:.*}", decimals(value)))
 }
 
-fn numbers<const N: usize>(values: [Option<f64>; N], unit: &str) -> String {
-    format!("{} {unit}", values.map(number).join(", ")).trim_end().to_owned()
+fn named<const N: usize>(values: [(&str, Option<f64>); N]) -> String {
+    values.map(|(name, value)| format!("{name} {}", number(value))).join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bench::report::rounded;
+
+    #[test]
+    fn small_figures_keep_their_digits_and_large_ones_lose_their_decimals() {
+        let figures = [0.0, 0.000_412_34, 2.527_4, 17_190.89];
+        assert_eq!(figures.map(rounded), [0.0, 0.000_412, 2.527, 17_190.89]);
+        assert_eq!(figures.map(Some).map(number), ["0", "0.000412", "2.53", "17191"]);
+    }
 }

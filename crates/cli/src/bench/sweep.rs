@@ -1,7 +1,8 @@
 use super::plot::{Point, draw};
 use super::report::{Latency, Report};
+use super::show::number;
 use crate::failure::Failure;
-use crate::output::print_table;
+use crate::output::{print_table, print_text};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
@@ -44,18 +45,21 @@ impl Sweep {
     /// Shows it to people.
     pub fn show(&self) {
         let row = |report: &Report| {
-            let latency = |of: fn(Latency) -> f64| report.latency_ms.map_or("-".to_owned(), |latency| of(latency).to_string());
+            let latency = |of: fn(Latency) -> f64| number(report.latency_ms.map(of));
             [
                 report.in_flight.to_string(),
                 format!("{:.0}", report.throughput_ops_per_s),
                 latency(|latency| latency.p50),
                 latency(|latency| latency.p99),
                 latency(|latency| latency.p999),
-                report.cpu_us_per_op.total.map_or("-".to_owned(), |cpu| cpu.to_string()),
+                number(report.cpu_us_per_op.total),
                 report.errors.to_string(),
             ]
         };
         let header = ["in flight", "operations/s", "p50 ms", "p99 ms", "p99.9 ms", "CPU us/op", "errors"];
+        if let Some(highest) = self.levels.last() {
+            print_text(&highest.settings());
+        }
         print_table(&header, self.levels.iter().map(row));
     }
 }

@@ -1,7 +1,9 @@
+use super::floor::cores;
 use super::folder::Durability;
 use super::process::Consumption;
+use super::timers::{suitable_timeout, timers};
 use crate::client_home::ClientHome;
-use crate::cluster::{Cluster, free_ports};
+use crate::cluster::{Cluster, REQUEST_TIMEOUT, free_ports};
 use crate::failure::Failure;
 use crate::testnet::Service;
 use clap::ValueEnum;
@@ -19,8 +21,6 @@ use std::time::Duration;
 const START: Duration = Duration::from_secs(30);
 /// How long the replicas have to say where they stand while they are busy.
 const ANSWER: Duration = Duration::from_secs(5);
-/// How long a request may take before it counts as an error.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A cluster that is to be started.
 #[derive(Clone, Debug)]
@@ -33,6 +33,8 @@ pub struct Plan {
     pub service: Service,
     /// Where the replicas' homes are.
     pub durability: Durability,
+    /// The replicas' time-out; `None`: one that suits so many on this machine.
+    pub base_timeout: Option<Duration>,
     /// The replicas that lie, and how.
     pub liars: BTreeMap<ReplicaId, Lie>,
 }
@@ -45,11 +47,13 @@ pub struct Target {
     pub service: Service,
     /// Where the replicas' homes are, if they are ours.
     pub durability: Option<Durability>,
+    /// Their time-out, if they are ours.
+    pub base_timeout: Option<Duration>,
     /// Those that are at work.
     pub clients: Vec<Client>,
     /// The replicas that lie, and how.
     pub liars: BTreeMap<ReplicaId, Lie>,
-    /// Asks the replicas where they stand.
+    /// The one of the clients that asks the replicas where they stand.
     watcher: Client,
     /// The replicas' processes, if they are ours.
     own: Option<Cluster>,
@@ -58,15 +62,15 @@ pub struct Target {
 impl Target {
     /// Starts a cluster, whose files are made below `folder`, and connects clients to it.
     pub async fn start(folder: &Path, plan: &Plan) -> Result<Self, Failure> {
-        // One client more, who watches.
-        let count = plan.clients.saturating_add(1);
-        let mut cluster = Cluster::make(folder, free_ports(plan.replicas)?, count, plan.service)?;
-        let watcher = cluster.start_all(&plan.liars, plan.clients as usize, START).await?;
-        let clients = (0..plan.clients as usize).map(|number| cluster.client(number)).collect::<Result<Vec<_>, _>>()?;
+        let timeout = plan.base_timeout.unwrap_or_else(|| suitable_timeout(plan.replicas, cores()));
+        let mut cluster = Cluster::make(folder, free_ports(plan.replicas)?, plan.clients, plan.service, timers(timeout))?;
+        let watcher = cluster.start_all(&plan.liars, 0, START).await?;
+        let others = (1..plan.clients as usize).map(|number| cluster.client(number));
+        let clients = std::iter::once(Ok(watcher.clone())).chain(others).collect::<Result<Vec<_>, _>>()?;
         wait_for_quorum(&clients).await?;
         let genesis = Arc::new(cluster.network.genesis.clone());
         let (service, durability, liars) = (plan.service, Some(plan.durability), plan.liars.clone());
-        Ok(Self { genesis, service, durability, clients, liars, watcher, own: Some(cluster) })
+        Ok(Self { genesis, service, durability, base_timeout: Some(timeout), clients, liars, watcher, own: Some(cluster) })
     }
 
     /// Connects the clients with these folders to the cluster that they belong to.
@@ -89,7 +93,7 @@ impl Target {
             Failure::new(ExitCode::Configuration, "WrongService", message)
         })?;
         wait_for_quorum(&clients).await?;
-        Ok(Self { genesis, service, durability: None, clients, liars: BTreeMap::new(), watcher, own: None })
+        Ok(Self { genesis, service, durability: None, base_timeout: None, clients, liars: BTreeMap::new(), watcher, own: None })
     }
 
     /// Whether the replicas are processes of ours.
@@ -108,10 +112,11 @@ impl Target {
         self.own.iter().flat_map(|cluster| cluster.replicas().zip(cluster.addresses.iter().copied()))
     }
 
-    /// Each replica's word on where it stands.
+    /// Each honest replica's word on where it stands.
     pub async fn reports(&self) -> BTreeMap<ReplicaId, ReplicaReport> {
         let reports = self.watcher.reports(ANSWER).await;
-        reports.into_iter().filter_map(|(replica, report)| Some((replica, report?))).collect()
+        let honest = reports.into_iter().filter(|(replica, _)| !self.liars.contains_key(replica));
+        honest.filter_map(|(replica, report)| Some((replica, report?))).collect()
     }
 
     /// Fails if a replica of ours has ended.

@@ -1,4 +1,11 @@
+use crate::failure::Failure;
+use crate::testnet::Service;
+use pbft_message::Genesis;
+use pbft_node::ExitCode;
 use std::num::NonZeroUsize;
+
+/// More than an operation takes in a request beside its payload, and than the request takes itself, in bytes.
+const OVERHEAD: usize = 128;
 
 /// What the clients ask for.
 #[derive(Clone, Copy, Debug)]
@@ -25,6 +32,27 @@ pub enum Grouping {
 }
 
 impl Workload {
+    /// Refuses a load of which the cluster would refuse every request.
+    pub fn check(&self, genesis: &Genesis, service: Service) -> Result<(), Failure> {
+        let refuse = |message: String| Err(Failure::new(ExitCode::Usage, "Usage", message));
+        let (operations, limits) = (self.lanes().1, &genesis.parameters);
+        if operations > limits.max_operations {
+            return refuse(format!("--ops-per-request can be {} at most in this cluster", limits.max_operations));
+        }
+        let each = limits.max_request_bytes.saturating_sub(OVERHEAD).checked_div(operations).unwrap_or(0).saturating_sub(OVERHEAD);
+        let most = if service == Service::Kv { each.min(genesis.service.max_value_bytes) } else { each };
+        if self.payload > most {
+            return refuse(format!("--payload can be {most} at most in this cluster, with this --ops-per-request"));
+        }
+        Ok(())
+    }
+
+    /// How many operations a client really has in flight: whole requests.
+    pub fn operations_in_flight(&self) -> usize {
+        let (lanes, operations) = self.lanes();
+        lanes.saturating_mul(operations)
+    }
+
     /// How many of a client's tasks ask and wait, and how many operations each of them asks for at a time.
     pub fn lanes(&self) -> (usize, usize) {
         match self.grouping {
@@ -53,6 +81,7 @@ mod tests {
         let fixed = |operations| Grouping::Fixed(NonZeroUsize::new(operations).unwrap());
         assert_eq!(workload(256, fixed(1)).lanes(), (256, 1));
         assert_eq!(workload(256, fixed(100)).lanes(), (3, 100));
+        assert_eq!(workload(256, fixed(100)).operations_in_flight(), 300);
         assert_eq!(workload(400, Grouping::Auto).lanes(), (400, 1));
         assert_eq!(workload(256, fixed(64)).requests_in_flight(4), 16);
         assert_eq!(workload(400, Grouping::Auto).requests_in_flight(16), 16);

@@ -16,6 +16,7 @@ use pbft_byzantine::Lie;
 use pbft_client::{Client, ClientConfig};
 use pbft_crypto::{SecretKey, read_secret_key};
 use pbft_message::ReplicaId;
+use pbft_node::TimingConfig;
 use process::ReplicaProcess;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -34,7 +35,7 @@ pub fn keep_logs(folder: Option<TempDir>, mut failure: Failure) -> Failure {
 }
 
 /// How long a client of the cluster waits for an answer.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A network's files, and the replicas of it that run. Dropping it kills them.
 pub struct Cluster {
@@ -47,10 +48,23 @@ pub struct Cluster {
 
 impl Cluster {
     /// Makes the files of a network below `output`, which must not exist or be empty. Nothing is started.
-    pub fn make(output: &Path, addresses: Vec<SocketAddr>, clients: u32, service: Service) -> Result<Self, Failure> {
+    pub fn make(
+        output: &Path,
+        addresses: Vec<SocketAddr>,
+        clients: u32,
+        service: Service,
+        timing: TimingConfig,
+    ) -> Result<Self, Failure> {
         let reach: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
-        let plan =
-            Plan { clients, listen: addresses.clone(), listen_clients: None, reach: reach.clone(), reach_clients: reach, service };
+        let plan = Plan {
+            clients,
+            listen: addresses.clone(),
+            listen_clients: None,
+            reach: reach.clone(),
+            reach_clients: reach,
+            service,
+            timing,
+        };
         Ok(Self { network: testnet::make(output, &plan)?, addresses, running: BTreeMap::new() })
     }
 

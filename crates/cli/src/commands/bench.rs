@@ -59,14 +59,18 @@ pub struct Bench {
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_time)]
     duration: Duration,
     /// How long the clients are at work before that.
-    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = parse_time)]
+    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = humantime_serde::re::humantime::parse_duration)]
     warmup: Duration,
+    /// The replicas' time-out; their other timers follow it. Without it, their default of 500ms, or that much for every five
+    /// replicas that share a core.
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    base_timeout: Option<Duration>,
     /// A replica that lies, and how, as in 0=equivocate or 3=intermittent:mute. May be given for several.
     #[arg(long, value_name = "ID=STRATEGY", value_parser = parse_liar)]
     byzantine: Vec<(ReplicaId, Lie)>,
     /// Measure the cluster that this client's folder belongs to, instead of one of its own. May be given for several
     /// clients. Keys from key-00000000 on are overwritten there, and stay: up to --keys of them.
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["replicas", "clients", "service", "durability", "byzantine"])]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["replicas", "clients", "service", "durability", "byzantine", "base_timeout"])]
     home: Vec<PathBuf>,
     /// Measure with 1, 2, 4 and so on operations in flight, up to --in-flight.
     #[arg(long, conflicts_with = "rate")]
@@ -125,7 +129,7 @@ impl Bench {
         }
         let liars = liars(&self.byzantine, self.replicas)?;
         let (replicas, clients, service, durability) = (self.replicas, self.clients, self.service, self.durability);
-        let plan = Plan { replicas, clients, service, durability, liars };
+        let plan = Plan { replicas, clients, service, durability, base_timeout: self.base_timeout, liars };
         let is_own = self.home.is_empty();
         let folder = if is_own { Some(self.durability.folder()?) } else { None }; // removed after the replicas ended
         progress.tell(if is_own { "starting the replicas" } else { "connecting" });
@@ -137,7 +141,8 @@ impl Bench {
             Ok(target) => target,
             Err(failure) => return Err(keep_logs(folder, failure)),
         };
-        let levels = if self.sweep { levels(self.in_flight.get()) } else { vec![self.in_flight.get()] };
+        let mut levels = if self.sweep { levels(self.in_flight.get()) } else { vec![self.in_flight.get()] };
+        levels.dedup_by_key(|in_flight| self.workload(*in_flight).lanes());
         let times = Times { warmup: self.warmup, duration: self.duration };
         let mut reports = Vec::new();
         for in_flight in levels {

@@ -4,7 +4,7 @@ use crate::failure::Failure;
 use crate::output::{FormatOption, print_text};
 use crate::testnet::{self, Network, Plan, Service};
 use pbft_crypto::Digest;
-use pbft_node::ExitCode;
+use pbft_node::{ExitCode, TimingConfig};
 use serde::Serialize;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -84,6 +84,7 @@ impl Testnet {
             reach: reach(&for_replicas),
             reach_clients: reach(for_clients.as_deref().unwrap_or(&for_replicas)),
             service: self.service,
+            timing: TimingConfig::default(),
         };
         let Network { genesis, replicas, clients } = testnet::make(&self.output, &plan)?;
         Ok(Answer { ok: true, cluster_id: genesis.cluster_id(), genesis: self.output.join("genesis.toml"), replicas, clients })

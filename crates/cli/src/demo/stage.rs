@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::testnet::Service;
 use pbft_client::Client;
 use pbft_message::{ReplicaId, View};
-use pbft_node::ExitCode;
+use pbft_node::{ExitCode, TimingConfig};
 use std::path::Path;
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ impl Stage {
     pub async fn set_up(home: &Path, story: Story) -> Result<Self, Failure> {
         story.tell(&format!("{REPLICAS} replicas, each a process with its own keys and journal, in {}", home.display()));
         story.doing("starting the replicas");
-        let mut cluster = Cluster::make(home, free_ports(REPLICAS)?, CLIENTS, Service::Kv)?;
+        let mut cluster = Cluster::make(home, free_ports(REPLICAS)?, CLIENTS, Service::Kv, TimingConfig::default())?;
         for replica in cluster.replicas() {
             cluster.start(replica, Conduct::Honest)?;
         }

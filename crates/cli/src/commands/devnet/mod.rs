@@ -13,7 +13,7 @@ use lines::Lines;
 use pbft_byzantine::Lie;
 use pbft_client::Client;
 use pbft_message::ReplicaId;
-use pbft_node::ExitCode;
+use pbft_node::{ExitCode, TimingConfig};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -82,7 +82,7 @@ impl Devnet {
                 0 => free_ports(self.replicas)?,
                 base => consecutive_ports(base, self.replicas)?,
             };
-            let mut cluster = Cluster::make(home, addresses, self.clients, Service::Kv)?;
+            let mut cluster = Cluster::make(home, addresses, self.clients, Service::Kv, TimingConfig::default())?;
             let ended = tokio::select! {
                 failed = stay(&mut cluster, &liars, self.format.format) => failed,
                 _ = terminate.recv() => Ok(ExitCode::Yes),
