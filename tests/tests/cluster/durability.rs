@@ -8,22 +8,24 @@ use std::process::{Command, Stdio};
 /// One after the other, so that none shares its syncs.
 const PUTS: usize = 20;
 
-/// Whoever votes for a put syncs its vote before the client hears of it (R15).
+/// Whoever votes for a put syncs its vote before the client hears of it (R15). With one replica dead it takes the votes of all others.
 #[tokio::test(flavor = "multi_thread")]
 async fn r15_a_quorum_syncs_its_journals_for_every_answer() {
-    let network = Network::started(&Plan::of(4)).await;
+    let mut network = Network::started(&Plan::of(4)).await;
     let client = network.client(0);
     let put = async || client.request(vec![Operation::put("a key", "value").encode()]).await.unwrap();
     put().await;
+    let mut voters = network.ids();
+    network.kill(voters.pop().unwrap());
 
     let file = tempfile::NamedTempFile::new().unwrap();
-    let processes = network.ids().into_iter().flat_map(|id| ["-p".to_owned(), network.process_id(id).to_string()]);
+    let processes = voters.iter().flat_map(|id| ["-p".to_owned(), network.process_id(*id).to_string()]);
     let mut tracer = Command::new("strace");
-    tracer.args(["-f", "-e", "trace=fdatasync,fsync", "-o"]).arg(file.path()).args(processes).stderr(Stdio::piped());
+    tracer.args(["-f", "-y", "-e", "trace=fdatasync,fsync", "-o"]).arg(file.path()).args(processes).stderr(Stdio::piped());
     let Ok(mut tracer) = tracer.spawn() else { return println!("SKIPPED: no strace, so nothing was tested") };
     // Read from until the end: strace also tells of threads that start later.
     let mut said = BufReader::new(tracer.stderr.take().unwrap()).lines().map_while(Result::ok);
-    if said.by_ref().filter(|line| line.contains("attached")).take(network.ids().len()).count() < network.ids().len() {
+    if said.by_ref().filter(|line| line.contains("attached")).take(voters.len()).count() < voters.len() {
         return println!("SKIPPED: strace may not look at other processes here, so nothing was tested");
     }
     for _ in 0..PUTS {
@@ -32,6 +34,8 @@ async fn r15_a_quorum_syncs_its_journals_for_every_answer() {
     tracer.kill().unwrap();
     tracer.wait().unwrap();
     let calls = std::fs::read_to_string(file.path()).unwrap();
-    let synced = calls.lines().filter(|line| line.contains("sync") && line.ends_with("= 0")).count();
-    assert!(synced >= PUTS * network.genesis.quorum(), "{synced} syncs for {PUTS} puts:\n{calls}");
+    let journals = voters.iter().map(|id| network.home(*id).canonicalize().unwrap().join("data/journal-"));
+    let synced: Vec<usize> = journals.map(|journal| calls.matches(journal.to_str().unwrap()).count()).collect();
+    // Three commits, and two prepares before them.
+    assert!(synced.iter().all(|count| *count >= PUTS) && synced.iter().sum::<usize>() >= 5 * PUTS, "{synced:?}:\n{calls}");
 }

@@ -54,14 +54,14 @@ async fn pass_the_turn(network: &mut Network, observer: &Client, liar: ReplicaId
 
 /// Makes the liar the primary, again and again, until it has lied and was caught: a slow start, or a slow moment, may have
 /// cost it the view before it had anything to propose.
-async fn caught_as_primary(network: &mut Network, observer: &Client, liar: ReplicaId) {
+async fn caught_as_primary(network: &mut Network, observer: &Client, liar: ReplicaId, lie: EvidenceKind) {
     let honest = honest(network, liar);
     let turn = async || {
         let view = network.reports(observer).await.values().map(|report| report.view).max()?;
         let mut holders = 0;
         for holder in &honest {
             let kinds = network.proven_lies(observer, *holder, liar).await;
-            holders += usize::from(kinds.contains(&EvidenceKind::TwoPrePrepares));
+            holders += usize::from(kinds.contains(&lie));
         }
         if holders == 0 {
             pass_the_turn(network, observer, liar, view).await;
@@ -69,7 +69,7 @@ async fn caught_as_primary(network: &mut Network, observer: &Client, liar: Repli
         (holders == honest.len()).then_some(())
     };
     // It takes turns in which others are restarted, on a small machine ten seconds each.
-    eventually_within(4 * PATIENCE, "all honest replicas hold evidence of two proposals", turn).await;
+    eventually_within(4 * PATIENCE, "all honest replicas hold evidence of the lie", turn).await;
 }
 
 async fn left_the_first_view(network: &Network, observer: &Client, liar: ReplicaId) {
@@ -83,7 +83,7 @@ async fn an_equivocating_primary_is_caught(replicas: u32) {
     let liar = replica(0);
     let (mut network, observer) = with_liar(replicas, liar, "equivocate").await;
     let mut load = Load::start(&network, 31);
-    caught_as_primary(&mut network, &observer, liar).await;
+    caught_as_primary(&mut network, &observer, liar, EvidenceKind::TwoPrePrepares).await;
     load.goes_on(100).await;
     left_the_first_view(&network, &observer, liar).await;
     load.goes_on(100).await;
@@ -113,7 +113,7 @@ async fn an_honest_primary_that_turns_into_a_liar_is_caught_and_may_come_back_ho
     network.kill(liar);
     network.start_lying(liar, "equivocate");
     is_back(&network, &observer, liar).await;
-    caught_as_primary(&mut network, &observer, liar).await;
+    caught_as_primary(&mut network, &observer, liar, EvidenceKind::TwoPrePrepares).await;
     load.goes_on(100).await;
     // Evidence outlives its holders' restarts.
     for id in honest(&network, liar) {
@@ -207,4 +207,28 @@ async fn r18_a_primary_that_holds_its_proposals_inside_the_timeout_is_replaced_f
     for id in honest {
         assert_eq!(network.proven_lies(&observer, id, liar).await.len(), 0, "slowness is suspicion, never evidence");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r04_a_primary_that_hides_a_forged_request_in_a_batch_is_caught_under_load() {
+    let liar = replica(0);
+    let (mut network, observer) = with_liar(4, liar, "poison-batch").await;
+    let mut load = Load::start(&network, 53);
+    caught_as_primary(&mut network, &observer, liar, EvidenceKind::InvalidBatch).await;
+    load.goes_on(100).await;
+    all_is_well_among(&network, &observer, load.finish().await, &honest(&network, liar)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r18_a_primary_that_leaves_one_client_out_is_replaced_and_that_client_served() {
+    let liar = replica(0);
+    let (network, observer) = with_liar(4, liar, "censor").await;
+    let mut load = Load::start(&network, 54);
+    // Whichever client it leaves out gets its answers: one of these, or one of the load, whose `finish` waits for all.
+    for number in ASKER..network.genesis.clients.len() {
+        network.client(number).request(vec![Operation::get("a key").encode()]).await.unwrap();
+    }
+    left_the_first_view(&network, &observer, liar).await;
+    load.goes_on(100).await;
+    all_is_well_among(&network, &observer, load.finish().await, &honest(&network, liar)).await;
 }

@@ -1,6 +1,6 @@
 //! Requests that must have no effect, and the typed errors that their senders get.
 
-use crate::{OBSERVER, replica};
+use crate::{OBSERVER, all_is_well_among, replica};
 use pbft_client::{Client, ClientError};
 use pbft_crypto::SecretKey;
 use pbft_message::{
@@ -8,7 +8,7 @@ use pbft_message::{
     codec, sign_request,
 };
 use pbft_services::kv::{KvResult, Operation, StepResult};
-use pbft_tests::{Keys, Network, Plan, Stranger, eventually, frame};
+use pbft_tests::{Keys, Load, Network, Plan, Stranger, eventually, frame};
 
 pub fn signed(network: &Network, keys: &Keys, timestamp: u64, operations: Vec<Vec<u8>>) -> Signed<Request> {
     signed_in(Authenticator::new(network.genesis.clone()).domain(), keys, &keys.signing, timestamp, operations)
@@ -96,6 +96,35 @@ async fn forged_and_unauthorised_requests_get_typed_errors_and_have_no_effect() 
             network.refuses(&client, id, reason, 0).await;
         }
     }
+}
+
+/// They are verified together with valid ones, which must not vouch for them, nor suffer from them (R20).
+#[tokio::test(flavor = "multi_thread")]
+async fn r20_every_replica_refuses_forged_requests_amid_valid_ones_under_load() {
+    let network = Network::started(&Plan::of(4)).await;
+    let (client, keys) = (network.client(OBSERVER), network.client_keys(OBSERVER));
+    eventually("all replicas hear the client", async || (client.connected().len() == 4).then_some(())).await;
+    let mut load = Load::start(&network, 52);
+    load.goes_on(50).await;
+    let domain = *Authenticator::new(network.genesis.clone()).domain();
+    let request = |timestamp| match timestamp % 16 {
+        0 => signed_in(&domain, keys, &network.client_keys(0).signing, timestamp, put("forged")),
+        _ => signed(&network, keys, timestamp, vec![Operation::get("a key").encode()]),
+    };
+    let mut asked = tokio::task::JoinSet::new();
+    for request in (1..=64).map(request).collect::<Vec<_>>() {
+        let client = client.clone();
+        asked.spawn(async move { (request.timestamp.0, client.resend_raw(request).await) });
+    }
+    for (timestamp, answer) in asked.join_all().await {
+        let is_refused = matches!(answer, Err(ClientError::Refused(RequestRefusal::BadSignature)));
+        assert!(if timestamp % 16 == 0 { is_refused } else { answer.is_ok() }, "{timestamp}: {answer:?}");
+    }
+    for id in network.ids() {
+        network.refuses(&client, id, "BadSignature", 0).await;
+    }
+    load.goes_on(50).await;
+    all_is_well_among(&network, &client, load.finish().await, &network.ids()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
