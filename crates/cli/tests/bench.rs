@@ -118,6 +118,7 @@ fn wrong_use_is_refused() {
         (&["--home", "x", "--clients", "2"], "cannot be used with"),
         (&["--rate", "200", "--plot", "x.svg"], "cannot be used with"),
         (&["--ops-per-request", "1025"], "1024 at most"),
+        (&["--base-timeout", "1ms"], "from 50ms"),
         (&["--payload", "9999999"], "--payload can be"),
         (&["--durability", "none"], "sync"),
     ] {
@@ -127,5 +128,7 @@ fn wrong_use_is_refused() {
         assert!(message.contains(hint), "{hint}: {message}");
     }
     assert_eq!(bench(&["--replicas", "3"]).code, 3, "a genesis of three is refused");
+    let ended = bench(&["--sweep", "--plot", "/nowhere/x.svg"]);
+    assert!(ended.json()["error"]["message"].as_str().unwrap().starts_with("cannot write"), "before it measures: {ended:?}");
     assert_eq!(bench(&["--home", "/nowhere"]).code, 3);
 }

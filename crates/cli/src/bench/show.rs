@@ -22,6 +22,13 @@ impl Report {
         for (error, count) in &self.errors_by_name {
             print_text(&format!("{count} operations ended with {error}"));
         }
+        if !self.ok {
+            print_text(
+                "Nothing was answered: a third or more of the replicas are faulty, or the time was too short for this load.",
+            );
+        } else if self.rate.is_some_and(|rate| self.throughput_ops_per_s < rate * 0.9) {
+            print_text("The rate was not reached: operations pile up, and latencies grow with the time measured.");
+        }
     }
 
     /// What was measured, in a line.
@@ -36,7 +43,7 @@ impl Report {
         let disk = if self.durability == Some(Durability::Memory) { ", no disk" } else { "" };
         format!(
             "{replicas} replicas{timeout}{disk}, service {service}; {clients} x {in_flight} operations of {payload_bytes} bytes \
-             in flight{rate}, per request: {grouping}; {duration_s:.1} s"
+             in flight{rate}, operations a request: {grouping}; {duration_s:.1} s"
         )
     }
 
@@ -47,7 +54,7 @@ impl Report {
         });
         let signatures = self.floor.map_or("-".to_owned(), |Floor { signatures: cost, .. }| {
             let times = named([("sign", Some(cost.sign_us)), ("verify", Some(cost.verify_us))]);
-            format!("{times} (batch: {}, keys: {})", cost.batch, cost.keys)
+            format!("{times} ({} at once, signers: {})", cost.batch, cost.keys)
         });
         let floor = self.floor.zip(self.floor_fraction).map_or("-".to_owned(), |(floor, fraction)| {
             format!("{:.0} operations/s on {} cores; reached: {:.1} %", floor.ops_per_s, floor.cores, fraction * 100.0)
@@ -63,7 +70,7 @@ impl Report {
             ("the client served least", least),
             ("CPU us/op", named(cpu)),
             ("a signature here, us", signatures),
-            ("floor: signatures alone", floor),
+            ("if only signatures cost (floor)", floor),
             ("operations a request", number(self.mean_ops_per_request)),
             ("requests a batch", number(self.requests_per_batch)),
             ("a replica's fsyncs/op", number(self.fsyncs_per_op)),

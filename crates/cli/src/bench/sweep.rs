@@ -56,7 +56,7 @@ impl Sweep {
                 report.errors.to_string(),
             ]
         };
-        let header = ["in flight", "operations/s", "p50 ms", "p99 ms", "p99.9 ms", "CPU us/op", "errors"];
+        let header = ["in flight, each client", "operations/s", "p50 ms", "p99 ms", "p99.9 ms", "CPU us/op", "errors"];
         if let Some(highest) = self.levels.last() {
             print_text(&highest.settings());
         }

@@ -12,14 +12,14 @@ use pbft_byzantine::Lie;
 use pbft_message::ReplicaId;
 use pbft_node::ExitCode;
 use serde::Serialize;
+use std::fs::File;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// Measure how fast a cluster is on this machine, and what an operation costs.
 ///
-/// Measure how fast a cluster is on this machine, and what an operation costs: real processes, real signatures, real QUIC,
-/// a real disk.
+/// With real processes, real signatures, real QUIC and a real disk.
 ///
 /// It starts a cluster of its own, or uses the one that --home belongs to. CPU is counted for each operation, for all
 /// clients together, for the primary, and for one backup; what signatures alone would cost here is measured first.
@@ -61,11 +61,12 @@ pub struct Bench {
     /// How long the clients are at work before that.
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = humantime_serde::re::humantime::parse_duration)]
     warmup: Duration,
-    /// The replicas' time-out; their other timers follow it. Without it, their default of 500ms, or that much for every five
-    /// replicas that share a core.
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    /// The replicas' time-out; their other timers follow it. Without it, their default of 500ms; twice that with more than five
+    /// replicas for each core, three times with more than ten, and so on.
+    #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
     base_timeout: Option<Duration>,
-    /// A replica that lies, and how, as in 0=equivocate or 3=intermittent:mute. May be given for several.
+    /// A replica that lies, and how, as in 0=equivocate or 3=intermittent:mute. May be given for several. A lying primary is
+    /// soon replaced: with --warmup 0s that is measured too.
     #[arg(long, value_name = "ID=STRATEGY", value_parser = parse_liar)]
     byzantine: Vec<(ReplicaId, Lie)>,
     /// Measure the cluster that this client's folder belongs to, instead of one of its own. May be given for several
@@ -95,7 +96,7 @@ enum Answer {
 }
 
 fn after_help() -> String {
-    let examples = "Examples:\n  pbft bench\n  pbft bench --service null --clients 4 --in-flight 256 --ops-per-request 1\n  pbft bench --clients 16 --in-flight 400 --duration 30s -o json\n  pbft bench --rate 5000 --clients 8\n  pbft bench --replicas 7 --byzantine 5=mute --byzantine 6=equivocate\n  pbft bench --sweep --plot curve.svg\n  pbft bench --home net/client-0 --home net/client-1\n  pbft bench --floor\n\nExits 0 if operations were answered, 1 if none were. docs/performance.md says how it measures.";
+    let examples = "Examples:\n  pbft bench\n  pbft bench --service null --clients 4 --in-flight 256 --ops-per-request 1\n  pbft bench --clients 16 --in-flight 400 --duration 30s -o json\n  pbft bench --rate 5000 --clients 8\n  pbft bench --replicas 7 --byzantine 5=mute --byzantine 6=equivocate\n  pbft bench --sweep --plot curve.svg\n  pbft bench --home net/client-0 --home net/client-1\n  pbft bench --floor\n\nExits 0 if operations were answered, 1 if none were, and with a higher code if nothing could be measured. docs/performance.md says how it measures.";
     format!("{}\n\n{examples}", strategies())
 }
 
@@ -104,6 +105,11 @@ fn parse_grouping(text: &str) -> Result<Grouping, String> {
         "auto" => Ok(Grouping::Auto),
         count => count.parse().map(Grouping::Fixed).map_err(|_| "it is neither a number from 1 on nor auto".to_owned()),
     }
+}
+
+fn parse_timeout(text: &str) -> Result<Duration, String> {
+    let time = parse_time(text)?;
+    if (50..=60_000).contains(&time.as_millis()) { Ok(time) } else { Err("it must be from 50ms to 1m".to_owned()) }
 }
 
 fn parse_rate(text: &str) -> Result<f64, String> {
@@ -126,6 +132,11 @@ impl Bench {
         if self.floor {
             let folder = self.durability.folder()?;
             return Machine::measure(folder.path(), progress).await.map(Answer::Machine);
+        }
+        if let Some(file) = &self.plot {
+            // Now, and not after minutes of measuring.
+            let opened = File::options().create(true).append(true).open(file);
+            opened.map_err(|error| Failure::io(format!("cannot write {}: {error}", file.display())))?;
         }
         let liars = liars(&self.byzantine, self.replicas)?;
         let (replicas, clients, service, durability) = (self.replicas, self.clients, self.service, self.durability);
