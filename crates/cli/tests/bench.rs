@@ -71,6 +71,7 @@ fn a_cluster_that_runs_already_is_measured_at_a_rate() {
     let found = Ended::from(bench.env("TMPDIR", "/nowhere").output().unwrap()).json();
     check_answers(&found);
     assert_eq!((&found["clients"], &found["rate"], &found["service"]), (&2.into(), &5000.0.into(), &"kv".into()));
+    assert_eq!(found["unreachable"], serde_json::json!([3]));
     let names = ["mean_ops_per_request", "duration_s", "operations", "unanswered"];
     let [mean, time, answered, unanswered] = names.map(|name| found[name].as_f64().unwrap());
     assert!((0.9..1.1).contains(&mean), "{found}");

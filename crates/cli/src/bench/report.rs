@@ -56,6 +56,8 @@ pub struct Report {
     pub view: Option<u64>,
     /// Without those of the warm-up.
     pub view_changes: u64,
+    /// The replicas, liars apart, that did not say at the end where they stand.
+    pub unreachable: Vec<ReplicaId>,
     /// Operations that were due and had no answer at the end; only where there was a rate.
     pub unanswered: Option<u64>,
     /// Operations that failed.
@@ -172,6 +174,7 @@ impl Report {
             rss_mb: share.honest_use().map(|used| used.resident_bytes).max().map(megabytes),
             view: measured.newest().map(|report| report.view.0),
             view_changes: measured.progress(|report| report.view_changes).map_or(0, |count| count as u64),
+            unreachable: target.honest().filter(|replica| !measured.last.contains_key(replica)).collect(),
             unanswered: workload.rate.map(|_| readings.unanswered),
             errors: readings.error_count(),
             errors_by_name: readings.errors.clone(),

@@ -22,6 +22,9 @@ impl Report {
         for (error, count) in &self.errors_by_name {
             print_text(&format!("{count} operations ended with {error}"));
         }
+        for replica in &self.unreachable {
+            print_text(&format!("Replica {replica} did not answer at the end: these may be the figures of a cluster without it."));
+        }
         if !self.ok {
             print_text(
                 "Nothing was answered: a third or more of the replicas are faulty, or the time was too short for this load.",
@@ -29,6 +32,12 @@ impl Report {
         } else if self.rate.is_some_and(|rate| self.throughput_ops_per_s < rate * 0.9) {
             print_text("The rate was not reached: operations pile up, and latencies grow with the time measured.");
         }
+    }
+
+    /// The main figures, in a line.
+    pub fn summary(&self) -> String {
+        let latency = named([("p50", self.latency_ms.map(|ms| ms.p50)), ("p99", self.latency_ms.map(|ms| ms.p99))]);
+        format!("{} in flight: {:.0} operations/s, {latency} ms", self.in_flight, self.throughput_ops_per_s)
     }
 
     /// What was measured, in a line.

@@ -16,6 +16,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinSet;
 
 /// Longer than the replicas take to start and to find each other, unless they hang.
 const START: Duration = Duration::from_secs(30);
@@ -101,6 +102,11 @@ impl Target {
         self.own.is_some()
     }
 
+    /// The replicas that were not told to lie.
+    pub fn honest(&self) -> impl Iterator<Item = ReplicaId> {
+        self.genesis.replica_ids().filter(|replica| !self.liars.contains_key(replica))
+    }
+
     /// What each replica used so far, as far as that is known.
     pub fn consumption(&self) -> BTreeMap<ReplicaId, Consumption> {
         let own = self.own.iter();
@@ -129,9 +135,7 @@ impl Target {
 
     /// Closes the connections, and ends the replicas that are ours.
     pub async fn stop(self) {
-        for client in self.clients {
-            client.close().await;
-        }
+        self.clients.into_iter().map(Client::close).collect::<JoinSet<()>>().join_all().await;
         if let Some(mut cluster) = self.own {
             cluster.stop_all().await;
         }

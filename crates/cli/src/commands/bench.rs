@@ -14,7 +14,7 @@ use pbft_node::ExitCode;
 use serde::Serialize;
 use std::fs::File;
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Measure how fast a cluster is on this machine, and what an operation costs.
@@ -135,8 +135,7 @@ impl Bench {
         }
         if let Some(file) = &self.plot {
             // Now, and not after minutes of measuring.
-            let opened = File::options().create(true).append(true).open(file);
-            opened.map_err(|error| Failure::io(format!("cannot write {}: {error}", file.display())))?;
+            check_writable(file).map_err(|error| Failure::io(format!("cannot write {}: {error}", file.display())))?;
         }
         let liars = liars(&self.byzantine, self.replicas)?;
         let (replicas, clients, service, durability) = (self.replicas, self.clients, self.service, self.durability);
@@ -157,7 +156,11 @@ impl Bench {
         let times = Times { warmup: self.warmup, duration: self.duration };
         let mut reports = Vec::new();
         for in_flight in levels {
-            reports.push(run(&mut target, &self.workload(in_flight), times, progress).await?);
+            let report = run(&mut target, &self.workload(in_flight), times, progress).await?;
+            if self.sweep {
+                progress.note(&report.summary()); // stays if the sweep is interrupted
+            }
+            reports.push(report);
         }
         if is_own {
             progress.tell("ending the replicas");
@@ -178,6 +181,15 @@ impl Bench {
     fn workload(&self, in_flight: usize) -> Workload {
         Workload { in_flight, grouping: self.ops_per_request, payload: self.payload, keys: self.keys, rate: self.rate }
     }
+}
+
+/// Leaves the file as it was, or absent.
+fn check_writable(file: &Path) -> std::io::Result<()> {
+    if file.exists() {
+        return File::options().append(true).open(file).map(drop);
+    }
+    File::create_new(file)?;
+    std::fs::remove_file(file)
 }
 
 impl Answer {
