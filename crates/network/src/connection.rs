@@ -211,8 +211,7 @@ impl Session {
 
     /// Waits while the channel is full: the stream is not read meanwhile, and the peer slows down.
     async fn deliver(&self, inbound: Inbound) -> Result<(), Fault> {
-        let channel = self.shared.channels.of(self.link.class);
-        channel.send(inbound).await.map_err(|_| Fault::Closed("nobody listens here any more".into()))
+        self.shared.channels.deliver(self.link.class, inbound).await
     }
 
     /// Counts, tells the consumer, and lets a successor go on.

@@ -3,8 +3,8 @@ use pbft_crypto::SecretKey;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// Frames below this size count against no budget on their way in.
-pub(crate) const SMALL_FRAME: usize = 16 << 10;
+/// Frames below so many bytes count against no budget on their way in.
+pub const SMALL_FRAME: usize = 16 << 10;
 /// Most bytes of larger frames half received from all clients together, and most bytes queued for all of them.
 pub(crate) const CLIENT_BYTES: usize = 256 << 20;
 

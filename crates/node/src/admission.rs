@@ -6,9 +6,6 @@ use std::time::Duration;
 /// What a client may send before it is held to its rate, as time at that rate.
 const BURST: Duration = Duration::from_secs(1);
 
-/// What a signature that fails costs, as time at that rate: all requests that came with it were verified once more, one by one.
-pub const FORGED: Duration = Duration::from_millis(100);
-
 /// Beyond so many buckets those that are full are dropped.
 const MOST: usize = 4096;
 
@@ -47,10 +44,20 @@ impl Admission {
     }
 }
 
+/// What a signature that fails among so many requests costs, as time at its sender's rate: they were verified once more, one by one.
+pub fn cost_of_forgery(among: usize) -> Duration {
+    Duration::from_millis(100).saturating_mul(u32::try_from(among.div_ceil(64)).unwrap_or(u32::MAX))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use pbft_crypto::SecretKey;
+
+    #[test]
+    fn r19_a_forgery_costs_more_where_it_spoils_more() {
+        assert_eq!([1, 64, 65, 256].map(|among| cost_of_forgery(among).as_millis()), [100, 100, 200, 400]);
+    }
 
     #[test]
     fn r19_a_client_has_a_burst_and_then_its_rate_and_costs_no_other_client_anything() {

@@ -1,7 +1,7 @@
 #[cfg(test)]
 mod scenarios;
 
-use crate::admission::{Admission, FORGED};
+use crate::admission::{Admission, cost_of_forgery};
 use crate::clock::Clock;
 use crate::core::ForCore;
 use crate::cpu::CpuClock;
@@ -25,7 +25,9 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// How many frames are verified together at most.
-const BURST: usize = 256;
+pub const BURST: usize = 256;
+/// A burst of clients ends with the frame that brings it to so many bytes: votes wait while it is hashed (R19).
+pub const BURST_BYTES: usize = 4 << 20;
 /// How many a core is given at least: the fewer are verified together, the more each costs.
 const SHARE: usize = 64;
 /// A batch of more bytes is verified alone: votes and heartbeats do not wait for several, and a second copy costs nothing.
@@ -67,7 +69,7 @@ const RETRY_AFTER_MS: u64 = 100;
 impl Intake {
     /// Runs until the network or the core is gone. It computes and blocks: it takes a thread of its own.
     pub async fn run(mut self, mut replicas: mpsc::Receiver<Inbound>, mut clients: mpsc::Receiver<Inbound>) {
-        while let Some((of_replicas, of_clients)) = arrived(&mut replicas, &mut clients).await {
+        while let Some((of_replicas, of_clients)) = arrived(&mut replicas, &mut clients, Inbound::size).await {
             if !self.take_replicas(of_replicas) || !self.take_clients(of_clients) {
                 return;
             }
@@ -295,6 +297,7 @@ impl Intake {
         }
         let (connections, requests): (Vec<_>, Vec<_>) = requests.into_iter().unzip();
         let names: Vec<(ClientId, Timestamp)> = requests.iter().map(|request| (request.client, request.timestamp)).collect();
+        let forgery = cost_of_forgery(requests.len());
         let verified = self.share(requests, cpu, |part| self.authenticator.verify_requests(part));
         self.meters().verified.add("request", verified.iter().filter(|result| result.is_ok()).count() as u64);
         for (((connection, peer), (client, timestamp)), result) in connections.into_iter().zip(names).zip(verified) {
@@ -308,7 +311,7 @@ impl Intake {
                 Err(refusal) => refusal,
             };
             if refusal == RequestRefusal::BadSignature {
-                self.admission.charge(peer, FORGED, self.clock.now().monotonic);
+                self.admission.charge(peer, forgery, self.clock.now().monotonic);
             }
             self.refuse((connection, peer), (client, timestamp), refusal);
         }
@@ -375,16 +378,23 @@ fn fits(taken: &mut usize, more: usize, most: usize) -> bool {
 
 /// The next burst of replicas and of clients; none once the network is gone. Replicas come first, but a liar among them that speaks
 /// without end does not silence clients: after each burst it is their turn (R19).
-async fn arrived<T>(replicas: &mut mpsc::Receiver<T>, clients: &mut mpsc::Receiver<T>) -> Option<(Vec<T>, Vec<T>)> {
+async fn arrived<T>(
+    replicas: &mut mpsc::Receiver<T>,
+    clients: &mut mpsc::Receiver<T>,
+    size: fn(&T) -> usize,
+) -> Option<(Vec<T>, Vec<T>)> {
     let (mut of_replicas, mut of_clients) = (Vec::new(), Vec::new());
     let count = tokio::select! {
         biased;
         count = replicas.recv_many(&mut of_replicas, BURST) => count,
-        count = clients.recv_many(&mut of_clients, BURST) => count,
+        count = clients.recv_many(&mut of_clients, 1) => count,
     };
+    let mut bytes = of_clients.first().map_or(0, size);
     while of_clients.len() < BURST
+        && bytes < BURST_BYTES
         && let Ok(frame) = clients.try_recv()
     {
+        bytes = bytes.saturating_add(size(&frame));
         of_clients.push(frame);
     }
     (count > 0).then_some((of_replicas, of_clients))
@@ -416,12 +426,22 @@ mod tests {
         let (to_clients, mut clients) = mpsc::channel(2 * BURST);
         (0..2 * BURST).for_each(|_| to_replicas.try_send(()).unwrap());
         (0..BURST + 1).for_each(|_| to_clients.try_send(()).unwrap());
-        let mut counts = async || arrived(&mut replicas, &mut clients).await.map(|(one, other)| (one.len(), other.len()));
+        let mut counts = async || arrived(&mut replicas, &mut clients, |()| 1).await.map(|(one, other)| (one.len(), other.len()));
         assert_eq!(counts().await, Some((BURST, BURST)), "replicas have more, and do not keep clients waiting");
         assert_eq!(counts().await, Some((BURST, 1)));
         to_clients.try_send(()).unwrap();
         assert_eq!(counts().await, Some((0, 1)));
         drop(to_replicas);
         assert_eq!(counts().await, None);
+    }
+
+    #[tokio::test]
+    async fn r19_large_requests_end_a_burst_early() {
+        let [(_to_replicas, mut replicas), (to_clients, mut clients)] = [mpsc::channel(BURST), mpsc::channel(BURST)];
+        let bursts = [vec![BURST_BYTES + 1], vec![BURST_BYTES - 2, 1, 1], vec![1]];
+        bursts.iter().flatten().for_each(|size| to_clients.try_send(*size).unwrap());
+        for burst in bursts {
+            assert_eq!(arrived(&mut replicas, &mut clients, |size| *size).await, Some((vec![], burst)));
+        }
     }
 }

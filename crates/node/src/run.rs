@@ -2,6 +2,7 @@ use crate::backlog::JOURNAL_BYTES;
 use crate::clock::Clock;
 use crate::greeter::ReplicaGreeter;
 use crate::http::{HttpError, Instruments, Running};
+use crate::intake::{BURST, BURST_BYTES};
 use crate::metered::Metered;
 use crate::postman::Postman;
 use crate::queues::Queue;
@@ -10,7 +11,7 @@ use crate::shared::Shared;
 use crate::threads::{Arriving, Common, FROM_REPLICAS, QUESTIONS};
 use crate::{ExitCode, Home, HomeError};
 use pbft_message::{Authenticator, Genesis, Parameters, Signer, alpn};
-use pbft_network::{BindError, Channels, Class, Dial, Directory, Endpoint, Settings};
+use pbft_network::{BindError, Channels, Class, Dial, Directory, Endpoint, LARGE_FRAMES, SMALL_FRAME, Settings};
 use pbft_protocol::Outbound;
 use pbft_protocol::agreement::Config;
 use pbft_protocol::service::Service;
@@ -24,9 +25,6 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-
-/// Frames of replicas and clients that wait to be decoded; a frame may be large.
-const INBOUND: usize = 64;
 
 /// Why a replica did not start, or ended.
 #[derive(Debug, thiserror::Error)]
@@ -234,8 +232,9 @@ fn open<S: Service>(
 }
 
 fn channels() -> (Channels, Arriving, Arriving) {
-    let (replicas, from_replicas) = mpsc::channel(INBOUND);
-    let (clients, from_clients) = mpsc::channel(INBOUND);
+    let (replicas, from_replicas) = mpsc::channel(LARGE_FRAMES);
+    // With fewer places a whole burst would never be there, and many clients would make small batches.
+    let (clients, from_clients) = mpsc::channel(BURST);
     (Channels { replicas, clients }, from_replicas, from_clients)
 }
 
@@ -295,10 +294,12 @@ fn memory_bound(home: &Home) -> u64 {
     let settings = settings(home);
     let limits = &home.config.limits;
     let others = (home.genesis.replica_count() as u64).saturating_sub(1);
-    let from_replicas = INBOUND.saturating_add(FROM_REPLICAS).saturating_add(QUESTIONS) as u64;
+    let from_replicas = LARGE_FRAMES.saturating_add(FROM_REPLICAS).saturating_add(QUESTIONS) as u64;
     let frames = from_replicas.saturating_mul(u64::from(settings.replicas.max_frame));
-    let requests = (INBOUND as u64).saturating_mul(u64::from(settings.clients.max_frame)).saturating_add(CLIENT_BYTES as u64);
-    let inbound = frames.saturating_add(requests);
+    let requests = (LARGE_FRAMES as u64).saturating_mul(u64::from(settings.clients.max_frame)).saturating_add(CLIENT_BYTES as u64);
+    let small = BURST.saturating_mul(SMALL_FRAME) as u64;
+    let burst = (BURST_BYTES as u64).saturating_add(u64::from(settings.clients.max_frame));
+    let inbound = frames.saturating_add(requests).saturating_add(small).saturating_add(burst);
     // Requests that replicas pass on may take as much again (R19).
     let pending = limits.pending_bytes.saturating_mul(2);
     let held = pending.saturating_add(limits.body_bytes).saturating_add(home.genesis.parameters.max_cached_result_bytes);
