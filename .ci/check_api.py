@@ -1,0 +1,93 @@
+"""Usage: check_api.py RELEASED CURRENT
+
+Compares two folders of rustdoc JSON and exits with 1 if the current API breaks programs written against the released one.
+cargo-semver-checks does the comparison. On top of it, the enums in EXTENSIBLE may gain last variants, and the types in
+FROZEN may not change at all, even where semver would allow it.
+"""
+
+import json
+import re
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+# The wire, journal, event and strategy enums.
+EXTENSIBLE: dict[str, set[str]] = {
+    "pbft_message": {"Message", "VerifiedMessage", "ClientMessage", "ReplicaMessage", "FetchState", "StateReply"},
+    "pbft_protocol": {"Record", "Event"},
+    "pbft_byzantine": {"Strategy"},
+}
+
+# Types that client and service programs build or match. Every enum of pbft_services is frozen too.
+FROZEN: dict[str, set[str]] = {
+    "pbft_message": {"Genesis", "Parameters", "ServiceParameters", "ReplicaEntry", "ClientEntry", "Evidence"},
+    "pbft_protocol": {"Context"},
+    "pbft_client": {"ClientConfig", "ClientError"},
+}
+
+# Not released: the test harness and the fuzz targets.
+INTERNAL: set[str] = {"pbft_tests", "pbft_fuzz_targets"}
+
+Shapes = dict[str, list[str]]
+
+
+def public_types(path: Path, kind: str) -> Shapes:
+    """Maps each public struct or enum to its fields or variants, in order. A variant includes its own fields."""
+    index: dict[str, Any] = json.loads(path.read_text())["index"]
+
+    def members(body: dict[str, Any]) -> list[str]:
+        if "variants" in body:
+            variants = (index[str(item)] for item in body["variants"])
+            return [f"{variant['name']}{members(variant['inner']['variant'])}" for variant in variants]
+        if isinstance(body["kind"], str):
+            return []
+        (fields,) = body["kind"].values()
+        return [index[str(item)]["name"] for item in (fields["fields"] if isinstance(fields, dict) else fields)]
+
+    items = (item for item in index.values() if item["visibility"] == "public" and kind in item["inner"])
+    return {item["name"]: members(item["inner"][kind]) for item in items}
+
+
+def shape_errors(released: Path, current: Path) -> list[str]:
+    crate = released.stem
+    old_enums = public_types(released, "enum")
+    old = public_types(released, "struct") | old_enums
+    new = public_types(current, "struct") | public_types(current, "enum")
+    frozen = set(old_enums) if crate == "pbft_services" else FROZEN.get(crate, set())
+    errors = [f"{name} is frozen, but has changed" for name in sorted(frozen) if new.get(name) != old[name]]
+    for name in sorted(EXTENSIBLE.get(crate, set())):
+        if new.get(name, [])[: len(old[name])] != old[name]:
+            errors.append(f"{name} may only gain variants at its end")
+    return errors
+
+
+def semver_errors(released: Path, current: Path) -> list[str]:
+    command = ["cargo", "semver-checks", "--release-type=minor", "--color=never"]
+    command += [f"--baseline-rustdoc={released}", f"--current-rustdoc={current}"]
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    failures = re.findall(r"^--- failure (\w+):.*?^Failed in:\n(.*?)(?:\n\n|\Z)", result.stdout, re.DOTALL | re.MULTILINE)
+    if result.returncode != 0 and not failures:
+        return [f"cargo-semver-checks failed: {result.stderr}"]
+
+    def is_allowed(lint: str, place: str) -> bool:
+        enums = EXTENSIBLE.get(released.stem, set())
+        return lint == "enum_variant_added" and any(place.startswith(f"variant {name}:") for name in enums)
+
+    places = ((lint, line.strip()) for lint, lines in failures for line in lines.splitlines())
+    return [f"{lint}: {place}" for lint, place in places if not is_allowed(lint, place)]
+
+
+def main(released_folder: Path, current_folder: Path) -> int:
+    crates = sorted(path for path in released_folder.glob("pbft_*.json") if path.stem not in INTERNAL)
+    failed = not crates
+    for released in crates:
+        current = current_folder / released.name
+        errors = shape_errors(released, current) + semver_errors(released, current)
+        print(f"{released.stem}: {'INCOMPATIBLE' if errors else 'compatible'}", *errors, sep="\n  ", flush=True)
+        failed |= bool(errors)
+    return int(failed)
+
+
+if __name__ == "__main__":
+    sys.exit(main(Path(sys.argv[1]), Path(sys.argv[2])))
