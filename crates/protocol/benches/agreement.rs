@@ -1,5 +1,5 @@
-//! Agreement on a batch of a hundred requests: the cores of four replicas, which sign their votes. No network, no disk, no service, and
-//! no verification, which would hide the rest: what is signed here is remembered as valid.
+//! Benchmarks agreement on a batch of 100 requests among four replica cores, including the signing of votes. There is no network,
+//! disk or service. Signature verification would dominate, so a shared cache of valid signatures skips it.
 
 #![allow(missing_docs, clippy::unwrap_used, clippy::arithmetic_side_effects, clippy::indexing_slicing)]
 
@@ -15,7 +15,7 @@ use std::sync::Arc;
 const REPLICAS: u8 = 4;
 const REQUESTS: u64 = 100;
 
-/// Four replicas. What one sends, the others have at once.
+/// Four replicas on a network without delay.
 struct Cluster {
     authenticator: Authenticator,
     replicas: Vec<Replica>,
@@ -24,10 +24,10 @@ struct Cluster {
     timestamp: u64,
 }
 
-/// A disk that keeps nothing.
-struct Nowhere;
+/// A journal that discards its records.
+struct NullDisk;
 
-impl Persist for Nowhere {
+impl Persist for NullDisk {
     type Error = Infallible;
 
     fn append(&mut self, records: &[Record]) -> Result<usize, Infallible> {
@@ -68,7 +68,7 @@ impl Cluster {
         Self { authenticator, replicas, sent: VecDeque::new(), now, timestamp: 0 }
     }
 
-    /// Verified, as the primary's core gets them.
+    /// The next batch of requests, already verified, as the primary's core receives them.
     fn requests(&mut self) -> Vec<Verified<Signed<Request>>> {
         let client = key(50);
         let request = |timestamp| {
@@ -90,14 +90,14 @@ impl Cluster {
         while let Some((from, to, message)) = self.sent.pop_front() {
             let sender = ReplicaId(u32::try_from(from).unwrap());
             let message = self.authenticator.verify_message(sender, message).unwrap();
-            // What comes after a quorum is not wanted any more.
+            // Votes that arrive after the quorum may be rejected.
             let _ = self.replicas[to].handle_message(self.now, sender, message);
             self.settle(to);
         }
         assert!(self.replicas[3].executed() > before);
     }
 
-    /// Does what a replica wants, until it wants nothing more.
+    /// Carries out a replica's effects until it has no more.
     fn settle(&mut self, id: usize) {
         loop {
             let effects = self.replicas[id].poll_effects();
@@ -105,7 +105,7 @@ impl Cluster {
                 return;
             }
             let (at_once, rest) = effects.split();
-            let (after, position) = rest.persist(&mut Nowhere).unwrap();
+            let (after, position) = rest.persist(&mut NullDisk).unwrap();
             for action in at_once.into_iter().chain(after) {
                 self.act(id, action);
             }

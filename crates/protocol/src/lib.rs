@@ -1,10 +1,10 @@
-//! Practical Byzantine Fault Tolerance (Castro & Liskov, 1999), as pure code: no sockets, threads, clocks, files,
-//! randomness or async. Time comes in as an argument, deadlines go out through a poll.
+//! Practical Byzantine Fault Tolerance (Castro & Liskov, 1999) as sans-I/O state machines: no sockets, threads, clocks, files,
+//! randomness or async. The caller passes in the time and polls for deadlines.
 //!
-//! - [`agreement`]: the replica, which agrees with the others on the order of batches;
-//! - [`execution`]: ordered batches to the service, the client table, checkpoints, state transfer;
-//! - [`session`]: a client's side;
-//! - [`service`]: the one trait that users implement.
+//! - [`agreement`]: the replica, which agrees with its peers on the order of batches;
+//! - [`execution`]: runs ordered batches on the service; also the client table, checkpoints and state transfer;
+//! - [`session`]: the client side of the protocol;
+//! - [`service`]: the trait that applications implement.
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 

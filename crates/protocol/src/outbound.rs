@@ -1,43 +1,43 @@
-//! The one seam between a replica and the network, where tests put lies. Honest replicas have nothing there.
+//! The hook between a replica and the network through which tests inject Byzantine behaviour. Correct replicas install none.
 
 use crate::Now;
 use pbft_message::{Message, ReplicaId, ReplicaMessage};
 
-/// What passes the seam.
+/// A message shown to the [`Outbound`] hook.
 #[derive(Debug)]
 pub enum Traffic<'a> {
-    /// A message is about to leave for another replica.
+    /// A message about to be sent to another replica.
     Leaving {
-        /// Who is to get it.
+        /// The recipient.
         to: ReplicaId,
         /// The message.
         message: Box<Message>,
     },
-    /// Replies or a refusal are about to leave for the one client that they name.
+    /// Replies or a refusal about to be sent to the client that they name.
     Answering {
         /// [`ReplicaMessage::Replies`] or [`ReplicaMessage::Refused`].
         message: Box<ReplicaMessage>,
     },
-    /// A message has come from another replica.
+    /// A message received from another replica.
     Received {
-        /// Who sent it.
+        /// The sender.
         from: ReplicaId,
-        /// The message, as on the wire: nobody has verified it.
+        /// The message as received, not yet verified.
         message: &'a Message,
     },
 }
 
-/// What really leaves.
+/// A message that the [`Outbound`] hook decides to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outgoing {
-    /// A message for another replica. One for the sender itself, or for nobody, is dropped.
+    /// A message for another replica. It is dropped if addressed to the sender or to an unknown replica.
     Replica(ReplicaId, Message),
-    /// Replies or a refusal for the client that they name: the first reply's.
+    /// Replies or a refusal for the client that they name. Replies all go to the client of the first one.
     Client(ReplicaMessage),
 }
 
 impl Traffic<'_> {
-    /// What leaves if nobody lies: what was about to.
+    /// The messages that a correct replica sends for this traffic.
     pub fn unchanged(self) -> Vec<Outgoing> {
         match self {
             Self::Leaving { to, message } => vec![Outgoing::Replica(to, *message)],
@@ -47,5 +47,6 @@ impl Traffic<'_> {
     }
 }
 
-/// Decides what leaves instead: any number of messages, to anyone. For [`Traffic::Received`] these leave in addition.
+/// A hook that replaces each outgoing message by any number of messages to any recipients. For [`Traffic::Received`], the
+/// returned messages are sent in addition.
 pub type Outbound = Box<dyn FnMut(Now, Traffic<'_>) -> Vec<Outgoing> + Send>;

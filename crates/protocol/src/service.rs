@@ -1,18 +1,18 @@
-//! The seam that users implement: a deterministic service.
+//! The [`Service`] trait, which applications implement to be replicated.
 
 use pbft_message::{ClientId, SequenceNumber};
 use std::sync::Arc;
 
-/// What is replicated.
+/// A deterministic state machine to replicate.
 ///
-/// Every replica runs the same operations in the same order, and must come to the same results and the same state,
-/// byte for byte. So a service reads no clock (the time is in [`Context`]), no randomness, no environment, no
-/// network and no files; it iterates over no `HashMap`; it uses no floating point whose result could differ. It must
-/// not panic, whatever the bytes of an operation: what makes no sense gets a result that says so.
+/// Every replica runs the same operations in the same order, and must reach the same results and the same state,
+/// byte for byte. A service must therefore not read a clock (the time is in [`Context`]), randomness, the environment, the
+/// network or files, iterate over a `HashMap`, or use floating point whose result could differ. It must not panic on any
+/// operation: return an error result for malformed input.
 ///
-/// The state is a list of *chunks*, under a Merkle root that replicas sign at checkpoints. Chunks are what a replica
-/// that lost its state fetches and checks one by one. A small service has one chunk; a large one divides its state,
-/// so that a checkpoint costs in proportion to what changed.
+/// The state is a list of *chunks* under a Merkle root that replicas sign at checkpoints. A replica that lost its state
+/// fetches and verifies the chunks one by one. A small service has one chunk. A large one splits its state, so that the cost
+/// of a checkpoint is proportional to the changes.
 ///
 /// ```
 /// use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
@@ -40,7 +40,7 @@ use std::sync::Arc;
 ///     }
 /// }
 ///
-/// // What a replica does with it: run it, freeze it, and make another one equal from the chunks.
+/// // A replica executes operations, takes snapshots, and restores another instance from the chunks.
 /// # use pbft_crypto::SecretKey;
 /// # use pbft_message::{ClientId, SequenceNumber};
 /// # let client = ClientId(SecretKey::from_seed(&[1; 32]).public());
@@ -57,17 +57,18 @@ pub trait Service: Send + 'static {
     /// Runs one operation and returns its result, in at most `context.max_result_bytes` bytes.
     fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8>;
 
-    /// Whether an operation changes nothing, whatever the state is: clients that may only read are refused all others.
-    /// The default trusts none.
+    /// Whether an operation leaves every possible state unchanged. Read-only clients may run only these operations.
+    /// The default returns `false`.
     fn is_read(&self, _operation: &[u8]) -> bool {
         false
     }
 
-    /// The state as it is now, frozen: execution goes on while it is read. Should be cheap: share, do not copy.
+    /// An immutable snapshot of the current state, which is read while execution continues. It should be cheap: share
+    /// data instead of copying it.
     fn snapshot(&self) -> Arc<dyn Snapshot>;
 
-    /// The chunks that may have changed since the last call; after [`restore`](Self::restore), none have.
-    /// The default names all of them.
+    /// The indices of the chunks that may have changed since the last call or [`restore`](Self::restore).
+    /// The default returns all of them.
     fn changed_chunks(&mut self) -> Vec<u32> {
         (0..self.snapshot().chunk_count()).collect()
     }
@@ -76,9 +77,9 @@ pub trait Service: Send + 'static {
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError>;
 }
 
-/// A frozen state.
+/// An immutable copy of a service's state.
 pub trait Snapshot: Send + Sync {
-    /// How many chunks there are; at least one.
+    /// The number of chunks, at least one.
     fn chunk_count(&self) -> u32;
 
     /// The canonical bytes of a chunk: equal states give equal bytes. Empty for an index beyond the last.
@@ -96,25 +97,25 @@ impl Snapshot for Vec<u8> {
     }
 }
 
-/// What an operation may know of its surroundings: the same at every replica.
+/// The context of an operation, identical at every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Context {
-    /// Who asked.
+    /// The client that sent the operation.
     pub client: ClientId,
-    /// The agreed time, in microseconds since 1970; it grows from batch to batch (R3).
+    /// The agreed time, in microseconds since 1970. It increases from batch to batch (R3).
     pub time: u64,
-    /// Where the batch stands.
+    /// The sequence number of the batch.
     pub sequence: SequenceNumber,
-    /// How many bytes the result may have.
+    /// The maximum size of the result, in bytes.
     pub max_result_bytes: usize,
 }
 
-/// The chunks are no state of this service: it and the one that wrote them are not the same.
+/// The chunks are not a valid state of this service, so a different service must have written them.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot restore the service from chunk {chunk}: {reason}")]
 pub struct RestoreError {
-    /// The chunk at fault.
+    /// The index of the invalid chunk.
     pub chunk: u32,
-    /// What is wrong with it.
+    /// The reason why it is invalid.
     pub reason: String,
 }

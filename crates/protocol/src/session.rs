@@ -1,14 +1,14 @@
-//! The client's side of the protocol (R2): which replica gets a request and when, and which answer is accepted.
+//! The client side of the protocol (R2): sending and retransmitting requests, and accepting their replies.
 //!
-//! Upon submitting a request: send it to the primary of the view believed in. The first one goes to all replicas, since nothing is
-//! known of any view, and then one every so often, so that the backups can measure the primary (R18). Upon expiry of its timer, or the first refusal: send it to all replicas, again and again
-//! with backoff. Upon the same answer from weak_quorum distinct replicas: it is accepted, for one of them is correct. Nothing fewer
-//! of them say has any effect but this:
+//! A new request goes to the primary of the presumed view. The first request is broadcast to all replicas because no view is
+//! known yet, and so is a periodic *sample*, which lets the backups measure the primary (R18). After a timeout or the first
+//! refusal, a request is broadcast repeatedly with backoff. An answer is accepted once `weak_quorum` distinct replicas have
+//! sent it, because one of them is correct. Two details:
 //!
-//! - `Busy` makes the session wait before it sends the request to *that* replica again. It answers nothing, and
-//!   the other replicas get the request as if it had not been said: a liar slows down no one but itself.
-//! - A correct replica may change its word, from a refusal to a reply or from results to "no longer kept". So each of
-//!   a replica's last few different answers counts, and none more than once.
+//! - `Busy` is not an answer. It only delays retransmission to the replica that sent it, so a faulty replica cannot use it to
+//!   keep the request from the others.
+//! - A correct replica may change its answer, from a refusal to a reply or from results to "no longer kept". Each of a
+//!   replica's last few distinct answers therefore counts, but only once.
 
 #[cfg(test)]
 mod tests;
@@ -23,59 +23,59 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// No larger request goes to all replicas at once, in bytes.
-const LARGEST_SAMPLE: usize = 64 << 10;
+/// The largest request that is broadcast as a sample.
+const MAX_SAMPLE_BYTES: usize = 64 << 10;
 
-/// How many different answers of one replica to one request count; the oldest goes first.
-const ANSWERS_OF_A_REPLICA: usize = 4;
+/// The number of distinct answers kept per replica and request. The oldest is dropped first.
+const MAX_ANSWERS_PER_REPLICA: usize = 4;
 
-/// A request is known by its client and timestamp, never by its signature (R2).
+/// A request is identified by its client and timestamp, never by its signature (R2).
 type RequestId = (ClientId, Timestamp);
 
-/// How long the primary has at least, before the request goes to all replicas. Doubles from then on.
+/// The minimum delay before the first retransmission. The delay doubles with each attempt.
 const RETRY_INITIAL: Duration = Duration::from_millis(300);
-/// The longest that it has because the last requests took long.
-const MOST_PATIENCE: Duration = Duration::from_secs(2);
-/// The longest that the primary has, and that a `Busy` replica is left alone. Also the longest time between two attempts, unless
-/// what is in flight takes longer to arrive.
+/// The limit to which measured latency can raise the delay before the first retransmission.
+const MAX_ADAPTIVE_DELAY: Duration = Duration::from_secs(2);
+/// The maximum delay before the first retransmission, and the maximum pause after `Busy`. It also limits later delays, unless
+/// the requests in flight take longer to transmit.
 pub const RETRY_MAX: Duration = Duration::from_secs(4);
-/// The shortest that a `Busy` replica is left alone.
+/// The minimum pause after `Busy`.
 const BUSY_MIN: Duration = Duration::from_millis(20);
-/// From one request that goes to all replicas at once to the next: only what backups know of, they measure (R18).
-const SAMPLE: Duration = Duration::from_secs(2);
+/// The interval between samples. Backups can measure the primary only on requests that they have seen (R18).
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// One client's requests in flight.
 ///
-/// Call, in this order:
-/// 1. [`submit`](Self::submit), [`resubmit`](Self::resubmit) or [`abandon`](Self::abandon) as the user wants;
-///    [`handle_message`](Self::handle_message), [`handle_connected`](Self::handle_connected) and
-///    [`handle_timeout`](Self::handle_timeout) as the world wants;
-/// 2. after each of them, [`poll_transmit`](Self::poll_transmit) and [`poll_completed`](Self::poll_completed) until
-///    they have nothing more, then [`poll_timeout`](Self::poll_timeout) to know when to call `handle_timeout`.
+/// To drive a session:
+/// 1. call [`submit`](Self::submit), [`resubmit`](Self::resubmit) or [`abandon`](Self::abandon) for the user, and
+///    [`handle_message`](Self::handle_message), [`handle_connected`](Self::handle_connected) or
+///    [`handle_timeout`](Self::handle_timeout) for network and timer events;
+/// 2. after each call, drain [`poll_transmit`](Self::poll_transmit) and [`poll_completed`](Self::poll_completed), then use
+///    [`poll_timeout`](Self::poll_timeout) to schedule `handle_timeout`.
 ///
-/// `now` is any clock that never goes back.
+/// `now` is a reading of any monotonic clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Session {
     genesis: Arc<Genesis>,
     authenticator: Authenticator,
     client: ClientId,
     key: SecretKey,
-    last: Timestamp,
-    /// When a request last went to all replicas at once.
-    sampled: Option<Duration>,
-    /// The own timestamps from the lowest in flight on: more than W, and the lowest could fall out of the window (R8).
-    spent: BTreeSet<Timestamp>,
-    /// The highest view that each replica reported. A correct one's views only grow (R13).
+    last_timestamp: Timestamp,
+    /// The time of the last sample.
+    last_sample: Option<Duration>,
+    /// This client's timestamps from the lowest one in flight upwards. With more than W (`requests_in_flight`) of them, the lowest
+    /// could fall out of the replicas' window (R8).
+    used_timestamps: BTreeSet<Timestamp>,
+    /// The highest view that each replica reported. A correct replica's view only increases (R13).
     views: BTreeMap<ReplicaId, View>,
     outstanding: BTreeMap<RequestId, Box<Outstanding>>,
-    /// Nothing is due before: looking through all that is in flight for each message would cost more than the message.
+    /// A lower bound on the next deadline, cached to avoid scanning all requests on every message.
     wake: Option<Duration>,
-    /// The size of all that is in flight.
-    bytes: usize,
-    /// How long requests take lately.
-    usual: Duration,
-    /// When the last answer was accepted.
-    answered: Duration,
+    bytes_in_flight: usize,
+    /// The moving average of request latency.
+    average_latency: Duration,
+    /// The time at which the last reply was accepted.
+    last_answer: Duration,
     to_send: BTreeSet<(RequestId, ReplicaId)>,
     completed: VecDeque<Completed>,
 }
@@ -86,26 +86,26 @@ struct Outstanding {
     request: Signed<Request>,
     digest: Digest,
     since: Duration,
-    /// Who said what, in the order it came: distinct pairs of a replica and the digest of its answer.
+    /// The distinct pairs of a replica and the digest of its answer, in order of arrival.
     answers: Vec<(ReplicaId, Digest)>,
-    /// The only replica that has it; `None` once it went to all.
+    /// The only replica that the request was sent to, or `None` once it has been broadcast.
     primary: Option<ReplicaId>,
-    /// How often its timer was set.
+    /// The number of times that the timer was set.
     attempts: u32,
-    /// When it goes to all replicas (again).
+    /// The time of the next broadcast.
     deadline: Duration,
-    /// Replicas that are `Busy`, and until when they are left alone.
+    /// The replicas that answered `Busy`, each with the end of its pause.
     busy: BTreeMap<ReplicaId, Duration>,
 }
 
-/// The end of a request.
+/// The final outcome of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Completed {
     /// The request's client.
     pub client: ClientId,
     /// Its timestamp.
     pub timestamp: Timestamp,
-    /// What weak_quorum replicas agree on.
+    /// The result on which `weak_quorum` replicas agree.
     pub result: Result<Accepted, RequestError>,
 }
 
@@ -114,16 +114,16 @@ pub struct Completed {
 pub struct Accepted {
     /// The request's timestamp.
     pub timestamp: Timestamp,
-    /// Where it was ordered.
+    /// The sequence number at which it was ordered.
     pub sequence: SequenceNumber,
     /// One result for each operation.
     pub results: Vec<Blob>,
 }
 
-/// A request without results.
+/// The reason why a request completed without results.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
-    /// It has no effect. After `TooOld` it may have had one when it was sent before.
+    /// The request had no effect. With `TooOld`, an earlier transmission of it may have had one.
     #[error("{0}")]
     Refused(RequestRefusal),
     /// It took effect once, but its results are no longer kept (R8).
@@ -131,16 +131,16 @@ pub enum RequestError {
     ResultGone(SequenceNumber),
 }
 
-/// Why a request was not even sent.
+/// The reason why a request was not sent.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SubmitError {
-    /// W requests are in flight, or were sent since the oldest of those in flight (R8).
+    /// W (`requests_in_flight`) requests are in flight, or were sent since the oldest one in flight (R8).
     #[error("a client may send no more than {0} requests until the oldest of them has completed: wait for that one")]
     TooManyInFlight(usize),
-    /// The same client and timestamp is in flight.
+    /// A request with the same client and timestamp is in flight.
     #[error("the request with timestamp {0} is already in flight: wait for it to complete or abandon it")]
     AlreadyInFlight(Timestamp),
-    /// It breaks a limit of the genesis: no replica would take it.
+    /// The request exceeds a limit of the genesis, so no replica would accept it.
     #[error("{0}")]
     Refused(RequestRefusal),
     /// No higher timestamp exists.
@@ -149,22 +149,22 @@ pub enum SubmitError {
 }
 
 impl Session {
-    /// A session of the client whose signing key this is, in the authenticator's cluster and epoch.
+    /// Creates a session for the client with this signing key, in the authenticator's cluster and epoch.
     pub fn new(authenticator: Authenticator, key: SecretKey) -> Self {
         Self {
             genesis: authenticator.genesis().clone(),
             authenticator,
             client: ClientId(key.public()),
             key,
-            last: Timestamp(0),
-            sampled: None,
-            spent: BTreeSet::new(),
+            last_timestamp: Timestamp(0),
+            last_sample: None,
+            used_timestamps: BTreeSet::new(),
             views: BTreeMap::new(),
             outstanding: BTreeMap::new(),
             wake: None,
-            bytes: 0,
-            usual: Duration::ZERO,
-            answered: Duration::ZERO,
+            bytes_in_flight: 0,
+            average_latency: Duration::ZERO,
+            last_answer: Duration::ZERO,
             to_send: BTreeSet::new(),
             completed: VecDeque::new(),
         }
@@ -172,26 +172,26 @@ impl Session {
 
     /// Signs a request with the next timestamp, max(last + 1, wall clock in microseconds since 1970), and starts sending it.
     pub fn submit(&mut self, now: Duration, wall_micros: u64, operations: Vec<Blob>) -> Result<Timestamp, SubmitError> {
-        self.check_room()?;
+        self.check_capacity()?;
         let timestamp = self.next_timestamp(wall_micros).ok_or(SubmitError::NoTimestampLeft)?;
         let request = self.sign(timestamp, operations)?;
         let primary = self.genesis.primary(self.view());
-        let is_due = self.sampled.is_none_or(|last| now >= last.saturating_add(SAMPLE));
-        let is_sample = is_due && request.size() <= LARGEST_SAMPLE;
+        let is_due = self.last_sample.is_none_or(|last| now >= last.saturating_add(SAMPLE_INTERVAL));
+        let is_sample = is_due && request.size() <= MAX_SAMPLE_BYTES;
         self.insert(now, request, (!is_sample).then_some(primary))?;
         if is_sample {
-            self.sampled = Some(now);
+            self.last_sample = Some(now);
         }
         Ok(timestamp)
     }
 
-    /// The timestamp that [`submit`](Self::submit) would give; none if none is left.
+    /// The timestamp that [`submit`](Self::submit) would assign, or `None` if timestamps are exhausted.
     pub fn next_timestamp(&self, wall_micros: u64) -> Option<Timestamp> {
-        self.last.0.checked_add(1).map(|next| Timestamp(next.max(wall_micros)))
+        self.last_timestamp.0.checked_add(1).map(|next| Timestamp(next.max(wall_micros)))
     }
 
-    /// Signs a request with a timestamp of the caller's choice, to be given to [`resubmit`](Self::resubmit).
-    /// Fails with [`SubmitError::Refused`] if it breaks a limit of the genesis.
+    /// Signs a request with a timestamp of the caller's choice, for [`resubmit`](Self::resubmit).
+    /// Fails with [`SubmitError::Refused`] if it exceeds a limit of the genesis.
     pub fn sign(&self, timestamp: Timestamp, operations: Vec<Blob>) -> Result<Signed<Request>, SubmitError> {
         let request = self
             .authenticator
@@ -200,20 +200,19 @@ impl Session {
         Ok(request)
     }
 
-    /// Sends a request that is signed already, to all replicas at once: those that executed it answer from their
-    /// reply caches. It is not checked, and may be of any client.
+    /// Broadcasts a request that is already signed. Replicas that have executed it answer from their reply caches.
+    /// The request is not checked, and may belong to any client.
     pub fn resubmit(&mut self, now: Duration, request: Signed<Request>) -> Result<(), SubmitError> {
-        self.check_room()?;
+        self.check_capacity()?;
         self.insert(now, request, None)
     }
 
-    /// Stops sending a request and forgets it. It may take effect all the same.
+    /// Stops sending a request and forgets it. It may still take effect.
     pub fn abandon(&mut self, client: ClientId, timestamp: Timestamp) {
         self.remove((client, timestamp));
     }
 
-    /// Takes what a replica said on its authenticated connection. Answers to questions that are not requests
-    /// are not the session's and have no effect.
+    /// Handles a message from a replica's authenticated connection. Ignores all but replies and refusals.
     pub fn handle_message(&mut self, now: Duration, from: ReplicaId, message: ReplicaMessage) {
         if self.genesis.replica(from).is_none() {
             return;
@@ -227,14 +226,14 @@ impl Session {
         }
     }
 
-    /// A connection to a replica is up; what was sent to it before may be lost. Sends it again.
+    /// Handles a new connection to a replica by retransmitting its requests, which may have been lost.
     pub fn handle_connected(&mut self, replica: ReplicaId) {
-        let meant = |outstanding: &Outstanding| outstanding.primary.is_none_or(|primary| primary == replica);
-        let ids = self.outstanding.iter().filter(|(_, outstanding)| meant(outstanding)).map(|(id, _)| (*id, replica));
+        let is_recipient = |outstanding: &Outstanding| outstanding.primary.is_none_or(|primary| primary == replica);
+        let ids = self.outstanding.iter().filter(|(_, outstanding)| is_recipient(outstanding)).map(|(id, _)| (*id, replica));
         self.to_send.extend(ids);
     }
 
-    /// Sends again what is due.
+    /// Queues the retransmissions that are due.
     pub fn handle_timeout(&mut self, now: Duration) {
         let first = self.first_delay();
         for (id, outstanding) in &mut self.outstanding {
@@ -249,12 +248,12 @@ impl Session {
         self.wake = self.outstanding.values().map(|outstanding| outstanding.due()).min();
     }
 
-    /// When to call [`handle_timeout`](Self::handle_timeout): when something is due, or may have been if it was not answered since.
+    /// The time at which to call [`handle_timeout`](Self::handle_timeout). It may be early if a request has completed since.
     pub const fn poll_timeout(&self) -> Option<Duration> {
         self.wake
     }
 
-    /// The next message to send, and to whom.
+    /// The next message to send, with its recipient.
     pub fn poll_transmit(&mut self) -> Option<(ReplicaId, ClientMessage)> {
         loop {
             let (id, replica) = self.to_send.pop_first()?;
@@ -264,7 +263,7 @@ impl Session {
         }
     }
 
-    /// The next request that came to its end.
+    /// The next completed request.
     pub fn poll_completed(&mut self) -> Option<Completed> {
         self.completed.pop_front()
     }
@@ -274,29 +273,29 @@ impl Session {
         self.client
     }
 
-    /// The view believed in: the (f+1)-th highest reported, so that f liars cannot raise it (R2).
+    /// The presumed view: the (f+1)-th highest reported, so that f faulty replicas cannot raise it (R2).
     pub fn view(&self) -> View {
         let mut views: Vec<View> = self.views.values().copied().collect();
         views.sort_unstable_by(|one, other| other.cmp(one));
         views.get(self.genesis.max_faulty()).copied().unwrap_or_default()
     }
 
-    /// The limits that requests must keep to.
+    /// The cluster's parameters, which include the limits on requests.
     pub fn parameters(&self) -> &Parameters {
         &self.genesis.parameters
     }
 
-    /// How many requests have no accepted answer yet.
+    /// The number of requests without an accepted answer.
     pub fn in_flight(&self) -> usize {
         self.outstanding.len()
     }
 
-    /// Whether another request may be sent now: otherwise it would fail with [`SubmitError::TooManyInFlight`].
+    /// Whether another request can be submitted without [`SubmitError::TooManyInFlight`].
     pub fn has_room(&self) -> bool {
-        self.outstanding.len().max(self.spent.len()) < self.genesis.parameters.requests_in_flight
+        self.outstanding.len().max(self.used_timestamps.len()) < self.genesis.parameters.requests_in_flight
     }
 
-    fn check_room(&self) -> Result<(), SubmitError> {
+    fn check_capacity(&self) -> Result<(), SubmitError> {
         if self.has_room() { Ok(()) } else { Err(SubmitError::TooManyInFlight(self.genesis.parameters.requests_in_flight)) }
     }
 
@@ -305,9 +304,9 @@ impl Session {
         if self.outstanding.contains_key(&id) {
             return Err(SubmitError::AlreadyInFlight(id.1));
         }
-        // How long requests took before a rest says little.
-        if self.outstanding.is_empty() && now.saturating_sub(self.answered) > MOST_PATIENCE {
-            self.usual = self.usual.min(RETRY_INITIAL);
+        // The measured latency is stale after an idle period.
+        if self.outstanding.is_empty() && now.saturating_sub(self.last_answer) > MAX_ADAPTIVE_DELAY {
+            self.average_latency = self.average_latency.min(RETRY_INITIAL);
         }
         let digest = request.digest(self.authenticator.domain());
         let (answers, busy) = (Vec::new(), BTreeMap::new());
@@ -316,13 +315,13 @@ impl Session {
             Some(primary) => _ = self.to_send.insert((id, primary)),
             None => outstanding.send_to_all(&self.genesis, id, &mut self.to_send),
         }
-        self.bytes = self.bytes.saturating_add(outstanding.request.size());
+        self.bytes_in_flight = self.bytes_in_flight.saturating_add(outstanding.request.size());
         outstanding.set_timer(now, self.first_delay());
         self.wake_by(outstanding.deadline);
         self.outstanding.insert(id, Box::new(outstanding));
         if id.0 == self.client {
-            self.spent.insert(id.1);
-            self.last = self.last.max(id.1);
+            self.used_timestamps.insert(id.1);
+            self.last_timestamp = self.last_timestamp.max(id.1);
         }
         Ok(())
     }
@@ -335,7 +334,7 @@ impl Session {
             // The timestamp belongs to another request, so ours can never run (R8).
             return self.on_refused(now, from, id, reply.view, RequestRefusal::TimestampReused);
         }
-        // All but the view must match (R2). Client, timestamp and request do.
+        // Everything but the view must match (R2). Client, timestamp and request digest were compared above.
         let answer = Digest::of("pbft reply", &[&codec::encode(&(reply.epoch, reply.sequence, &reply.outcome))]);
         if outstanding.count(from, answer) < self.genesis.weak_quorum() {
             return;
@@ -345,9 +344,9 @@ impl Session {
             Outcome::Refused(refusal) => Err(RequestError::Refused(refusal)),
             Outcome::ExecutedResultGone => Err(RequestError::ResultGone(reply.sequence)),
         };
-        let took = now.saturating_sub(outstanding.since).min(MOST_PATIENCE);
-        self.usual = self.usual.saturating_mul(7).saturating_add(took).checked_div(8).unwrap_or_default();
-        self.answered = now;
+        let latency = now.saturating_sub(outstanding.since).min(MAX_ADAPTIVE_DELAY);
+        self.average_latency = self.average_latency.saturating_mul(7).saturating_add(latency).checked_div(8).unwrap_or_default();
+        self.last_answer = now;
         self.complete(id, result);
     }
 
@@ -356,9 +355,9 @@ impl Session {
         let first = self.first_delay();
         let Some(outstanding) = self.outstanding.get_mut(&id) else { return };
         if let RequestRefusal::Busy { retry_after_ms } = refusal {
-            // A large one would still be on its way.
-            let least = BUSY_MIN.max(time_for(outstanding.request.size()));
-            let pause = Duration::from_millis(retry_after_ms).min(RETRY_MAX).max(least);
+            // Do not retransmit a large request while the previous copy may be in transit.
+            let min_pause = BUSY_MIN.max(time_for(outstanding.request.size()));
+            let pause = Duration::from_millis(retry_after_ms).min(RETRY_MAX).max(min_pause);
             outstanding.busy.insert(from, now.saturating_add(pause));
             return self.wake_by(now.saturating_add(pause));
         }
@@ -383,23 +382,26 @@ impl Session {
         self.completed.push_back(Completed { client: id.0, timestamp: id.1, result });
     }
 
-    /// What the first attempt has. To send requests to all replicas while they are on their way, or wait in a cluster that is busy, would
-    /// make it worse: each passes them on to all others.
+    /// The delay before the first retransmission. It grows with latency and bytes in flight, because broadcasting a request
+    /// that is merely in transit or queued adds load: every replica relays it to all others.
     fn first_delay(&self) -> Duration {
-        RETRY_INITIAL.max(self.usual.saturating_mul(3)).min(MOST_PATIENCE).saturating_add(time_for(self.bytes))
+        RETRY_INITIAL
+            .max(self.average_latency.saturating_mul(3))
+            .min(MAX_ADAPTIVE_DELAY)
+            .saturating_add(time_for(self.bytes_in_flight))
     }
 
     fn remove(&mut self, id: RequestId) {
         let removed = self.outstanding.remove(&id);
-        self.bytes = self.bytes.saturating_sub(removed.map_or(0, |outstanding| outstanding.request.size()));
+        self.bytes_in_flight = self.bytes_in_flight.saturating_sub(removed.map_or(0, |outstanding| outstanding.request.size()));
         let own = self.outstanding.keys().filter(|(client, _)| *client == self.client);
         match own.map(|(_, timestamp)| *timestamp).next() {
             Some(lowest) => {
-                while self.spent.first().is_some_and(|first| *first < lowest) {
-                    self.spent.pop_first();
+                while self.used_timestamps.first().is_some_and(|first| *first < lowest) {
+                    self.used_timestamps.pop_first();
                 }
             }
-            None => self.spent.clear(),
+            None => self.used_timestamps.clear(),
         }
         if self.outstanding.is_empty() {
             self.wake = None;
@@ -413,12 +415,12 @@ impl Session {
 }
 
 impl Outstanding {
-    /// Notes an answer, and returns how many distinct replicas gave it.
+    /// Records an answer and returns the number of distinct replicas that gave it.
     fn count(&mut self, from: ReplicaId, answer: Digest) -> usize {
         if !self.answers.contains(&(from, answer)) {
             let oldest = self.answers.iter().position(|(replica, _)| *replica == from);
             let given = self.answers.iter().filter(|(replica, _)| *replica == from).count();
-            if let Some(oldest) = oldest.filter(|_| given >= ANSWERS_OF_A_REPLICA) {
+            if let Some(oldest) = oldest.filter(|_| given >= MAX_ANSWERS_PER_REPLICA) {
                 self.answers.remove(oldest);
             }
             self.answers.push((from, answer));
@@ -426,7 +428,7 @@ impl Outstanding {
         self.answers.iter().filter(|(_, given)| *given == answer).count()
     }
 
-    /// When it is to be sent again, to all or to a replica that was `Busy`.
+    /// The time of the next retransmission, to all replicas or to one that was `Busy`.
     fn due(&self) -> Duration {
         self.busy.values().copied().fold(self.deadline, Duration::min)
     }
@@ -437,9 +439,9 @@ impl Outstanding {
         to_send.extend(genesis.replica_ids().filter(|replica| !busy.contains_key(replica)).map(|replica| (id, replica)));
     }
 
-    /// How long the n-th attempt has, counted from 0: from three quarters to the whole of the doubled and capped time,
-    /// so that many clients do not return together. The same for the same request, so that a run can be repeated.
-    /// The first is never longer than `RETRY_MAX`, or nobody would replace a dead primary of a client with much in flight.
+    /// Schedules the next broadcast with capped exponential backoff. Up to 25% jitter is subtracted so that clients do not retry
+    /// together; it derives from the request digest, which keeps runs reproducible. The first delay never exceeds `RETRY_MAX`,
+    /// or a client with many bytes in flight would delay the replacement of a dead primary.
     fn set_timer(&mut self, now: Duration, first: Duration) {
         let whole = first.min(RETRY_MAX).saturating_mul(2_u32.saturating_pow(self.attempts)).min(RETRY_MAX.max(first));
         let random = self.digest.as_bytes().iter().cycle().nth(self.attempts as usize).copied().unwrap_or_default();

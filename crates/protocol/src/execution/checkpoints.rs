@@ -1,22 +1,25 @@
+//! Retention of checkpointed states and their stable certificates (R9).
+
 use super::frozen::FrozenState;
 use pbft_message::{Parameters, SequenceNumber, StableCertificate};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The frozen states and the certificates of those that are stable (R9): the two newest stable ones can be served, newer
-/// ones wait for their certificates. Either may come first: h follows certificates, executed follows execution. Older
-/// stable ones stay while they are pinned.
+/// Frozen states and stable certificates, by sequence number.
+///
+/// A state can be served once it has a matching certificate. Either may arrive first, because agreement and execution advance
+/// independently. The two newest servable states and the pinned ones are kept, plus a bounded number of newer, unmatched entries.
 pub(super) struct Checkpoints {
     frozen: BTreeMap<SequenceNumber, FrozenState>,
     certificates: BTreeMap<SequenceNumber, StableCertificate>,
     pinned: BTreeSet<SequenceNumber>,
-    most_waiting: usize,
+    max_pending: usize,
 }
 
 impl Checkpoints {
     pub(super) fn new(parameters: &Parameters) -> Self {
         let in_window = parameters.log_window.checked_div(parameters.checkpoint_interval).unwrap_or(0);
-        let most_waiting = usize::try_from(in_window.saturating_add(2)).unwrap_or(usize::MAX);
-        Self { frozen: BTreeMap::new(), certificates: BTreeMap::new(), pinned: BTreeSet::new(), most_waiting }
+        let max_pending = usize::try_from(in_window.saturating_add(2)).unwrap_or(usize::MAX);
+        Self { frozen: BTreeMap::new(), certificates: BTreeMap::new(), pinned: BTreeSet::new(), max_pending }
     }
 
     pub(super) fn insert(&mut self, frozen: FrozenState) {
@@ -29,13 +32,13 @@ impl Checkpoints {
         self.prune();
     }
 
-    /// These stay until others are pinned.
+    /// Replaces the set of servable states that are exempt from pruning.
     pub(super) fn pin(&mut self, pinned: BTreeSet<SequenceNumber>) {
         self.pinned = pinned;
         self.prune();
     }
 
-    /// The states that can be served, ascending. A state that differs from its certificate is none of them.
+    /// The states that match their certificates, in ascending order.
     pub(super) fn servable(&self) -> impl DoubleEndedIterator<Item = (&FrozenState, &StableCertificate)> {
         self.certificates.values().filter_map(|certificate| {
             let frozen = self.frozen.get(&certificate.sequence)?;
@@ -47,7 +50,7 @@ impl Checkpoints {
         self.servable().find(|(frozen, _)| frozen.state.sequence == sequence)
     }
 
-    /// The state at this number, if it is not the certified one.
+    /// The state at `sequence` and its certificate, if their digests differ.
     pub(super) fn diverged(&self, sequence: SequenceNumber) -> Option<(&FrozenState, &StableCertificate)> {
         let (frozen, certificate) = (self.frozen.get(&sequence)?, self.certificates.get(&sequence)?);
         (frozen.state.digest() != certificate.digest).then_some((frozen, certificate))
@@ -61,15 +64,15 @@ impl Checkpoints {
         let keep = |sequence: &SequenceNumber| kept.contains(sequence) || last.is_none_or(|last| *sequence > last);
         self.frozen.retain(|sequence, _| keep(sequence));
         self.certificates.retain(|sequence, _| keep(sequence));
-        let most = self.most_waiting.saturating_add(kept.len());
-        forget_oldest(&mut self.frozen, most, &kept);
-        forget_oldest(&mut self.certificates, most, &kept);
+        let limit = self.max_pending.saturating_add(kept.len());
+        evict_oldest(&mut self.frozen, limit, &kept);
+        evict_oldest(&mut self.certificates, limit, &kept);
     }
 }
 
-/// The oldest go first, but never those that can be served.
-fn forget_oldest<T>(map: &mut BTreeMap<SequenceNumber, T>, most: usize, servable: &BTreeSet<SequenceNumber>) {
-    while map.len() > most {
+/// Evicts the oldest entries until at most `limit` remain, but never a servable one.
+fn evict_oldest<T>(map: &mut BTreeMap<SequenceNumber, T>, limit: usize, servable: &BTreeSet<SequenceNumber>) {
+    while map.len() > limit {
         let Some(oldest) = map.keys().find(|sequence| !servable.contains(sequence)).copied() else { return };
         map.remove(&oldest);
     }

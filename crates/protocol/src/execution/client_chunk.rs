@@ -1,8 +1,8 @@
-//! The canonical bytes of one bucket of the client table.
+//! The canonical encoding of one bucket of the client table as a chunk.
 //!
-//! A chunk is a list of frames, each an encoded value after its length (u64, little-endian): per client one frame with
-//! the client, its standing and the number of its requests, then one frame per request. Framed one by one, because a bucket may
-//! outgrow what the codec decodes as one value.
+//! A chunk is a list of frames, each a length (u64, little-endian) followed by an encoded value. Each client has one frame with
+//! its id, status and number of requests, then one frame per request. Separate frames are needed because a bucket may exceed
+//! the codec's limit for a single value.
 
 use super::client_table::{Bucket, CLIENT_CHUNKS, Entry, Remembered, Requests, bucket_of};
 use pbft_message::codec::{self, DecodeError};
@@ -10,47 +10,47 @@ use pbft_message::{ClientId, Standing, Timestamp};
 use serde::{Serialize, de::DeserializeOwned};
 use std::sync::Arc;
 
-/// Why chunks are no client table. As a quorum signed their root, this replica and the writers do not run the same code.
+/// The reason why chunks do not decode as a client table. A quorum signed them, so this replica must be running different code.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClientTableError {
     /// The wrong number of chunks.
     #[error("the client table has {CLIENT_CHUNKS} chunks, not {found}")]
     ChunkCount {
-        /// How many there are.
+        /// The number of chunks found.
         found: usize,
     },
     /// A chunk ends within a frame.
     #[error("chunk {chunk} of the client table ends too early")]
     Truncated {
-        /// The chunk at fault.
+        /// The index of the invalid chunk.
         chunk: u32,
     },
-    /// A frame holds something else.
+    /// A frame does not decode.
     #[error("chunk {chunk} of the client table: {error}")]
     Malformed {
-        /// The chunk at fault.
+        /// The index of the invalid chunk.
         chunk: u32,
-        /// What is wrong with a frame of it.
+        /// The decoding error.
         error: DecodeError,
     },
     /// Clients or timestamps are repeated or do not ascend.
     #[error("chunk {chunk} of the client table: clients or timestamps are repeated or not in order")]
     NotInOrder {
-        /// The chunk at fault.
+        /// The index of the invalid chunk.
         chunk: u32,
     },
     /// The client belongs to another chunk.
-    #[error("chunk {chunk} of the client table holds client {client}, who belongs to another")]
+    #[error("chunk {chunk} of the client table holds client {client}, which belongs in another chunk")]
     WrongChunk {
-        /// The chunk at fault.
+        /// The index of the invalid chunk.
         chunk: u32,
         /// The client.
         client: ClientId,
     },
-    /// More requests than W.
+    /// A client has more requests than `requests_in_flight`.
     #[error("chunk {chunk} of the client table remembers more requests of client {client} than requests_in_flight allows")]
     TooManyRequests {
-        /// The chunk at fault.
+        /// The index of the invalid chunk.
         chunk: u32,
         /// The client.
         client: ClientId,

@@ -1,3 +1,5 @@
+//! The replicated table of clients and their recent requests, which makes execution exactly-once (R8).
+
 use super::MAX_CHUNK_BYTES;
 use super::client_chunk::{ClientTableError, decode_bucket, encode_bucket};
 use super::window::{RequestWindow, is_too_old};
@@ -10,29 +12,29 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The client table is divided into this many chunks.
+/// The number of chunks in the client table. Each holds one bucket of clients.
 pub const CLIENT_CHUNKS: u32 = 1024;
 
-/// Even an empty result takes this many bytes of memory, and counts for them.
+/// The memory overhead charged for each result, even an empty one.
 const RESULT_OVERHEAD: usize = 32;
 
 pub(super) type Requests = BTreeMap<Timestamp, Remembered>;
 pub(super) type Bucket = BTreeMap<ClientId, Entry>;
 
-/// By their numbers, without the empty ones: in most clusters that is nearly all.
+/// The non-empty buckets by index. In most clusters nearly all buckets are empty.
 type Buckets = BTreeMap<u32, Arc<Bucket>>;
 
-/// What is known of a client.
+/// A client's status and its recent requests.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub standing: Standing,
     pub requests: Arc<Requests>,
 }
 
-/// Who is authorised, and the W highest executed timestamps of each client (R8). Replicated state: it knows no view and no
-/// replica, and equal histories give equal bytes.
+/// The authorised clients, each with its W (`requests_in_flight`) highest executed timestamps (R8). The table is replicated state:
+/// it contains no view or replica id, and equal histories give equal bytes.
 ///
-/// Copy on write: a frozen table shares all buckets and clients that execution has not touched since.
+/// It is copy-on-write: a snapshot shares all buckets and clients that have not changed since.
 #[derive(Clone, Debug)]
 pub struct ClientTable {
     requests_in_flight: usize,
@@ -41,32 +43,32 @@ pub struct ClientTable {
     /// The requests whose results are cached, oldest first: the order of eviction.
     cached: BTreeMap<(SequenceNumber, u32), Cached>,
     cached_bytes: usize,
-    /// The buckets changed since they were last asked for.
+    /// The buckets changed since the last call of [`changed_chunks`](Self::changed_chunks).
     changed: BTreeSet<u32>,
 }
 
-/// What is remembered of an executed request.
+/// The record of an executed request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remembered {
     /// The request's digest.
     pub request: Digest,
-    /// Where it was ordered.
+    /// The sequence number at which it was ordered.
     pub sequence: SequenceNumber,
-    /// Its place in the batch.
+    /// Its index in the batch.
     pub index: u32,
-    /// One result for each operation, of which there is at least one; `None` once they were evicted. Not a single one if its
-    /// client may only read and asked for more: it had no effect, and never will.
+    /// One result per operation, or `None` after eviction. A request has at least one operation, so an empty list marks a write by
+    /// a read-only client, which was refused for good.
     pub results: Option<Blobs>,
 }
 
-/// What execution does with an ordered request (R8).
+/// The way in which execution treats an ordered request (R8).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision<'a> {
-    /// It runs, if its client may ask for that, and is to be remembered.
+    /// The request is new. It runs if the client's role allows it, and is recorded either way.
     Execute,
-    /// It was ordered before: this came of it.
+    /// The request is a duplicate of this earlier one.
     Remembered(&'a Remembered),
-    /// It has no effect and is not remembered.
+    /// The request has no effect and is not recorded.
     Refused(RequestRefusal),
 }
 
@@ -78,12 +80,12 @@ struct Cached {
 }
 
 impl Remembered {
-    /// The results of a request that its client may not ask for (R8).
+    /// The empty result list that marks a refused write by a read-only client (R8).
     pub(super) fn refused() -> Blobs {
         Blobs::new::<Vec<u8>>(&[])
     }
 
-    /// What came of the request, as far as it is still known.
+    /// The outcome to report in a reply.
     pub fn outcome(&self) -> Outcome {
         match &self.results {
             None => Outcome::ExecutedResultGone,
@@ -92,12 +94,12 @@ impl Remembered {
         }
     }
 
-    /// How many bytes its results count for; none if there is nothing to evict.
+    /// The size charged to the result cache, or `None` if there are no results to evict.
     fn cached_bytes(&self) -> Option<usize> {
         self.results.as_ref().filter(|results| !results.is_empty()).map(size_of_results)
     }
 
-    fn place(&self) -> (SequenceNumber, u32) {
+    fn position(&self) -> (SequenceNumber, u32) {
         (self.sequence, self.index)
     }
 }
@@ -109,9 +111,9 @@ impl Entry {
 }
 
 impl ClientTable {
-    /// The table at genesis: its clients are authorised, none has executed anything.
+    /// The initial table: the clients and operators of the genesis, with no executed requests.
     pub fn new(genesis: &Genesis) -> Self {
-        let mut table = Self::of_buckets(genesis, Vec::new());
+        let mut table = Self::from_buckets(genesis, Vec::new());
         for ClientEntry { signing_key, transport_key } in &genesis.clients {
             table.put(*signing_key, Standing::Client { transport_key: *transport_key, role: ClientRole::Write });
         }
@@ -122,17 +124,17 @@ impl ClientTable {
         table
     }
 
-    /// The table that these chunks are.
+    /// Decodes a table from its chunks.
     pub fn restore(genesis: &Genesis, chunks: &[Vec<u8>]) -> Result<Self, ClientTableError> {
         if u32::try_from(chunks.len()) != Ok(CLIENT_CHUNKS) {
             return Err(ClientTableError::ChunkCount { found: chunks.len() });
         }
         let limit = genesis.parameters.requests_in_flight;
         let buckets: Result<_, _> = (0..).zip(chunks).map(|(chunk, bytes)| decode_bucket(chunk, bytes, limit)).collect();
-        Ok(Self::of_buckets(genesis, buckets?))
+        Ok(Self::from_buckets(genesis, buckets?))
     }
 
-    fn of_buckets(genesis: &Genesis, buckets: Vec<Bucket>) -> Self {
+    fn from_buckets(genesis: &Genesis, buckets: Vec<Bucket>) -> Self {
         let mut cached = BTreeMap::new();
         let mut cached_bytes: usize = 0;
         let clients = buckets.iter().flatten();
@@ -141,14 +143,14 @@ impl ClientTable {
         {
             if let Some(bytes) = remembered.cached_bytes() {
                 cached_bytes = cached_bytes.saturating_add(bytes);
-                cached.insert(remembered.place(), Cached { client, timestamp, bytes });
+                cached.insert(remembered.position(), Cached { client, timestamp, bytes });
             }
         }
         // One bucket may hold all results, and must fit one chunk.
-        let most = usize::try_from(MAX_CHUNK_BYTES / 2).unwrap_or(usize::MAX);
+        let max_bytes = usize::try_from(MAX_CHUNK_BYTES / 2).unwrap_or(usize::MAX);
         Self {
             requests_in_flight: genesis.parameters.requests_in_flight,
-            max_cached_bytes: genesis.parameters.max_cached_result_bytes.min(most),
+            max_cached_bytes: genesis.parameters.max_cached_result_bytes.min(max_bytes),
             buckets: (0..)
                 .zip(buckets)
                 .filter(|(_, bucket)| !bucket.is_empty())
@@ -160,7 +162,7 @@ impl ClientTable {
         }
     }
 
-    /// What execution does with this request.
+    /// Decides whether a request is new, a duplicate, or refused.
     pub fn decide(&self, client: ClientId, timestamp: Timestamp, request: &Digest) -> Decision<'_> {
         let Some(requests) = self.requests(client) else { return Decision::Refused(RequestRefusal::UnknownClient) };
         match requests.get(&timestamp) {
@@ -171,20 +173,20 @@ impl ClientTable {
         }
     }
 
-    /// Remembers an executed request, and evicts the oldest results beyond the byte cap. For what
-    /// [`decide`](Self::decide) said is to execute; no effect for an unknown client.
+    /// Records a request for which [`decide`](Self::decide) returned [`Decision::Execute`], and evicts the oldest results if the
+    /// cache exceeds its limit. Does nothing for an unknown client.
     pub fn remember(&mut self, client: ClientId, timestamp: Timestamp, executed: Remembered) {
         let limit = self.requests_in_flight;
         let Some(requests) = self.requests_mut(client) else { return };
-        let (place, bytes) = (executed.place(), executed.cached_bytes());
+        let (position, bytes) = (executed.position(), executed.cached_bytes());
         requests.insert(timestamp, executed);
-        let forgotten = if requests.len() > limit { requests.pop_first() } else { None };
+        let dropped = if requests.len() > limit { requests.pop_first() } else { None };
         if let Some(bytes) = bytes {
             self.cached_bytes = self.cached_bytes.saturating_add(bytes);
-            self.cached.insert(place, Cached { client, timestamp, bytes });
+            self.cached.insert(position, Cached { client, timestamp, bytes });
         }
-        if let Some((_, forgotten)) = forgotten
-            && let Some(cached) = self.cached.remove(&forgotten.place())
+        if let Some((_, dropped)) = dropped
+            && let Some(cached) = self.cached.remove(&dropped.position())
         {
             self.cached_bytes = self.cached_bytes.saturating_sub(cached.bytes);
         }
@@ -201,12 +203,12 @@ impl ClientTable {
         }
     }
 
-    /// What is remembered of a request.
+    /// The record of an executed request.
     pub fn remembered(&self, client: ClientId, timestamp: Timestamp) -> Option<&Remembered> {
         self.requests(client)?.get(&timestamp)
     }
 
-    /// What is known of a request.
+    /// The status of a request.
     pub fn request_state(&self, client: ClientId, timestamp: Timestamp) -> RequestState {
         let Some(requests) = self.requests(client) else { return RequestState::UnknownClient };
         match requests.get(&timestamp) {
@@ -231,12 +233,12 @@ impl ClientTable {
             .collect()
     }
 
-    /// The table as it is now, frozen.
+    /// An immutable snapshot of the table.
     pub fn snapshot(&self) -> Arc<dyn Snapshot> {
         Arc::new(FrozenTable(self.buckets.clone()))
     }
 
-    /// The chunks that changed since the last call; after [`new`](Self::new) or [`restore`](Self::restore), none have.
+    /// The chunks that changed since the last call, [`new`](Self::new) or [`restore`](Self::restore).
     pub fn changed_chunks(&mut self) -> Vec<u32> {
         std::mem::take(&mut self.changed).into_iter().collect()
     }
@@ -246,31 +248,31 @@ impl ClientTable {
         is_too_old(timestamp, requests.len(), lowest, self.requests_in_flight)
     }
 
-    /// What is known of a key.
+    /// The status of a client, or `None` if it was never added.
     pub(super) fn standing(&self, client: ClientId) -> Option<Standing> {
         self.entry(client).map(|entry| entry.standing)
     }
 
-    /// All keys, bucket by bucket.
+    /// All entries, bucket by bucket.
     pub(super) fn entries(&self) -> impl Iterator<Item = (&ClientId, &Entry)> {
         self.buckets.values().flat_map(|bucket| bucket.iter())
     }
 
-    /// The keys that come after this one, or all.
+    /// The entries that follow `after` in the order of [`entries`](Self::entries), or all of them.
     pub(super) fn entries_after(&self, after: Option<ClientId>) -> impl Iterator<Item = (&ClientId, &Entry)> {
         let first = after.map_or(0, bucket_of);
         let is_after = move |client: &ClientId| after.is_none_or(|after| bucket_of(*client) > first || *client > after);
         self.buckets.range(first..).flat_map(|(_, bucket)| bucket.iter()).filter(move |(client, _)| is_after(client))
     }
 
-    /// A key gets a standing, and has executed nothing.
+    /// Inserts or replaces a client's entry, with no executed requests.
     pub(super) fn put(&mut self, client: ClientId, standing: Standing) {
         let bucket = self.buckets.entry(bucket_of(client)).or_default();
         Arc::make_mut(bucket).insert(client, Entry { standing, requests: Arc::default() });
         self.changed.insert(bucket_of(client));
     }
 
-    /// A key that is in the table gets another standing.
+    /// Changes the status of an existing client and keeps its requests.
     pub(super) fn set_standing(&mut self, client: ClientId, standing: Standing) {
         let bucket = self.buckets.get_mut(&bucket_of(client));
         if let Some(entry) = bucket.and_then(|bucket| Arc::make_mut(bucket).get_mut(&client)) {
@@ -279,10 +281,10 @@ impl ClientTable {
         }
     }
 
-    /// A client is no more: what it executed need not be remembered, since nothing of it ever runs again.
+    /// Revokes a client and drops its requests, which is safe because none of them can ever run again.
     pub(super) fn revoke(&mut self, client: ClientId) {
-        let places: Vec<_> = self.requests(client).into_iter().flatten().map(|(_, remembered)| remembered.place()).collect();
-        for cached in places.into_iter().filter_map(|place| self.cached.remove(&place)).collect::<Vec<_>>() {
+        let positions: Vec<_> = self.requests(client).into_iter().flatten().map(|(_, remembered)| remembered.position()).collect();
+        for cached in positions.into_iter().filter_map(|position| self.cached.remove(&position)).collect::<Vec<_>>() {
             self.cached_bytes = self.cached_bytes.saturating_sub(cached.bytes);
         }
         self.put(client, Standing::Revoked);
@@ -296,7 +298,7 @@ impl ClientTable {
         self.entry(client).filter(|entry| entry.is_authorised()).map(|entry| &*entry.requests)
     }
 
-    /// A client's requests for changing: copies what a frozen table shares.
+    /// Mutable access to an authorised client's requests. Copies them first if a snapshot shares them.
     fn requests_mut(&mut self, client: ClientId) -> Option<&mut Requests> {
         self.requests(client)?;
         let bucket = self.buckets.get_mut(&bucket_of(client))?;
@@ -305,12 +307,12 @@ impl ClientTable {
     }
 }
 
-/// What results count for in the bounds on their bytes.
+/// The size of results for the purpose of byte limits, overhead included.
 pub(super) fn size_of_results(results: &Blobs) -> usize {
     results.each().fold(0, |sum: usize, result| sum.saturating_add(result.len()).saturating_add(RESULT_OVERHEAD))
 }
 
-/// A client's bucket: its key's first two bytes, which are as good as random.
+/// The index of a client's bucket, from the first two bytes of its key, which are effectively random.
 pub(super) fn bucket_of(client: ClientId) -> u32 {
     let [first, second, ..] = *client.0.as_bytes();
     u32::from(u16::from_le_bytes([first, second])) % CLIENT_CHUNKS

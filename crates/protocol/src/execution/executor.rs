@@ -1,3 +1,5 @@
+//! The executor: runs ordered batches on the service, takes checkpoints, and serves and installs states.
+
 use super::checkpoints::Checkpoints;
 use super::client_chunk::ClientTableError;
 use super::client_table::{ClientTable, Decision, Remembered, size_of_results};
@@ -16,38 +18,38 @@ use pbft_message::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The most bytes of results in the replies of one batch. What is beyond stays unsaid: the client asks again and is
-/// answered from the client table. Otherwise a batch of small requests with large results would fill the memory.
+/// The maximum size of the results in one batch's replies, so that small requests with large results cannot exhaust memory.
+/// Replies beyond it are omitted: the client retransmits and is answered from the client table.
 const MAX_REPLY_BYTES: usize = 64 << 20;
-/// Results up to this size are among the replies in any case: another client's large ones keep nobody from learning what came of a write.
+/// Replies up to this size are never omitted, so one client's large results cannot hold back another's write confirmation.
 const SMALL_REPLY_BYTES: usize = 1 << 10;
 
-/// So often between two checkpoints the chunks that changed are hashed ahead. Execution pauses for about two of these
-/// parts at a checkpoint, instead of for all.
+/// The number of steps per checkpoint interval in which changed chunks are hashed in advance. A checkpoint then pauses execution
+/// for the changes of about two steps, instead of the whole interval.
 const HASHING_STEPS: u64 = 16;
 
-/// The most chunks that one of these parts hashes: where most chunks change again and again, little is done in vain.
-const HASHED_AHEAD: usize = 128;
+/// The maximum number of chunks hashed per step. It limits wasted work when most chunks change again before the checkpoint.
+const MAX_HASHED_AHEAD: usize = 128;
 
-/// Runs ordered batches, one after the other (R7), and keeps the states that other replicas may ask for.
+/// Runs ordered batches in sequence (R7), and keeps the checkpointed states that peers may fetch.
 ///
-/// In order: [`new`](Self::new) or [`restore`](Self::restore); [`execute`](Self::execute) for every ordered batch;
-/// [`stable`](Self::stable) for every stable certificate; at any time [`answer`](Self::answer),
-/// [`request_state`](Self::request_state) and [`serve`](Self::serve). When the replica is too far behind,
-/// [`install`](Self::install) what a [`Transfer`](super::Transfer) fetched.
+/// Start with [`new`](Self::new) or [`restore`](Self::restore). Call [`execute`](Self::execute) for every ordered batch and
+/// [`stable`](Self::stable) for every stable certificate. [`answer`](Self::answer), [`request_state`](Self::request_state) and
+/// [`serve`](Self::serve) may be called at any time. A replica that is too far behind fetches a state with a
+/// [`Transfer`](super::Transfer) and calls [`install`](Self::install).
 pub struct Executor<S> {
     domain: Domain,
     genesis: Arc<Genesis>,
     service: S,
     service_tree: MerkleTree,
-    /// The service's chunks that changed lately and are not hashed yet.
-    warm: BTreeSet<u32>,
+    /// The service's chunks that have changed and are not hashed yet.
+    unhashed: BTreeSet<u32>,
     clients: ClientTable,
-    /// Whether an operator's request ran since this was last asked.
+    /// Whether an operator changed the clients since the last call of [`clients_changed`](Self::clients_changed).
     clients_changed: bool,
     clients_tree: MerkleTree,
     executed: SequenceNumber,
-    /// The last time that an application may have read (R3).
+    /// The agreed time of the last executed batch (R3).
     time: u64,
     /// The state at the last checkpoint.
     local: FrozenState,
@@ -55,75 +57,75 @@ pub struct Executor<S> {
     server: Server,
 }
 
-/// What is to be executed at a sequence number.
+/// A committed batch, ready for execution.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ordered {
-    /// The view to be named in the replies.
+    /// The view to report in the replies.
     pub view: View,
-    /// Where the batch stands.
+    /// The sequence number of the batch.
     pub sequence: SequenceNumber,
-    /// The batch; none for the null request.
+    /// The batch, or `None` for the null request.
     pub body: Option<Verified<Batch>>,
 }
 
-/// What came of a batch.
+/// The result of executing a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Executed {
-    /// Where the batch stands.
+    /// The sequence number of the batch.
     pub sequence: SequenceNumber,
-    /// A reply to each request, in their order; one with results is left out where they are beyond 64 MiB in a batch.
+    /// The replies, in request order. Those with large results are omitted once the batch's results exceed 64 MiB.
     pub replies: Vec<Reply>,
-    /// The digest for a CHECKPOINT, if one is due here (R9).
+    /// The state digest for a CHECKPOINT message, if this sequence number is a checkpoint (R9).
     pub checkpoint: Option<Digest>,
 }
 
-/// The batch is not the next one. Nothing happened.
+/// The batch is not the next in sequence, and was not executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("asked to execute number {asked}, but {expected} is next (R7)")]
+#[error("cannot execute sequence number {asked}: the next one is {expected}")]
 pub struct OutOfOrder {
-    /// The batch's number.
+    /// The batch's sequence number.
     pub asked: SequenceNumber,
-    /// The only number that may be executed.
+    /// The next sequence number to execute.
     pub expected: SequenceNumber,
 }
 
-/// Why a state was not installed.
+/// The reason why a state was not installed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InstallError {
-    /// The state is not newer; nothing happened.
-    #[error("the state is of number {offered}, but {executed} is executed here already")]
+    /// The state is not newer than the executor's, which is unchanged.
+    #[error("the state is at sequence number {offered}, but this replica has already executed {executed}")]
     NotNewer {
-        /// The state's number.
+        /// The state's sequence number.
         offered: SequenceNumber,
-        /// The last executed number.
+        /// The last executed sequence number.
         executed: SequenceNumber,
     },
-    /// The state belongs to another configuration; nothing happened.
-    #[error("the state is of another configuration than this cluster's")]
+    /// The state belongs to another cluster or epoch. The executor is unchanged.
+    #[error("the state belongs to another cluster or configuration")]
     OtherConfiguration,
-    /// The client table does not read; nothing happened.
+    /// The client table cannot be decoded. The executor is unchanged.
     #[error(transparent)]
     Clients(#[from] ClientTableError),
-    /// The service refused its chunks and may be left half restored: stop, this executor must not go on.
+    /// The service rejected its chunks and may be partly restored. The executor must not be used again.
     #[error(transparent)]
     Service(#[from] RestoreError),
-    /// The service does not give back what it took: stop, this executor must not go on.
+    /// The restored service has a different number of chunks than it was given. The executor must not be used again.
     #[error("the service was restored from {expected} chunks and now has {found}: it is not the service that wrote them")]
     NotRestored {
-        /// How many chunks it was given.
+        /// The number of chunks that it was given.
         expected: usize,
-        /// How many it has.
+        /// The number of chunks that it has.
         found: u32,
     },
 }
 
 impl<S: Service> Executor<S> {
-    /// Starts at the genesis state. The service is in its own first state.
+    /// Starts at the genesis state. `service` must be in its initial state.
     pub fn new(genesis: Arc<Genesis>, mut service: S) -> Self {
         let domain = Domain { cluster: genesis.cluster_id(), epoch: Epoch(0) };
         let clients = ClientTable::new(&genesis);
         let (service_snapshot, clients_snapshot) = (service.snapshot(), clients.snapshot());
-        // The trees are of all chunks: what changed before no longer matters.
+        // Discard earlier changes: the trees are built from all chunks.
         service.changed_chunks();
         let mut service_tree = MerkleTree::of_snapshot(&*service_snapshot);
         let mut clients_tree = MerkleTree::of_snapshot(&*clients_snapshot);
@@ -144,7 +146,7 @@ impl<S: Service> Executor<S> {
             genesis,
             service,
             service_tree,
-            warm: BTreeSet::new(),
+            unhashed: BTreeSet::new(),
             clients,
             clients_changed: false,
             clients_tree,
@@ -163,7 +165,7 @@ impl<S: Service> Executor<S> {
         Ok(executor)
     }
 
-    /// Runs the next batch. Any other number is refused without effect (R7).
+    /// Runs the next batch. Any other sequence number is refused without effect (R7).
     pub fn execute(&mut self, ordered: &Ordered) -> Result<Executed, OutOfOrder> {
         let expected = self.executed.next();
         if ordered.sequence != expected || expected == self.executed {
@@ -182,16 +184,16 @@ impl<S: Service> Executor<S> {
 
     fn execute_batch(&mut self, ordered: &Ordered, batch: &Batch) -> Vec<Reply> {
         self.time = batch.time().max(self.time.saturating_add(1));
-        let mut room = MAX_REPLY_BYTES;
+        let mut budget = MAX_REPLY_BYTES;
         let mut replies = Vec::with_capacity(batch.requests().len());
         for (index, request) in (0..).zip(batch.requests()) {
             let reply = self.execute_request(ordered, index, request);
             if let Outcome::Executed(results) = &reply.outcome {
                 let size = size_of_results(results);
-                if size > room.max(SMALL_REPLY_BYTES) {
+                if size > budget.max(SMALL_REPLY_BYTES) {
                     continue;
                 }
-                room = room.saturating_sub(size);
+                budget = budget.saturating_sub(size);
             }
             replies.push(reply);
         }
@@ -221,43 +223,44 @@ impl<S: Service> Executor<S> {
         !reads || request.operations.each().all(|operation| self.service.is_read(operation))
     }
 
-    /// The operations' results; together they keep to the service's limit. An operator's are about clients.
+    /// Runs a request's operations, whose results share the service's size limit. An operator's operations manage clients and do
+    /// not reach the service.
     fn run(&mut self, sequence: SequenceNumber, request: &Request) -> Blobs {
         let is_operator = matches!(self.clients.standing(request.client), Some(Standing::Operator { .. }));
-        let mut room = self.genesis.service.max_result_bytes;
+        let mut budget = self.genesis.service.max_result_bytes;
         let mut results = Vec::with_capacity(request.operations.len());
         for operation in request.operations.each() {
             let mut result = if is_operator {
-                let result = membership::run(&mut self.clients, &self.genesis, operation, room);
+                let result = membership::run(&mut self.clients, &self.genesis, operation, budget);
                 self.clients_changed |= result == MembershipResult::Done;
                 result.encode()
             } else {
-                let context = Context { client: request.client, time: self.time, sequence, max_result_bytes: room };
+                let context = Context { client: request.client, time: self.time, sequence, max_result_bytes: budget };
                 self.service.execute(&context, operation)
             };
-            // A service that breaks its word does so everywhere alike: cutting keeps the replicas equal.
-            result.truncate(room);
-            room = room.saturating_sub(result.len());
+            // A service that exceeds the limit does so at every replica, so truncating is deterministic.
+            result.truncate(budget);
+            budget = budget.saturating_sub(result.len());
             results.push(result);
         }
         Blobs::new(&results)
     }
 
-    /// Hashes the chunks that have not changed for a while, so that the checkpoint finds less to do.
+    /// Hashes chunks that did not change during the last step, to shorten the pause at the next checkpoint.
     fn hash_ahead(&mut self) {
         let changed = self.service.changed_chunks().into_iter().collect();
-        let cooled: Vec<u32> = self.warm.difference(&changed).take(HASHED_AHEAD).copied().collect();
-        if !cooled.is_empty() {
-            self.service_tree.update(&*self.service.snapshot(), &cooled);
-            self.warm.retain(|chunk| cooled.binary_search(chunk).is_err());
+        let idle: Vec<u32> = self.unhashed.difference(&changed).take(MAX_HASHED_AHEAD).copied().collect();
+        if !idle.is_empty() {
+            self.service_tree.update(&*self.service.snapshot(), &idle);
+            self.unhashed.retain(|chunk| idle.binary_search(chunk).is_err());
         }
-        self.warm.extend(changed);
+        self.unhashed.extend(changed);
     }
 
-    /// Freezes the state as the newest checkpoint's and returns its digest. Costs in proportion to what changed.
+    /// Takes a checkpoint and returns its digest. The cost is proportional to the changes since the previous one.
     fn freeze(&mut self) -> Digest {
         let (service, clients) = (self.service.snapshot(), self.clients.snapshot());
-        let mut changed = std::mem::take(&mut self.warm);
+        let mut changed = std::mem::take(&mut self.unhashed);
         changed.extend(self.service.changed_chunks());
         self.service_tree.update(&*service, &changed.into_iter().collect::<Vec<_>>());
         self.clients_tree.update(&*clients, &self.clients.changed_chunks());
@@ -275,14 +278,14 @@ impl<S: Service> Executor<S> {
         digest
     }
 
-    /// A checkpoint became stable, executed here or not yet. The two newest stable states stay servable (R9).
+    /// Records a stable certificate, which may be ahead of execution. The two newest stable states stay servable (R9).
     pub fn stable(&mut self, certificate: Verified<StableCertificate>) {
         self.checkpoints.stable(certificate.into_inner());
     }
 
-    /// Installs a fetched state: service, client table, time and number at once (R14). Never goes back.
+    /// Installs a newer state: the service, client table, time and sequence number together (R14).
     ///
-    /// After an error that says so, the executor must not go on.
+    /// After [`InstallError::Service`] or [`InstallError::NotRestored`], the executor must not be used again.
     pub fn install(&mut self, installed: InstalledState) -> Result<(), InstallError> {
         let InstalledState { certificate, state, service, clients } = installed;
         if state.sequence <= self.executed {
@@ -300,7 +303,7 @@ impl<S: Service> Executor<S> {
         }
         // The leaves were checked against the certificate, so nothing is hashed again.
         self.service_tree = MerkleTree::new(leaves);
-        self.warm.clear();
+        self.unhashed.clear();
         self.clients_tree = MerkleTree::new(clients.leaves);
         self.clients = table;
         (self.executed, self.time) = (state.sequence, state.time);
@@ -310,27 +313,27 @@ impl<S: Service> Executor<S> {
         Ok(())
     }
 
-    /// The last executed number.
+    /// The last executed sequence number.
     pub const fn executed(&self) -> SequenceNumber {
         self.executed
     }
 
-    /// The executed timestamps of every authorised client, for agreement's mirror of R8.
+    /// The executed timestamps of every authorised client, from which agreement detects duplicates (R8).
     pub fn windows(&self) -> BTreeMap<ClientId, RequestWindow> {
         self.clients.windows()
     }
 
-    /// Whether other clients may be authorised than when this was last asked.
+    /// Whether the authorised clients may have changed since the last call.
     pub const fn clients_changed(&mut self) -> bool {
         std::mem::replace(&mut self.clients_changed, false)
     }
 
-    /// Who is authorised, each with what authenticates its connections.
+    /// The authorised clients, each with the transport key that authenticates its connections.
     pub fn authorised(&self) -> BTreeMap<ClientId, PublicKey> {
         self.clients.entries().filter_map(|(client, entry)| Some((*client, entry.standing.transport_key()?))).collect()
     }
 
-    /// The reply to a request that was executed, from the client table [paper, R2].
+    /// The cached reply to an executed request (R2).
     pub fn answer(&self, client: ClientId, timestamp: Timestamp, view: View) -> Option<Reply> {
         let remembered = self.clients.remembered(client, timestamp)?;
         Some(Reply {
@@ -344,47 +347,47 @@ impl<S: Service> Executor<S> {
         })
     }
 
-    /// What is known of a request here.
+    /// The status of a request at this replica.
     pub fn request_state(&self, client: ClientId, timestamp: Timestamp) -> RequestState {
         self.clients.request_state(client, timestamp)
     }
 
-    /// Of the states that can be served, these stay servable when newer ones are stable, until others are pinned.
+    /// Keeps these servable states even when newer ones become stable. Replaces the previous set.
     pub fn pin(&mut self, pinned: BTreeSet<SequenceNumber>) {
         self.checkpoints.pin(pinned);
     }
 
-    /// The numbers of the stable states that can be served, ascending; at most two, and those that are pinned.
+    /// The sequence numbers of the servable states, ascending: the two newest stable ones and those that are pinned.
     pub fn servable(&self) -> Vec<SequenceNumber> {
         self.checkpoints.servable().map(|(frozen, _)| frozen.state.sequence).collect()
     }
 
-    /// A stable state with its certificate, to be saved.
+    /// A stable state with its certificate, for saving.
     pub fn frozen(&self, sequence: SequenceNumber) -> Option<(FrozenState, StableCertificate)> {
         self.checkpoints.get(sequence).map(|(frozen, certificate)| (frozen.clone(), certificate.clone()))
     }
 
-    /// The state at this number with the certificate that it differs from, for forensics (R9).
+    /// The state at `sequence` and its certificate if their digests differ, for diagnosing a divergence (R9).
     pub fn diverged(&self, sequence: SequenceNumber) -> Option<(FrozenState, StableCertificate)> {
         self.checkpoints.diverged(sequence).map(|(frozen, certificate)| (frozen.clone(), certificate.clone()))
     }
 
-    /// The state at the last checkpoint here, stable or not: what a [`Transfer`](super::Transfer) need not fetch.
+    /// The state at the last local checkpoint, stable or not. A [`Transfer`](super::Transfer) does not fetch the chunks in it.
     pub fn local(&self) -> FrozenState {
         self.local.clone()
     }
 
-    /// How many bytes of chunks were made for the last answer, whatever was sent of them.
+    /// The bytes of chunks that the last [`serve`](Self::serve) serialised, whether or not they were sent.
     pub const fn made_bytes(&self) -> usize {
-        self.server.made_bytes
+        self.server.serialised_bytes
     }
 
-    /// Answers a question in state transfer (R14), in any state.
-    pub fn serve(&mut self, question: &FetchState) -> StateReply {
-        let sequence = question.sequence();
-        self.server.made_bytes = 0;
+    /// Answers a peer's state transfer request (R14). It may be called at any time.
+    pub fn serve(&mut self, request: &FetchState) -> StateReply {
+        let sequence = request.sequence();
+        self.server.serialised_bytes = 0;
         match self.checkpoints.get(sequence) {
-            Some((frozen, _)) => self.server.answer(frozen, question),
+            Some((frozen, _)) => self.server.answer(frozen, request),
             None => {
                 let newest = self.checkpoints.servable().next_back().map(|(frozen, _)| frozen.state.sequence);
                 StateReply::Gone { sequence, newest: newest.unwrap_or(SequenceNumber::GENESIS) }

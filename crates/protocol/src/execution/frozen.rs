@@ -1,3 +1,5 @@
+//! The immutable state at a checkpoint, for serving to peers and saving to disk.
+
 use super::installed::SavedHeader;
 use crate::service::Snapshot;
 use pbft_crypto::Digest;
@@ -5,10 +7,10 @@ use pbft_message::{CheckpointState, StableCertificate, StatePart, StateReply, co
 use std::fmt;
 use std::sync::Arc;
 
-/// The state at a checkpoint, frozen: execution goes on while it is served or saved. Cheap to clone.
+/// The state at a checkpoint. It is served or saved while execution continues, and is cheap to clone.
 #[derive(Clone)]
 pub struct FrozenState {
-    /// What the checkpoint's digest covers.
+    /// The summary that the checkpoint digest covers.
     pub state: CheckpointState,
     /// The service's chunks.
     pub service: Arc<dyn Snapshot>,
@@ -37,7 +39,7 @@ impl FrozenState {
         }
     }
 
-    /// What opens a saved snapshot; [`chunks`](Self::chunks) follow.
+    /// The header of a saved snapshot, which [`chunks`](Self::chunks) follow.
     /// [`InstalledState::from_saved`](super::InstalledState::from_saved) reads both back.
     pub fn header(&self, certificate: &StableCertificate) -> Vec<u8> {
         codec::encode(&SavedHeader {
@@ -47,7 +49,7 @@ impl FrozenState {
         })
     }
 
-    /// All chunks: the service's, then the client table's. Each is made when it is asked for.
+    /// All chunks, serialised lazily: first the service's, then the client table's.
     pub fn chunks(&self) -> impl Iterator<Item = Vec<u8>> + Send + use<> {
         let part = |snapshot: &Arc<dyn Snapshot>| {
             let snapshot = snapshot.clone();

@@ -1,3 +1,5 @@
+//! States that are verified and ready to install, and the verification of saved snapshots.
+
 use super::client_table::CLIENT_CHUNKS;
 use super::merkle::{chunk_digest, root_of};
 use pbft_crypto::Digest;
@@ -5,8 +7,8 @@ use pbft_message::codec::{self, DecodeError};
 use pbft_message::{Authenticator, CheckpointState, Invalid, StableCertificate, StatePart, Verified};
 use serde::{Deserialize, Serialize};
 
-/// A whole state that was checked against a stable certificate. Only a [`Transfer`](super::Transfer) and
-/// [`from_saved`](Self::from_saved) build it.
+/// A complete state, verified against a stable certificate. Only a [`Transfer`](super::Transfer) and
+/// [`from_saved`](Self::from_saved) construct it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InstalledState {
     pub(super) certificate: Verified<StableCertificate>,
@@ -22,7 +24,7 @@ pub(super) struct Part {
     pub(super) leaves: Vec<Digest>,
 }
 
-/// Why a saved snapshot is not the state that its certificate names.
+/// The reason why a saved snapshot failed verification.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SavedStateError {
     /// The header does not decode.
@@ -31,15 +33,15 @@ pub enum SavedStateError {
     /// The certificate does not verify.
     #[error("the snapshot's certificate is not valid in this cluster: {0}")]
     Certificate(Invalid),
-    /// The certificate is of another state.
+    /// The header does not match the certificate.
     #[error("the snapshot's header is not the state that its certificate names")]
     WrongState,
-    /// Chunks are missing or left over.
+    /// There are too few or too many chunks.
     #[error("the snapshot has {found} chunks, its header says {expected}")]
     ChunkCount {
-        /// How many the header demands.
+        /// The number that the header specifies.
         expected: u64,
-        /// How many there are; counting stops after the first too many.
+        /// The number found. Counting stops at the first surplus chunk.
         found: u64,
     },
     /// A chunk is damaged.
@@ -55,14 +57,14 @@ pub(super) struct SavedHeader {
 }
 
 impl InstalledState {
-    /// Reads back what [`FrozenState::header`](super::FrozenState::header) and
-    /// [`FrozenState::chunks`](super::FrozenState::chunks) gave, and checks all of it.
+    /// Reads and verifies the output of [`FrozenState::header`](super::FrozenState::header) and
+    /// [`FrozenState::chunks`](super::FrozenState::chunks).
     pub fn from_saved(
         header: &[u8],
         chunks: impl IntoIterator<Item = Vec<u8>>,
         authenticator: &Authenticator,
     ) -> Result<Self, SavedStateError> {
-        let mut check = SavedCheck::begin(header, authenticator)?;
+        let mut check = SnapshotVerifier::begin(header, authenticator)?;
         let mut parts = [Vec::new(), Vec::new()];
         for chunk in chunks {
             let [service, clients] = &mut parts;
@@ -73,7 +75,7 @@ impl InstalledState {
         }
         let [service, clients] = parts;
         check.complete()?;
-        let SavedCheck { certificate, state, leaves: [service_leaves, clients_leaves], .. } = check;
+        let SnapshotVerifier { certificate, state, leaves: [service_leaves, clients_leaves], .. } = check;
         let service = Part { chunks: service, leaves: service_leaves };
         Ok(Self { certificate, state, service, clients: Part { chunks: clients, leaves: clients_leaves } })
     }
@@ -83,34 +85,34 @@ impl InstalledState {
         &self.certificate
     }
 
-    /// What the certificate's digest covers.
+    /// The summary that the certificate's digest covers.
     pub const fn state(&self) -> &CheckpointState {
         &self.state
     }
 }
 
-/// Checks a saved snapshot chunk by chunk, with the genesis alone, and keeps none of it but the chunks' digests.
+/// Verifies a saved snapshot chunk by chunk. It needs only the genesis, and keeps only the chunks' digests in memory.
 #[derive(Debug)]
-pub struct SavedCheck {
+pub struct SnapshotVerifier {
     certificate: Verified<StableCertificate>,
     state: CheckpointState,
     service_chunks: u64,
     leaves: [Vec<Digest>; 2],
 }
 
-impl SavedCheck {
-    /// Begins with what [`FrozenState::header`](super::FrozenState::header) gave.
+impl SnapshotVerifier {
+    /// Verifies the output of [`FrozenState::header`](super::FrozenState::header) and prepares for the chunks.
     pub fn begin(header: &[u8], authenticator: &Authenticator) -> Result<Self, SavedStateError> {
         let header: SavedHeader = codec::decode(header).map_err(SavedStateError::Header)?;
         let certificate = authenticator.verify_stable(header.certificate).map_err(SavedStateError::Certificate)?;
-        if !is_named_by(&header.state, &certificate) {
+        if !is_certified_by(&header.state, &certificate) {
             return Err(SavedStateError::WrongState);
         }
         let service_chunks = u64::from(header.service_chunks);
         Ok(Self { certificate, state: header.state, service_chunks, leaves: [Vec::new(), Vec::new()] })
     }
 
-    /// The next chunk; says which part it is of.
+    /// Adds the next chunk and returns the part that it belongs to.
     pub fn add(&mut self, chunk: &[u8]) -> Result<StatePart, SavedStateError> {
         if self.found() == self.expected() {
             return Err(SavedStateError::ChunkCount { expected: self.expected(), found: self.found().saturating_add(1) });
@@ -122,7 +124,7 @@ impl SavedCheck {
         Ok(part)
     }
 
-    /// After the last chunk: the state is the one that its certificate names.
+    /// Checks, after the last chunk, that the chunks hash to the certified roots.
     pub fn finish(self) -> Result<(Verified<StableCertificate>, CheckpointState), SavedStateError> {
         self.complete()?;
         Ok((self.certificate, self.state))
@@ -151,7 +153,7 @@ impl SavedCheck {
     }
 }
 
-/// Whether the certificate is of exactly this state.
-pub(super) fn is_named_by(state: &CheckpointState, certificate: &StableCertificate) -> bool {
+/// Whether the certificate is for exactly this state.
+pub(super) fn is_certified_by(state: &CheckpointState, certificate: &StableCertificate) -> bool {
     state.sequence == certificate.sequence && state.digest() == certificate.digest
 }

@@ -1,27 +1,27 @@
-//! Operators' operations on the table of clients (R8).
+//! The operations with which operators add, revoke and list clients and rotate their transport keys (R8).
 
 use super::client_table::ClientTable;
 use pbft_crypto::PublicKey;
 use pbft_message::{ClientEntry, ClientId, ClientRole, Genesis, MembershipError, MembershipOperation, MembershipResult, Standing};
 
-/// The most clients in one answer.
-const MOST_LISTED: usize = 100;
-/// At most so many bytes of an answer are a client's.
-const LISTED_BYTES: usize = 128;
+/// The maximum number of clients in one page of a listing.
+const MAX_LISTED: usize = 100;
+/// An upper bound on the encoded size of one client in a listing.
+const LIST_ENTRY_BYTES: usize = 128;
 
-/// At most so many bytes of an answer say that there was an effect.
+/// The encoded size of [`MembershipResult::Done`].
 const DONE_BYTES: usize = 4;
 
-/// Runs one operation of an operator. The answer has at most `room` bytes, but for one that only says why it had no effect.
-pub fn run(table: &mut ClientTable, genesis: &Genesis, operation: &[u8], room: usize) -> MembershipResult {
-    // Cut short, the answer would not tell whether there was one.
-    if room < DONE_BYTES {
+/// Runs one operation of an operator. The encoded result fits in `budget` bytes, unless it is a refusal.
+pub fn run(table: &mut ClientTable, genesis: &Genesis, operation: &[u8], budget: usize) -> MembershipResult {
+    // Refuse if `Done` would be truncated: the operator could not tell whether the operation took effect.
+    if budget < DONE_BYTES {
         return MembershipResult::Refused(MembershipError::Malformed);
     }
     let done = match MembershipOperation::decode(operation) {
         Ok(MembershipOperation::Add { client, role }) => add(table, genesis, &client, role),
         Ok(MembershipOperation::Revoke { client }) => revoke(table, client),
-        Ok(MembershipOperation::List { after }) => return list(table, after, room),
+        Ok(MembershipOperation::List { after }) => return list(table, after, budget),
         Ok(MembershipOperation::Rotate { client }) => rotate(table, genesis, &client),
         Err(_) => Err(MembershipError::Malformed),
     };
@@ -53,7 +53,7 @@ fn add(table: &mut ClientTable, genesis: &Genesis, client: &ClientEntry, role: C
     Ok(())
 }
 
-/// A connection is not a statement: what the old transport key authenticated needs no memory.
+/// Replaces a transport key. The old key need not be remembered: it authenticated only connections, which cannot be replayed.
 fn rotate(table: &mut ClientTable, genesis: &Genesis, client: &ClientEntry) -> Result<(), MembershipError> {
     let ClientEntry { signing_key, transport_key } = *client;
     let standing = match table.standing(signing_key) {
@@ -82,16 +82,16 @@ fn revoke(table: &mut ClientTable, client: ClientId) -> Result<(), MembershipErr
     }
 }
 
-fn list(table: &ClientTable, after: Option<ClientId>, room: usize) -> MembershipResult {
-    let most = room.checked_div(LISTED_BYTES).unwrap_or(0).min(MOST_LISTED);
+fn list(table: &ClientTable, after: Option<ClientId>, budget: usize) -> MembershipResult {
+    let limit = budget.checked_div(LIST_ENTRY_BYTES).unwrap_or(0).min(MAX_LISTED);
     let mut clients: Vec<_> =
-        table.entries_after(after).take(most.saturating_add(1)).map(|(client, entry)| (*client, entry.standing)).collect();
-    let more = clients.len() > most;
-    clients.truncate(most);
+        table.entries_after(after).take(limit.saturating_add(1)).map(|(client, entry)| (*client, entry.standing)).collect();
+    let more = clients.len() > limit;
+    clients.truncate(limit);
     MembershipResult::Clients { clients, more }
 }
 
-/// Whether a key is anybody's; every signing and transport key must be its own.
+/// Whether a replica, client or operator already uses this key. All signing and transport keys must be distinct.
 fn is_used(table: &ClientTable, genesis: &Genesis, key: PublicKey) -> bool {
     let replicas = genesis.replicas.iter().flat_map(|entry| [entry.signing_key, entry.transport_key]);
     let clients = table.entries().flat_map(|(client, entry)| [Some(client.0), entry.standing.transport_key()]);

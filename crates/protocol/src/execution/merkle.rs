@@ -1,17 +1,19 @@
+//! An incrementally updated Merkle tree over a state's chunks.
+
 use crate::service::Snapshot;
 use pbft_crypto::Digest;
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-/// A Merkle tree over the digests of a state's chunks. A changed chunk costs a path, not the whole tree.
+/// A Merkle tree over the digests of a state's chunks. Changing a chunk rehashes only its path to the root.
 ///
-/// An odd node is promoted. The number of leaves, which fixes the tree's shape, goes into the root: two different
-/// lists of leaves never give one root.
+/// An unpaired node moves up a level unchanged. The root covers the number of leaves, which fixes the tree's shape, so two
+/// different lists of leaves never have the same root.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MerkleTree {
     /// The leaves, then each level above them; the last has one node. Only the leaves may be empty.
     levels: Vec<Vec<Digest>>,
-    /// The leaves whose paths are to be hashed again.
+    /// The leaves whose paths need rehashing.
     dirty: BTreeSet<usize>,
 }
 
@@ -32,7 +34,7 @@ impl MerkleTree {
     pub fn new(leaves: Vec<Digest>) -> Self {
         let mut levels = vec![leaves];
         while let Some(level) = levels.last().filter(|level| level.len() > 1) {
-            levels.push(above(level));
+            levels.push(parent_level(level));
         }
         Self { levels, dirty: BTreeSet::new() }
     }
@@ -42,7 +44,7 @@ impl MerkleTree {
         Self::new((0..snapshot.chunk_count()).map(|index| chunk_digest(&snapshot.chunk(index))).collect())
     }
 
-    /// Takes over the chunks that changed. A chunk beyond the known ones is new, whether it is named or not.
+    /// Rehashes the `changed` chunks and resizes the tree to the snapshot. New chunks are hashed even if they are not listed.
     pub(super) fn update(&mut self, snapshot: &dyn Snapshot, changed: &[u32]) {
         let count = snapshot.chunk_count();
         let known = u32::try_from(self.leaves().len()).unwrap_or(u32::MAX);
@@ -57,7 +59,7 @@ impl MerkleTree {
         }
     }
 
-    /// Replaces a leaf. No effect beyond the last.
+    /// Replaces a leaf. Does nothing if `index` is out of range.
     pub fn set(&mut self, index: u32, digest: Digest) {
         let Ok(index) = usize::try_from(index) else { return };
         let Some(leaf) = self.levels.first_mut().and_then(|leaves| leaves.get_mut(index)) else { return };
@@ -72,7 +74,7 @@ impl MerkleTree {
         self.levels.first().map_or(&[], Vec::as_slice)
     }
 
-    /// The root. Hashes again what changed since the last call, and nothing else.
+    /// The root. Rehashes only the paths that changed since the last call.
     pub fn root(&mut self) -> Digest {
         let mut dirty = std::mem::take(&mut self.dirty);
         let mut rest = self.levels.as_mut_slice();
@@ -88,8 +90,8 @@ impl MerkleTree {
     }
 }
 
-/// The next level. Empty chunks make long runs of equal pairs, each of which is hashed once.
-fn above(level: &[Digest]) -> Vec<Digest> {
+/// Hashes a level in pairs. Empty chunks produce long runs of equal pairs, and each run is hashed only once.
+fn parent_level(level: &[Digest]) -> Vec<Digest> {
     let mut last = (&[][..], Digest::ZERO);
     let hash = |pair| {
         if last.0 != pair {

@@ -1,16 +1,18 @@
-//! Execution: ordered batches become replies, checkpoints and state. Apart from agreement, so that a slow service never
-//! stalls voting.
+//! Executes ordered batches, producing replies and checkpoints. Execution is separate from agreement so that a slow service
+//! never stalls voting.
 //!
-//! - [`Executor`]: runs batches in order against the service and the client table (R3, R7, R8), freezes the state at
-//!   every checkpoint (R9), and serves it.
-//! - [`ClientTable`]: who is authorised and what each client had executed (R8). [`RequestWindow`] is its cheap mirror.
-//! - [`MerkleTree`]: the root over a state's chunks.
-//! - [`FrozenState`] is a state that can be served and saved; [`InstalledState`] one that was checked against a
-//!   certificate and can be installed. Between the two stands a [`Transfer`] (R14) or a saved snapshot.
+//! - [`Executor`] runs batches in order on the service and the client table (R3, R7, R8), freezes the state at
+//!   every checkpoint (R9), and serves it to peers.
+//! - [`ClientTable`] holds the authorised clients and their executed requests (R8). [`RequestWindow`] mirrors one client's
+//!   timestamps for agreement.
+//! - [`MerkleTree`] computes the root over a state's chunks.
+//! - [`FrozenState`] is a checkpointed state that can be served and saved. A [`Transfer`] (R14) or a saved snapshot turns it
+//!   into an [`InstalledState`], which is verified against a certificate and ready to install.
 
 mod checkpoints;
 mod client_chunk;
 mod client_table;
+mod compat;
 mod executor;
 mod frozen;
 mod installed;
@@ -26,16 +28,18 @@ mod window;
 
 pub use client_chunk::ClientTableError;
 pub use client_table::{CLIENT_CHUNKS, ClientTable, Decision, Remembered};
+#[allow(deprecated)]
+pub use compat::*;
 pub use executor::{Executed, Executor, InstallError, Ordered, OutOfOrder};
 pub use frozen::FrozenState;
-pub use installed::{InstalledState, SavedCheck, SavedStateError};
+pub use installed::{InstalledState, SavedStateError, SnapshotVerifier};
 pub use merkle::{MerkleTree, chunk_digest, root_of};
 pub use poison::Poison;
-pub use state_transfer::{Taken, Transfer};
+pub use state_transfer::{ReplyOutcome, Transfer};
 pub use window::{Admission, RequestWindow};
 
-/// No chunk of a state is larger than this many bytes. A service that needs more divides its state.
+/// The maximum size of a chunk. A service with a larger state must split it.
 pub const MAX_CHUNK_BYTES: u64 = 256 << 20;
 
-/// No part of a state has more chunks than this.
+/// The maximum number of chunks in either part of a state (the service or the client table).
 pub const MAX_CHUNKS: usize = 1 << 20;

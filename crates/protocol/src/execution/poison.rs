@@ -1,28 +1,30 @@
+//! The ways in which a state transfer reply can be invalid.
+
 use pbft_message::StatePart;
 
-/// What was wrong with an answer in state transfer.
+/// Invalid data in a state transfer reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Poison {
-    /// The outline is not of the certified state.
+    /// The outline (the state's summary and chunk digests) does not match the certificate.
     #[error("the outline is not the state that the certificate names")]
     Outline,
-    /// The list of chunks is not the certified one.
+    /// The chunk digests do not hash to the certified root.
     #[error("the digests of the {0:?} part's chunks do not give the certified root")]
     Leaves(StatePart),
-    /// A piece does not fit its chunk, or the chunk exceeds the limit.
+    /// A piece extends beyond its chunk, or the chunk exceeds the size limit.
     #[error("a piece of chunk {index} of the {part:?} part does not fit a chunk of the size it claims, or that is over the limit")]
     Piece {
         /// The part.
         part: StatePart,
-        /// The chunk.
+        /// The chunk's index.
         index: u32,
     },
-    /// A chunk is not the certified one.
+    /// A chunk does not match its certified digest.
     #[error("chunk {index} of the {part:?} part is not the certified one")]
     Chunk {
         /// The part.
         part: StatePart,
-        /// The chunk.
+        /// The chunk's index.
         index: u32,
     },
 }

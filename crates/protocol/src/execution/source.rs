@@ -1,4 +1,4 @@
-//! One peer in a state transfer: what it was asked, what it delivered in part, and how well it serves.
+//! The state of one peer in a state transfer: its pending request, partial chunk, timeouts and backoff.
 
 use super::MAX_CHUNK_BYTES;
 use super::merkle::chunk_digest;
@@ -8,161 +8,162 @@ use pbft_message::{ChunkPiece, SequenceNumber, StatePart};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How long an answer may take, and each MiB of a chunk that needs several answers; each failure in a row doubles it, up
-/// to the maximum. So long does a peer rest after a failure, too.
+/// The time allowed for a reply, and for each MiB of a chunk that spans several replies. It is also the backoff after a failure.
+/// Each consecutive failure doubles it, up to `MAX_TIMEOUT`.
 const BASE_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_TIMEOUT: Duration = Duration::from_secs(16);
-/// A chunk that takes longer than this is asked of another peer as well.
-const ALONE: Duration = Duration::from_secs(5);
+/// A chunk that takes longer than this is also requested from another peer.
+const HEDGE_DELAY: Duration = Duration::from_secs(5);
 
-/// Chunks to fetch: where they are, and their digests.
-pub(super) type Wanted = BTreeMap<(StatePart, u32), Digest>;
+/// The digests of chunks to fetch, by part and index.
+pub(super) type ChunkSet = BTreeMap<(StatePart, u32), Digest>;
 
 #[derive(Debug, Default)]
 pub(super) struct Source {
-    /// It sent what the certificate contradicts: nobody asks it while another serves.
+    /// Whether the peer sent data that contradicts the certificate.
     pub poisoned: bool,
-    /// It left a chunk unfinished: until then nobody asks it while another serves, unless it delivers a whole one.
-    breaks_off: Option<Duration>,
-    /// It says that it does not have the state any more.
-    pub lacks_it: bool,
-    /// How often in a row it did not answer in time, or to no use.
+    /// Set when the peer fails in the middle of a chunk. It is avoided until this time, or until it delivers a complete chunk.
+    avoided_until: Option<Duration>,
+    /// Whether the peer reports that it no longer has the state.
+    pub dropped_state: bool,
+    /// The number of consecutive timeouts and useless replies.
     pub failures: u32,
-    /// When it was last asked, counted in questions.
-    pub turn: u64,
-    rests_until: Duration,
-    asked: Option<Asked>,
-    /// A chunk that needs several answers, as far as it came from here: so that a lie has one author.
+    /// The serial number of the last request to this peer, for round-robin order.
+    pub last_request: u64,
+    backoff_until: Duration,
+    pending: Option<PendingRequest>,
+    /// The received part of a chunk that spans several replies. It is kept per peer, so that a bad chunk has exactly one culprit.
     partial: Option<Partial>,
 }
 
 #[derive(Debug)]
-struct Asked {
+struct PendingRequest {
     sequence: SequenceNumber,
     until: Duration,
     /// Empty for the outline.
-    share: Wanted,
+    share: ChunkSet,
 }
 
 #[derive(Debug)]
 struct Partial {
-    place: (StatePart, u32),
+    position: (StatePart, u32),
     digest: Digest,
     bytes: Vec<u8>,
-    began: Duration,
+    started: Duration,
 }
 
 impl Source {
     pub fn is_idle(&self, now: Duration) -> bool {
-        self.asked.is_none() && self.rests_until <= now
+        self.pending.is_none() && self.backoff_until <= now
     }
 
-    /// Whether it is trusted to answer the next question.
-    pub const fn serves(&self) -> bool {
+    /// Whether the peer is expected to answer the next request.
+    pub const fn is_healthy(&self) -> bool {
         !self.is_avoided() && self.failures == 0
     }
 
-    /// Whether it is asked only while no other serves.
+    /// Whether the peer is asked only while no other is healthy.
     pub const fn is_avoided(&self) -> bool {
-        self.poisoned || self.breaks_off.is_some()
+        self.poisoned || self.avoided_until.is_some()
     }
 
-    /// That it once left a chunk unfinished may have been the own disk's fault: who else serves may be a liar, that does so just in time.
-    pub fn forgive(&mut self, now: Duration) {
-        self.breaks_off.take_if(|until| *until <= now);
+    /// Ends the peer's penalty once it is over. Our own slow disk may have caused the failure, and the remaining peer may be
+    /// a Byzantine one that serves as slowly as the timeouts allow.
+    pub fn expire_avoidance(&mut self, now: Duration) {
+        self.avoided_until.take_if(|until| *until <= now);
     }
 
-    /// It was asked for the outline of the state, or for a share of its chunks.
-    pub fn ask(&mut self, now: Duration, sequence: SequenceNumber, share: Wanted) {
-        self.asked = Some(Asked { sequence, until: now.saturating_add(self.patience()), share });
+    /// Records a request for a share of the state's chunks or, if `share` is empty, for its outline.
+    pub fn ask(&mut self, now: Duration, sequence: SequenceNumber, share: ChunkSet) {
+        self.pending = Some(PendingRequest { sequence, until: now.saturating_add(self.timeout()), share });
     }
 
-    /// The share that it was asked for, if it was asked for this state. A question is answered once.
-    pub fn answers(&mut self, sequence: SequenceNumber) -> Option<Wanted> {
-        self.asked.take_if(|asked| asked.sequence == sequence).map(|asked| asked.share)
+    /// Removes the pending request if it is for this state, and returns its share. Each request therefore accepts one reply.
+    pub fn take_request(&mut self, sequence: SequenceNumber) -> Option<ChunkSet> {
+        self.pending.take_if(|pending| pending.sequence == sequence).map(|pending| pending.share)
     }
 
-    /// Another state is wanted, which it may have if it had not this one. An answer is still awaited, so that a dead peer
-    /// is not asked anew.
-    pub fn start_anew(&mut self) {
-        (self.partial, self.lacks_it) = (None, false);
-        (self.failures, self.rests_until) = (0, Duration::ZERO);
-        if let Some(asked) = &mut self.asked {
-            asked.share.clear();
+    /// Resets the peer for a new target, which it may have even if it lacked the old one. The pending request stays, so that a dead
+    /// peer is not asked again before it times out.
+    pub fn retarget(&mut self) {
+        (self.partial, self.dropped_state) = (None, false);
+        (self.failures, self.backoff_until) = (0, Duration::ZERO);
+        if let Some(pending) = &mut self.pending {
+            pending.share.clear();
         }
     }
 
-    /// Whether its answer about this state is awaited.
+    /// Whether a request for this state is pending.
     pub fn is_asked_for(&self, sequence: SequenceNumber) -> bool {
-        self.asked.as_ref().is_some_and(|asked| asked.sequence == sequence)
+        self.pending.as_ref().is_some_and(|pending| pending.sequence == sequence)
     }
 
-    /// The chunk to go on with, and from which byte.
+    /// The position and digest of the partial chunk, and the offset at which to continue.
     pub fn unfinished(&self) -> Option<((StatePart, u32), Digest, u64)> {
-        self.partial.as_ref().map(|partial| (partial.place, partial.digest, partial.bytes.len() as u64))
+        self.partial.as_ref().map(|partial| (partial.position, partial.digest, partial.bytes.len() as u64))
     }
 
-    /// When another peer may be asked for the chunk that it has left unfinished, too.
-    pub fn help_due(&self) -> Option<Duration> {
-        self.partial.as_ref().map(|partial| partial.began.saturating_add(ALONE))
+    /// The time from which the partial chunk may also be requested from another peer.
+    pub fn hedge_at(&self) -> Option<Duration> {
+        self.partial.as_ref().map(|partial| partial.started.saturating_add(HEDGE_DELAY))
     }
 
-    /// Whether it was asked for this chunk, and may still deliver it.
-    pub fn works_at(&self, place: &(StatePart, u32)) -> bool {
-        let is_asked = self.asked.as_ref().is_some_and(|asked| asked.share.contains_key(place));
-        is_asked || self.partial.as_ref().is_some_and(|partial| partial.place == *place)
+    /// Whether the chunk is assigned to this peer.
+    pub fn is_fetching(&self, position: &(StatePart, u32)) -> bool {
+        let is_asked = self.pending.as_ref().is_some_and(|pending| pending.share.contains_key(position));
+        is_asked || self.partial.as_ref().is_some_and(|partial| partial.position == *position)
     }
 
-    /// Another peer was faster.
-    pub fn leave(&mut self, place: &(StatePart, u32)) {
-        self.partial.take_if(|partial| partial.place == *place);
-        if let Some(asked) = &mut self.asked {
-            asked.share.remove(place);
+    /// Withdraws a chunk that another peer has delivered.
+    pub fn cancel(&mut self, position: &(StatePart, u32)) {
+        self.partial.take_if(|partial| partial.position == *position);
+        if let Some(pending) = &mut self.pending {
+            pending.share.remove(position);
         }
     }
 
-    /// When its answer, or the end of a chunk, must be here.
-    pub fn answer_due(&self) -> Option<Duration> {
-        let asked = self.asked.as_ref().map(|asked| asked.until);
-        asked.into_iter().chain(self.partial.as_ref().map(|partial| self.piece_due(partial))).min()
+    /// The deadline for the pending reply or the partial chunk's next piece, whichever is earlier.
+    pub fn deadline(&self) -> Option<Duration> {
+        let pending = self.pending.as_ref().map(|pending| pending.until);
+        pending.into_iter().chain(self.partial.as_ref().map(|partial| self.piece_deadline(partial))).min()
     }
 
-    /// When it may be asked again after a failure.
-    pub fn rest_over(&self) -> Option<Duration> {
-        (self.failures > 0).then_some(self.rests_until)
+    /// The end of the backoff after a failure.
+    pub fn retry_at(&self) -> Option<Duration> {
+        (self.failures > 0).then_some(self.backoff_until)
     }
 
-    /// Whether its time is over.
+    /// Whether the peer has missed its deadline.
     pub fn is_late(&self, now: Duration) -> bool {
-        self.answer_due().is_some_and(|due| due <= now)
+        self.deadline().is_some_and(|due| due <= now)
     }
 
-    /// It was of no use. Gives back what it was asked for.
-    pub fn fail(&mut self, now: Duration) -> Wanted {
-        self.rests_until = now.saturating_add(self.patience());
+    /// Records a failure, starts the backoff, and returns the chunks that were assigned to the peer.
+    pub fn fail(&mut self, now: Duration) -> ChunkSet {
+        self.backoff_until = now.saturating_add(self.timeout());
         self.failures = self.failures.saturating_add(1);
         let partial = self.partial.take();
         if partial.is_some() {
-            self.breaks_off = Some(now.saturating_add(MAX_TIMEOUT));
+            self.avoided_until = Some(now.saturating_add(MAX_TIMEOUT));
         }
-        let partial = partial.map(|partial| (partial.place, partial.digest));
-        self.asked.take().into_iter().flat_map(|asked| asked.share).chain(partial).collect()
+        let partial = partial.map(|partial| (partial.position, partial.digest));
+        self.pending.take().into_iter().flat_map(|pending| pending.share).chain(partial).collect()
     }
 
-    /// Takes a piece that continues what is here, or begins another chunk. Gives the chunk when it is whole.
+    /// Appends a piece to the partial chunk, or starts a new one. Returns the chunk once it is complete and verified.
     pub fn take_piece(
         &mut self,
         now: Duration,
-        place: (StatePart, u32),
+        position: (StatePart, u32),
         digest: Digest,
         piece: &ChunkPiece,
     ) -> Result<Option<Vec<u8>>, Poison> {
-        let (part, index) = place;
+        let (part, index) = position;
         let end = piece.offset.saturating_add(piece.bytes.len() as u64);
         if piece.size > MAX_CHUNK_BYTES || end > piece.size {
             return Err(Poison::Piece { part, index });
         }
-        let mut partial = self.partial.take().unwrap_or_else(|| Partial { place, digest, bytes: Vec::new(), began: now });
+        let mut partial = self.partial.take().unwrap_or_else(|| Partial { position, digest, bytes: Vec::new(), started: now });
         partial.bytes.extend_from_slice(&piece.bytes);
         if end < piece.size {
             self.partial = Some(partial).filter(|partial| !partial.bytes.is_empty());
@@ -171,18 +172,18 @@ impl Source {
         if chunk_digest(&partial.bytes) != digest {
             return Err(Poison::Chunk { part, index });
         }
-        self.breaks_off = None;
+        self.avoided_until = None;
         Ok(Some(partial.bytes))
     }
 
-    /// When a chunk must have grown beyond what is here of it: so that nobody stalls the transfer with crumbs, whatever size it
-    /// claims.
-    fn piece_due(&self, partial: &Partial) -> Duration {
+    /// The deadline for the next piece. It depends on the bytes received and not on the claimed size, so a peer cannot stall the
+    /// transfer with tiny pieces.
+    fn piece_deadline(&self, partial: &Partial) -> Duration {
         let mebibytes = u32::try_from(partial.bytes.len() >> 20).unwrap_or(u32::MAX).saturating_add(2);
-        partial.began.saturating_add(self.patience().saturating_mul(mebibytes))
+        partial.started.saturating_add(self.timeout().saturating_mul(mebibytes))
     }
 
-    fn patience(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         BASE_TIMEOUT.saturating_mul(1_u32.checked_shl(self.failures).unwrap_or(u32::MAX)).min(MAX_TIMEOUT)
     }
 }

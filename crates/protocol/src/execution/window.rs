@@ -1,32 +1,34 @@
+//! The sliding window of a client's ordered timestamps, used to detect duplicate and expired requests (R8).
+
 use pbft_message::Timestamp;
 use std::collections::BTreeSet;
 
-/// Which timestamps of one client were ordered: the rule of R8 without results. Agreement keeps one per client, as a
-/// cheap mirror of the [`ClientTable`](super::ClientTable).
+/// The highest ordered timestamps of one client. Agreement keeps one window per client, as a cheap mirror of the
+/// [`ClientTable`](super::ClientTable) without results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestWindow {
     limit: usize,
     timestamps: BTreeSet<Timestamp>,
 }
 
-/// What a [`RequestWindow`] says to a timestamp.
+/// The status of a timestamp in a [`RequestWindow`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
     /// Not ordered yet.
     New,
-    /// Ordered, whatever the request was.
+    /// Already ordered, possibly for a different request.
     Ordered,
-    /// Not above the lowest of a full set.
+    /// Below the lowest timestamp of a full window.
     TooOld,
 }
 
 impl RequestWindow {
-    /// Remembers the `limit` highest timestamps: W, `requests_in_flight` in the genesis.
+    /// Creates a window of the `limit` highest timestamps. The limit is W, `requests_in_flight` in the genesis.
     pub const fn new(limit: usize) -> Self {
         Self { limit, timestamps: BTreeSet::new() }
     }
 
-    /// Whether a request with this timestamp would run.
+    /// Classifies a timestamp. Only a [`New`](Admission::New) request would run.
     pub fn admits(&self, timestamp: Timestamp) -> Admission {
         if self.timestamps.last().is_none_or(|highest| timestamp > *highest) {
             return Admission::New;
@@ -40,7 +42,7 @@ impl RequestWindow {
         Admission::New
     }
 
-    /// Remembers an ordered timestamp and forgets the lowest of more than the limit. No effect unless it is new: it returns that.
+    /// Records an ordered timestamp, dropping the lowest if the window overflows. Returns `false` unless it is new.
     pub fn insert(&mut self, timestamp: Timestamp) -> bool {
         if self.admits(timestamp) != Admission::New {
             return false;
@@ -53,7 +55,7 @@ impl RequestWindow {
     }
 }
 
-/// R8: not above the lowest of a full set.
+/// Whether the window is full and `timestamp` is not above its lowest entry (R8).
 pub(super) fn is_too_old(timestamp: Timestamp, count: usize, lowest: Option<Timestamp>, limit: usize) -> bool {
     count >= limit && lowest.is_some_and(|lowest| timestamp <= lowest)
 }

@@ -1,3 +1,5 @@
+//! Tests of the Merkle tree: incremental updates and the uniqueness of roots.
+
 use crate::execution::*;
 use crate::service::Snapshot;
 use pbft_crypto::Digest;
@@ -28,7 +30,7 @@ fn r09_setting_leaves_gives_the_root_of_the_whole_list() {
     }
 }
 
-/// So many chunks, each of its number's bytes.
+/// A snapshot with this number of chunks, each of which contains its own index.
 struct Chunks(u32);
 
 impl Snapshot for Chunks {
@@ -42,7 +44,7 @@ impl Snapshot for Chunks {
 }
 
 #[test]
-fn r09_a_state_of_more_or_fewer_chunks_has_the_root_of_its_own_list() {
+fn r09_the_tree_grows_and_shrinks_with_the_number_of_chunks() {
     let mut tree = MerkleTree::new(leaves(5));
     for count in [9, 9, 3, 0, 4] {
         tree.update(&Chunks(count), &[]);
@@ -59,7 +61,7 @@ fn r09_different_lists_have_different_roots() {
         add(&all[..count]);
     }
     add(&[all[1], all[0]]);
-    // The lists that naive trees confuse: an odd leaf doubled, an inner node passed off as a leaf.
+    // Naive trees give equal roots if an unpaired leaf is doubled, or an inner node is presented as a leaf.
     add(&[all[0], all[1], all[2], all[2]]);
     let pair = MerkleTree::new(vec![all[0], all[1]]);
     add(&[Digest::of("pbft merkle node", &[all[0].as_bytes(), all[1].as_bytes()]), all[2]]);

@@ -1,11 +1,13 @@
+//! Tests of the executor, the client table, checkpoints and state transfer.
+
 #![allow(clippy::arithmetic_side_effects)]
 
 mod checkpoint;
 mod client_table;
-mod execution;
+mod executor;
+mod fixture;
 mod membership;
 mod merkle;
 mod saved;
 mod serving;
 mod transfer;
-mod world;

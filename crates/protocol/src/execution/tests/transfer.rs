@@ -1,6 +1,8 @@
+//! Tests of the fetching side of state transfer (R14), with correct, slow and Byzantine peers.
+
 mod newer_target;
 
-use super::world::*;
+use super::fixture::*;
 use crate::execution::*;
 use pbft_crypto::Digest;
 use pbft_message::*;
@@ -14,32 +16,32 @@ fn peers(count: u32) -> Vec<ReplicaId> {
     (1..=count).map(ReplicaId).collect()
 }
 
-/// A transfer under way: what was asked of whom, and what the answers carried.
-struct Session {
+/// Drives a transfer and records its requests and the contents of the replies.
+struct Fetcher {
     transfer: Transfer,
     now: Duration,
     asked: Vec<(ReplicaId, FetchState)>,
     fetched: Vec<(StatePart, u32)>,
     poisons: Vec<(ReplicaId, Poison)>,
-    /// What the fetcher keeps.
+    /// The stored chunks, by digest.
     kept: BTreeMap<Digest, Vec<u8>>,
 }
 
-impl Session {
+impl Fetcher {
     fn new(transfer: Transfer) -> Self {
         Self { transfer, now: NOW, asked: vec![], fetched: vec![], poisons: vec![], kept: BTreeMap::new() }
     }
 
-    /// From nothing, of so many peers.
+    /// A transfer from `count` peers to a replica in the genesis state.
     fn of(certificate: &Verified<StableCertificate>, count: u32) -> Self {
-        Self::new(Transfer::new(certificate.clone(), peers(count), World::new().executor.local(), BTreeSet::new()))
+        Self::new(Transfer::new(certificate.clone(), peers(count), Fixture::new().executor.local(), BTreeSet::new()))
     }
 
-    /// All questions that may go now.
-    fn questions(&mut self) -> Vec<(ReplicaId, FetchState)> {
-        let questions: Vec<_> = std::iter::from_fn(|| self.transfer.poll(self.now)).collect();
-        self.asked.extend_from_slice(&questions);
-        questions
+    /// Drains the requests that are ready to send.
+    fn requests(&mut self) -> Vec<(ReplicaId, FetchState)> {
+        let requests: Vec<_> = std::iter::from_fn(|| self.transfer.poll(self.now)).collect();
+        self.asked.extend_from_slice(&requests);
+        requests
     }
 
     fn take(&mut self, peer: ReplicaId, reply: StateReply) {
@@ -55,7 +57,7 @@ impl Session {
         self.transfer.finish(|digest| Ok::<_, Infallible>(self.kept.get(digest).cloned())).unwrap()
     }
 
-    /// Until it completes: `answer` may change what the server says to whom; None is silence.
+    /// Runs the transfer to completion. `answer` may alter each peer's reply, or drop it by returning `None`.
     fn run(
         &mut self,
         server: &mut Executor<Map>,
@@ -65,39 +67,39 @@ impl Session {
             if let Some(installed) = self.finish() {
                 return installed;
             }
-            let questions = self.questions();
-            if questions.is_empty() {
+            let requests = self.requests();
+            if requests.is_empty() {
                 let wakes_at = self.transfer.poll_timeout().expect("waits for something");
-                assert!(wakes_at > self.now, "it would wake for ever");
+                assert!(wakes_at > self.now, "the timeout must be in the future");
                 self.now = wakes_at;
             }
-            for (peer, question) in questions {
-                let Some(reply) = answer(peer, server.serve(&question)) else { continue };
+            for (peer, request) in requests {
+                let Some(reply) = answer(peer, server.serve(&request)) else { continue };
                 self.take(peer, reply);
             }
         }
         panic!("the transfer does not end");
     }
 
-    /// One round of honest answers.
+    /// Runs one round of correct replies.
     fn step(&mut self, server: &mut Executor<Map>) {
-        for (peer, question) in self.questions() {
-            self.take(peer, server.serve(&question));
+        for (peer, request) in self.requests() {
+            self.take(peer, server.serve(&request));
         }
         assert_eq!(self.poisons, []);
     }
 }
 
 /// A stable state in which most chunks differ from the genesis.
-fn source() -> (World, Verified<StableCertificate>) {
-    let mut world = World::new();
+fn source() -> (Fixture, Verified<StableCertificate>) {
+    let mut fixture = Fixture::new();
     for round in 0..3 {
         let operations: Vec<String> = ('a'..='z').map(|key| format!("append {key} {round}")).collect();
         let operations: Vec<&str> = operations.iter().map(String::as_str).collect();
-        world.run(&operations);
+        fixture.run(&operations);
     }
-    let certificate = world.reach_stable();
-    (world, certificate)
+    let certificate = fixture.reach_stable();
+    (fixture, certificate)
 }
 
 fn honest(_: ReplicaId, reply: StateReply) -> Option<StateReply> {
@@ -107,37 +109,37 @@ fn honest(_: ReplicaId, reply: StateReply) -> Option<StateReply> {
 #[test]
 fn r14_a_state_moves_from_one_executor_to_another() {
     let (mut source, certificate) = source();
-    let mut target = World::new();
-    let mut session = Session::of(&certificate, 3);
-    let installed = session.run(&mut source.executor, honest);
-    assert_eq!((installed.certificate(), &session.poisons), (&certificate, &vec![]));
+    let mut target = Fixture::new();
+    let mut fetcher = Fetcher::of(&certificate, 3);
+    let installed = fetcher.run(&mut source.executor, honest);
+    assert_eq!((installed.certificate(), &fetcher.poisons), (&certificate, &vec![]));
     target.executor.install(installed).unwrap();
     assert_eq!(target.executor.executed(), certificate.sequence);
     assert_eq!(target.executor.servable(), [certificate.sequence]);
     assert_eq!(target.executor.windows(), source.executor.windows());
     assert_eq!(target.value("q"), source.value("q"));
-    for world in [&mut source, &mut target] {
-        world.run(&["append a y"]);
+    for fixture in [&mut source, &mut target] {
+        fixture.run(&["append a y"]);
     }
     assert_eq!(source.reach_checkpoint(), target.reach_checkpoint());
 }
 
-/// The next batch was proposed by a clock that is behind.
+/// The primary that proposes the next batch has a clock that is behind.
 #[test]
-fn r03_the_time_goes_on_from_an_installed_or_restored_state() {
-    let mut source = World::new();
+fn r03_the_time_continues_from_an_installed_or_restored_state() {
+    let mut source = Fixture::new();
     let ahead = source.ordered(1_000_000, vec![source.request(0, 1, &["time"])]);
     source.executor.execute(&ahead).unwrap();
     let certificate = source.reach_stable();
-    let mut installed = World::new();
-    installed.executor.install(Session::of(&certificate, 3).run(&mut source.executor, honest)).unwrap();
+    let mut installed = Fixture::new();
+    installed.executor.install(Fetcher::of(&certificate, 3).run(&mut source.executor, honest)).unwrap();
     let (frozen, _) = source.executor.frozen(certificate.sequence).unwrap();
     let saved = InstalledState::from_saved(&frozen.header(&certificate), frozen.chunks(), &source.authenticator).unwrap();
-    let mut restored = World::new();
+    let mut restored = Fixture::new();
     restored.executor = Executor::restore(source.genesis.clone(), Map::default(), saved).unwrap();
-    for world in [&mut source, &mut installed, &mut restored] {
-        let behind = world.ordered(5, vec![world.request(0, 2, &["time"])]);
-        assert_eq!(world.executor.execute(&behind).unwrap().replies[0].outcome, executed(&["1000001"]));
+    for fixture in [&mut source, &mut installed, &mut restored] {
+        let behind = fixture.ordered(5, vec![fixture.request(0, 2, &["time"])]);
+        assert_eq!(fixture.executor.execute(&behind).unwrap().replies[0].outcome, executed(&["1000001"]));
     }
 }
 
@@ -147,14 +149,14 @@ fn r14_only_what_differs_is_fetched() {
     let (mut behind, _) = self::source();
     source.run(&["append a y", "append b z"]);
     let certificate = source.reach_stable();
-    let mut session = Session::new(Transfer::new(certificate, peers(3), behind.executor.local(), BTreeSet::new()));
-    let installed = session.run(&mut source.executor, honest);
+    let mut fetcher = Fetcher::new(Transfer::new(certificate, peers(3), behind.executor.local(), BTreeSet::new()));
+    let installed = fetcher.run(&mut source.executor, honest);
     let bucket = (0..CLIENT_CHUNKS)
         .find(|index| source.executor.local().clients.chunk(*index) != behind.executor.local().clients.chunk(*index));
     let mut expected = vec![(StatePart::Service, chunk_of("a")), (StatePart::Service, chunk_of("b"))];
     expected.push((StatePart::Clients, bucket.unwrap()));
-    session.fetched.sort_unstable();
-    assert_eq!(session.fetched, expected);
+    fetcher.fetched.sort_unstable();
+    assert_eq!(fetcher.fetched, expected);
     behind.executor.install(installed).unwrap();
     assert_eq!(behind.executor.local().state, source.executor.local().state);
     assert_eq!(behind.value("a").as_deref(), Some("012y"));
@@ -163,36 +165,36 @@ fn r14_only_what_differs_is_fetched() {
 #[test]
 fn r14_equal_chunks_are_fetched_once() {
     let (mut source, certificate) = source();
-    let mut session = Session::of(&certificate, 1);
-    session.run(&mut source.executor, honest);
-    let clients = session.fetched.iter().filter(|(part, _)| *part == StatePart::Clients).count();
+    let mut fetcher = Fetcher::of(&certificate, 1);
+    fetcher.run(&mut source.executor, honest);
+    let clients = fetcher.fetched.iter().filter(|(part, _)| *part == StatePart::Clients).count();
     assert!(clients <= 5, "four clients and the empty bucket, not 1024: {clients}");
 }
 
 #[test]
 fn r14_a_chunk_larger_than_an_answer_comes_in_pieces() {
-    let mut source = World::new();
+    let mut source = Fixture::new();
     let operation = format!("append a {}", "x".repeat(2_000_000));
     for _ in 0..3 {
         source.run(&[&operation]);
     }
     let certificate = source.reach_stable();
-    let mut session = Session::of(&certificate, 2);
-    let mut target = World::new();
-    target.executor.install(session.run(&mut source.executor, honest)).unwrap();
-    assert_eq!(session.fetched.iter().filter(|chunk| **chunk == (StatePart::Service, chunk_of("a"))).count(), 6);
+    let mut fetcher = Fetcher::of(&certificate, 2);
+    let mut target = Fixture::new();
+    target.executor.install(fetcher.run(&mut source.executor, honest)).unwrap();
+    assert_eq!(fetcher.fetched.iter().filter(|chunk| **chunk == (StatePart::Service, chunk_of("a"))).count(), 6);
     assert_eq!(target.executor.local().state, source.executor.local().state);
-    assert_eq!(session.poisons, []);
+    assert_eq!(fetcher.poisons, []);
 }
 
 #[test]
-fn r14_a_poisoned_outline_is_named_and_another_peer_helps() {
+fn r14_an_invalid_outline_is_reported_and_fetched_from_another_peer() {
     let (mut source, certificate) = source();
     for (broken, what) in
         [Poison::Outline, Poison::Leaves(StatePart::Service), Poison::Leaves(StatePart::Clients)].iter().enumerate()
     {
-        let mut session = Session::of(&certificate, 3);
-        let installed = session.run(&mut source.executor, |peer, mut reply| {
+        let mut fetcher = Fetcher::of(&certificate, 3);
+        let installed = fetcher.run(&mut source.executor, |peer, mut reply| {
             if let (StateReply::Outline { state, service, clients }, ReplicaId(1)) = (&mut reply, peer) {
                 match broken {
                     0 => state.time += 1,
@@ -202,16 +204,16 @@ fn r14_a_poisoned_outline_is_named_and_another_peer_helps() {
             }
             Some(reply)
         });
-        assert_eq!(session.poisons, [(ReplicaId(1), what.clone())]);
+        assert_eq!(fetcher.poisons, [(ReplicaId(1), what.clone())]);
         assert_eq!(*installed.certificate(), certificate);
     }
 }
 
 #[test]
-fn r14_a_poisoner_is_named_once_and_its_share_goes_to_others() {
+fn r14_an_invalid_chunk_is_reported_once_and_the_share_goes_to_others() {
     let (mut source, certificate) = source();
-    let mut session = Session::of(&certificate, 3);
-    let installed = session.run(&mut source.executor, |peer, mut reply| {
+    let mut fetcher = Fetcher::of(&certificate, 3);
+    let installed = fetcher.run(&mut source.executor, |peer, mut reply| {
         if let (StateReply::Chunks { pieces, .. }, ReplicaId(2)) = (&mut reply, peer) {
             let mut bytes = pieces[1].bytes.to_vec();
             bytes[0] ^= 1;
@@ -219,73 +221,73 @@ fn r14_a_poisoner_is_named_once_and_its_share_goes_to_others() {
         }
         Some(reply)
     });
-    let [(ReplicaId(2), Poison::Chunk { part: StatePart::Service, index })] = session.poisons[..] else {
-        panic!("{:?}", session.poisons)
+    let [(ReplicaId(2), Poison::Chunk { part: StatePart::Service, index })] = fetcher.poisons[..] else {
+        panic!("{:?}", fetcher.poisons)
     };
-    let for_chunks = |(peer, question): &&_| *peer == ReplicaId(2) && matches!(question, FetchState::Chunks { .. });
-    assert_eq!(session.asked.iter().filter(for_chunks).count(), 1, "nobody asks a liar while others serve");
-    let count = |chunk| session.fetched.iter().filter(|fetched| **fetched == (StatePart::Service, chunk)).count();
-    assert_eq!((count(index - 1), count(index)), (1, 2), "what was good before the lie is kept");
-    World::new().executor.install(installed).unwrap();
+    let for_chunks = |(peer, request): &&_| *peer == ReplicaId(2) && matches!(request, FetchState::Chunks { .. });
+    assert_eq!(fetcher.asked.iter().filter(for_chunks).count(), 1, "the peer is avoided while others are healthy");
+    let count = |chunk| fetcher.fetched.iter().filter(|fetched| **fetched == (StatePart::Service, chunk)).count();
+    assert_eq!((count(index - 1), count(index)), (1, 2), "valid chunks before the invalid one are kept");
+    Fixture::new().executor.install(installed).unwrap();
 }
 
 #[test]
-fn r14_a_poisoner_is_asked_again_when_no_other_serves() {
+fn r14_a_peer_that_sent_invalid_data_is_retried_if_no_other_is_healthy() {
     let (mut source, certificate) = source();
-    let mut session = Session::of(&certificate, 2);
-    let mut lies = 1;
-    session.run(&mut source.executor, |peer, mut reply| match (&mut reply, peer) {
+    let mut fetcher = Fetcher::of(&certificate, 2);
+    let mut bad_replies = 1;
+    fetcher.run(&mut source.executor, |peer, mut reply| match (&mut reply, peer) {
         (_, ReplicaId(2)) => Some(StateReply::Gone { sequence: certificate.sequence, newest: SequenceNumber(0) }),
-        (StateReply::Chunks { pieces, .. }, _) if lies > 0 => {
-            lies -= 1;
+        (StateReply::Chunks { pieces, .. }, _) if bad_replies > 0 => {
+            bad_replies -= 1;
             pieces[0].size = u64::MAX;
             Some(reply)
         }
         _ => Some(reply),
     });
-    assert_eq!(session.poisons.len(), 1);
+    assert_eq!(fetcher.poisons.len(), 1);
 }
 
 #[test]
-fn r14_all_peers_are_asked_at_once_for_chunks_of_their_own() {
+fn r14_all_peers_are_asked_in_parallel_for_disjoint_chunks() {
     let (mut source, certificate) = source();
-    let mut session = Session::of(&certificate, 3);
-    session.step(&mut source.executor); // the outline, of one
-    let questions = session.questions();
-    assert_eq!(session.transfer.poll(session.now), None, "one question a peer");
+    let mut fetcher = Fetcher::of(&certificate, 3);
+    fetcher.step(&mut source.executor); // the outline
+    let requests = fetcher.requests();
+    assert_eq!(fetcher.transfer.poll(fetcher.now), None, "one pending request per peer");
     let mut asked = Vec::new();
-    for (_, question) in &questions {
-        let FetchState::Chunks { indices, part, .. } = question else { panic!("{question:?}") };
+    for (_, request) in &requests {
+        let FetchState::Chunks { indices, part, .. } = request else { panic!("{request:?}") };
         asked.extend(indices.iter().map(|index| (*part, *index)));
     }
     let all: BTreeSet<_> = asked.iter().collect();
-    assert_eq!((questions.len(), all.len()), (3, asked.len()), "no chunk is asked for twice");
-    for (peer, question) in questions {
-        session.take(peer, source.executor.serve(&question));
+    assert_eq!((requests.len(), all.len()), (3, asked.len()), "no chunk is asked for twice");
+    for (peer, request) in requests {
+        fetcher.take(peer, source.executor.serve(&request));
     }
-    session.run(&mut source.executor, honest);
-    let peers = |id| session.asked.iter().filter(|(peer, _)| *peer == ReplicaId(id)).count();
-    assert!((1..=3).all(|id| peers(id) >= 1), "{:?}", session.asked);
-    assert_eq!(session.now, NOW, "nobody was waited for");
+    fetcher.run(&mut source.executor, honest);
+    let peers = |id| fetcher.asked.iter().filter(|(peer, _)| *peer == ReplicaId(id)).count();
+    assert!((1..=3).all(|id| peers(id) >= 1), "{:?}", fetcher.asked);
+    assert_eq!(fetcher.now, NOW, "nobody was waited for");
 }
 
 #[test]
 fn r14_a_slow_peers_share_goes_to_others() {
     let (mut source, certificate) = source();
-    let mut session = Session::of(&certificate, 3);
-    session.step(&mut source.executor);
-    let installed = session.run(&mut source.executor, |peer, reply| (peer != ReplicaId(3)).then_some(reply));
-    assert_eq!(session.now - NOW, Duration::from_secs(1), "its time is waited for once");
-    World::new().executor.install(installed).unwrap();
+    let mut fetcher = Fetcher::of(&certificate, 3);
+    fetcher.step(&mut source.executor);
+    let installed = fetcher.run(&mut source.executor, |peer, reply| (peer != ReplicaId(3)).then_some(reply));
+    assert_eq!(fetcher.now - NOW, Duration::from_secs(1), "the peer times out once");
+    Fixture::new().executor.install(installed).unwrap();
 }
 
 #[test]
 fn r14_chunks_kept_from_before_a_restart_are_not_fetched_and_damaged_ones_are() {
     let (mut source, certificate) = source();
-    let mut first = Session::of(&certificate, 3);
+    let mut first = Fetcher::of(&certificate, 3);
     first.run(&mut source.executor, honest);
     let kept = first.kept.keys().copied().collect();
-    let mut again = Session::new(Transfer::new(certificate, peers(3), World::new().executor.local(), kept));
+    let mut again = Fetcher::new(Transfer::new(certificate, peers(3), Fixture::new().executor.local(), kept));
     let (damaged, lost) = (chunk_digest(&source.executor.local().service.chunk(1)), *first.kept.keys().next().unwrap());
     again.kept = first.kept.clone();
     again.kept.get_mut(&damaged).unwrap()[0] ^= 1;
@@ -295,54 +297,54 @@ fn r14_chunks_kept_from_before_a_restart_are_not_fetched_and_damaged_ones_are() 
     assert_eq!(again.finish(), None);
     let installed = again.run(&mut source.executor, honest);
     assert_eq!(again.fetched.len(), BTreeSet::from([damaged, lost]).len());
-    World::new().executor.install(installed).unwrap();
+    Fixture::new().executor.install(installed).unwrap();
 }
 
 #[test]
-fn r14_a_local_chunk_that_is_not_what_its_leaf_says_is_fetched() {
+fn r14_a_local_chunk_that_does_not_match_its_digest_is_fetched() {
     let (mut source, certificate) = source();
     let (mut other, _) = self::source();
     other.run(&["append a rotten"]);
     other.reach_checkpoint();
     let local = FrozenState { service: other.executor.local().service, ..source.executor.local() };
-    let mut session = Session::new(Transfer::new(certificate, peers(3), local, BTreeSet::new()));
-    session.step(&mut source.executor);
-    assert!(session.transfer.is_complete(), "by its leaves all of it is here");
-    let installed = session.run(&mut source.executor, honest);
-    assert_eq!(session.fetched, [(StatePart::Service, chunk_of("a"))]);
-    let mut target = World::new();
+    let mut fetcher = Fetcher::new(Transfer::new(certificate, peers(3), local, BTreeSet::new()));
+    fetcher.step(&mut source.executor);
+    assert!(fetcher.transfer.is_complete(), "the digests show no missing chunk");
+    let installed = fetcher.run(&mut source.executor, honest);
+    assert_eq!(fetcher.fetched, [(StatePart::Service, chunk_of("a"))]);
+    let mut target = Fixture::new();
     target.executor.install(installed).unwrap();
     assert_eq!(target.value("a").as_deref(), Some("012"));
 }
 
 #[test]
-fn r14_pieces_that_fit_no_chunk_are_named() {
+fn r14_pieces_with_an_invalid_size_are_reported() {
     let (mut source, certificate) = source();
-    let lies: [fn(&mut ChunkPiece); 3] = [
+    let tamperings: [fn(&mut ChunkPiece); 3] = [
         |piece| piece.size = u64::MAX,
         |piece| piece.size = MAX_CHUNK_BYTES + 1,
         |piece| piece.size = piece.bytes.len() as u64 - 1,
     ];
-    for lie in lies {
-        let mut session = Session::of(&certificate, 3);
-        session.run(&mut source.executor, |peer, mut reply| {
+    for tampering in tamperings {
+        let mut fetcher = Fetcher::of(&certificate, 3);
+        fetcher.run(&mut source.executor, |peer, mut reply| {
             if let (StateReply::Chunks { pieces, .. }, ReplicaId(2)) = (&mut reply, peer) {
-                lie(&mut pieces[0]);
+                tampering(&mut pieces[0]);
             }
             Some(reply)
         });
-        let [(ReplicaId(2), Poison::Piece { part: StatePart::Service, .. })] = session.poisons[..] else {
-            panic!("{:?}", session.poisons)
+        let [(ReplicaId(2), Poison::Piece { part: StatePart::Service, .. })] = fetcher.poisons[..] else {
+            panic!("{:?}", fetcher.poisons)
         };
     }
 }
 
-type Lie = fn(Vec<ChunkPiece>) -> Option<Vec<ChunkPiece>>;
+type Tampering = fn(Vec<ChunkPiece>) -> Option<Vec<ChunkPiece>>;
 
 #[test]
-fn r14_silence_useless_pieces_and_crumbs_only_delay() {
+fn r14_missing_useless_and_tiny_pieces_only_delay_the_transfer() {
     let (mut source, certificate) = source();
-    let lies: [Lie; 5] = [
+    let tamperings: [Tampering; 5] = [
         |_| None,
         |_| Some(vec![]),
         |mut pieces| {
@@ -362,192 +364,194 @@ fn r14_silence_useless_pieces_and_crumbs_only_delay() {
             Some(pieces)
         },
     ];
-    for (number, lie) in lies.into_iter().enumerate() {
-        let mut session = Session::of(&certificate, 3);
-        let installed = session.run(&mut source.executor, |peer, reply| match (peer, reply) {
+    for (number, tampering) in tamperings.into_iter().enumerate() {
+        let mut fetcher = Fetcher::of(&certificate, 3);
+        let installed = fetcher.run(&mut source.executor, |peer, reply| match (peer, reply) {
             (ReplicaId(2), StateReply::Chunks { sequence, part, pieces }) => {
-                lie(pieces).map(|pieces| StateReply::Chunks { sequence, part, pieces })
+                tampering(pieces).map(|pieces| StateReply::Chunks { sequence, part, pieces })
             }
             (_, reply) => Some(reply),
         });
-        World::new().executor.install(installed).unwrap();
-        assert!(session.now - NOW <= Duration::from_secs(2), "lie {number} cost {:?}", session.now - NOW);
+        Fixture::new().executor.install(installed).unwrap();
+        assert!(fetcher.now - NOW <= Duration::from_secs(2), "tampering {number} cost {:?}", fetcher.now - NOW);
     }
 }
 
 #[test]
-fn r14_crumbs_end_when_a_chunk_grows_too_slowly_whatever_size_it_claims() {
-    // Each MiB may take a second, and the first one two more, however often a crumb comes.
-    for (crumb, whole) in [(1, 2..=3), (1 << 20, 11..=12)] {
+fn r14_a_chunk_that_grows_too_slowly_times_out_whatever_size_it_claims() {
+    // Each MiB may take one second, plus two at the start, however often pieces arrive.
+    for (piece_bytes, seconds) in [(1, 2..=3), (1 << 20, 11..=12)] {
         let (mut source, certificate) = source();
-        let mut session = Session::of(&certificate, 1);
-        session.step(&mut source.executor);
-        let (liar, index) = (ReplicaId(1), 0);
+        let mut fetcher = Fetcher::of(&certificate, 1);
+        fetcher.step(&mut source.executor);
+        let (faulty_peer, index) = (ReplicaId(1), 0);
         let mut offset = 0;
-        while let Some((_, FetchState::Chunks { offset: asked, .. })) = session.questions().pop() {
+        while let Some((_, FetchState::Chunks { offset: asked, .. })) = fetcher.requests().pop() {
             assert_eq!(asked, offset);
-            // After 10 MiB only silence.
+            // The peer stops replying after 10 MiB.
             if offset < 10 << 20 {
-                let piece = ChunkPiece { index, offset, size: MAX_CHUNK_BYTES, bytes: Blob::from(vec![0; crumb]) };
-                session
-                    .take(liar, StateReply::Chunks { sequence: SequenceNumber(K), part: StatePart::Service, pieces: vec![piece] });
-                offset += crumb as u64;
+                let piece = ChunkPiece { index, offset, size: MAX_CHUNK_BYTES, bytes: Blob::from(vec![0; piece_bytes]) };
+                fetcher.take(
+                    faulty_peer,
+                    StateReply::Chunks { sequence: SequenceNumber(K), part: StatePart::Service, pieces: vec![piece] },
+                );
+                offset += piece_bytes as u64;
             }
-            session.now += Duration::from_secs(1);
+            fetcher.now += Duration::from_secs(1);
         }
-        assert!(whole.contains(&(session.now - NOW).as_secs()), "{crumb}: {:?}", session.now - NOW);
-        assert!(!session.transfer.is_served());
-        session.now = session.transfer.poll_timeout().unwrap();
-        let again = session.questions().pop();
-        assert!(matches!(again, Some((_, FetchState::Chunks { offset: 0, .. }))), "the crumbs are gone: {again:?}");
+        assert!(seconds.contains(&(fetcher.now - NOW).as_secs()), "{piece_bytes}: {:?}", fetcher.now - NOW);
+        assert!(!fetcher.transfer.is_served());
+        fetcher.now = fetcher.transfer.poll_timeout().unwrap();
+        let again = fetcher.requests().pop();
+        assert!(matches!(again, Some((_, FetchState::Chunks { offset: 0, .. }))), "the partial chunk is dropped: {again:?}");
     }
 }
 
 #[test]
 fn r14_a_chunk_that_grows_slowly_is_asked_of_another_peer_too() {
     let (mut source, certificate) = source();
-    let mut session = Session::of(&certificate, 4);
-    session.step(&mut source.executor);
-    let liars = [ReplicaId(3), ReplicaId(4)];
-    while session.finish().is_none() {
-        let questions = session.questions();
-        session.now += Duration::from_millis(900);
-        assert!(session.now - NOW < Duration::from_secs(15), "others have it");
-        for (peer, question) in questions {
-            let reply = match question {
-                // As little as may be, and no end.
-                FetchState::Chunks { sequence, part, indices, offset } if liars.contains(&peer) => {
+    let mut fetcher = Fetcher::of(&certificate, 4);
+    fetcher.step(&mut source.executor);
+    let faulty_peers = [ReplicaId(3), ReplicaId(4)];
+    while fetcher.finish().is_none() {
+        let requests = fetcher.requests();
+        fetcher.now += Duration::from_millis(900);
+        assert!(fetcher.now - NOW < Duration::from_secs(15), "correct peers deliver the chunk");
+        for (peer, request) in requests {
+            let reply = match request {
+                // The minimum rate that avoids a timeout, for a chunk of the maximum size.
+                FetchState::Chunks { sequence, part, indices, offset } if faulty_peers.contains(&peer) => {
                     let piece =
                         ChunkPiece { index: indices[0], offset, size: MAX_CHUNK_BYTES, bytes: Blob::from(vec![0; 1 << 20]) };
                     StateReply::Chunks { sequence, part, pieces: vec![piece] }
                 }
-                question => source.executor.serve(&question),
+                request => source.executor.serve(&request),
             };
-            session.take(peer, reply);
+            fetcher.take(peer, reply);
         }
     }
-    assert!(liars.iter().all(|liar| session.asked.iter().any(|(peer, _)| peer == liar)));
+    assert!(faulty_peers.iter().all(|faulty_peer| fetcher.asked.iter().any(|(peer, _)| peer == faulty_peer)));
 }
 
 #[test]
-fn r14_who_breaks_off_is_asked_only_while_no_other_serves_whatever_the_target() {
+fn r14_a_peer_that_fails_mid_chunk_is_avoided_even_for_a_new_target() {
     let (mut source, certificate) = source();
-    let mut session = Session::of(&certificate, 2);
-    session.step(&mut source.executor);
-    let (liar, honest) = (ReplicaId(2), ReplicaId(1));
-    let questions = session.questions();
-    assert_eq!(questions.len(), 2);
-    let Some((_, FetchState::Chunks { indices, part, .. })) = questions.into_iter().find(|(peer, _)| *peer == liar) else {
+    let mut fetcher = Fetcher::of(&certificate, 2);
+    fetcher.step(&mut source.executor);
+    let (faulty_peer, honest) = (ReplicaId(2), ReplicaId(1));
+    let requests = fetcher.requests();
+    assert_eq!(requests.len(), 2);
+    let Some((_, FetchState::Chunks { indices, part, .. })) = requests.into_iter().find(|(peer, _)| *peer == faulty_peer) else {
         panic!()
     };
     let piece = ChunkPiece { index: indices[0], offset: 0, size: MAX_CHUNK_BYTES, bytes: Blob::from(vec![0]) };
-    session.take(liar, StateReply::Chunks { sequence: SequenceNumber(K), part, pieces: vec![piece] });
-    session.now += Duration::from_secs(3);
-    assert_eq!(session.questions(), [], "both rest");
+    fetcher.take(faulty_peer, StateReply::Chunks { sequence: SequenceNumber(K), part, pieces: vec![piece] });
+    fetcher.now += Duration::from_secs(3);
+    assert_eq!(fetcher.requests(), [], "both peers are in backoff");
     source.run(&["append a z"]);
     let newer = source.reach_stable();
-    session.transfer.retarget(newer.clone());
-    session.asked.clear();
-    session.now += Duration::from_secs(10);
-    let installed = session.run(&mut source.executor, self::honest);
+    fetcher.transfer.retarget(newer.clone());
+    fetcher.asked.clear();
+    fetcher.now += Duration::from_secs(10);
+    let installed = fetcher.run(&mut source.executor, self::honest);
     assert_eq!(installed.certificate(), &newer);
-    assert!(session.asked.iter().all(|(peer, _)| *peer == honest), "{:?}", session.asked);
+    assert!(fetcher.asked.iter().all(|(peer, _)| *peer == honest), "{:?}", fetcher.asked);
 }
 
-/// As after a moment in which the own disk kept the answers waiting.
+/// The correct peers are late once, as when the fetching replica's own disk stalls.
 #[test]
-fn r14_one_peer_that_serves_just_in_time_keeps_out_no_others_that_were_late_once() {
-    let mut source = World::new();
+fn r14_peers_that_were_late_once_are_retried_despite_a_barely_timely_one() {
+    let mut source = Fixture::new();
     for key in 'a'..='p' {
         source.run(&[&format!("append {key} {}", "x".repeat(1_500_000))]);
     }
     let certificate = source.reach_stable();
-    let mut session = Session::of(&certificate, 3);
-    // The outline, and of all peers a part of a chunk.
-    session.step(&mut source.executor);
-    session.step(&mut source.executor);
-    let liar = ReplicaId(1);
-    while session.finish().is_none() {
-        let questions = session.questions();
-        session.now += Duration::from_millis(900);
-        let elapsed = session.now - NOW;
-        assert!(elapsed < Duration::from_secs(25), "{} chunks", session.kept.len());
-        for (peer, question) in questions {
-            let mut reply = source.executor.serve(&question);
+    let mut fetcher = Fetcher::of(&certificate, 3);
+    // Fetch the outline, then part of a chunk from each peer.
+    fetcher.step(&mut source.executor);
+    fetcher.step(&mut source.executor);
+    let faulty_peer = ReplicaId(1);
+    while fetcher.finish().is_none() {
+        let requests = fetcher.requests();
+        fetcher.now += Duration::from_millis(900);
+        let elapsed = fetcher.now - NOW;
+        assert!(elapsed < Duration::from_secs(25), "{} chunks", fetcher.kept.len());
+        for (peer, request) in requests {
+            let mut reply = source.executor.serve(&request);
             match &mut reply {
-                StateReply::Chunks { pieces, .. } if peer == liar => pieces.truncate(1),
+                StateReply::Chunks { pieces, .. } if peer == faulty_peer => pieces.truncate(1),
                 _ if elapsed < Duration::from_secs(2) => continue,
                 _ => {}
             }
-            session.take(peer, reply);
+            fetcher.take(peer, reply);
         }
     }
 }
 
 #[test]
-fn r14_a_peer_that_lacks_the_state_is_passed_over() {
+fn r14_a_peer_that_lacks_the_state_is_skipped() {
     let (mut source, certificate) = source();
     let newest = SequenceNumber(5 * K);
-    let mut session = Session::of(&certificate, 3);
-    session.run(&mut source.executor, |peer, reply| {
+    let mut fetcher = Fetcher::of(&certificate, 3);
+    fetcher.run(&mut source.executor, |peer, reply| {
         Some(if peer == ReplicaId(1) { StateReply::Gone { sequence: certificate.sequence, newest } } else { reply })
     });
-    assert_eq!((session.poisons.len(), session.now), (0, NOW));
+    assert_eq!((fetcher.poisons.len(), fetcher.now), (0, NOW));
 }
 
 #[test]
 fn r14_one_peer_cannot_hold_the_transfer_to_a_state_that_the_others_have_dropped() {
     let (mut source, certificate) = source();
-    let mut session = Session::of(&certificate, 3);
+    let mut fetcher = Fetcher::of(&certificate, 3);
     let gone = StateReply::Gone { sequence: certificate.sequence, newest: SequenceNumber(5 * K) };
-    let liar = ReplicaId(1);
+    let faulty_peer = ReplicaId(1);
     for _ in 0..2 {
-        for (peer, question) in session.questions() {
-            let reply = if peer == liar { source.executor.serve(&question) } else { gone.clone() };
-            session.take(peer, reply);
+        for (peer, request) in fetcher.requests() {
+            let reply = if peer == faulty_peer { source.executor.serve(&request) } else { gone.clone() };
+            fetcher.take(peer, reply);
         }
     }
-    assert!(!session.transfer.is_served());
+    assert!(!fetcher.transfer.is_served());
     source.run(&["append a z"]);
-    session.transfer.retarget(source.reach_stable());
-    assert!(session.transfer.is_served());
+    fetcher.transfer.retarget(source.reach_stable());
+    assert!(fetcher.transfer.is_served());
 }
 
 #[test]
-fn r14_questions_pause_when_no_peer_helps() {
+fn r14_requests_back_off_when_no_peer_has_the_state() {
     let (_, certificate) = source();
-    let mut session = Session::of(&certificate, 3);
+    let mut fetcher = Fetcher::of(&certificate, 3);
     let gone = StateReply::Gone { sequence: certificate.sequence, newest: SequenceNumber(0) };
     let outline = |id| (ReplicaId(id), FetchState::Outline { sequence: certificate.sequence });
-    assert_eq!(session.questions(), [outline(1), outline(2)], "one of them is correct, and has it for as long as it is asked");
-    session.take(ReplicaId(1), gone.clone());
-    assert!(session.transfer.is_served());
-    assert_eq!(session.questions(), [outline(3)]);
-    session.take(ReplicaId(2), gone.clone());
-    assert!(session.transfer.is_served(), "these two have it not yet");
-    session.take(ReplicaId(3), gone);
-    assert!(!session.transfer.is_served());
+    assert_eq!(fetcher.requests(), [outline(1), outline(2)], "f + 1 peers are asked for the outline");
+    fetcher.take(ReplicaId(1), gone.clone());
+    assert!(fetcher.transfer.is_served());
+    assert_eq!(fetcher.requests(), [outline(3)]);
+    fetcher.take(ReplicaId(2), gone.clone());
+    assert!(fetcher.transfer.is_served(), "these two peers have yet to reach the state");
+    fetcher.take(ReplicaId(3), gone);
+    assert!(!fetcher.transfer.is_served());
     let second = Duration::from_secs(1);
-    assert_eq!((session.questions().len(), session.transfer.poll_timeout()), (0, Some(NOW + second)));
-    session.now = NOW + second;
-    assert_eq!(session.questions().len(), 2);
-    assert_eq!(session.transfer.poll_timeout(), Some(NOW + second + 2 * second), "patience doubles with every failure");
-    assert_eq!(Session::of(&certificate, 0).questions(), []);
+    assert_eq!((fetcher.requests().len(), fetcher.transfer.poll_timeout()), (0, Some(NOW + second)));
+    fetcher.now = NOW + second;
+    assert_eq!(fetcher.requests().len(), 2);
+    assert_eq!(fetcher.transfer.poll_timeout(), Some(NOW + second + 2 * second), "the timeout doubles with every failure");
+    assert_eq!(Fetcher::of(&certificate, 0).requests(), []);
 }
 
 #[test]
-fn r14_only_the_asked_peer_is_heard() {
+fn r14_unsolicited_and_late_replies_are_ignored() {
     let (mut source, certificate) = source();
-    let mut session = Session::of(&certificate, 3);
+    let mut fetcher = Fetcher::of(&certificate, 3);
     let gone = StateReply::Gone { sequence: certificate.sequence, newest: SequenceNumber(0) };
-    session.take(ReplicaId(1), gone.clone());
-    let [(peer, question), (ReplicaId(2), _)] = &session.questions()[..] else { panic!("not two questions") };
+    fetcher.take(ReplicaId(1), gone.clone());
+    let [(peer, request), (ReplicaId(2), _)] = &fetcher.requests()[..] else { panic!("not two requests") };
     assert_eq!(*peer, ReplicaId(1), "nobody has failed");
-    session.take(ReplicaId(3), gone);
-    session.take(*peer, StateReply::Gone { sequence: SequenceNumber(0), newest: SequenceNumber(0) });
-    assert_eq!(session.questions(), [], "still waits for the answer");
-    session.now += Duration::from_secs(1);
-    assert_eq!(session.questions()[0].0, ReplicaId(3));
-    session.take(*peer, source.executor.serve(question));
-    assert_eq!(session.questions(), [], "a late answer does not count");
+    fetcher.take(ReplicaId(3), gone);
+    fetcher.take(*peer, StateReply::Gone { sequence: SequenceNumber(0), newest: SequenceNumber(0) });
+    assert_eq!(fetcher.requests(), [], "still waits for the answer");
+    fetcher.now += Duration::from_secs(1);
+    assert_eq!(fetcher.requests()[0].0, ReplicaId(3));
+    fetcher.take(*peer, source.executor.serve(request));
+    assert_eq!(fetcher.requests(), [], "a late answer does not count");
 }

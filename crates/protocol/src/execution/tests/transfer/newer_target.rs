@@ -1,37 +1,37 @@
-//! A newer state becomes the target while an older one is fetched, or nearly all of it is here.
+//! Tests of switching a state transfer to a newer target, and of reusing chunks that are already present.
 
 use super::*;
 
 #[test]
-fn r14_a_new_target_keeps_the_chunks_that_are_here() {
-    let mut source = World::new();
+fn r14_a_new_target_keeps_the_fetched_chunks() {
+    let mut source = Fixture::new();
     let large = "x".repeat(700_000);
     for key in ["a", "b", "c"] {
         source.run(&[&format!("append {key} {large}")]);
     }
     let first = source.reach_stable();
-    let mut session = Session::of(&first, 3);
-    session.step(&mut source.executor); // the outline
-    session.step(&mut source.executor); // the chunks, one of them in part
+    let mut fetcher = Fetcher::of(&first, 3);
+    fetcher.step(&mut source.executor); // the outline
+    fetcher.step(&mut source.executor); // the chunks, one of them in part
     source.run(&["append c y"]);
     let second = source.reach_stable();
-    session.transfer.retarget(second.clone());
-    session.transfer.retarget(first);
-    assert_eq!(session.transfer.target(), &second, "never back");
-    let installed = session.run(&mut source.executor, honest);
+    fetcher.transfer.retarget(second.clone());
+    fetcher.transfer.retarget(first);
+    assert_eq!(fetcher.transfer.target(), &second, "an older target is ignored");
+    let installed = fetcher.run(&mut source.executor, honest);
     assert_eq!(installed.state().digest(), second.digest);
-    let fetched: Vec<_> = session.fetched.iter().filter(|(part, _)| *part == StatePart::Service).map(|(_, index)| *index).collect();
+    let fetched: Vec<_> = fetcher.fetched.iter().filter(|(part, _)| *part == StatePart::Service).map(|(_, index)| *index).collect();
     let count = |chunk| fetched.iter().filter(|index| **index == chunk).count();
     assert_eq!(count(chunk_of("a")), 1, "{fetched:?}");
-    assert_eq!((count(chunk_of("b")), count(chunk_of("c"))), (2, 2), "one was here in part, one changed: {fetched:?}");
-    let mut target = World::new();
+    assert_eq!((count(chunk_of("b")), count(chunk_of("c"))), (2, 2), "one was partial, one changed: {fetched:?}");
+    let mut target = Fixture::new();
     target.executor.install(installed).unwrap();
     assert_eq!(target.executor.local().state, source.executor.local().state);
 }
 
 #[test]
-fn r14_what_only_the_older_state_lacked_is_not_asked_for() {
-    let mut source = World::new();
+fn r14_chunks_needed_only_for_the_old_target_are_not_fetched() {
+    let mut source = Fixture::new();
     source.run(&["set a 1", "set b 1"]);
     source.reach_stable();
     let local = source.executor.local();
@@ -39,59 +39,59 @@ fn r14_what_only_the_older_state_lacked_is_not_asked_for() {
     let first = source.reach_stable();
     source.run(&["set a 1", "set b 2"]);
     let second = source.reach_stable();
-    let mut session = Session::new(Transfer::new(first, peers(1), local, BTreeSet::new()));
-    session.step(&mut source.executor); // the outline
-    session.transfer.retarget(second);
-    session.run(&mut source.executor, honest);
-    session.fetched.retain(|(part, _)| *part == StatePart::Service);
-    assert_eq!((session.fetched, session.poisons), (vec![(StatePart::Service, chunk_of("b"))], vec![]));
+    let mut fetcher = Fetcher::new(Transfer::new(first, peers(1), local, BTreeSet::new()));
+    fetcher.step(&mut source.executor); // the outline
+    fetcher.transfer.retarget(second);
+    fetcher.run(&mut source.executor, honest);
+    fetcher.fetched.retain(|(part, _)| *part == StatePart::Service);
+    assert_eq!((fetcher.fetched, fetcher.poisons), (vec![(StatePart::Service, chunk_of("b"))], vec![]));
 }
 
 #[test]
-fn r14_what_a_silent_peer_was_asked_for_of_an_older_state_is_wanted_no_more() {
+fn r14_a_silent_peers_share_of_the_old_target_is_dropped() {
     let (mut source, first) = source();
-    let mut session = Session::of(&first, 3);
-    session.step(&mut source.executor);
-    let questions = session.questions();
-    assert_eq!(questions.len(), 3, "all are asked for chunks");
-    let dead = questions[0].0;
+    let mut fetcher = Fetcher::of(&first, 3);
+    fetcher.step(&mut source.executor);
+    let requests = fetcher.requests();
+    assert_eq!(requests.len(), 3, "all are asked for chunks");
+    let dead = requests[0].0;
     let all: Vec<String> = ('a'..='z').map(|key| format!("append {key} newer")).collect();
     source.run(&all.iter().map(String::as_str).collect::<Vec<_>>());
     let newer = source.reach_stable();
-    session.transfer.retarget(newer.clone());
-    for (peer, question) in &questions[1..] {
-        session.take(*peer, source.executor.serve(question));
+    fetcher.transfer.retarget(newer.clone());
+    for (peer, request) in &requests[1..] {
+        fetcher.take(*peer, source.executor.serve(request));
     }
-    session.step(&mut source.executor); // the outline
-    session.now += Duration::from_secs(5); // more than it has
-    let installed = session.run(&mut source.executor, |peer, reply| (peer != dead).then_some(reply));
-    assert_eq!((installed.certificate(), session.poisons), (&newer, vec![]));
+    fetcher.step(&mut source.executor); // the outline
+    fetcher.now += Duration::from_secs(5); // longer than the dead peer's timeout
+    let installed = fetcher.run(&mut source.executor, |peer, reply| (peer != dead).then_some(reply));
+    assert_eq!((installed.certificate(), fetcher.poisons), (&newer, vec![]));
 }
 
 #[test]
-fn r14_a_state_that_is_here_but_for_the_certificate_needs_no_chunk() {
+fn r14_a_state_equal_to_the_local_one_needs_no_chunks() {
     let (mut source, certificate) = source();
     let local = source.executor.local();
-    let mut session = Session::new(Transfer::new(certificate, peers(1), local, BTreeSet::new()));
-    session.run(&mut source.executor, honest);
-    assert_eq!(session.fetched, []);
+    let mut fetcher = Fetcher::new(Transfer::new(certificate, peers(1), local, BTreeSet::new()));
+    fetcher.run(&mut source.executor, honest);
+    assert_eq!(fetcher.fetched, []);
 }
 
 #[test]
 fn r14_a_dead_peer_does_not_stall_a_transfer_whose_target_moves() {
     let (mut source, first) = source();
-    let mut session = Session::of(&first, 3);
-    let (dead, _) = session.questions()[0];
+    let mut fetcher = Fetcher::of(&first, 3);
+    let (dead, _) = fetcher.requests()[0];
     for _ in 0..3 {
         source.run(&["append c y"]);
-        session.transfer.retarget(source.reach_stable());
-        let questions = session.questions();
-        assert!(questions.iter().all(|(peer, _)| *peer != dead) && questions.len() == 1, "{questions:?}");
-        for (peer, question) in questions {
-            session.take(peer, source.executor.serve(&question));
+        fetcher.transfer.retarget(source.reach_stable());
+        let requests = fetcher.requests();
+        assert!(requests.iter().all(|(peer, _)| *peer != dead) && requests.len() == 1, "{requests:?}");
+        for (peer, request) in requests {
+            fetcher.take(peer, source.executor.serve(&request));
         }
     }
-    session.now += Duration::from_secs(1);
-    let installed = session.run(&mut source.executor, |peer, reply| (peer != dead).then_some(reply));
-    World::new().executor.install(installed).unwrap();
+    fetcher.now += Duration::from_secs(1);
+    let installed = fetcher.run(&mut source.executor, |peer, reply| (peer != dead).then_some(reply));
+    Fixture::new().executor.install(installed).unwrap();
 }

@@ -1,4 +1,4 @@
-//! A small cluster's keys, a service of sixteen chunks, and an executor that is fed in one line.
+//! Test fixtures: the keys of a small cluster, a service with sixteen chunks, and helpers that drive an executor.
 
 use crate::execution::*;
 use crate::service::{Context, RestoreError, Service, Snapshot};
@@ -7,7 +7,9 @@ use pbft_message::*;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// The checkpoint interval.
 pub const K: u64 = 4;
+/// The number of requests that a client may have in flight.
 pub const W: usize = 4;
 pub const CHUNKS: u32 = 16;
 
@@ -21,7 +23,7 @@ pub fn client(number: u64) -> ClientId {
     ClientId(key(1000 + 2 * number).public())
 }
 
-/// Four replicas and the clients 0 to 3; W = 4, K = 4.
+/// A genesis with four replicas and the clients 0 to 3.
 pub fn genesis() -> Genesis {
     Genesis {
         name: "test".into(),
@@ -38,8 +40,10 @@ pub fn genesis() -> Genesis {
     }
 }
 
-/// `set KEY VALUE` stores and returns the old value, `append KEY VALUE` makes double execution visible, `time` returns the time,
-/// `room` the bytes left for results, `fill COUNT` that many bytes. The first byte of a key chooses its chunk.
+/// A key-value service with a list of changed chunks. The first byte of a key selects its chunk.
+///
+/// `set KEY VALUE` returns the old value, `append KEY VALUE` makes double execution visible, `time` returns the agreed time,
+/// `budget` returns the bytes left for results, and `fill COUNT` returns that many bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Map(BTreeMap<u32, Arc<BTreeMap<String, String>>>, Vec<u32>);
 
@@ -71,7 +75,7 @@ impl Service for Map {
                 self.entry(key).clone().into_bytes()
             }
             ["time"] => context.time.to_string().into(),
-            ["room"] => context.max_result_bytes.to_string().into(),
+            ["budget"] => context.max_result_bytes.to_string().into(),
             ["fill", count] => vec![b'x'; count.parse().unwrap()],
             _ => b"what?".to_vec(),
         }
@@ -114,7 +118,7 @@ impl Snapshot for FrozenMap {
     }
 }
 
-/// One request of a client.
+/// A signed request of client `number` in the default genesis.
 pub fn request(number: u64, timestamp: u64, operations: &[&str]) -> Signed<Request> {
     request_of(&genesis(), number, timestamp, operations)
 }
@@ -132,13 +136,13 @@ pub fn digest(request: &Signed<Request>) -> Digest {
     request.digest(&domain(&genesis()))
 }
 
-pub struct World {
+pub struct Fixture {
     pub genesis: Arc<Genesis>,
     pub authenticator: Authenticator,
     pub executor: Executor<Map>,
 }
 
-impl World {
+impl Fixture {
     pub fn new() -> Self {
         Self::with(|_| {})
     }
@@ -158,7 +162,7 @@ impl World {
         request_of(&self.genesis, number, timestamp, operations)
     }
 
-    /// The next batch, proposed at a time.
+    /// The next batch, with `time` as its proposed time.
     pub fn ordered(&self, time: u64, requests: Vec<Signed<Request>>) -> Ordered {
         let verified = self.authenticator.verify_requests(requests).into_iter().map(Result::unwrap).collect();
         Ordered { view: View(7), sequence: self.executor.executed().next(), body: Some(Batch::of_verified(time, verified)) }
@@ -174,13 +178,13 @@ impl World {
         self.executor.execute(&ordered).unwrap()
     }
 
-    /// A batch of one request of client 0, with the sequence number as its timestamp.
+    /// Executes a batch with one request of client 0, using the sequence number as its timestamp.
     pub fn run(&mut self, operations: &[&str]) -> Executed {
         let request = self.request(0, self.executor.executed().next().0, operations);
         self.batch(vec![request])
     }
 
-    /// Null requests up to the next checkpoint; its digest.
+    /// Executes null requests up to the next checkpoint and returns its digest.
     pub fn reach_checkpoint(&mut self) -> Digest {
         loop {
             if let Some(digest) = self.null().checkpoint {
@@ -189,7 +193,7 @@ impl World {
         }
     }
 
-    /// Goes to the next checkpoint and makes it stable.
+    /// Advances to the next checkpoint and makes it stable.
     pub fn reach_stable(&mut self) -> Verified<StableCertificate> {
         let digest = self.reach_checkpoint();
         let certificate = self.certificate(self.executor.executed(), digest);
@@ -197,7 +201,7 @@ impl World {
         certificate
     }
 
-    /// Goes to the next checkpoint, and comes back from a snapshot of it.
+    /// Advances to the next stable checkpoint and restores a new executor from its snapshot.
     pub fn restored(&mut self) -> Executor<Map> {
         let certificate = self.reach_stable();
         let (frozen, _) = self.executor.frozen(certificate.sequence).unwrap();
@@ -205,7 +209,7 @@ impl World {
         Executor::restore(self.genesis.clone(), Map::default(), saved).unwrap()
     }
 
-    /// What a quorum would sign.
+    /// A stable certificate signed by replicas 0 to 2.
     pub fn certificate(&self, sequence: SequenceNumber, digest: Digest) -> Verified<StableCertificate> {
         let sign = |id| {
             let replica = ReplicaId(id);

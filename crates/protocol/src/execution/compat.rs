@@ -1,0 +1,9 @@
+//! Deprecated names, kept so that code written for earlier releases still compiles.
+
+/// The former name of [`SnapshotVerifier`](super::SnapshotVerifier).
+#[deprecated(note = "renamed to `SnapshotVerifier`")]
+pub type SavedCheck = super::SnapshotVerifier;
+
+/// The former name of [`ReplyOutcome`](super::ReplyOutcome).
+#[deprecated(note = "renamed to `ReplyOutcome`")]
+pub type Taken = super::ReplyOutcome;
