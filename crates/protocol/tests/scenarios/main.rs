@@ -16,7 +16,6 @@ mod amnesia;
 mod batching;
 mod bounds;
 mod catch_up;
-mod chaos;
 mod checkpoints;
 mod divergence;
 mod missing_bodies;

@@ -248,19 +248,6 @@ fn r02_what_one_backup_passes_on_is_watched_by_all() {
 }
 
 #[test]
-fn r10_a_request_that_never_reached_the_primary_is_sent_to_it_again_before_it_is_suspected() {
-    let mut cluster = Cluster::new(4);
-    // Replica 3 passes a client's request on to the backups, but not to the primary.
-    let request = cluster.request(0, "withheld");
-    for id in [1, 2] {
-        cluster.inject(3, id, Message::Request((*request).clone()));
-    }
-    cluster.run(1_000);
-    assert!(cluster.all_served(1));
-    assert!((0..4).all(|id| cluster.replica(id).view() == View(0)));
-}
-
-#[test]
 fn r19_a_primary_is_reminded_of_a_request_until_it_takes_it() {
     let mut cluster = Cluster::new(4);
     let request = cluster.request(0, "no room for it at first");

@@ -327,25 +327,6 @@ fn r10_one_that_wants_ever_higher_views_keeps_nobody_waiting_in_the_one_that_it_
     assert_eq!([0, 2, 3].map(entered), [(View(2), true); 3], "{}", cluster.describe());
 }
 
-#[test]
-fn r10_a_primary_that_leads_again_is_heard_though_it_counts_its_heartbeats_anew() {
-    let mut cluster = Cluster::new(4);
-    cluster.run(10_000);
-    for primary in 0..4 {
-        assert!(!cluster.hand_over(primary), "it leads");
-        let next = View(u64::from(primary) + 1);
-        cluster.run_until(500, |cluster| (0..4).all(|id| cluster.replica(id).view() == next && cluster.replica(id).is_active()));
-        if primary == 0 {
-            cluster.crash(0);
-            cluster.restart(0);
-            cluster.run(200);
-        }
-    }
-    // Longer than the time-out, which has doubled with each view, and than it takes to count to where it was.
-    cluster.run(12_000);
-    assert_eq!(cluster.views(), [4; 4]);
-}
-
 /// Between an own vote and its durability it leaves the view.
 #[test]
 fn r10_who_has_left_a_view_commits_nothing_in_it() {

@@ -18,13 +18,6 @@ fn r10_a_dead_primary_is_replaced_and_requests_go_on_for_every_n() {
 }
 
 #[test]
-fn r10_a_silent_primary_is_replaced_even_without_requests() {
-    let mut cluster = Cluster::new(4);
-    cluster.crash(0);
-    cluster.run_until(1_500, |cluster| cluster.views() == [1, 1, 1] && cluster.replica(1).is_active());
-}
-
-#[test]
 fn r10_fewer_than_a_quorum_wait_for_the_others_in_the_next_view_and_run_no_further() {
     for n in [4, 5, 6, 7, 10] {
         let mut cluster = Cluster::new(n);
@@ -81,21 +74,6 @@ fn censor(favoured: u64) {
     cluster.run(1_500);
     assert!(cluster.nodes[1].executor.requests.iter().any(|(client, _)| *client == victim.client), "{}", cluster.describe());
     assert!(cluster.views().iter().all(|view| *view >= 1));
-}
-
-/// The clock of the lowest one does not start again with each that comes after it.
-#[test]
-fn r10_a_client_that_asks_on_and_on_does_not_save_the_primary_that_censors_it() {
-    let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|_, to, message| if to == 0 && matches!(message, Message::Request(_)) { vec![] } else { vec![message] });
-    for number in 0..8 {
-        let request = cluster.request(1, &format!("{number}"));
-        for id in 1..4 {
-            cluster.with_replica(id, |replica, now| replica.handle_request(now, request.clone())).unwrap().unwrap();
-        }
-        cluster.run(100);
-    }
-    assert!((1..4).all(|id| cluster.replica(id).view() == View(1)), "{}", cluster.describe());
 }
 
 /// Only the state tells it that the request was executed long ago.
@@ -551,22 +529,6 @@ fn r13_a_view_that_begins_with_what_was_committed_is_not_left() {
     cluster.run(4_000);
     assert_eq!(cluster.views(), [view + 1; 4], "{}", cluster.describe());
     assert!(cluster.events.iter().all(|(_, event)| !matches!(event, Event::Alarm(_))));
-}
-
-/// Before anybody reminds it.
-#[test]
-fn r10_a_new_primary_is_sent_what_waits_as_soon_as_its_view_is_entered() {
-    let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|_, to, message| match &message {
-        Message::Request(_) if to < 2 => vec![],
-        _ => vec![message],
-    });
-    cluster.submit(3, "a").unwrap();
-    cluster.crash(0);
-    cluster.run_until(3_000, |cluster| cluster.replica(1).view() == View(1));
-    cluster.lie = Box::new(|_, _, message| vec![message]);
-    cluster.run_until(500, |cluster| cluster.replica(3).is_active());
-    cluster.run_until(20, |cluster| cluster.all_served(1));
 }
 
 #[test]

@@ -242,10 +242,6 @@ impl Cluster {
         self.nodes[id as usize].replica.as_ref().unwrap()
     }
 
-    pub fn replica_is_up(&self, id: u32) -> bool {
-        self.nodes[id as usize].replica.is_some()
-    }
-
     pub fn alive(&self) -> Vec<u32> {
         (0..self.nodes.len()).filter(|id| self.nodes[*id].replica.is_some()).map(|id| u32::try_from(id).unwrap()).collect()
     }
