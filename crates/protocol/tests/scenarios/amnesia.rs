@@ -1,12 +1,12 @@
-//! What a replica does that forgot, or may have (R9, R16).
+//! Tests of recovery after a restart: a replica that has lost votes from its journal must detect it and halt (R9, R16).
 
-use crate::cluster::{Cluster, MS, save, signed};
+use crate::cluster::{Cluster, MS, save_snapshot, signed};
 use crate::divergence::diverged;
 use pbft_crypto::Digest;
 use pbft_message::*;
 use pbft_protocol::agreement::*;
 
-/// What binds its signer in agreement.
+/// Whether the message is one that only a voting replica sends.
 fn is_vote(message: &Message) -> bool {
     matches!(
         message,
@@ -25,16 +25,13 @@ pub fn votes_sent_by(cluster: &Cluster, id: u32) -> usize {
     cluster.sent.iter().filter(|(from, _, message)| *from == id && is_vote(message)).count()
 }
 
-/// A cluster in which replica 2 has voted; so much of its journal is left.
+/// A cluster in which replica 2 has voted and then restarted with only the first `keep(journal)` records.
 fn rolled_back(keep: impl Fn(&[Record]) -> usize) -> Cluster {
     let mut cluster = Cluster::new(4);
-    for number in 0..3 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_batches(3);
     cluster.crash(2);
-    let left = keep(&cluster.nodes[2].journal);
-    cluster.nodes[2].journal.truncate(left);
+    let length = keep(&cluster.nodes[2].journal);
+    cluster.nodes[2].journal.truncate(length);
     cluster.sent.clear();
     cluster.restart(2);
     cluster
@@ -51,8 +48,8 @@ fn r16_a_replica_whose_journal_is_gone_halts_before_it_votes() {
     cluster.submit(0, "more").unwrap();
     cluster.run(3_000);
     assert_eq!(votes_sent_by(&cluster, 2), 0);
-    assert!([0, 1, 3].iter().all(|id| cluster.served(*id) == 4), "the others go on");
-    assert_eq!(cluster.served(2), 4, "and it follows");
+    assert!([0, 1, 3].iter().all(|id| cluster.requests_executed(*id) == 4), "the others go on");
+    assert_eq!(cluster.requests_executed(2), 4, "the halted replica still executes");
 }
 
 #[test]
@@ -75,8 +72,8 @@ fn r16_a_lost_view_change_halts() {
     });
     cluster.crash(2);
     let journal = &mut cluster.nodes[2].journal;
-    let left = journal.iter().position(|record| matches!(record, Record::ViewChange(_))).unwrap();
-    journal.truncate(left);
+    let length = journal.iter().position(|record| matches!(record, Record::ViewChange(_))).unwrap();
+    journal.truncate(length);
     cluster.sent.clear();
     cluster.restart(2);
     cluster.run_until(500, |cluster| is_rolled_back(cluster, 2));
@@ -91,8 +88,8 @@ fn r16_a_lost_new_view_halts_its_primary() {
     cluster.run(20);
     cluster.crash(1);
     let journal = &mut cluster.nodes[1].journal;
-    let left = journal.iter().position(|record| matches!(record, Record::NewView(_))).unwrap();
-    journal.truncate(left);
+    let length = journal.iter().position(|record| matches!(record, Record::NewView(_))).unwrap();
+    journal.truncate(length);
     cluster.sent.clear();
     cluster.restart(1);
     cluster.run_until(500, |cluster| is_rolled_back(cluster, 1));
@@ -100,16 +97,13 @@ fn r16_a_lost_new_view_halts_its_primary() {
 }
 
 #[test]
-fn r16_a_lost_checkpoint_halts_also_when_all_votes_are_settled() {
+fn r16_a_lost_checkpoint_halts_even_if_all_votes_are_below_the_low_watermark() {
     let mut cluster = Cluster::new(4);
-    for number in 0..4 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_batches(4);
     cluster.run_until(500, |cluster| cluster.alive().iter().all(|id| cluster.replica(*id).low_watermark() == SequenceNumber(4)));
     cluster.crash(2);
     cluster.nodes[2].journal.clear();
-    // The others come back too: of its prepares and commits they remember only what their certificates hold.
+    // The others restart too, so they know replica 2's prepares and commits only from their certificates.
     for id in [0, 1, 3] {
         cluster.crash(id);
         cluster.restart(id);
@@ -122,9 +116,9 @@ fn r16_a_lost_checkpoint_halts_also_when_all_votes_are_settled() {
 }
 
 #[test]
-fn r16_a_lost_prepare_halts_also_when_only_certificates_of_prepares_hold_it() {
+fn r16_a_lost_prepare_halts_even_if_only_prepared_certificates_hold_it() {
     let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|from, _, message| match message {
+    cluster.filter = Box::new(|from, _, message| match message {
         Message::Prepare { .. } if from == 3 => vec![],
         Message::Commit(_) => vec![],
         _ => vec![message],
@@ -134,7 +128,7 @@ fn r16_a_lost_prepare_halts_also_when_only_certificates_of_prepares_hold_it() {
     assert!(cluster.nodes[0].journal.iter().any(|record| matches!(record, Record::Prepared(_))));
     cluster.crash(2);
     cluster.nodes[2].journal.clear();
-    cluster.lie = Box::new(|_, _, message| if message.name() == "prepare" { vec![] } else { vec![message] });
+    cluster.drop_messages(|_, _, message| message.name() == "prepare");
     for id in [0, 1, 3] {
         cluster.crash(id);
         cluster.restart(id);
@@ -144,7 +138,7 @@ fn r16_a_lost_prepare_halts_also_when_only_certificates_of_prepares_hold_it() {
 }
 
 #[test]
-fn r16_a_lost_commit_halts_also_when_no_certificate_names_its_signer() {
+fn r16_a_lost_commit_halts_even_if_no_certificate_holds_it() {
     let mut cluster = Cluster::new(4);
     cluster.delay = Box::new(|from, _, message| match message {
         Message::Commit(_) if from == 2 => MS * 5,
@@ -158,8 +152,8 @@ fn r16_a_lost_commit_halts_also_when_no_certificate_names_its_signer() {
     }
     cluster.crash(2);
     let journal = &mut cluster.nodes[2].journal;
-    let left = journal.iter().position(|record| matches!(record, Record::Commit(_))).unwrap();
-    journal.truncate(left);
+    let length = journal.iter().position(|record| matches!(record, Record::Commit(_))).unwrap();
+    journal.truncate(length);
     cluster.restart(2);
     cluster.run_until(500, |cluster| is_rolled_back(cluster, 2));
 }
@@ -176,16 +170,16 @@ fn r16_a_replica_that_only_restarted_never_halts_and_votes_again() {
         cluster.restart(victim);
         cluster.run_until(5_000, |cluster| cluster.replica(victim).silence().is_none());
         cluster.submit_to_all("more");
-        cluster.run_until(5_000, |cluster| cluster.all_served(4));
+        cluster.run_until(5_000, |cluster| cluster.all_executed(4));
         assert_eq!(cluster.replica(victim).halted(), None);
     }
 }
 
-/// Replica 2 restarts, and all others show it these votes.
-fn shown(cluster: &mut Cluster, votes: &Votes) {
+/// Restarts replica 2, with these votes in every recovery response.
+fn restart_with_reported_votes(cluster: &mut Cluster, votes: &Votes) {
     let votes = votes.clone();
     cluster.crash(2);
-    cluster.lie = Box::new(move |_, _, message| match message {
+    cluster.filter = Box::new(move |_, _, message| match message {
         Message::Witness(witness) => vec![Message::Witness(Box::new(Witness { votes: votes.clone(), ..*witness }))],
         _ => vec![message],
     });
@@ -194,7 +188,7 @@ fn shown(cluster: &mut Cluster, votes: &Votes) {
 }
 
 #[test]
-fn r16_what_another_signed_halts_nobody() {
+fn r16_votes_signed_by_other_replicas_cause_no_halt() {
     let mut cluster = Cluster::new(4);
     cluster.submit(0, "a").unwrap();
     cluster.run(10);
@@ -218,62 +212,56 @@ fn r16_what_another_signed_halts_nobody() {
         all,
     ];
     for votes in only {
-        shown(&mut cluster, &votes);
+        restart_with_reported_votes(&mut cluster, &votes);
         assert_eq!(cluster.replica(2).halted(), None, "{votes:?}");
-        assert_eq!(cluster.replica(2).silence(), None, "the answers count: {votes:?}");
+        assert_eq!(cluster.replica(2).silence(), None, "the responses complete recovery: {votes:?}");
     }
 }
 
 #[test]
-fn r16_an_own_vote_that_is_settled_halts_nobody() {
+fn r16_own_votes_at_or_below_the_low_watermark_cause_no_halt() {
     let mut cluster = Cluster::new(4);
-    for number in 0..5 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
-    let settled = SequenceNumber(4);
-    cluster.run_until(500, |cluster| cluster.replica(2).low_watermark() == settled);
+    cluster.submit_batches(5);
+    let stable = SequenceNumber(4);
+    cluster.run_until(500, |cluster| cluster.replica(2).low_watermark() == stable);
     let mut votes = Votes::default();
     for (_, _, message) in cluster.sent.iter().filter(|(from, _, _)| *from == 2) {
         match message {
-            Message::Prepare { prepare, .. } if prepare.sequence == settled => votes.note_prepare(prepare),
-            Message::Commit(commit) if commit.sequence == settled => votes.note_commit(commit),
+            Message::Prepare { prepare, .. } if prepare.sequence == stable => votes.note_prepare(prepare),
+            Message::Commit(commit) if commit.sequence == stable => votes.note_commit(commit),
             Message::Checkpoint(checkpoint) => votes.note_checkpoint(checkpoint),
             _ => {}
         }
     }
     assert!(votes.prepare.is_some() && votes.commit.is_some() && votes.checkpoint.is_some());
-    shown(&mut cluster, &votes);
-    // And once more, now that the checkpoint is certified here again.
+    restart_with_reported_votes(&mut cluster, &votes);
+    // Show the votes again, now that the checkpoint is stable at replica 2.
     cluster.inject(1, 2, Message::Witness(Box::new(Witness { asked: 0, votes })));
     cluster.run(5);
-    assert_eq!((cluster.replica(2).low_watermark(), cluster.replica(2).silence()), (settled, None));
-    assert_eq!(cluster.rejections.last(), Some(&(2, Rejection::Stale)), "it was heard, as an answer to an earlier start");
+    assert_eq!((cluster.replica(2).low_watermark(), cluster.replica(2).silence()), (stable, None));
+    assert_eq!(cluster.rejections.last(), Some(&(2, Rejection::Stale)), "the response arrived and is stale");
 }
 
-/// Replica 2 alone was heard to sign the checkpoint at 4: it counts nowhere yet, and is the last of its votes.
-fn stopped_after_a_checkpoint_of_its_own() -> Cluster {
+/// A cluster in which replica 2 crashed after sending its CHECKPOINT for 4. The others' were dropped, so it is not stable.
+fn crashed_after_own_checkpoint() -> Cluster {
     let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|from, _, message| match message {
+    cluster.filter = Box::new(|from, _, message| match message {
         Message::Checkpoint(_) if from != 2 => vec![],
         _ => vec![message],
     });
-    for number in 0..4 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_batches(4);
     cluster.crash(2);
     cluster
 }
 
 #[test]
-fn r16_the_own_checkpoint_that_is_remembered_halts_nobody() {
-    let mut cluster = stopped_after_a_checkpoint_of_its_own();
+fn r16_an_own_checkpoint_that_is_in_the_journal_causes_no_halt() {
+    let mut cluster = crashed_after_own_checkpoint();
     cluster.sent.clear();
     cluster.restart(2);
     cluster.run(300);
-    let shown = |message: &Message| matches!(message, Message::Witness(witness) if witness.votes.checkpoint.is_some());
-    assert!(cluster.sent.iter().any(|(_, to, message)| *to == 2 && shown(message)));
+    let has_checkpoint = |message: &Message| matches!(message, Message::Witness(witness) if witness.votes.checkpoint.is_some());
+    assert!(cluster.sent.iter().any(|(_, to, message)| *to == 2 && has_checkpoint(message)));
     assert_eq!((cluster.replica(2).low_watermark(), cluster.replica(2).silence()), (SequenceNumber(0), None));
 }
 
@@ -283,20 +271,20 @@ fn r16_nothing_is_signed_before_a_quorum_has_answered() {
     cluster.submit(0, "first").unwrap();
     cluster.run(20);
     cluster.crash(2);
-    // One other replica is not enough of them.
+    // Only replica 3 can respond, which is less than a quorum.
     cluster.cut.extend([(0, 2), (1, 2)]);
-    let said = cluster.nodes[2].journal.len();
+    let records = cluster.nodes[2].journal.len();
     cluster.restart(2);
     cluster.submit_to_all("second");
     cluster.run(5_000);
     assert_eq!(cluster.replica(2).silence(), Some(Silence::Recovering));
-    assert_eq!(cluster.nodes[2].journal.len(), said, "it repeats what it said, and says nothing new");
+    assert_eq!(cluster.nodes[2].journal.len(), records, "it journals no new vote");
     cluster.cut.clear();
     cluster.run_until(1_000, |cluster| cluster.replica(2).silence().is_none());
 }
 
 #[test]
-fn r16_an_answer_to_an_earlier_start_is_none() {
+fn r16_a_recovery_response_for_an_earlier_start_is_ignored() {
     let mut cluster = Cluster::new(4);
     cluster.isolate(2, true);
     cluster.crash(2);
@@ -314,7 +302,7 @@ fn r16_an_answer_to_an_earlier_start_is_none() {
 }
 
 #[test]
-fn r17_evidence_that_is_sent_only_once_is_taken_in_before_the_witnesses_are_heard() {
+fn r17_evidence_is_accepted_during_recovery() {
     let mut cluster = Cluster::new(4);
     cluster.isolate(2, true);
     cluster.crash(2);
@@ -332,7 +320,7 @@ fn r17_evidence_that_is_sent_only_once_is_taken_in_before_the_witnesses_are_hear
 }
 
 #[test]
-fn r16_waiting_for_witnesses_suspects_nobody() {
+fn r16_a_recovering_replica_does_not_suspect_the_primary() {
     let mut cluster = Cluster::new(4);
     cluster.crash(2);
     cluster.cut.extend([(0, 2), (1, 2)]);
@@ -342,13 +330,13 @@ fn r16_waiting_for_witnesses_suspects_nobody() {
     cluster.run(3_000);
     cluster.cut.clear();
     cluster.sent.clear();
-    cluster.run_until(2_000, |cluster| cluster.served(2) == 1);
+    cluster.run_until(2_000, |cluster| cluster.requests_executed(2) == 1);
     assert!(!cluster.sent.iter().any(|(_, _, message)| matches!(message, Message::Suspect { .. })));
     assert_eq!(cluster.replica(2).view(), View(0));
 }
 
 #[test]
-fn r16_a_whole_cluster_that_restarts_comes_up_without_a_view_change_of_backups() {
+fn r16_a_full_cluster_restart_costs_one_view_change() {
     let mut cluster = Cluster::new(4);
     cluster.submit(0, "first").unwrap();
     cluster.run(50);
@@ -357,51 +345,48 @@ fn r16_a_whole_cluster_that_restarts_comes_up_without_a_view_change_of_backups()
     }
     (0..4).for_each(|id| cluster.restart(id));
     cluster.submit_to_all("second");
-    cluster.run_until(2_000, |cluster| cluster.all_served(2));
+    cluster.run_until(2_000, |cluster| cluster.all_executed(2));
     assert!(cluster.alive().iter().all(|id| cluster.replica(*id).view() == View(1)), "the primary of view 0 had opened it");
 }
 
 #[test]
-fn r16_a_learner_follows_and_signs_nothing_also_as_primary_elect() {
+fn r16_a_learner_follows_and_never_votes_even_as_the_next_primary() {
     let mut cluster = Cluster::new(4);
-    for number in 0..3 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_batches(3);
     cluster.crash(1);
     cluster.nodes[1].journal = vec![Record::Learner];
     cluster.sent.clear();
     cluster.restart(1);
-    cluster.run_until(2_000, |cluster| cluster.served(1) == 3);
-    // Its turn as primary passes by.
+    cluster.run_until(2_000, |cluster| cluster.requests_executed(1) == 3);
+    // The learner is the next primary, so its view must be skipped.
     cluster.crash(0);
     cluster.submit_to_all("without a primary");
     cluster.run(1_000);
     cluster.restart(0);
-    cluster.run_until(20_000, |cluster| cluster.all_served(4));
+    cluster.run_until(20_000, |cluster| cluster.all_executed(4));
     assert!(cluster.replica(1).view() >= View(2), "{}", cluster.describe());
     assert_eq!((cluster.replica(1).silence(), votes_sent_by(&cluster, 1)), (Some(Silence::Learner), 0));
-    // It remains one, through journals that begin anew and restarts.
-    cluster.with_replica(1, |replica, now| save(replica, now, SequenceNumber(0)));
+    // It remains a learner across journal compaction and a restart.
+    cluster.with_replica(1, |replica, now| save_snapshot(replica, now, SequenceNumber(0)));
     cluster.run(50);
     cluster.crash(1);
     cluster.restart(1);
     cluster.submit_to_all("more");
-    cluster.run_until(20_000, |cluster| cluster.all_served(5));
+    cluster.run_until(20_000, |cluster| cluster.all_executed(5));
     assert_eq!((cluster.replica(1).silence(), votes_sent_by(&cluster, 1)), (Some(Silence::Learner), 0));
 }
 
 #[test]
-fn r16_no_repair_heals_a_journal_that_was_rolled_back() {
+fn r16_a_repair_does_not_clear_a_rollback() {
     let mut cluster = diverged();
     cluster.crash(3);
     let journal = &mut cluster.nodes[3].journal;
-    let left = journal.iter().position(|record| matches!(record, Record::Prepare(_))).unwrap();
-    journal.truncate(left);
+    let length = journal.iter().position(|record| matches!(record, Record::Prepare(_))).unwrap();
+    journal.truncate(length);
     journal.extend([Record::Halted(Alarm::Diverged(SequenceNumber(4))), Record::Repair]);
     cluster.restart(3);
     cluster.run(2_000);
-    cluster.with_replica(3, |replica, now| save(replica, now, SequenceNumber(4)));
+    cluster.with_replica(3, |replica, now| save_snapshot(replica, now, SequenceNumber(4)));
     cluster.run(500);
     assert!(
         matches!(cluster.replica(3).silence(), Some(Silence::Halted(Alarm::RolledBack(_)))),
@@ -410,10 +395,10 @@ fn r16_no_repair_heals_a_journal_that_was_rolled_back() {
     );
 }
 
-/// Everything before it is settled, so that nothing else is missing.
+/// The journal still holds every earlier vote.
 #[test]
-fn r16_the_checkpoint_alone_that_a_disk_lost_halts() {
-    let mut cluster = stopped_after_a_checkpoint_of_its_own();
+fn r16_losing_only_the_last_checkpoint_halts() {
+    let mut cluster = crashed_after_own_checkpoint();
     let journal = &mut cluster.nodes[2].journal;
     let lost = journal.iter().rposition(|record| matches!(record, Record::Checkpoint(_))).unwrap();
     assert!(!journal[lost..].iter().any(|record| matches!(record, Record::Prepare(_) | Record::Commit(_))));
@@ -423,18 +408,18 @@ fn r16_the_checkpoint_alone_that_a_disk_lost_halts() {
 }
 
 #[test]
-fn r16_a_replica_that_was_rolled_back_stays_halted_and_its_next_journal_says_so() {
+fn r16_a_rollback_halt_survives_restarts_and_compaction() {
     let mut cluster = rolled_back(|_| 0);
     cluster.run_until(500, |cluster| is_rolled_back(cluster, 2));
-    assert_eq!(cluster.told(2, |event| matches!(event, Event::Alarm(Alarm::RolledBack(_)))), 1);
+    assert_eq!(cluster.count_events(2, |event| matches!(event, Event::Alarm(Alarm::RolledBack(_)))), 1);
     cluster.run(20);
     cluster.isolate(2, true);
     cluster.crash(2);
     cluster.restart(2);
-    assert!(is_rolled_back(&cluster, 2), "before anybody has told it again");
+    assert!(is_rolled_back(&cluster, 2), "the halt comes from the journal, not from a peer");
     cluster.with_replica(2, |replica, now| replica.handle_diverged(now, SequenceNumber(8)));
-    assert!(is_rolled_back(&cluster, 2), "what could be repaired takes not the place of what cannot");
-    cluster.with_replica(2, |replica, now| save(replica, now, SequenceNumber(0)));
+    assert!(is_rolled_back(&cluster, 2), "a repairable alarm does not replace a rollback");
+    cluster.with_replica(2, |replica, now| save_snapshot(replica, now, SequenceNumber(0)));
     cluster.run(20);
     cluster.crash(2);
     cluster.restart(2);
@@ -442,7 +427,7 @@ fn r16_a_replica_that_was_rolled_back_stays_halted_and_its_next_journal_says_so(
 }
 
 #[test]
-fn r16_who_is_connected_after_a_quorum_has_answered_is_asked_too() {
+fn r16_a_peer_that_connects_after_recovery_is_asked_too() {
     let mut cluster = Cluster::new(4);
     cluster.crash(2);
     cluster.isolate(3, true);
@@ -455,10 +440,10 @@ fn r16_who_is_connected_after_a_quorum_has_answered_is_asked_too() {
 }
 
 #[test]
-fn r16_a_replica_comes_back_once_whoever_else_answers() {
+fn r16_recovery_completes_once_however_many_peers_respond() {
     let mut cluster = Cluster::new(7);
     cluster.crash(6);
     cluster.restart(6);
     cluster.run(2_000);
-    assert_eq!(cluster.told(6, |event| *event == Event::Recovered), 1);
+    assert_eq!(cluster.count_events(6, |event| *event == Event::Recovered), 1);
 }

@@ -1,4 +1,4 @@
-//! When the primary proposes, and how much.
+//! Tests of when the primary proposes a batch and how many requests it includes.
 
 use crate::cluster::{Cluster, MS};
 use pbft_message::*;
@@ -18,12 +18,12 @@ fn submit(cluster: &mut Cluster, count: usize) {
     }
 }
 
-/// The third batch has 128 requests and has just been proposed; 130 would be full.
+/// A cluster whose third batch, of 128 requests, has just been proposed. The batch limit is 130.
 fn with_a_large_batch_in_flight() -> Cluster {
     let mut cluster =
         Cluster::with_limits(4, Parameters::default(), Limits { batch_requests: 130, pipeline: 2, ..Limits::default() });
     submit(&mut cluster, 130);
-    cluster.run_until(50, |cluster| cluster.served(0) == 2);
+    cluster.run_until(50, |cluster| cluster.requests_executed(0) == 2);
     assert_eq!(last_proposed(&cluster), Some(SequenceNumber(3)));
     cluster
 }
@@ -33,7 +33,7 @@ fn requests_that_come_while_batches_are_in_flight_share_a_batch() {
     let mut cluster = Cluster::new(4);
     submit(&mut cluster, 50);
     cluster.run(50);
-    assert!(cluster.all_served(50));
+    assert!(cluster.all_executed(50));
     assert_eq!(cluster.replica(0).executed(), SequenceNumber(3), "two lone requests, then one batch of all the others");
 }
 
@@ -44,21 +44,21 @@ fn r19_large_batches_fill_the_pipeline_and_go_no_further() {
     submit(&mut cluster, 50);
     assert_eq!(last_proposed(&cluster), Some(SequenceNumber(4)), "two lone requests, a quarter of a batch, and a full one");
     cluster.run(50);
-    assert!(cluster.all_served(50));
+    assert!(cluster.all_executed(50));
     assert_eq!(cluster.replica(0).executed(), SequenceNumber(9), "five batches more for the other 38");
 }
 
 #[test]
-fn requests_gather_behind_a_large_batch_until_it_is_committed() {
+fn requests_accumulate_until_a_large_batch_in_flight_commits() {
     let mut cluster = with_a_large_batch_in_flight();
     submit(&mut cluster, 10);
     assert_eq!(last_proposed(&cluster), Some(SequenceNumber(3)));
-    cluster.run_until(11, |cluster| cluster.served(0) == 130);
+    cluster.run_until(11, |cluster| cluster.requests_executed(0) == 130);
     assert_eq!(last_proposed(&cluster), Some(SequenceNumber(4)));
 }
 
 #[test]
-fn a_full_batch_gathers_no_longer() {
+fn a_full_batch_is_proposed_at_once() {
     let mut cluster = with_a_large_batch_in_flight();
     submit(&mut cluster, 129);
     assert_eq!(last_proposed(&cluster), Some(SequenceNumber(3)));
@@ -67,10 +67,10 @@ fn a_full_batch_gathers_no_longer() {
 }
 
 #[test]
-fn requests_do_not_wait_for_backups_that_are_far_away() {
+fn the_batching_delay_is_bounded_on_a_slow_network() {
     let mut cluster = with_a_large_batch_in_flight();
     cluster.delay = Box::new(|_, _, _| MS * 200);
-    // A fifth of the time-out, times 128 of 130.
+    // The primary waits for at most a fifth of the timeout, scaled by 128/130: about 98 ms.
     for (milliseconds, last) in [(96, 3), (3, 4)] {
         cluster.run(milliseconds);
         submit(&mut cluster, 1);
@@ -79,21 +79,21 @@ fn requests_do_not_wait_for_backups_that_are_far_away() {
 }
 
 #[test]
-fn requests_gather_behind_the_first_one_that_follows_a_large_batch() {
+fn requests_also_accumulate_behind_the_batch_after_a_large_one() {
     let mut cluster = with_a_large_batch_in_flight();
-    cluster.run_until(11, |cluster| cluster.served(0) == 130);
+    cluster.run_until(11, |cluster| cluster.requests_executed(0) == 130);
     submit(&mut cluster, 10);
-    assert_eq!(last_proposed(&cluster), Some(SequenceNumber(4)), "the first goes at once, the second not alone");
+    assert_eq!(last_proposed(&cluster), Some(SequenceNumber(4)), "the first request is proposed at once and the rest wait");
     cluster.run(50);
-    assert!(cluster.all_served(140));
+    assert!(cluster.all_executed(140));
 }
 
 #[test]
-fn a_larger_cluster_gathers_behind_smaller_batches() {
+fn a_larger_cluster_accumulates_requests_behind_smaller_batches() {
     for (replicas, last) in [(4, 4), (7, 3)] {
         let mut cluster = Cluster::with_limits(replicas, Parameters::default(), Limits::default());
         submit(&mut cluster, 50);
-        cluster.run_until(50, |cluster| cluster.served(0) == 2);
+        cluster.run_until(50, |cluster| cluster.requests_executed(0) == 2);
         submit(&mut cluster, 1);
         assert_eq!(last_proposed(&cluster), Some(SequenceNumber(last)), "{replicas} replicas, 48 requests in flight");
     }

@@ -1,16 +1,16 @@
-//! R19: what one liar can make the others hold, send and do.
+//! Tests that a Byzantine replica cannot make the others exceed their limits on memory and traffic (R19).
 
 use crate::cluster::{Cluster, signed::*};
 use pbft_message::*;
 
-/// Room for four of the batches below.
+/// A limit that holds four batches of one `large` request each.
 const BODY_BYTES: usize = 40 << 10;
 
 fn large(text: &str) -> String {
     format!("{text}{}", "x".repeat(8 << 10))
 }
 
-/// These replicas have little memory, and no checkpoint frees any before number 64.
+/// A cluster in which `replicas` are limited to `BODY_BYTES`. No checkpoint frees memory before sequence number 64.
 fn with_little_memory(replicas: &[u32]) -> Cluster {
     let mut cluster =
         Cluster::with(4, Parameters { max_request_bytes: 9 << 10, max_batch_bytes: 16 << 10, ..Parameters::default() });
@@ -28,31 +28,28 @@ fn excess(cluster: &Cluster, id: u32) -> Option<String> {
 }
 
 #[test]
-fn r19_a_primary_that_proposes_more_than_there_is_room_for_fills_no_memory_and_is_replaced() {
-    // To the primary there is room enough.
+fn r19_backups_stay_within_their_body_limit_when_the_primary_proposes_more() {
+    // Only the backups have the low limit.
     let mut cluster = with_little_memory(&[1, 2, 3]);
     for number in 0..20 {
         cluster.submit_to_all(&large(&number.to_string()));
         cluster.run(10);
         assert_eq!([1, 2, 3].map(|id| excess(&cluster, id)), [const { None }; 3], "after {number}");
     }
-    cluster.run_until(5_000, |cluster| cluster.all_served(20));
+    cluster.run_until(5_000, |cluster| cluster.all_executed(20));
     assert_eq!([1, 2, 3].map(|id| excess(&cluster, id)), [const { None }; 3]);
 }
 
 #[test]
-fn r19_other_bodies_for_numbers_that_are_executed_fill_no_memory() {
+fn r19_conflicting_bodies_for_executed_sequence_numbers_stay_within_the_limit() {
     let mut cluster = with_little_memory(&[3]);
-    // Replica 3 knows what is committed, and no proposal.
-    cluster.lie = Box::new(|_, to, message| match message.name() {
+    // Replica 3 sees no proposals or votes, and learns the committed batches by catching up.
+    cluster.filter = Box::new(|_, to, message| match message.name() {
         "pre-prepare" | "prepare" | "commit" if to == 3 => vec![],
         _ => vec![message],
     });
-    for number in 0..20 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
-    cluster.run_until(2_000, |cluster| cluster.served(3) == 20);
+    cluster.submit_batches(20);
+    cluster.run_until(2_000, |cluster| cluster.requests_executed(3) == 20);
     for sequence in 1..=20 {
         let batch = Batch::of_verified(7, vec![cluster.request(1, &large("other"))]);
         let header = header(&cluster, 0, SequenceNumber(sequence), batch.digest());
@@ -63,9 +60,9 @@ fn r19_other_bodies_for_numbers_that_are_executed_fill_no_memory() {
 }
 
 #[test]
-fn r19_a_replica_alone_in_a_higher_view_holds_no_more_than_others_while_its_service_is_slow() {
+fn r19_a_slow_replica_alone_in_a_higher_view_stays_within_its_limits() {
     let mut cluster = with_little_memory(&[3]);
-    // It hears two suspicions, and those that had them are content again.
+    // Two transient suspicions make replica 3 start a view change that nobody joins.
     for from in [1, 2] {
         cluster.inject(from, 3, Message::Suspect { view: View(0) });
     }
@@ -76,32 +73,32 @@ fn r19_a_replica_alone_in_a_higher_view_holds_no_more_than_others_while_its_serv
         cluster.run(50);
         assert_eq!(excess(&cluster, 3), None, "after {number}");
     }
-    assert!(!cluster.replica(3).is_active() && cluster.served(0) == 20, "{}", cluster.describe());
+    assert!(!cluster.replica(3).is_active() && cluster.requests_executed(0) == 20, "{}", cluster.describe());
 }
 
-/// Whoever is sent a larger one closes the connection, and would be sent it again on the next.
+/// A peer closes the connection on an oversized message, which would then be sent again on every new connection.
 #[test]
-fn r19_no_evidence_is_larger_than_a_message_may_be() {
+fn r19_evidence_never_exceeds_the_message_size_limit() {
     let mut cluster = Cluster::new(4);
-    let most = cluster.genesis.max_message_bytes();
-    let body = Blob::from(vec![1; most]);
+    let limit = cluster.genesis.max_message_bytes();
+    let body = Blob::from(vec![1; limit]);
     let header = header(&cluster, 0, ONE, batch_digest(&body));
     for to in 1..4 {
         cluster.inject(0, to, Message::PrePrepare { header: header.clone(), body: body.clone() });
     }
     cluster.run(100);
     let largest = cluster.sent.iter().map(|(_, _, message)| codec::encoded_size(message)).max().unwrap();
-    assert!(largest <= most, "{largest} of {most}");
-    assert_eq!(cluster.views(), [1; 4], "its primary is left all the same");
+    assert!(largest <= limit, "{largest} of {limit}");
+    assert_eq!(cluster.views(), [1; 4], "the primary is still replaced");
 }
 
 #[test]
-fn r23_one_vote_for_what_nobody_proposes_keeps_no_idle_replica_busy() {
-    let statuses = |lies: bool| {
+fn r23_a_stray_vote_causes_no_extra_status_messages() {
+    let statuses = |is_faulty: bool| {
         let mut cluster = Cluster::new(4);
         let vote = Commit { view: View(0), sequence: SequenceNumber(16), digest: other_digest(), replica: ReplicaId(3) };
         let vote = cluster.signer(3).sign(vote).into_inner();
-        for to in (0..3).filter(|_| lies) {
+        for to in (0..3).filter(|_| is_faulty) {
             cluster.inject(3, to, Message::Commit(vote.clone()));
         }
         cluster.run(1_000);

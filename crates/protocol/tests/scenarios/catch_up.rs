@@ -1,34 +1,32 @@
-//! R14 and R23: what was lost or missed comes with the next status, batch by batch, or as a state.
+//! Tests of catching up through retransmission, committed batches served by peers, and state transfer (R14, R23).
 
 use crate::cluster::{Cluster, MS, signed};
 use pbft_message::*;
 use pbft_protocol::agreement::*;
+use pbft_random::Rng;
 
 #[test]
 fn r23_one_lost_message_of_each_kind_costs_one_status_period_and_no_view_change() {
     for kind in ["pre-prepare", "prepare", "commit", "checkpoint"] {
         let mut cluster = Cluster::new(4);
         let mut lost = 0;
-        cluster.lie = Box::new(move |_, to, message| {
+        cluster.filter = Box::new(move |_, to, message| {
             if to == 3 && message.name() == kind && lost < 3 {
                 lost += 1;
                 return vec![];
             }
             vec![message]
         });
-        for number in 0..4 {
-            cluster.submit(0, &format!("{number}")).unwrap();
-            cluster.run(10);
-        }
+        cluster.submit_batches(4);
         cluster.run(400);
-        assert!(cluster.all_served(4), "{kind} lost: {}", cluster.describe());
+        assert!(cluster.all_executed(4), "{kind} lost: {}", cluster.describe());
         assert_eq!(cluster.replica(3).low_watermark(), SequenceNumber(4), "{kind} lost");
         assert!((0..4).all(|id| cluster.replica(id).view() == View(0)), "{kind} lost");
     }
 }
 
-/// Every message takes so many milliseconds, and the replicas have seen that for 20 requests.
-fn used_to_a_delay_of(milliseconds: u32) -> Cluster {
+/// A cluster that has ordered 20 requests with this delay on every message, so its latency estimates have adapted.
+fn adapted_to_delay(milliseconds: u32) -> Cluster {
     let mut cluster = Cluster::new(4);
     cluster.delay = Box::new(move |_, _, _| milliseconds * MS);
     order_one_by_one(&mut cluster, 1..=20);
@@ -39,45 +37,45 @@ fn used_to_a_delay_of(milliseconds: u32) -> Cluster {
 fn order_one_by_one(cluster: &mut Cluster, numbers: std::ops::RangeInclusive<usize>) {
     for number in numbers {
         cluster.submit_to_all(&format!("{number}"));
-        cluster.run_until(2000, |cluster| cluster.all_served(number));
+        cluster.run_until(2000, |cluster| cluster.all_executed(number));
     }
 }
 
 #[test]
-fn r23_where_agreement_is_slow_nothing_is_sent_twice_that_is_not_lost() {
-    let mut cluster = used_to_a_delay_of(40);
+fn r23_a_slow_network_causes_no_needless_retransmissions() {
+    let mut cluster = adapted_to_delay(40);
     order_one_by_one(&mut cluster, 21..=30);
     let count = |kind| cluster.sent.iter().filter(|(_, _, message)| message.name() == kind).count();
     assert_eq!(["pre-prepare", "prepare", "commit", "committed"].map(count), [30, 90, 120, 0]);
 }
 
 #[test]
-fn r23_where_agreement_is_slow_a_lost_message_that_all_wait_for_makes_nobody_suspect() {
+fn r23_a_lost_message_on_a_slow_network_causes_no_suspicion() {
     for (kind, pause) in
         ["pre-prepare", "prepare", "commit"].into_iter().flat_map(|kind| [0, 25, 50, 75].map(|pause| (kind, pause)))
     {
-        let mut cluster = used_to_a_delay_of(60);
+        let mut cluster = adapted_to_delay(60);
         cluster.crash(3);
         cluster.run(pause);
         let mut is_first = true;
-        cluster.lie = Box::new(move |_, to, message| {
+        cluster.filter = Box::new(move |_, to, message| {
             let is_lost = to == 1 && message.name() == kind && std::mem::take(&mut is_first);
             if is_lost { vec![] } else { vec![message] }
         });
         cluster.submit_to_all("one more");
         cluster.run(1000);
         let is_suspected = cluster.sent.iter().any(|(_, _, message)| matches!(message, Message::Suspect { .. }));
-        assert!(cluster.all_served(21) && !is_suspected, "{kind}, {pause}: {}", cluster.describe());
+        assert!(cluster.all_executed(21) && !is_suspected, "{kind}, {pause}: {}", cluster.describe());
     }
 }
 
-/// Copies of it would keep a slow network from ever delivering the first.
+/// On a slow network, retransmissions would keep the first copy from arriving.
 #[test]
-fn r23_a_large_proposal_is_not_sent_again_while_it_may_be_on_its_way() {
+fn r23_a_large_proposal_is_not_retransmitted_while_it_may_be_in_transit() {
     let mut cluster = Cluster::new(4);
     cluster.delay = Box::new(|_, _, message| if matches!(message, Message::PrePrepare { .. }) { 400 * MS } else { MS });
     cluster.submit_to_all(&"large".repeat(200_000));
-    cluster.run_until(450, |cluster| cluster.all_served(1));
+    cluster.run_until(450, |cluster| cluster.all_executed(1));
     let proposals = |cluster: &Cluster, to| {
         cluster
             .sent
@@ -87,41 +85,38 @@ fn r23_a_large_proposal_is_not_sent_again_while_it_may_be_on_its_way() {
     };
     assert_eq!([1, 2, 3].map(|to| proposals(&cluster, to)), [1; 3]);
 
-    // But it is, once it is late.
+    // A proposal that is overdue is retransmitted.
     let mut first = true;
-    cluster.lie = Box::new(move |_, to, message| {
+    cluster.filter = Box::new(move |_, to, message| {
         let lost = first && to == 1 && matches!(message, Message::PrePrepare { .. });
         first &= !lost;
         if lost { vec![] } else { vec![message] }
     });
     cluster.submit(0, &"lost".repeat(200_000)).unwrap();
-    cluster.run_until(2_000, |cluster| cluster.all_served(2));
+    cluster.run_until(2_000, |cluster| cluster.all_executed(2));
     assert_eq!(cluster.views(), [0; 4]);
 }
 
 #[test]
-fn r23_a_batch_is_not_served_as_committed_while_its_proposal_may_be_on_its_way() {
+fn r23_a_batch_is_not_served_as_committed_while_its_proposal_may_be_in_transit() {
     let mut cluster = Cluster::new(4);
     let is_slow = |to, message: &Message| to == 3 && ["pre-prepare", "body", "committed"].contains(&message.name());
     cluster.delay = Box::new(move |_, to, message| if is_slow(to, message) { 400 * MS } else { MS });
     cluster.submit(0, &"large".repeat(200_000)).unwrap();
-    cluster.run_until(450, |cluster| cluster.all_served(1));
+    cluster.run_until(450, |cluster| cluster.all_executed(1));
     assert!(!cluster.sent.iter().any(|(_, _, message)| message.name() == "committed"));
 }
 
-/// Copies would fill a slow link, and nothing would ever arrive.
+/// Retransmissions would saturate a slow link.
 #[test]
-fn r23_a_committed_batch_is_not_served_again_while_it_may_be_on_its_way() {
+fn r23_a_committed_batch_is_not_served_again_while_it_may_be_in_transit() {
     let mut cluster = Cluster::new(4);
     cluster.isolate(3, true);
-    for number in 0..10 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
-    // Less than four status periods.
+    cluster.submit_batches(10);
+    // The delay is less than four status periods.
     cluster.delay = Box::new(|_, _, message| if message.name() == "committed" { MS * 350 } else { MS });
     cluster.isolate(3, false);
-    cluster.run_until(1_000, |cluster| cluster.served(3) == 10);
+    cluster.run_until(1_000, |cluster| cluster.requests_executed(3) == 10);
     let mut served: Vec<(u32, u64)> = cluster
         .sent
         .iter()
@@ -138,36 +133,29 @@ fn r23_a_committed_batch_is_not_served_again_while_it_may_be_on_its_way() {
 #[test]
 fn r23_large_view_changes_and_new_views_are_not_sent_again_with_every_status() {
     let mut cluster = Cluster::with(10, Parameters { checkpoint_interval: 128, log_window: 256, ..Parameters::default() });
-    for number in 0..70 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_batches(70);
     let copies = |cluster: &Cluster, link: (u32, u32), name| {
         cluster.sent.iter().filter(|(from, to, message)| (*from, *to) == link && message.name() == name).count()
     };
-    cluster.lie =
-        Box::new(|from, to, message| if (from, to, message.name()) == (1, 9, "new-view") { vec![] } else { vec![message] });
+    cluster.drop_messages(|from, to, message| (from, to, message.name()) == (1, 9, "new-view"));
     cluster.delay = Box::new(|_, _, message| if message.name() == "view-change" { MS * 220 } else { MS });
     cluster.crash(0);
     cluster.run_until(2_000, |cluster| cluster.replica(2).view() == View(1) && cluster.replica(2).is_active());
     assert_eq!(copies(&cluster, (2, 3), "view-change"), 1);
     cluster.run(120);
-    assert_eq!(copies(&cluster, (2, 9), "new-view"), 0, "the primary's may be on its way");
+    assert_eq!(copies(&cluster, (2, 9), "new-view"), 0, "the primary's copy may be in transit");
     cluster.run(120);
     assert_eq!(copies(&cluster, (2, 9), "new-view"), 1);
     assert!(cluster.replica(9).is_active() && cluster.replica(9).view() == View(1), "{}", cluster.describe());
 }
 
-/// It would drop them, and they would count as served.
+/// A recovering replica would drop the batches, while the sender would count them as delivered.
 #[test]
-fn r23_a_replica_that_still_asks_what_it_signed_is_sent_no_batches() {
+fn r23_a_recovering_replica_is_sent_no_batches() {
     let mut cluster = Cluster::new(4);
     cluster.isolate(3, true);
-    for number in 0..3 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
-    cluster.lie = Box::new(|from, _, message| match message {
+    cluster.submit_batches(3);
+    cluster.filter = Box::new(|from, _, message| match message {
         Message::Status(status) if from == 3 => vec![Message::Status(Status { asks: Some(1), ..status })],
         other => vec![other],
     });
@@ -179,20 +167,20 @@ fn r23_a_replica_that_still_asks_what_it_signed_is_sent_no_batches() {
 }
 
 #[test]
-fn r23_what_a_status_has_is_not_sent_again() {
+fn r23_messages_that_a_status_acknowledges_are_not_retransmitted() {
     let mut cluster = Cluster::new(4);
     cluster.submit(0, "a").unwrap();
     cluster.submit(0, "b").unwrap();
     cluster.run(20);
     let Status { prepared, committed, low_watermark, .. } = cluster.replica(1).status();
     assert_eq!((low_watermark, prepared, committed), (SequenceNumber(0), vec![3, 0], vec![3, 0]));
-    let said = cluster.sent.iter().filter(|(_, _, message)| is_of_the_log(message)).count();
+    let before = cluster.sent.iter().filter(|(_, _, message)| is_ordering_message(message)).count();
     cluster.run(350);
     assert!(cluster.sent.iter().filter(|(_, _, message)| matches!(message, Message::Status(_))).count() > 12);
-    assert_eq!(cluster.sent.iter().filter(|(_, _, message)| is_of_the_log(message)).count(), said);
+    assert_eq!(cluster.sent.iter().filter(|(_, _, message)| is_ordering_message(message)).count(), before);
 }
 
-fn is_of_the_log(message: &Message) -> bool {
+fn is_ordering_message(message: &Message) -> bool {
     matches!(message.name(), "pre-prepare" | "prepare" | "commit" | "committed")
 }
 
@@ -200,16 +188,13 @@ fn is_of_the_log(message: &Message) -> bool {
 fn r23_under_heavy_loss_everything_is_executed_in_the_end() {
     for n in [4, 7] {
         let mut cluster = Cluster::new(n);
-        let mut count: u32 = 0;
-        cluster.lie = Box::new(move |_, _, message| {
-            count = count.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-            if (count >> 16) % 10 < 3 { vec![] } else { vec![message] }
-        });
+        let mut rng = Rng::new(n);
+        cluster.drop_messages(move |_, _, _| rng.percent(30));
         for number in 0..40 {
             cluster.submit_to_all(&format!("{number}"));
             cluster.run(100);
         }
-        cluster.run_until(60_000, |cluster| cluster.all_served(40));
+        cluster.run_until(60_000, |cluster| cluster.all_executed(40));
     }
 }
 
@@ -217,26 +202,20 @@ fn r23_under_heavy_loss_everything_is_executed_in_the_end() {
 fn r23_a_replica_that_was_cut_off_catches_up_batch_by_batch() {
     let mut cluster = Cluster::new(4);
     cluster.isolate(3, true);
-    for number in 0..10 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
-    assert_eq!(cluster.served(3), 0);
+    cluster.submit_batches(10);
+    assert_eq!(cluster.requests_executed(3), 0);
     cluster.isolate(3, false);
-    cluster.run_until(2_000, |cluster| cluster.served(3) == 10);
-    assert_eq!(cluster.replica(3).view(), View(0), "a lone deaf replica changes no view");
+    cluster.run_until(2_000, |cluster| cluster.requests_executed(3) == 10);
+    assert_eq!(cluster.replica(3).view(), View(0), "one isolated replica causes no view change");
 }
 
 #[test]
-fn r14_a_replica_that_was_away_beyond_the_log_fetches_the_state() {
+fn r14_a_replica_that_fell_behind_the_log_fetches_the_state() {
     let mut cluster = Cluster::new(4);
     cluster.isolate(3, true);
-    for number in 0..80 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_batches(80);
     cluster.isolate(3, false);
-    // Nobody serves what comes next, so that nothing is waited for.
+    // No peer still has the next batch, so the transfer starts without waiting.
     cluster.run_until(1_000, |cluster| cluster.replica(3).executed() == SequenceNumber(80));
     assert_eq!(cluster.replica(3).low_watermark(), SequenceNumber(80));
     cluster.submit(0, "more").unwrap();
@@ -245,31 +224,25 @@ fn r14_a_replica_that_was_away_beyond_the_log_fetches_the_state() {
 }
 
 #[test]
-fn r14_a_replica_that_others_can_serve_batches_waits_for_them_and_fetches_no_state() {
+fn r14_no_state_is_fetched_while_peers_can_serve_the_batches() {
     let mut cluster = Cluster::new(4);
     cluster.isolate(3, true);
-    for number in 0..10 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_batches(10);
     cluster.isolate(3, false);
-    // It learns where the others are, and the batches are lost for five status periods.
-    cluster.lie = Box::new(|_, to, message| if to == 3 && message.name() == "committed" { vec![] } else { vec![message] });
+    // Replica 3 learns that it is behind, but the batches sent to it are lost for five status periods.
+    cluster.drop_messages(|_, to, message| to == 3 && message.name() == "committed");
     cluster.run(500);
-    assert_eq!((cluster.replica(3).low_watermark(), cluster.served(3)), (SequenceNumber(12), 0));
-    cluster.lie = Box::new(|_, _, message| vec![message]);
-    cluster.run_until(1_000, |cluster| cluster.served(3) == 10);
+    assert_eq!((cluster.replica(3).low_watermark(), cluster.requests_executed(3)), (SequenceNumber(12), 0));
+    cluster.clear_filter();
+    cluster.run_until(1_000, |cluster| cluster.requests_executed(3) == 10);
     assert!(cluster.transfers.is_empty());
 }
 
-/// Replica 3 was away beyond the log, and has the state at 80 fetched, which does not come.
+/// A cluster in which replica 3 fell behind the log and has started a transfer of the state at 80, which is stalled.
 fn fetching() -> Cluster {
     let mut cluster = Cluster::new(4);
     cluster.isolate(3, true);
-    for number in 0..80 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_batches(80);
     cluster.nodes[3].executor.stalled = true;
     cluster.isolate(3, false);
     cluster.run_until(3_000, |cluster| !cluster.transfers.is_empty());
@@ -277,9 +250,9 @@ fn fetching() -> Cluster {
 }
 
 #[test]
-fn r14_what_is_ordered_while_a_state_is_fetched_is_kept_and_the_target_stays() {
+fn r14_batches_ordered_during_a_transfer_are_kept_and_the_target_stays() {
     let mut cluster = fetching();
-    // Far beyond what the others keep.
+    // Advance far beyond the batches that the peers retain.
     for number in 80..160 {
         cluster.submit(0, &format!("{number}")).unwrap();
         cluster.run(50);
@@ -296,7 +269,7 @@ fn r14_what_is_ordered_while_a_state_is_fetched_is_kept_and_the_target_stays() {
 }
 
 #[test]
-fn r14_a_newer_state_is_fetched_when_nobody_serves_the_one_that_was_wanted() {
+fn r14_a_stalled_transfer_switches_to_a_newer_state() {
     let mut cluster = fetching();
     let stalled = |cluster: &mut Cluster| cluster.with_replica(3, |replica, now| replica.handle_transfer_stalled(now));
     stalled(&mut cluster);
@@ -308,7 +281,7 @@ fn r14_a_newer_state_is_fetched_when_nobody_serves_the_one_that_was_wanted() {
     stalled(&mut cluster);
     let targets: Vec<_> = cluster.transfers.iter().map(|(_, target)| target.sequence).collect();
     assert_eq!(targets, [SequenceNumber(80), cluster.replica(3).low_watermark()]);
-    // The older one is installed after all: the newer one is still to come, and nothing is executed on top of it.
+    // The older state is installed after all. The newer transfer stays pending, and nothing executes on top of the older state.
     let [older, target] = [0, 1].map(|number| cluster.transfers[number].1.clone());
     cluster.transfer(3, &older);
     cluster.run(100);
@@ -320,28 +293,25 @@ fn r14_a_newer_state_is_fetched_when_nobody_serves_the_one_that_was_wanted() {
     assert_eq!(cluster.replica(3).executed(), SequenceNumber(90));
 }
 
-/// Replica 3 was away for 80 batches. Replica 0 claims to have them all, and does; nobody else has the first ones any more.
+/// A cluster in which replica 3 missed 80 batches, and only the faulty replica 0 still offers the oldest ones.
 fn served_by_one() -> Cluster {
     let mut cluster = Cluster::new(4);
     cluster.isolate(3, true);
-    for number in 0..80 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
-    cluster.lie = Box::new(|from, to, message| match message {
+    cluster.submit_batches(80);
+    cluster.filter = Box::new(|from, to, message| match message {
         Message::Status(status) if (from, to) == (0, 3) => {
             vec![Message::Status(Status { oldest_served: SequenceNumber(1), ..status })]
         }
         message => vec![message],
     });
-    // It is heard first.
+    // Replica 0's status reaches replica 3 first.
     cluster.cut.retain(|(from, to)| (*from, *to) != (0, 3));
     cluster.run(2_000);
     cluster.isolate(3, false);
     cluster
 }
 
-/// Replica 0 sends replica 3 the batch that this one needs next.
+/// Makes replica 0 send replica 3 the next batch that it needs.
 fn serve_next(cluster: &mut Cluster) {
     let next = cluster.replica(3).executed().next();
     let journal = &cluster.nodes[0].journal;
@@ -350,31 +320,31 @@ fn serve_next(cluster: &mut Cluster) {
         _ => None,
     });
     let Some(certificate) = known else { return };
-    let is_its = |body: &&Blob| batch_digest(body) == certificate.digest;
+    let has_digest = |body: &&Blob| batch_digest(body) == certificate.digest;
     let mut bodies = journal.iter().filter_map(|record| if let Record::Body(body) = record { Some(body) } else { None });
-    let body = bodies.find(is_its).unwrap().clone();
+    let body = bodies.find(has_digest).unwrap().clone();
     cluster.inject(0, 3, Message::Committed { certificate, body });
 }
 
 #[test]
-fn r14_one_that_serves_an_old_batch_now_and_then_keeps_nobody_from_fetching_the_state() {
+fn r14_a_peer_that_trickles_old_batches_cannot_prevent_a_state_transfer() {
     let mut cluster = served_by_one();
     for _ in 0..8 {
         serve_next(&mut cluster);
         cluster.run(1_000);
     }
-    assert_eq!((cluster.transfers.len(), cluster.served(3)), (1, 80), "{}", cluster.describe());
+    assert_eq!((cluster.transfers.len(), cluster.requests_executed(3)), (1, 80), "{}", cluster.describe());
 }
 
 #[test]
-fn r14_one_that_serves_old_batches_as_fast_as_new_ones_come_keeps_nobody_from_fetching_the_state() {
+fn r14_a_peer_that_serves_old_batches_at_the_ordering_rate_cannot_prevent_a_state_transfer() {
     let mut cluster = served_by_one();
     for number in 80..200 {
         cluster.submit(0, &format!("{number}")).unwrap();
         serve_next(&mut cluster);
         cluster.run(50);
     }
-    assert_eq!((cluster.transfers.len(), cluster.served(3)), (1, 200), "{}", cluster.describe());
+    assert_eq!((cluster.transfers.len(), cluster.requests_executed(3)), (1, 200), "{}", cluster.describe());
 }
 
 #[test]
@@ -388,29 +358,26 @@ fn r19_a_replica_that_catches_up_frees_what_it_has_executed() {
     }
     cluster.config.limits.body_bytes = 48 << 10;
     cluster.restart(3);
-    // Four at a time: what had no room comes again after four status periods.
+    // Four batches fit at a time. The rejected ones are sent again after four status periods.
     cluster.run(1_500);
-    assert_eq!(cluster.served(3), 12, "{} {:?}", cluster.describe(), cluster.replica(3).held());
+    assert_eq!(cluster.requests_executed(3), 12, "{} {:?}", cluster.describe(), cluster.replica(3).held());
     assert_eq!(cluster.replica(3).held().beyond(cluster.replica(3).bounds()), None);
 }
 
 #[test]
-fn r19_who_gets_no_bodies_keeps_no_certificate_that_is_out_of_its_reach() {
+fn r19_a_replica_without_bodies_keeps_certificates_for_one_window_only() {
     let mut cluster = Cluster::new(4);
     cluster.crash(3);
-    // It hears votes, and nothing that would bring it a body, or tell it that a state is to be had.
-    cluster.lie = Box::new(|_, to, message| match message.name() {
+    // Replica 3 receives votes, but no body and no status that would start a state transfer.
+    cluster.filter = Box::new(|_, to, message| match message.name() {
         "pre-prepare" | "body" | "committed" | "status" if to == 3 => vec![],
         _ => vec![message],
     });
     cluster.restart(3);
     cluster.run_until(300, |cluster| cluster.replica(3).silence().is_none());
-    for number in 0..80 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
-    assert_eq!((cluster.replica(3).low_watermark(), cluster.served(3)), (SequenceNumber(80), 0));
-    // It asks for the body of each that it keeps: of the next window.
+    cluster.submit_batches(80);
+    assert_eq!((cluster.replica(3).low_watermark(), cluster.requests_executed(3)), (SequenceNumber(80), 0));
+    // It requests one body for each certificate that it keeps, which is one log window.
     assert_eq!(cluster.replica(3).held().wanted_bodies, 16);
 }
 
@@ -427,17 +394,17 @@ fn r23_a_batch_larger_than_one_answer_is_served_to_a_replica_that_was_away() {
     cluster.run(50);
     assert_eq!(cluster.replica(0).executed(), SequenceNumber(1), "one batch of 3 MiB");
     cluster.isolate(3, false);
-    cluster.run_until(1_000, |cluster| cluster.served(3) == 2);
+    cluster.run_until(1_000, |cluster| cluster.requests_executed(3) == 2);
 }
 
 #[test]
-fn r19_a_status_with_more_bits_than_the_log_has_numbers_is_refused() {
+fn r19_a_status_with_bitmaps_longer_than_the_log_window_is_rejected() {
     let mut cluster = Cluster::new(4);
     let mut take = |prepared: Vec<u8>, committed: Vec<u8>| {
         let status = Status { prepared, committed, ..cluster.replica(2).status() };
         cluster.with_replica(1, |replica, now| replica.handle_message(now, ReplicaId(2), VerifiedMessage::Status(status))).unwrap()
     };
-    // Sixteen numbers are two bytes.
+    // The log window of 16 needs two bytes.
     assert_eq!(take(vec![0; 2], vec![0; 2]), Ok(()));
     assert_eq!(take(vec![], vec![0]), Ok(()));
     assert_eq!(take(vec![0; 3], vec![]), Err(Rejection::OutsideWatermarks));
@@ -447,21 +414,18 @@ fn r19_a_status_with_more_bits_than_the_log_has_numbers_is_refused() {
 #[test]
 fn r09_the_checkpoint_at_the_high_watermark_counts() {
     let mut cluster = Cluster::new(4);
-    // No checkpoint before it becomes stable.
-    cluster.lie = Box::new(|_, _, message| match &message {
+    // No earlier checkpoint becomes stable.
+    cluster.filter = Box::new(|_, _, message| match &message {
         Message::Checkpoint(checkpoint) if checkpoint.sequence < SequenceNumber(16) => vec![],
         _ => vec![message],
     });
-    for number in 0..20 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
-    assert!(cluster.all_served(20), "{}", cluster.describe());
+    cluster.submit_batches(20);
+    assert!(cluster.all_executed(20), "{}", cluster.describe());
     assert!((0..4).all(|id| cluster.replica(id).low_watermark() == SequenceNumber(20)), "{}", cluster.describe());
 }
 
 #[test]
-fn r14_what_a_fetched_state_contains_is_awaited_no_longer() {
+fn r14_requests_in_an_installed_state_are_no_longer_watched() {
     let mut cluster = Cluster::new(4);
     cluster.nodes[3].executor.stalled = true;
     cluster.isolate(3, true);
@@ -483,14 +447,11 @@ fn r14_what_a_fetched_state_contains_is_awaited_no_longer() {
 }
 
 #[test]
-fn r14_bodies_that_a_fetched_state_covers_are_asked_for_no_longer() {
+fn r14_bodies_covered_by_an_installed_state_are_no_longer_requested() {
     let mut cluster = Cluster::new(4);
     let brings_bodies = |message: &Message| ["pre-prepare", "body", "committed"].contains(&message.name());
-    cluster.lie = Box::new(move |_, to, message| if to == 3 && brings_bodies(&message) { vec![] } else { vec![message] });
-    for number in 0..80 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.drop_messages(move |_, to, message| to == 3 && brings_bodies(message));
+    cluster.submit_batches(80);
     cluster.run_until(5_000, |cluster| cluster.replica(3).executed() == SequenceNumber(80));
     assert!(!cluster.transfers.is_empty());
     assert_eq!(cluster.replica(3).held().wanted_bodies, 0);
@@ -501,7 +462,7 @@ fn r14_a_transfer_that_failed_is_tried_again() {
     let mut cluster = fetching();
     cluster.with_replica(3, |replica, now| replica.handle_transfer_failed(now));
     let progress = cluster.replica(3).progress();
-    assert_eq!((progress.transferring, progress.committed), (None, SequenceNumber(0)), "what it had hoped for is missing again");
+    assert_eq!((progress.transferring, progress.committed), (None, SequenceNumber(0)), "the target no longer counts as committed");
     cluster.nodes[3].executor.stalled = false;
     cluster.run_until(3_000, |cluster| cluster.replica(3).executed() == SequenceNumber(80));
     assert_eq!(cluster.transfers.len(), 2);
@@ -511,14 +472,11 @@ fn r14_a_transfer_that_failed_is_tried_again() {
 fn r23_checkpoints_that_reached_nobody_are_sent_again() {
     let mut cluster = Cluster::new(4);
     cluster.crash(3);
-    cluster.lie = Box::new(|_, _, message| if message.name() == "checkpoint" { vec![] } else { vec![message] });
-    for number in 0..4 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.drop_messages(|_, _, message| message.name() == "checkpoint");
+    cluster.submit_batches(4);
     cluster.run(20);
     assert_eq!(cluster.replica(0).low_watermark(), SequenceNumber(0));
-    cluster.lie = Box::new(|_, _, message| vec![message]);
+    cluster.clear_filter();
     cluster.run_until(200, |cluster| (0..3).all(|id| cluster.replica(id).low_watermark() == SequenceNumber(4)));
 }
 

@@ -1,19 +1,16 @@
-//! What a replica does whose state is not the certified one, and how it is repaired (R9).
+//! Tests of how a replica halts when its state differs from a stable checkpoint, and how it is repaired (R9).
 
 use crate::amnesia::votes_sent_by;
-use crate::cluster::{Cluster, save};
+use crate::cluster::{Cluster, save_snapshot};
 use pbft_crypto::Digest;
 use pbft_message::*;
 use pbft_protocol::agreement::*;
 
-/// Replica 3 executes something else, and the checkpoint at 4 shows it.
+/// A cluster in which replica 3 has a corrupt state, and halted when the checkpoint at 4 revealed it.
 pub fn diverged() -> Cluster {
     let mut cluster = Cluster::new(4);
     cluster.nodes[3].executor.state = Digest::of("corrupt", &[]);
-    for number in 0..4 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_batches(4);
     cluster.run(50);
     assert_eq!(cluster.replica(3).silence(), Some(Silence::Halted(Alarm::Diverged(SequenceNumber(4)))));
     cluster
@@ -24,12 +21,12 @@ fn r09_a_diverged_replica_executes_nothing_more_on_its_state() {
     let mut cluster = diverged();
     cluster.submit(0, "more").unwrap();
     cluster.run(2_000);
-    assert_eq!((cluster.served(3), cluster.served(0)), (4, 5));
+    assert_eq!((cluster.requests_executed(3), cluster.requests_executed(0)), (4, 5));
 }
 
-/// It would throw them away, for days perhaps.
+/// The replica would discard the batches, and may stay halted for days.
 #[test]
-fn r09_a_diverged_replica_is_hardly_ever_sent_what_it_lacks() {
+fn r09_a_diverged_replica_is_rarely_sent_batches() {
     let mut cluster = diverged();
     cluster.submit(0, "more").unwrap();
     cluster.run(2_000);
@@ -49,14 +46,14 @@ fn r09_a_repaired_replica_votes_again_once_a_certified_state_is_durable() {
     cluster.run_until(2_000, |cluster| cluster.replica(3).executed() == SequenceNumber(4));
     assert_eq!(cluster.replica(3).silence(), Some(Silence::Repairing(Alarm::Diverged(SequenceNumber(4)))));
     assert_eq!(votes_sent_by(&cluster, 3), 0, "the state is not durable yet");
-    cluster.with_replica(3, |replica, now| save(replica, now, SequenceNumber(4)));
+    cluster.with_replica(3, |replica, now| save_snapshot(replica, now, SequenceNumber(4)));
     cluster.run(50);
-    assert_eq!((cluster.replica(3).silence(), cluster.told(3, |event| matches!(event, Event::Repaired { .. }))), (None, 1));
+    assert_eq!((cluster.replica(3).silence(), cluster.count_events(3, |event| matches!(event, Event::Repaired { .. }))), (None, 1));
     assert!(!cluster.nodes[3].journal.iter().any(|record| matches!(record, Record::Halted(_) | Record::Repair)));
     // Its vote is needed now.
     cluster.crash(2);
     cluster.submit(0, "more").unwrap();
-    cluster.run_until(1_000, |cluster| cluster.served(0) == 5 && cluster.served(3) == 5);
+    cluster.run_until(1_000, |cluster| cluster.requests_executed(0) == 5 && cluster.requests_executed(3) == 5);
 }
 
 #[test]
@@ -81,68 +78,62 @@ fn r09_a_repair_is_complete_if_its_certified_snapshot_was_durable_before_a_crash
     let certified = cluster.nodes[0].executor.clone();
     cluster.restart_from(3, certified);
     cluster.run_until(1_000, |cluster| cluster.replica(3).silence().is_none());
-    assert_eq!(cluster.told(3, |event| matches!(event, Event::Repaired { .. })), 1);
+    assert_eq!(cluster.count_events(3, |event| matches!(event, Event::Repaired { .. })), 1);
     assert!(cluster.nodes[3].journal.contains(&Record::Repaired));
 }
 
 #[test]
-fn r09_a_state_that_differs_during_a_repair_halts_anew() {
+fn r09_a_divergence_during_a_repair_halts_again() {
     let mut cluster = diverged();
     cluster.crash(3);
     cluster.nodes[3].journal.push(Record::Repair);
     cluster.restart(3);
     cluster.run_until(2_000, |cluster| cluster.replica(3).executed() == SequenceNumber(4));
     cluster.with_replica(3, |replica, now| replica.handle_diverged(now, SequenceNumber(8)));
-    cluster.with_replica(3, |replica, now| save(replica, now, SequenceNumber(4)));
+    cluster.with_replica(3, |replica, now| save_snapshot(replica, now, SequenceNumber(4)));
     cluster.run(50);
     assert_eq!(cluster.replica(3).silence(), Some(Silence::Halted(Alarm::Diverged(SequenceNumber(8)))));
 }
 
-/// Replica 3 has installed the certified state, which is not durable yet.
+/// A cluster in which replica 3 has installed the certified state but not yet saved it.
 fn repairing() -> Cluster {
     let mut cluster = diverged();
     cluster.crash(3);
     cluster.nodes[3].journal.push(Record::Repair);
     cluster.restart(3);
     cluster.run_until(2_000, |cluster| cluster.replica(3).executed() == SequenceNumber(4));
-    // Until its witnesses are heard.
+    // Wait for the recovery responses.
     cluster.run(500);
     cluster
 }
 
 #[test]
-fn r09_a_repaired_replica_votes_for_what_was_proposed_meanwhile() {
+fn r09_a_repaired_replica_votes_for_proposals_made_during_the_repair() {
     let mut cluster = repairing();
     cluster.crash(2);
     cluster.submit(0, "needs its vote").unwrap();
     cluster.run(50);
-    assert_eq!(cluster.served(0), 4);
-    cluster.with_replica(3, |replica, now| save(replica, now, SequenceNumber(4)));
-    cluster.run_until(10, |cluster| cluster.served(0) == 5 && cluster.served(3) == 5);
+    assert_eq!(cluster.requests_executed(0), 4);
+    cluster.with_replica(3, |replica, now| save_snapshot(replica, now, SequenceNumber(4)));
+    cluster.run_until(10, |cluster| cluster.requests_executed(0) == 5 && cluster.requests_executed(3) == 5);
 }
 
 #[test]
-fn r09_a_repaired_replica_signs_the_checkpoint_that_it_came_to_meanwhile() {
+fn r09_a_repaired_replica_signs_a_checkpoint_reached_during_the_repair() {
     let mut cluster = repairing();
-    cluster.lie = Box::new(|from, _, message| if from == 1 && message.name() == "checkpoint" { vec![] } else { vec![message] });
-    for number in 0..4 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
-    assert_eq!((cluster.served(3), cluster.replica(0).low_watermark()), (8, SequenceNumber(4)));
-    cluster.with_replica(3, |replica, now| save(replica, now, SequenceNumber(4)));
+    cluster.drop_messages(|from, _, message| from == 1 && message.name() == "checkpoint");
+    cluster.submit_batches(4);
+    assert_eq!((cluster.requests_executed(3), cluster.replica(0).low_watermark()), (8, SequenceNumber(4)));
+    cluster.with_replica(3, |replica, now| save_snapshot(replica, now, SequenceNumber(4)));
     cluster.run_until(10, |cluster| cluster.replica(0).low_watermark() == SequenceNumber(8));
 }
 
-/// Its heartbeats would be signs of life of one that orders nothing.
+/// A halted primary orders nothing, so it must not keep its view alive with heartbeats.
 #[test]
-fn r09_a_primary_that_halts_is_left() {
+fn r09_a_primary_that_halts_is_replaced() {
     let mut cluster = Cluster::new(4);
     cluster.nodes[0].executor.state = Digest::of("corrupt", &[]);
-    for number in 0..4 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_batches(4);
     cluster.run_until(200, |cluster| cluster.replica(0).halted().is_some());
     cluster.run_until(1_000, |cluster| cluster.views()[1..] == [1, 1, 1]);
 }

@@ -1,13 +1,6 @@
-//! Scenarios: real cores under a fake clock, network, disk and executor. One program, as each would be compiled for long.
+//! Scenario tests: real replica cores on a fake clock, network, disk and executor. They form one binary to save compile time.
 
-#![allow(
-    clippy::arithmetic_side_effects,
-    clippy::disallowed_methods,
-    clippy::indexing_slicing,
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "tests"
-)]
+#![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod cluster;
 

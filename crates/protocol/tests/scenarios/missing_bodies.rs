@@ -1,14 +1,14 @@
-//! A new primary that lacks the body of what others prepared (R12).
+//! Tests of view changes in which the new primary lacks the body of a prepared batch (R12).
 
 use crate::cluster::{Cluster, MS, signed};
 use pbft_crypto::Digest;
 use pbft_message::*;
 use pbft_protocol::agreement::*;
 
-/// What replica 0 proposed is prepared, and it is dead. Replica 1, the next primary, never got the proposal.
+/// A cluster whose primary crashed after its proposal was prepared. Replica 1, the next primary, never received the proposal.
 fn prepared_without_its_body() -> Cluster {
     let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|_, to, message| match &message {
+    cluster.filter = Box::new(|_, to, message| match &message {
         Message::PrePrepare { .. } | Message::Committed { .. } if to == 1 => vec![],
         Message::Commit(_) => vec![],
         _ => vec![message],
@@ -16,34 +16,34 @@ fn prepared_without_its_body() -> Cluster {
     cluster.submit(0, "prepared").unwrap();
     cluster.run(20);
     cluster.crash(0);
-    cluster.lie = Box::new(|_, _, message| vec![message]);
+    cluster.clear_filter();
     cluster
 }
 
 #[test]
 fn r12_a_new_primary_without_a_prepared_body_fetches_it_first() {
     let mut cluster = prepared_without_its_body();
-    cluster.run_until(3_000, |cluster| cluster.all_served(1));
+    cluster.run_until(3_000, |cluster| cluster.all_executed(1));
     assert!(cluster.sent.iter().any(|(from, _, message)| *from == 1 && matches!(message, Message::FetchBody { .. })));
 }
 
 #[test]
-fn r12_a_body_is_asked_for_again_when_the_question_was_lost() {
+fn r12_a_lost_body_request_is_repeated() {
     let mut cluster = prepared_without_its_body();
     let mut lost = 0;
-    cluster.lie = Box::new(move |_, _, message| {
+    cluster.filter = Box::new(move |_, _, message| {
         if lost < 3 && matches!(message, Message::FetchBody { .. }) {
             lost += 1;
             return vec![];
         }
         vec![message]
     });
-    cluster.run_until(3_000, |cluster| cluster.all_served(1));
+    cluster.run_until(3_000, |cluster| cluster.all_executed(1));
     assert_eq!(cluster.views(), [1, 1, 1], "{}", cluster.describe());
 }
 
-/// A certificate of replicas 2 and 3 for what the primary of view 0 proposed at this number and gave nobody else.
-fn prepared_and_gone(cluster: &Cluster, number: u8) -> PreparedCertificate {
+/// A prepared certificate of view 0, signed by replicas 2 and 3, for a batch whose body no replica has.
+fn certificate_without_body(cluster: &Cluster, number: u8) -> PreparedCertificate {
     let (view, sequence, digest) = (View(0), SequenceNumber(u64::from(number)), Digest::from_bytes([number; 32]));
     let prepare = |id: u32| {
         let vote = Prepare { view, sequence, digest, replica: ReplicaId(id) };
@@ -53,7 +53,7 @@ fn prepared_and_gone(cluster: &Cluster, number: u8) -> PreparedCertificate {
     PreparedCertificate { view, sequence, digest, pre_prepare, prepares: vec![prepare(2), prepare(3)] }
 }
 
-/// Whether a message of view 0 is lost, so that only replica 3 prepares, and replica 1 has no body.
+/// A filter for view 0 under which only replica 3 prepares and replica 1 gets no body.
 fn is_lost(to: u32, message: &Message) -> bool {
     match message {
         Message::PrePrepare { header, .. } => header.view == View(0) && to == 1,
@@ -63,32 +63,32 @@ fn is_lost(to: u32, message: &Message) -> bool {
     }
 }
 
-/// Replica 1 is the next primary, and lacks the body of what replica 3 prepared. The liar reports, before 3 does, that so many other
-/// batches prepared, of which nobody has a body.
-fn one_body_among_many_that_are_gone(gone: u8) -> Cluster {
+/// A cluster in which the next primary, replica 1, lacks the body that replica 3 prepared. The first VIEW-CHANGE that it receives
+/// is from the faulty replica 0, and reports `gone` other prepared batches whose bodies no replica has.
+fn with_unavailable_bodies(gone: u8) -> Cluster {
     let mut cluster = Cluster::with(4, Parameters { checkpoint_interval: 128, log_window: 256, ..Parameters::default() });
-    cluster.lie = Box::new(|_, to, message| if is_lost(to, &message) { vec![] } else { vec![message] });
+    cluster.drop_messages(|_, to, message| is_lost(to, message));
     cluster.submit(0, "prepared").unwrap();
     cluster.run(20);
     cluster.crash(0);
-    let certificates = (2..2 + gone).map(|number| prepared_and_gone(&cluster, number)).collect();
+    let certificates = (2..2 + gone).map(|number| certificate_without_body(&cluster, number)).collect();
     let change = signed::view_change(&cluster, 1, certificates, 0);
     cluster.inject(0, 1, Message::ViewChange(change));
     cluster
 }
 
 #[test]
-fn r12_where_one_body_cannot_be_had_the_new_primary_fetches_those_of_another_v() {
-    let mut cluster = one_body_among_many_that_are_gone(1);
-    cluster.run_until(3_000, |cluster| cluster.all_served(1));
+fn r12_a_new_primary_uses_other_view_changes_if_a_body_is_unavailable() {
+    let mut cluster = with_unavailable_bodies(1);
+    cluster.run_until(3_000, |cluster| cluster.all_executed(1));
     assert_eq!(cluster.views(), [1, 1, 1], "{}", cluster.describe());
 }
 
 #[test]
-fn r12_bodies_that_nobody_has_do_not_keep_others_from_being_asked_for_again() {
-    let mut cluster = one_body_among_many_that_are_gone(200);
+fn r12_unavailable_bodies_do_not_block_retries_for_other_bodies() {
+    let mut cluster = with_unavailable_bodies(200);
     let mut lost = false;
-    cluster.lie = Box::new(move |_, to, message| match &message {
+    cluster.filter = Box::new(move |_, to, message| match &message {
         Message::FetchBody { digest } if !lost && *digest.as_bytes() != [digest.as_bytes()[0]; 32] => {
             lost = true;
             vec![]
@@ -96,11 +96,11 @@ fn r12_bodies_that_nobody_has_do_not_keep_others_from_being_asked_for_again() {
         _ if is_lost(to, &message) => vec![],
         _ => vec![message],
     });
-    cluster.run_until(3_000, |cluster| cluster.all_served(1));
+    cluster.run_until(3_000, |cluster| cluster.all_executed(1));
     assert_eq!(cluster.views(), [1, 1, 1], "{}", cluster.describe());
 }
 
-/// Replica 0 is dead, and the others want view 1 without waiting for any timer. How it begins.
+/// Crashes replica 0, makes the others suspect it at once, and runs until they have entered a new view.
 fn leave_view_zero(cluster: &mut Cluster) {
     cluster.crash(0);
     for (from, to) in [(2, 1), (3, 1), (1, 2), (3, 2), (1, 3), (2, 3)] {
@@ -111,10 +111,10 @@ fn leave_view_zero(cluster: &mut Cluster) {
 }
 
 #[test]
-fn r12_a_new_primary_needs_no_body_that_is_settled_and_gone() {
+fn r12_a_new_primary_needs_no_body_below_its_stable_checkpoint() {
     let parameters = Parameters { checkpoint_interval: 4, log_window: 16, ..Parameters::default() };
     let mut cluster = Cluster::with_limits(4, parameters, Limits { body_bytes: 64 << 10, ..Limits::default() });
-    // The checkpoint becomes stable, and its batches go, after the view-changes were signed and before they arrive.
+    // The checkpoint becomes stable and frees its batches while the VIEW-CHANGE messages are in transit.
     cluster.delay = Box::new(|_, _, message| match message.name() {
         "checkpoint" => MS * 100,
         "view-change" => MS * 150,
@@ -129,9 +129,9 @@ fn r12_a_new_primary_needs_no_body_that_is_settled_and_gone() {
 }
 
 #[test]
-fn r12_a_new_primary_that_waits_for_a_body_goes_on_once_that_is_settled() {
+fn r12_a_new_primary_stops_waiting_for_a_body_once_a_checkpoint_covers_it() {
     let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|_, to, message| match message.name() {
+    cluster.filter = Box::new(|_, to, message| match message.name() {
         "pre-prepare" | "prepare" | "commit" | "committed" | "body" | "checkpoint" if to == 1 => vec![],
         _ => vec![message],
     });

@@ -1,4 +1,4 @@
-//! R2-R10, R15 and R19 in scenarios without a liar.
+//! Tests of normal operation: admission, ordering, execution and checkpoints (R2-R10, R15, R19).
 
 use crate::cluster::{Cluster, MS, signed};
 use pbft_crypto::Digest;
@@ -11,7 +11,7 @@ fn r06_a_request_to_the_primary_is_executed_by_all_for_every_n() {
         let mut cluster = Cluster::new(n);
         cluster.submit(0, "a").unwrap();
         cluster.run(10);
-        assert!(cluster.all_served(1), "n = {n}: {}", cluster.describe());
+        assert!(cluster.all_executed(1), "n = {n}: {}", cluster.describe());
         assert!(cluster.alive().iter().all(|id| cluster.replica(*id).view() == View(0)));
     }
 }
@@ -24,7 +24,7 @@ fn r02_a_request_to_a_backup_is_relayed_once_and_executed_by_all() {
         cluster.with_replica(2, |replica, now| replica.handle_request(now, request.clone())).unwrap().unwrap();
     }
     cluster.run(20);
-    assert!(cluster.all_served(1));
+    assert!(cluster.all_executed(1));
     let relays: Vec<(u32, u32)> = cluster
         .sent
         .iter()
@@ -42,7 +42,7 @@ fn r08_a_request_that_was_ordered_is_answered_and_never_ordered_again() {
         cluster.with_replica(0, |replica, now| replica.handle_request(now, request.clone())).unwrap().unwrap();
         cluster.run(20);
     }
-    assert_eq!((0..4).map(|id| cluster.served(id)).collect::<Vec<_>>(), [1, 1, 1, 1]);
+    assert_eq!((0..4).map(|id| cluster.requests_executed(id)).collect::<Vec<_>>(), [1, 1, 1, 1]);
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn r07_with_f_replicas_down_requests_go_on_for_every_n() {
             cluster.run(5);
         }
         cluster.run(50);
-        assert!(cluster.all_served(20), "n = {n}: {}", cluster.describe());
+        assert!(cluster.all_executed(20), "n = {n}: {}", cluster.describe());
     }
 }
 
@@ -70,7 +70,7 @@ fn r07_without_a_quorum_nothing_is_executed() {
         }
         cluster.submit(0, "a").unwrap();
         cluster.run(5_000);
-        assert!(cluster.alive().into_iter().all(|id| cluster.served(id) == 0), "n = {n}");
+        assert!(cluster.alive().into_iter().all(|id| cluster.requests_executed(id) == 0), "n = {n}");
     }
 }
 
@@ -78,11 +78,8 @@ fn r07_without_a_quorum_nothing_is_executed() {
 fn r09_checkpoints_become_stable_and_the_log_is_freed_for_every_n() {
     for n in [4, 5, 6, 7, 10] {
         let mut cluster = Cluster::new(n);
-        for number in 0..40 {
-            cluster.submit(0, &format!("{number}")).unwrap();
-            cluster.run(10);
-        }
-        assert!(cluster.all_served(40));
+        cluster.submit_batches(40);
+        assert!(cluster.all_executed(40));
         for id in cluster.alive() {
             assert_eq!(cluster.replica(id).low_watermark(), SequenceNumber(40), "n = {n}: {}", cluster.describe());
         }
@@ -106,10 +103,7 @@ fn r09_an_idle_cluster_fills_the_log_to_the_next_checkpoint_once() {
 fn r09_a_replica_whose_state_differs_from_the_certified_one_stops_voting() {
     let mut cluster = Cluster::new(4);
     cluster.nodes[3].executor.state = pbft_crypto::Digest::of("corrupt", &[]);
-    for number in 0..4 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_batches(4);
     cluster.run(50);
     assert_eq!(cluster.replica(3).halted(), Some(Alarm::Diverged(SequenceNumber(4))));
     cluster.sent.clear();
@@ -117,29 +111,26 @@ fn r09_a_replica_whose_state_differs_from_the_certified_one_stops_voting() {
     cluster.run(50);
     let votes = |message: &Message| matches!(message, Message::Prepare { .. } | Message::Commit(_) | Message::Checkpoint(_));
     assert!(!cluster.sent.iter().any(|(from, _, message)| *from == 3 && votes(message)), "it signs nothing more");
-    assert!((0..3).all(|id| cluster.served(id) == 5));
+    assert!((0..3).all(|id| cluster.requests_executed(id) == 5));
 }
 
 #[test]
 fn r09_a_full_log_without_a_stable_checkpoint_raises_one_alarm_and_stops() {
     let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|_, _, message| if matches!(message, Message::Checkpoint(_)) { vec![] } else { vec![message] });
-    for number in 0..20 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Checkpoint(_)));
+    cluster.submit_batches(20);
     cluster.run(10_000);
     assert_eq!(cluster.replica(1).executed(), SequenceNumber(16), "nothing is ordered above H");
     let alarm = Event::Alarm(Alarm::NoStableCheckpoint(SequenceNumber(16)));
-    assert_eq!(cluster.told(1, |event| *event == alarm), 1);
+    assert_eq!(cluster.count_events(1, |event| *event == alarm), 1);
 }
 
 #[test]
 fn r10_a_request_that_fell_below_its_clients_window_is_discharged() {
     let mut cluster = Cluster::with(4, Parameters { requests_in_flight: 4, ..Parameters::default() });
     let old = cluster.request(0, "too old");
-    // The primary never gets it, and orders four later ones of the same client.
-    cluster.lie = Box::new(|_, to, message| if to == 0 && matches!(message, Message::Request(_)) { vec![] } else { vec![message] });
+    // The primary never receives that request, and orders four later ones from the same client.
+    cluster.drop_messages(|_, to, message| to == 0 && matches!(message, Message::Request(_)));
     for id in 1..4 {
         cluster.with_replica(id, |replica, now| replica.handle_request(now, old.clone())).unwrap().unwrap();
     }
@@ -147,7 +138,7 @@ fn r10_a_request_that_fell_below_its_clients_window_is_discharged() {
         cluster.submit(0, &format!("{number}")).unwrap();
     }
     cluster.run(5_000);
-    assert!(cluster.all_served(4));
+    assert!(cluster.all_executed(4));
     assert!((0..4).all(|id| cluster.replica(id).view() == View(0)), "it will never be ordered, so nobody waits for it");
     let again = cluster.with_replica(1, |replica, now| replica.handle_request(now, old)).unwrap();
     assert_eq!(again, Err(RequestRefusal::TooOld));
@@ -160,7 +151,7 @@ fn r10_without_faults_there_is_no_view_change() {
         cluster.submit_to_all(&format!("{number}"));
         cluster.run(50);
     }
-    assert!(cluster.all_served(200));
+    assert!(cluster.all_executed(200));
     assert!(
         cluster.alive().into_iter().all(|id| cluster.replica(id).view() == View(0) && cluster.replica(id).view_change_count() == 0)
     );
@@ -170,16 +161,13 @@ fn r10_without_faults_there_is_no_view_change() {
 fn r07_a_slow_service_does_not_stall_voting() {
     let mut cluster = Cluster::new(4);
     cluster.nodes[3].executor.stalled = true;
-    for number in 0..12 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
-    assert_eq!(cluster.replica(3).low_watermark(), SequenceNumber(12), "h follows certificates, not the own execution");
+    cluster.submit_batches(12);
+    assert_eq!(cluster.replica(3).low_watermark(), SequenceNumber(12), "the low watermark follows certificates, not execution");
     assert_eq!(cluster.replica(3).executed(), SequenceNumber(0));
     cluster.nodes[3].executor.stalled = false;
     cluster.execute_waiting(3);
     cluster.run(50);
-    assert_eq!(cluster.served(3), 12);
+    assert_eq!(cluster.requests_executed(3), 12);
 }
 
 #[test]
@@ -195,14 +183,14 @@ fn r19_the_primary_proposes_no_further_than_its_own_execution_allows() {
 }
 
 #[test]
-fn r19_a_client_beyond_its_places_in_flight_is_told_to_wait() {
+fn r19_a_client_over_its_in_flight_limit_gets_busy() {
     let mut cluster = Cluster::with_limits(4, Parameters::default(), Limits { pipeline: 2, ..Limits::default() });
     for id in 1..4 {
         cluster.crash(id);
     }
-    let places = cluster.genesis.parameters.requests_in_flight;
+    let limit = cluster.genesis.parameters.requests_in_flight;
     // Two are proposed at once.
-    for number in 0..places + 2 {
+    for number in 0..limit + 2 {
         assert_eq!(cluster.submit(0, &format!("{number}")), Ok(()));
     }
     assert!(matches!(cluster.submit(0, "one too many"), Err(RequestRefusal::Busy { .. })));
@@ -218,7 +206,7 @@ fn r19_batches_that_fill_the_memory_before_a_checkpoint_do_not_stop_the_cluster(
         cluster.run(10);
     }
     cluster.run(3_000);
-    assert!(cluster.all_served(60), "{}", cluster.describe());
+    assert!(cluster.all_executed(60), "{}", cluster.describe());
     assert!((0..4).all(|id| cluster.replica(id).view() == View(0)));
 }
 
@@ -238,26 +226,26 @@ fn r10_a_client_that_sends_ever_lower_timestamps_changes_no_view() {
 }
 
 #[test]
-fn r02_what_one_backup_passes_on_is_watched_by_all() {
+fn r02_a_request_relayed_by_one_backup_is_watched_by_all() {
     let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|_, to, message| if to == 0 && matches!(message, Message::Request(_)) { vec![] } else { vec![message] });
-    // A primary that lives and never gets it is left, for which the one that passed it on is not enough.
+    cluster.drop_messages(|_, to, message| to == 0 && matches!(message, Message::Request(_)));
+    // The primary is alive but never receives the request. Replacing it takes more suspicions than replica 2's alone.
     cluster.submit(2, "a").unwrap();
-    cluster.run_until(2_000, |cluster| cluster.all_served(1));
+    cluster.run_until(2_000, |cluster| cluster.all_executed(1));
     assert!((0..4).all(|id| cluster.replica(id).view() == View(1)));
 }
 
 #[test]
 fn r19_a_primary_is_reminded_of_a_request_until_it_takes_it() {
     let mut cluster = Cluster::new(4);
-    let request = cluster.request(0, "no room for it at first");
-    cluster.lie = Box::new(|_, _, message| if matches!(message, Message::Request(_)) { vec![] } else { vec![message] });
+    let request = cluster.request(0, "lost at first");
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Request(_)));
     cluster.with_replica(3, |replica, now| replica.handle_request(now, request)).unwrap().unwrap();
-    // The reminder at half of the request's time is lost too.
+    // The reminder at half the timeout is lost too.
     cluster.run(400);
-    cluster.lie = Box::new(|_, _, message| vec![message]);
+    cluster.clear_filter();
     cluster.run(600);
-    assert!(cluster.all_served(1), "{}", cluster.describe());
+    assert!(cluster.all_executed(1), "{}", cluster.describe());
     assert!((0..4).all(|id| cluster.replica(id).view() == View(0)));
 }
 
@@ -277,7 +265,7 @@ fn r19_a_relayed_request_is_not_refused_because_its_client_has_many_in_flight() 
         cluster.inject(1, 0, Message::Request((*relayed).clone()));
     }
     cluster.run(5);
-    assert_eq!(cluster.rejections, [(0, Rejection::RequestNotTaken)], "one place is kept, and only one");
+    assert_eq!(cluster.rejections, [(0, Rejection::RequestNotTaken)], "exactly one slot is reserved for relays");
 }
 
 #[test]
@@ -295,9 +283,9 @@ fn r03_a_proposal_from_the_future_waits_and_nobody_is_suspected_for_it() {
     cluster.nodes[0].wall_offset = drift + 300_000;
     cluster.submit(0, "a").unwrap();
     cluster.run(200);
-    assert_eq!(cluster.served(1), 0, "the backups wait until the proposed time is near enough");
+    assert_eq!(cluster.requests_executed(1), 0, "the backups wait until the proposed time is near enough");
     cluster.run(200);
-    assert!(cluster.all_served(1), "{}", cluster.describe());
+    assert!(cluster.all_executed(1), "{}", cluster.describe());
     assert!((0..4).all(|id| cluster.replica(id).view() == View(0)));
 }
 
@@ -316,7 +304,7 @@ fn r04_a_header_outside_the_watermarks_is_rejected() {
 }
 
 #[test]
-fn r15_nothing_that_rests_on_a_vote_leaves_before_the_vote_is_durable() {
+fn r15_a_vote_is_not_sent_before_it_is_durable() {
     let mut cluster = Cluster::new(4);
     let request = cluster.request(0, "a");
     let now = pbft_protocol::Now { monotonic: cluster.now + MS, wall: 0 };
@@ -362,7 +350,7 @@ fn r15_nothing_that_rests_on_a_vote_leaves_before_the_vote_is_durable() {
 }
 
 #[test]
-fn r19_waiting_requests_are_bounded_in_number_and_in_bytes_each_alone() {
+fn r19_pending_requests_are_limited_both_in_count_and_in_bytes() {
     let bounds = [Limits { pending_requests: 2, ..Limits::default() }, Limits { pending_bytes: 1_000, ..Limits::default() }];
     for limits in bounds {
         let mut cluster = Cluster::with_limits(4, Parameters::default(), limits);
@@ -371,7 +359,7 @@ fn r19_waiting_requests_are_bounded_in_number_and_in_bytes_each_alone() {
         cluster.submit(1, &text).unwrap();
         cluster.submit(1, &text).unwrap();
         assert!(matches!(cluster.submit(1, &text), Err(RequestRefusal::Busy { .. })));
-        let waiting: usize = cluster.asked.iter().take(2).map(|request| request.size()).sum();
+        let waiting: usize = cluster.requests.iter().take(2).map(|request| request.size()).sum();
         assert_eq!((cluster.replica(1).held().requests, cluster.replica(1).progress().request_bytes), (2, waiting));
     }
 }
@@ -396,18 +384,18 @@ fn r04_a_proposal_that_is_repeated_is_a_duplicate_and_another_one_a_conflict() {
 fn r06_the_own_commit_may_be_the_last_of_a_quorum() {
     let mut cluster = Cluster::new(4);
     cluster.crash(3);
-    // Replica 1 is the last to be prepared: the commits of the others are there before.
+    // Replica 1 prepares last, after the other commits have arrived.
     cluster.delay = Box::new(|from, to, message| match message {
         Message::Prepare { .. } if (from, to) == (2, 1) => MS * 10,
         _ => MS,
     });
     cluster.submit(0, "a").unwrap();
     cluster.run(15);
-    assert_eq!([0, 1, 2].map(|id| cluster.served(id)), [1, 1, 1]);
+    assert_eq!([0, 1, 2].map(|id| cluster.requests_executed(id)), [1, 1, 1]);
 }
 
 #[test]
-fn r06_a_commit_of_a_later_view_takes_the_place_of_an_earlier_one_and_never_the_reverse() {
+fn r06_a_commit_from_a_later_view_relimit_an_earlier_one_but_not_the_reverse() {
     let mut cluster = Cluster::new(4);
     let [early, other] = ["early", "other"].map(|text| Digest::of(text, &[]));
     let commit = |cluster: &Cluster, view, digest| Message::Commit(signed::commit(cluster, view, digest, 1));
@@ -440,18 +428,18 @@ fn r07_a_proposal_that_comes_after_its_commits_is_executed_at_once() {
         Message::PrePrepare { .. } if to == 3 => MS * 30,
         _ => MS,
     });
-    cluster.lie = Box::new(|_, _, message| if matches!(message, Message::Body(_)) { vec![] } else { vec![message] });
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Body(_)));
     cluster.submit(0, "a").unwrap();
     cluster.run(29);
-    assert_eq!((cluster.served(0), cluster.served(3)), (1, 0));
+    assert_eq!((cluster.requests_executed(0), cluster.requests_executed(3)), (1, 0));
     cluster.run(2);
-    assert_eq!(cluster.served(3), 1);
+    assert_eq!(cluster.requests_executed(3), 1);
 }
 
 #[test]
-fn r06_a_proposal_of_something_else_than_is_committed_raises_an_alarm_and_gets_no_vote() {
+fn r06_a_proposal_that_contradicts_a_committed_batch_raises_an_alarm_and_gets_no_vote() {
     let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|_, to, message| match &message {
+    cluster.filter = Box::new(|_, to, message| match &message {
         Message::PrePrepare { .. } | Message::Body(_) if to == 3 => vec![],
         _ => vec![message],
     });
@@ -461,55 +449,55 @@ fn r06_a_proposal_of_something_else_than_is_committed_raises_an_alarm_and_gets_n
     cluster.inject(0, 3, other);
     cluster.run(10);
     let alarm = Event::Alarm(Alarm::ProposalContradictsCommitted(SequenceNumber(1)));
-    assert!(cluster.told(3, |event| *event == alarm) > 0);
+    assert!(cluster.count_events(3, |event| *event == alarm) > 0);
     assert!(!cluster.sent.iter().any(|(from, _, message)| *from == 3 && matches!(message, Message::Prepare { .. })));
 }
 
-/// Replica 2 shows to another one what view 1 committed at number 1.
-fn tell_committed_later(cluster: &mut Cluster, to: u32) {
+/// Makes replica 2 send `to` a batch that view 1 committed at sequence number 1.
+fn send_later_commit(cluster: &mut Cluster, to: u32) {
     let batch = Batch::of_verified(7, vec![cluster.request(0, "later")]);
     let certificate = signed::committed(cluster, 1, batch.digest(), &[1, 2, 3]);
     cluster.inject(2, to, Message::Committed { certificate, body: batch.bytes().clone() });
 }
 
 #[test]
-fn r06_a_primary_left_behind_is_not_blamed_for_what_a_later_view_committed() {
+fn r06_an_old_primary_is_not_blamed_for_a_batch_committed_in_a_later_view() {
     let mut cluster = Cluster::new(4);
-    tell_committed_later(&mut cluster, 3);
+    send_later_commit(&mut cluster, 3);
     cluster.run(2);
-    assert_eq!(cluster.served(3), 1);
+    assert_eq!(cluster.requests_executed(3), 1);
     let (_, proposal) = signed::proposal(&mut cluster, 0, "early");
     cluster.inject(0, 3, proposal);
     cluster.run(10);
-    assert_eq!(cluster.told(3, |event| matches!(event, Event::Alarm(_))), 0);
+    assert_eq!(cluster.count_events(3, |event| matches!(event, Event::Alarm(_))), 0);
     assert!(!cluster.sent.iter().any(|(from, _, message)| *from == 3 && matches!(message, Message::Prepare { .. })));
 }
 
 #[test]
-fn r06_what_was_accepted_before_another_batch_is_known_as_committed_gets_no_commit() {
+fn r06_an_accepted_proposal_gets_no_commit_once_another_batch_is_known_committed() {
     let mut cluster = Cluster::new(4);
     let (digest, proposal) = signed::proposal(&mut cluster, 0, "early");
     cluster.inject(0, 3, proposal);
     cluster.run(2);
-    assert_eq!(cluster.told(3, |event| matches!(event, Event::Alarm(_))), 0);
-    tell_committed_later(&mut cluster, 3);
+    assert_eq!(cluster.count_events(3, |event| matches!(event, Event::Alarm(_))), 0);
+    send_later_commit(&mut cluster, 3);
     for from in [1, 2] {
         let prepare = signed::prepare_message(&cluster, 0, digest, from);
         cluster.inject(from, 3, prepare);
     }
     cluster.run(10);
-    assert_eq!(cluster.served(3), 1);
+    assert_eq!(cluster.requests_executed(3), 1);
     let votes = |of: fn(&Record) -> bool| cluster.nodes[3].journal.iter().filter(|record| of(record)).count();
     assert_eq!(votes(|record| matches!(record, Record::Prepare(_))), 1);
     assert_eq!(votes(|record| matches!(record, Record::Prepared(_) | Record::Commit(_))), 0);
 }
 
 #[test]
-fn r06_a_primary_proposes_nothing_where_it_knows_what_a_later_view_committed() {
+fn r06_a_primary_does_not_propose_at_a_sequence_number_committed_in_a_later_view() {
     let mut cluster = Cluster::new(4);
-    tell_committed_later(&mut cluster, 0);
+    send_later_commit(&mut cluster, 0);
     cluster.run(2);
-    assert_eq!(cluster.served(0), 1);
+    assert_eq!(cluster.requests_executed(0), 1);
     cluster.submit(0, "another").unwrap();
     cluster.run(10);
     assert!(cluster.replica(0).is_active() && cluster.replica(0).view() == View(0));
@@ -517,14 +505,14 @@ fn r06_a_primary_proposes_nothing_where_it_knows_what_a_later_view_committed() {
 }
 
 #[test]
-fn r19_a_backup_takes_no_more_bodies_than_it_has_room_for() {
+fn r19_a_backup_rejects_bodies_beyond_its_limit() {
     let mut cluster = Cluster::with(4, Parameters { checkpoint_interval: 64, ..Parameters::default() });
     cluster.config.limits.body_bytes = 40 << 10;
     cluster.crash(3);
     cluster.restart(3);
     cluster.run_until(500, |cluster| cluster.replica(3).silence().is_none());
-    // It hears no votes, so that nothing is settled, and gets no body in another way.
-    cluster.lie = Box::new(|_, to, message| match message.name() {
+    // Replica 3 receives only proposals, so it commits nothing and frees no body.
+    cluster.filter = Box::new(|_, to, message| match message.name() {
         "prepare" | "commit" | "committed" | "body" if to == 3 => vec![],
         _ => vec![message],
     });
@@ -533,9 +521,9 @@ fn r19_a_backup_takes_no_more_bodies_than_it_has_room_for() {
         cluster.submit(0, &format!("{number}{large}")).unwrap();
         cluster.run(10);
     }
-    assert_eq!(cluster.served(0), 12);
+    assert_eq!(cluster.requests_executed(0), 12);
     assert_eq!(cluster.replica(3).held().beyond(cluster.replica(3).bounds()), None);
     let full = cluster.rejections.iter().filter(|rejection| **rejection == (3, Rejection::LogFull)).count();
-    assert!(full >= 8, "{full} had no room");
+    assert!(full >= 8, "only {full} proposals were rejected");
     assert!(cluster.rejections.iter().all(|(_, rejection)| rejection.is_ordinary()), "nobody misbehaves");
 }

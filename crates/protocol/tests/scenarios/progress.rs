@@ -1,11 +1,11 @@
-//! What a replica tells operators of itself.
+//! Tests of the status that a replica reports to operators: delays, progress, suspicions and timers.
 
 use crate::cluster::{Cluster, MS};
 use pbft_message::*;
 use pbft_protocol::agreement::*;
 use std::time::Duration;
 
-/// How many delays there are, and their sum.
+/// The number of recorded delays and their sum.
 fn tally(delays: &Delays) -> (u64, Duration) {
     (delays.count(), delays.sum())
 }
@@ -25,27 +25,27 @@ fn r18_a_request_is_measured_until_it_is_proposed_and_until_it_is_committed() {
 }
 
 #[test]
-fn r18_what_a_dead_primary_costs_is_in_the_delay() {
+fn r18_the_delay_includes_the_time_to_replace_a_dead_primary() {
     let mut cluster = Cluster::new(4);
     cluster.crash(0);
     cluster.submit_to_all("a");
-    cluster.run_until(1_500, |cluster| cluster.all_served(1));
+    cluster.run_until(1_500, |cluster| cluster.all_executed(1));
     for id in 1..4 {
         let (count, proposed) = tally(&cluster.replica(id).delays().proposed);
-        // The time-out runs from the last heartbeat, which is up to 100 ms old.
+        // The timeout runs from the last heartbeat, which is up to 100 ms old.
         assert!(count == 1 && proposed > 400 * MS, "replica {id}: {count} {proposed:?}");
     }
 }
 
 #[test]
-fn progress_names_the_primary_and_how_far_this_replica_and_a_weak_quorum_of_the_others_are() {
+fn progress_reports_the_primary_and_the_positions_of_this_replica_and_its_peers() {
     let mut cluster = Cluster::new(4);
     cluster.isolate(3, true);
     for number in 0..3 {
         cluster.submit_to_all(&number.to_string());
         cluster.run(5);
     }
-    // One liar says that it has executed much more.
+    // A single faulty replica claims to have executed much more.
     let status = Status { executed: SequenceNumber(1_000), ..cluster.replica(2).status() };
     cluster
         .with_replica(3, |replica, now| replica.handle_message(now, ReplicaId(2), VerifiedMessage::Status(status)))
@@ -53,10 +53,10 @@ fn progress_names_the_primary_and_how_far_this_replica_and_a_weak_quorum_of_the_
         .unwrap();
     let ahead = cluster.replica(3).progress();
     assert_eq!((ahead.executed, ahead.executed_elsewhere), (SequenceNumber(0), SequenceNumber(0)));
-    let truth = cluster.replica(1).status();
-    assert_eq!(truth.executed, SequenceNumber(3));
+    let genuine = cluster.replica(1).status();
+    assert_eq!(genuine.executed, SequenceNumber(3));
     cluster
-        .with_replica(3, |replica, now| replica.handle_message(now, ReplicaId(1), VerifiedMessage::Status(truth)))
+        .with_replica(3, |replica, now| replica.handle_message(now, ReplicaId(1), VerifiedMessage::Status(genuine)))
         .unwrap()
         .unwrap();
     let progress = cluster.replica(3).progress();
@@ -66,9 +66,9 @@ fn progress_names_the_primary_and_how_far_this_replica_and_a_weak_quorum_of_the_
 }
 
 #[test]
-fn a_suspicion_is_told_with_its_reason_and_who_shares_it() {
+fn a_suspicion_is_reported_with_its_reason_and_is_visible_to_peers() {
     let mut cluster = Cluster::new(4);
-    // Only replica 3 misses the primary, and the others hear of it.
+    // Only replica 3 misses the primary's heartbeats. The others receive its SUSPECT.
     cluster.cut.insert((0, 3));
     cluster.run(700);
     assert_eq!(cluster.replica(3).progress().suspicion, Some(Reason::NoHeartbeat));
@@ -80,7 +80,7 @@ fn a_suspicion_is_told_with_its_reason_and_who_shares_it() {
 }
 
 #[test]
-fn the_running_timers_are_told_with_those_that_follow_from_requests() {
+fn running_timers_are_reported_including_request_timers() {
     let mut cluster = Cluster::new(4);
     let names = |replica: &Replica| replica.timers().map(|(timer, _)| timer.name()).collect::<Vec<_>>();
     assert_eq!(names(cluster.replica(0)), ["heartbeat", "status", "idle_checkpoint"]);
@@ -91,7 +91,7 @@ fn the_running_timers_are_told_with_those_that_follow_from_requests() {
     assert_eq!(names(replica), ["primary_alive", "status", "request", "measure"]);
     let next = replica.timers().map(|(_, deadline)| deadline).min();
     assert_eq!(next, replica.poll_timeout());
-    // Both follow from what waits longest, whoever else asks.
+    // Both deadlines derive from the oldest request, so another client's request does not move them.
     let of_requests = |replica: &Replica| replica.timers().skip(2).map(|(_, deadline)| deadline).collect::<Vec<_>>();
     let before = of_requests(replica);
     cluster.run(5);
@@ -101,11 +101,11 @@ fn the_running_timers_are_told_with_those_that_follow_from_requests() {
 }
 
 #[test]
-fn a_view_change_is_told_with_the_reason_of_whoever_left() {
+fn a_view_change_is_reported_with_its_reason() {
     let mut cluster = Cluster::new(4);
     cluster.crash(0);
     cluster.run_until(1_500, |cluster| (1..4).all(|id| cluster.replica(id).view() == View(1)));
-    let told: Vec<Reason> = cluster
+    let reasons: Vec<Reason> = cluster
         .events
         .iter()
         .filter_map(|(_, event)| match event {
@@ -113,12 +113,12 @@ fn a_view_change_is_told_with_the_reason_of_whoever_left() {
             _ => None,
         })
         .collect();
-    assert!(told.contains(&Reason::NoHeartbeat), "{told:?}");
+    assert!(reasons.contains(&Reason::NoHeartbeat), "{reasons:?}");
     assert!(Reason::ALL.iter().all(|reason| !reason.name().contains(' ') && reason.to_string().contains(' ')));
 }
 
 #[test]
-fn what_agreement_waits_for_is_named() {
+fn progress_reports_the_awaited_message() {
     let mut cluster = Cluster::new(4);
     let awaited = |cluster: &Cluster, id| cluster.replica(id).progress().awaited;
     assert_eq!(awaited(&cluster, 1), None);
@@ -126,7 +126,7 @@ fn what_agreement_waits_for_is_named() {
     cluster.crash(3);
     cluster.submit(1, "never proposed here").unwrap();
     assert_eq!(awaited(&cluster, 1), Some(Awaited::PrePrepare(SequenceNumber(1))));
-    // Relayed to the primary and proposed: the proposal and the own vote are two of three.
+    // The request is relayed and proposed. The pre-prepare and replica 1's prepare are two of the three votes needed.
     cluster.run(10);
     assert_eq!(awaited(&cluster, 1), Some(Awaited::Prepares(SequenceNumber(1), 2)));
     assert_eq!(awaited(&cluster, 0), Some(Awaited::Prepares(SequenceNumber(1), 2)));
@@ -136,7 +136,7 @@ fn what_agreement_waits_for_is_named() {
 fn a_view_change_waits_for_view_changes_and_then_for_the_new_view() {
     let mut cluster = Cluster::new(7);
     let awaits = |cluster: &Cluster, awaited| (2..7).any(|id| cluster.replica(id).progress().awaited == Some(awaited));
-    // The next primary is dead too, so its new-view never comes.
+    // The next primary is dead too, so its NEW-VIEW never arrives.
     cluster.crash(0);
     cluster.crash(1);
     cluster.submit(3, "waits").unwrap();
@@ -147,7 +147,7 @@ fn a_view_change_waits_for_view_changes_and_then_for_the_new_view() {
 #[test]
 fn a_full_log_waits_for_checkpoints() {
     let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|_, _, message| match message {
+    cluster.filter = Box::new(|_, _, message| match message {
         Message::Checkpoint(_) => vec![],
         message => vec![message],
     });

@@ -1,21 +1,21 @@
-//! R18 in scenarios: primaries that are slow or unfair inside the time-out, and correct ones that have their reasons.
+//! Tests that a primary is replaced if it is slow or unfair within the timeout, but not for delays that are not its fault (R18).
 
 use crate::cluster::{Cluster, MS};
 use pbft_message::*;
 use pbft_protocol::agreement::*;
 
-/// Nobody has left view 0.
+/// Whether no replica has left view 0.
 fn is_first_view(cluster: &Cluster) -> bool {
     cluster.alive().into_iter().all(|id| cluster.replica(id).view_change_count() == 0)
 }
 
-/// Why the backups left view 0: their own measurements, or those of others.
+/// Whether at least f + 1 backups left view 0 because they measured the primary as slow.
 fn left_for_slowness(cluster: &Cluster) -> bool {
     let slow = |event: &Event| matches!(event, Event::ViewChange { view: View(1), reason: Reason::SlowPrimary });
-    (1..4).filter(|id| cluster.told(*id, slow) == 1).count() >= cluster.genesis.weak_quorum()
+    (1..4).filter(|id| cluster.count_events(*id, slow) == 1).count() >= cluster.genesis.weak_quorum()
 }
 
-/// A request of a client that sent it to the backups only.
+/// Sends a new request to the backups only.
 fn ask_backups(cluster: &mut Cluster, client: u64) {
     let request = cluster.request(client, "unfavoured");
     for id in 1..4 {
@@ -38,9 +38,9 @@ fn r18_a_primary_that_holds_its_proposals_within_the_timeout_is_replaced() {
         }
         cluster.run(1_000);
         assert!(left_for_slowness(&cluster), "{held} ms: {:?}", cluster.events);
-        assert!(cluster.all_served(asked), "{held} ms: {}", cluster.describe());
+        assert!(cluster.all_executed(asked), "{held} ms: {}", cluster.describe());
 
-        // The next one does not pay for it: a single pause costs it nothing.
+        // The next primary starts with a clean record, so a single delay does not depose it.
         let holds = move |from, message: &Message| from == 1 && matches!(message, Message::PrePrepare { .. });
         cluster.delay = Box::new(move |from, _, message| if holds(from, message) { MS * held } else { MS });
         cluster.submit_to_all("once");
@@ -53,8 +53,8 @@ fn r18_a_primary_that_holds_its_proposals_within_the_timeout_is_replaced() {
 }
 
 #[test]
-fn r18_a_large_batch_excuses_the_time_that_its_bytes_take_and_no_more() {
-    // Large by the number of its requests, or by those of one client. 512 KiB may take 250 ms.
+fn r18_a_large_batch_is_allowed_its_transmission_time_and_no_more() {
+    // A batch may be large by the batch limit, by its client's window, or in bytes. Only bytes count: 512 KiB may take 250 ms.
     for (batch_requests, requests_in_flight, bytes, is_left) in [(4, 256, 1, true), (1024, 4, 1, true), (4, 256, 512 << 10, false)]
     {
         let parameters = Parameters { requests_in_flight, checkpoint_interval: 64, log_window: 256, ..Parameters::default() };
@@ -77,7 +77,7 @@ fn r18_a_large_batch_excuses_the_time_that_its_bytes_take_and_no_more() {
 }
 
 #[test]
-fn r18_large_batches_in_time_count_for_their_primary() {
+fn r18_timely_large_batches_count_in_the_primarys_favour() {
     let parameters = Parameters { checkpoint_interval: 64, log_window: 256, ..Parameters::default() };
     let mut cluster = Cluster::with_limits(4, parameters, Limits { batch_requests: 4, ..Limits::default() });
     for round in 0..60 {
@@ -91,14 +91,14 @@ fn r18_large_batches_in_time_count_for_their_primary() {
 
 #[test]
 fn r18_a_primary_that_lets_one_client_wait_while_it_serves_another_is_replaced() {
-    // The backups know of the favoured client's requests too, or do not; batches have room for another one, or are full; the
-    // favoured client waits as well, or does not.
+    // The cases vary whether the backups see the favoured client's requests, whether batches are full, and whether the favoured
+    // client has a backlog too.
     for (known, batch_requests, burst) in [(false, 100, 4), (true, 100, 4), (false, 4, 12), (true, 4, 26)] {
         let pipeline = if batch_requests > burst { Limits::default().pipeline } else { 1 };
         let limits = Limits { batch_requests, pipeline, ..Limits::default() };
         let parameters = Parameters { checkpoint_interval: 64, log_window: 256, ..Parameters::default() };
         let mut cluster = Cluster::with_limits(4, parameters, limits);
-        // The primary looks at what it gets from others only after a while.
+        // Relayed requests reach the primary 200 ms late.
         cluster.delay = Box::new(|_, to, message| if to == 0 && matches!(message, Message::Request(_)) { MS * 200 } else { MS });
         for _ in 0..20 {
             ask_backups(&mut cluster, 1);
@@ -117,7 +117,7 @@ fn r18_a_primary_that_lets_one_client_wait_while_it_serves_another_is_replaced()
 }
 
 #[test]
-fn r18_a_large_request_on_its_way_is_no_delay_of_the_primary_and_is_not_passed_on_at_every_idle_moment() {
+fn r18_a_large_request_in_transit_is_not_blamed_on_the_primary_or_relayed_repeatedly() {
     let mut cluster = Cluster::with(4, Parameters { checkpoint_interval: 64, log_window: 256, ..Parameters::default() });
     let is_large = |message: &Message| matches!(message, Message::Request(request) if request.size() > 1 << 19);
     cluster.delay = Box::new(move |_, to, message| if to == 0 && is_large(message) { MS * 400 } else { MS });
@@ -125,35 +125,32 @@ fn r18_a_large_request_on_its_way_is_no_delay_of_the_primary_and_is_not_passed_o
     for id in 1..4 {
         cluster.with_replica(id, |replica, now| replica.handle_request(now, large.clone())).unwrap().unwrap();
     }
-    for number in 0..38 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_batches(38);
     let copies = cluster.sent.iter().filter(|(_, to, message)| *to == 0 && is_large(message)).count();
-    assert_eq!((cluster.views(), copies), (vec![0; 4], 9), "each backup passes it on, once more to measure, and reminds it");
+    assert_eq!((cluster.views(), copies), (vec![0; 4], 9), "each backup sends a relay, a probe and a reminder");
 }
 
-/// What the favoured client sent to the backups alone, with a timestamp far ahead, is what waits longest of all.
+/// The favoured client sends the backups a decoy with a far higher timestamp, which becomes their oldest pending request.
 #[test]
-fn r18_a_client_that_helps_the_primary_hides_not_that_another_one_waits() {
-    // The backups know of its other requests too, or do not.
+fn r18_a_colluding_client_cannot_hide_that_another_is_delayed() {
+    // The backups may or may not see the favoured client's other requests.
     for known in [false, true] {
-        help_the_primary(known);
+        collude_with_the_primary(known);
     }
 }
 
-fn help_the_primary(known: bool) {
+fn collude_with_the_primary(known: bool) {
     let parameters = Parameters { requests_in_flight: 16, checkpoint_interval: 64, log_window: 256, ..Parameters::default() };
     let mut cluster = Cluster::with(4, parameters);
-    let bait = cluster.request_at(0, 1 << 40, "never proposed");
-    let never = bait.clone().into_inner();
-    cluster.lie = Box::new(move |_, to, message| match message {
+    let decoy = cluster.request_at(0, 1 << 40, "never proposed");
+    let never = decoy.clone().into_inner();
+    cluster.filter = Box::new(move |_, to, message| match message {
         Message::Request(request) if to == 0 && request == never => vec![],
         message => vec![message],
     });
     cluster.delay = Box::new(|_, to, message| if to == 0 && matches!(message, Message::Request(_)) { MS * 200 } else { MS });
     for id in 1..4 {
-        cluster.with_replica(id, |replica, now| replica.handle_request(now, bait.clone())).unwrap().unwrap();
+        cluster.with_replica(id, |replica, now| replica.handle_request(now, decoy.clone())).unwrap().unwrap();
     }
     for _ in 0..20 {
         ask_backups(&mut cluster, 1);
@@ -170,24 +167,24 @@ fn help_the_primary(known: bool) {
     assert!(left_for_slowness(&cluster), "{known}: {:?}", cluster.events);
 }
 
-/// The patience doubles with the time-out: what is slow for every primary changes no views for ever.
+/// The allowed delay doubles with the timeout, so a delay that affects every primary does not cause endless view changes.
 #[test]
-fn r18_who_is_no_slower_than_the_primary_before_it_keeps_its_view() {
-    // A checkpoint without a view change would halve the time-out again.
+fn r18_a_delay_common_to_all_primaries_causes_few_view_changes() {
+    // Use the long default checkpoint interval: a checkpoint without a view change would halve the timeout again.
     let mut cluster = Cluster::with(4, Parameters::default());
     cluster.delay = Box::new(|_, _, message| if matches!(message, Message::PrePrepare { .. }) { MS * 80 } else { MS });
     for number in 0..100 {
         cluster.submit_to_all(&format!("{number}"));
         cluster.run(400);
     }
-    assert!(cluster.all_served(100), "{}", cluster.describe());
+    assert!(cluster.all_executed(100), "{}", cluster.describe());
     let views: Vec<u64> = (0..4).map(|id| cluster.replica(id).view().0).collect();
     assert!(views.iter().all(|view| (1..=3).contains(view)), "{views:?}");
 }
 
-/// What only backups know of is no reason to leave a primary that has no room for it.
+/// The primary's queue for this client is full, so it cannot accept the requests that the backups relay.
 #[test]
-fn r18_a_client_that_floods_and_sends_some_requests_to_backups_only_costs_no_primary_its_view() {
+fn r18_a_flooding_client_that_sends_some_requests_only_to_backups_causes_no_view_change() {
     let parameters = Parameters { requests_in_flight: 4, checkpoint_interval: 64, log_window: 256, ..Parameters::default() };
     let mut cluster = Cluster::with(4, parameters);
     for _ in 0..100 {
@@ -202,7 +199,7 @@ fn r18_a_client_that_floods_and_sends_some_requests_to_backups_only_costs_no_pri
 }
 
 #[test]
-fn r18_a_pause_now_and_then_is_no_habit() {
+fn r18_occasional_pauses_cause_no_view_change() {
     let mut cluster = Cluster::new(4);
     for round in 0..40 {
         let held = if round % 3 == 0 { 300 } else { 1 };
@@ -210,7 +207,7 @@ fn r18_a_pause_now_and_then_is_no_habit() {
         cluster.submit_to_all(&format!("{round}"));
         cluster.run(400);
     }
-    assert!(cluster.all_served(40));
+    assert!(cluster.all_executed(40));
     assert!(is_first_view(&cluster), "{}", cluster.describe());
 }
 
@@ -223,12 +220,12 @@ fn r18_a_network_that_is_slow_for_all_is_not_the_primarys_fault() {
         cluster.run(20);
     }
     cluster.run(1_000);
-    assert!(cluster.all_served(200));
+    assert!(cluster.all_executed(200));
     assert!(is_first_view(&cluster), "{}", cluster.describe());
 }
 
 #[test]
-fn r18_requests_that_wait_for_others_before_them_are_not_the_primarys_fault() {
+fn r18_queueing_delay_is_not_the_primarys_fault() {
     let limits = Limits { batch_requests: 2, ..Limits::default() };
     let mut cluster =
         Cluster::with_limits(4, Parameters { checkpoint_interval: 64, log_window: 256, ..Parameters::default() }, limits);
@@ -245,7 +242,7 @@ fn r18_requests_that_wait_for_others_before_them_are_not_the_primarys_fault() {
         cluster.run(100);
     }
     cluster.run(3_000);
-    assert!(cluster.all_served(600), "{}", cluster.describe());
+    assert!(cluster.all_executed(600), "{}", cluster.describe());
     assert!(is_first_view(&cluster), "{:?}", cluster.events);
 }
 
@@ -265,19 +262,19 @@ fn r18_a_service_that_is_slow_for_all_is_not_the_primarys_fault() {
             cluster.nodes[id as usize].executor.stalled = true;
         }
     }
-    assert!(cluster.served(0) >= 200, "{}", cluster.describe());
+    assert!(cluster.requests_executed(0) >= 200, "{}", cluster.describe());
     assert!(is_first_view(&cluster), "{:?}", cluster.events);
 }
 
 #[test]
-fn r10_requests_that_wait_for_a_slow_service_make_nobody_suspect() {
+fn r10_requests_that_wait_for_a_slow_service_cause_no_suspicion() {
     let mut cluster = Cluster::with_limits(4, Parameters::default(), Limits { execution_lag: 4, ..Limits::default() });
     (0..4).for_each(|id| cluster.nodes[id].executor.stalled = true);
     for number in 0..10 {
         cluster.submit_to_all(&format!("{number}"));
         cluster.run(10);
     }
-    // Three time-outs.
+    // Wait for three timeouts.
     cluster.run(1_500);
     assert!(is_first_view(&cluster), "{:?}", cluster.events);
     for id in 0..4 {
@@ -285,18 +282,18 @@ fn r10_requests_that_wait_for_a_slow_service_make_nobody_suspect() {
         cluster.execute_waiting(id);
     }
     cluster.run(400);
-    assert!(cluster.all_served(10) && is_first_view(&cluster), "{}", cluster.describe());
+    assert!(cluster.all_executed(10) && is_first_view(&cluster), "{}", cluster.describe());
 }
 
 #[test]
 fn r10_a_slow_service_does_not_save_a_primary_that_serves_others_meanwhile() {
-    // All the time, or once in each time-out, when nobody looks.
+    // The primary serves others either continuously or just once per timeout.
     for (count, pause) in [(40, 25), (4, 500)] {
-        // Full batches, of which R18 says nothing.
+        // Every batch is full, so the primary monitor (R18) does not judge them.
         let limits = Limits { execution_lag: 4, batch_requests: 1, ..Limits::default() };
         let mut cluster = Cluster::with_limits(4, Parameters::default(), limits);
         (1..4).for_each(|id| cluster.nodes[id].executor.stalled = true);
-        cluster.lie = Box::new(|_, to, message| if to == 0 && message.name() == "request" { vec![] } else { vec![message] });
+        cluster.drop_messages(|_, to, message| to == 0 && message.name() == "request");
         (0..3).for_each(|number| cluster.submit(0, &format!("before {number}")).unwrap());
         let left_out = cluster.request(1, "left out");
         for id in 1..4 {
@@ -311,28 +308,28 @@ fn r10_a_slow_service_does_not_save_a_primary_that_serves_others_meanwhile() {
 }
 
 #[test]
-fn r10_a_client_with_much_waiting_at_the_primary_makes_nobody_suspect() {
+fn r10_a_clients_backlog_at_the_primary_causes_no_suspicion() {
     let limits = Limits { batch_requests: 2, pipeline: 1, ..Limits::default() };
     let mut cluster = Cluster::with_limits(4, Parameters::default(), limits);
     cluster.delay = Box::new(|_, _, _| MS * 30);
-    // Of these the backups know nothing.
+    // The backups do not see these requests.
     for number in 0..20 {
         cluster.submit(0, &format!("{number}")).unwrap();
     }
     cluster.submit_to_all("last");
     cluster.run(2_000);
-    assert!(cluster.all_served(21) && is_first_view(&cluster), "{}", cluster.describe());
+    assert!(cluster.all_executed(21) && is_first_view(&cluster), "{}", cluster.describe());
 }
 
 #[test]
-fn r18_a_request_that_the_primary_had_no_room_for_is_passed_on_again_also_where_execution_lags() {
+fn r18_a_request_that_the_primary_dropped_is_relayed_again_even_if_execution_lags() {
     let limits = Limits { execution_lag: 4, ..Limits::default() };
     let mut cluster = Cluster::with_limits(4, Parameters::default(), limits);
     cluster.nodes[2].executor.stalled = true;
     for _ in 0..3 {
-        // The relay to all three, and the first time that it is passed on.
+        // Drop the relay to all three peers and the first repetition to the primary.
         let mut refused = 0;
-        cluster.lie = Box::new(move |from, _, message| {
+        cluster.filter = Box::new(move |from, _, message| {
             if from == 2 && message.name() == "request" && refused < 4 {
                 refused += 1;
                 return vec![];
@@ -350,14 +347,14 @@ fn r18_a_request_that_the_primary_had_no_room_for_is_passed_on_again_also_where_
 }
 
 #[test]
-fn r18_nobody_is_suspected_of_slowness_while_there_is_nothing_to_do() {
+fn r18_a_suspicion_of_slowness_is_withdrawn_when_the_cluster_is_idle() {
     let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|from, _, message| if from == 3 && message.name() == "request" { vec![] } else { vec![message] });
+    cluster.drop_messages(|from, _, message| from == 3 && message.name() == "request");
     let request = cluster.request(1, "left out");
     cluster.with_replica(3, |replica, now| replica.handle_request(now, request)).unwrap().unwrap();
     for round in 0..50 {
         if round == 45 {
-            cluster.lie = Box::new(|_, _, message| vec![message]);
+            cluster.clear_filter();
         }
         let _ = cluster.submit(0, "on and on");
         cluster.run(10);

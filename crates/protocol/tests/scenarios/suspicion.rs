@@ -1,11 +1,11 @@
-//! R10: who suspects the primary, who does not, and who follows.
+//! Tests of when a replica suspects the primary, when it holds back, and when it joins a view change (R10).
 
 use crate::cluster::{Cluster, MS, signed};
 use pbft_message::*;
 use pbft_protocol::agreement::*;
 
 #[test]
-fn r10_heartbeats_of_another_do_not_keep_a_silent_primary() {
+fn r10_heartbeats_from_a_backup_do_not_keep_a_silent_primary() {
     let mut cluster = Cluster::new(4);
     cluster.crash(0);
     for counter in 1..150 {
@@ -26,21 +26,21 @@ fn r10_one_replica_that_cannot_hear_the_primary_changes_no_view() {
         cluster.run(200);
     }
     assert_eq!(cluster.views(), [0, 0, 0, 0], "{}", cluster.describe());
-    assert!(cluster.all_served(20));
+    assert!(cluster.all_executed(20));
 }
 
 #[test]
-fn r10_one_liar_that_claims_to_be_far_ahead_delays_no_suspicion() {
-    let replaced = |lies: bool| {
+fn r10_one_replica_that_claims_to_be_far_ahead_delays_no_suspicion() {
+    let replaced = |is_faulty: bool| {
         let mut cluster = Cluster::new(4);
-        cluster.lie = Box::new(move |from, _, message| match message {
-            Message::Status(status) if lies && from == 3 => {
+        cluster.filter = Box::new(move |from, _, message| match message {
+            Message::Status(status) if is_faulty && from == 3 => {
                 vec![Message::Status(Status { low_watermark: SequenceNumber(1 << 40), ..status })]
             }
             other => vec![other],
         });
         cluster.submit_to_all("before");
-        // Long enough for everybody to tell everybody where they stand.
+        // Let all replicas exchange their status.
         cluster.run(3_000);
         cluster.crash(0);
         cluster.run_until(5_000, |cluster| [1, 2].iter().all(|id| cluster.replica(*id).view() == View(1)));
@@ -66,36 +66,33 @@ fn r10_a_replica_that_fetches_a_state_catches_up_before_it_suspects() {
     cluster.isolate(3, false);
     cluster.run_until(3_000, |cluster| !cluster.transfers.is_empty());
     ask(&mut cluster, 3).unwrap().unwrap();
-    // The time-out is 500 ms.
+    // The timeout is 500 ms.
     cluster.run(900);
     let suspects =
         cluster.sent.iter().filter(|(from, _, message)| *from == 3 && matches!(message, Message::Suspect { .. })).count();
     assert_eq!(suspects, 0, "{}", cluster.describe());
-    // Nor while the others go on.
+    // It does not suspect while the others make progress either.
     for number in 0..30 {
         cluster.submit(0, &format!("more {number}")).unwrap();
         cluster.run(100);
     }
     assert_eq!(cluster.replica(3).progress().suspicion, None, "{}", cluster.describe());
-    // But not for ever: a state that nobody serves is no excuse.
+    // The grace period ends once the others stop and the transfer is still stalled.
     cluster.run_until(2_000, |cluster| {
         cluster.sent.iter().any(|(from, _, message)| *from == 3 && matches!(message, Message::Suspect { .. }))
     });
 }
 
 #[test]
-fn r10_who_lacks_only_the_newest_certificates_is_excused_once() {
+fn r10_a_replica_that_lacks_only_a_stable_certificate_defers_suspicion_once() {
     let mut cluster = Cluster::new(4);
-    // Two backups never hear of a stable checkpoint, and the primary leaves a request out.
-    cluster.lie = Box::new(|_, to, message| match message.name() {
+    // Two backups never learn of a stable checkpoint, and the primary omits a request.
+    cluster.filter = Box::new(|_, to, message| match message.name() {
         "checkpoint" | "stable" if to == 1 || to == 3 => vec![],
         "request" if to == 0 => vec![],
         _ => vec![message],
     });
-    for number in 0..4 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_batches(4);
     cluster.run(200);
     let left_out = cluster.request(1, "left out");
     for id in 1..4 {
@@ -109,7 +106,7 @@ fn r10_who_lacks_only_the_newest_certificates_is_excused_once() {
     assert!(executed.iter().any(|(client, _)| *client == left_out.client), "{}", cluster.describe());
 }
 
-/// Replica 3 hears of the others' checkpoint, and of nothing that was ordered.
+/// A cluster in which replica 3 knows from status messages that the others have a checkpoint, but has none of the batches.
 fn behind() -> Cluster {
     let mut cluster = Cluster::new(4);
     fall_behind(&mut cluster, 0);
@@ -117,7 +114,7 @@ fn behind() -> Cluster {
 }
 
 fn fall_behind(cluster: &mut Cluster, primary: u32) {
-    cluster.lie =
+    cluster.filter =
         Box::new(|_, to, message| if to != 3 || matches!(message.name(), "status" | "heartbeat") { vec![message] } else { vec![] });
     for number in 0..4 {
         cluster.submit(primary, &format!("{number}")).unwrap();
@@ -126,59 +123,56 @@ fn fall_behind(cluster: &mut Cluster, primary: u32) {
     cluster.run(100);
 }
 
-/// The primary leaves, and everybody hears everybody.
+/// Clears the filter and makes the primary hand over to view 1.
 fn enter_view_one(cluster: &mut Cluster) {
-    cluster.lie = Box::new(|_, _, message| vec![message]);
+    cluster.clear_filter();
     cluster.hand_over(0);
     cluster.run_until(100, |cluster| (0..4).all(|id| cluster.replica(id).view() == View(1) && cluster.replica(id).is_active()));
 }
 
 #[test]
-fn r10_who_is_behind_catches_up_before_it_suspects() {
+fn r10_a_lagging_replica_catches_up_before_it_suspects() {
     let mut cluster = behind();
     cluster.submit(3, "b").unwrap();
     cluster.run(800);
-    assert_eq!((cluster.served(1), cluster.replica(3).progress().suspicion), (5, None), "{}", cluster.describe());
+    assert_eq!((cluster.requests_executed(1), cluster.replica(3).progress().suspicion), (5, None), "{}", cluster.describe());
     cluster.run(400);
-    assert!(cluster.replica(3).progress().suspicion.is_some(), "once a view only");
+    assert!(cluster.replica(3).progress().suspicion.is_some(), "the grace period is granted once per view");
 }
 
-/// It knows the stable checkpoint, and lacks what led there.
+/// The replica has the stable certificate but not the batches below it.
 #[test]
-fn r10_who_is_short_of_its_own_low_watermark_catches_up_before_it_suspects() {
+fn r10_a_replica_below_its_low_watermark_catches_up_before_it_suspects() {
     let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|_, to, message| match message {
+    cluster.filter = Box::new(|_, to, message| match message {
         Message::Stable(_) | Message::Status(_) | Message::Heartbeat { .. } => vec![message],
         _ if to == 3 => vec![],
         _ => vec![message],
     });
-    for number in 0..10 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_batches(10);
     cluster.run_until(1_000, |cluster| cluster.replica(3).low_watermark() == SequenceNumber(8));
     cluster.submit(3, "b").unwrap();
     cluster.run(600);
-    assert_eq!((cluster.served(3), cluster.replica(3).progress().suspicion), (0, None), "{}", cluster.describe());
+    assert_eq!((cluster.requests_executed(3), cluster.replica(3).progress().suspicion), (0, None), "{}", cluster.describe());
 }
 
 #[test]
-fn r10_who_is_behind_again_in_the_next_view_catches_up_again_before_it_suspects() {
+fn r10_the_catch_up_grace_period_is_renewed_in_the_next_view() {
     let mut cluster = behind();
     cluster.submit(3, "b").unwrap();
     cluster.run(800);
     enter_view_one(&mut cluster);
-    cluster.run_until(1_000, |cluster| cluster.all_served(5));
+    cluster.run_until(1_000, |cluster| cluster.all_executed(5));
     fall_behind(&mut cluster, 1);
     cluster.submit(3, "c").unwrap();
     cluster.run(800);
-    assert_eq!((cluster.served(1), cluster.replica(3).progress().suspicion), (10, None), "{}", cluster.describe());
+    assert_eq!((cluster.requests_executed(1), cluster.replica(3).progress().suspicion), (10, None), "{}", cluster.describe());
     cluster.run(400);
-    assert!(cluster.replica(3).progress().suspicion.is_some(), "once a view only");
+    assert!(cluster.replica(3).progress().suspicion.is_some(), "the grace period is granted once per view");
 }
 
 #[test]
-fn r10_who_was_catching_up_when_the_view_ended_excuses_not_the_next_primary() {
+fn r10_a_running_catch_up_grace_period_ends_with_its_view() {
     let mut cluster = behind();
     cluster.submit(3, "b").unwrap();
     let catches_up = |cluster: &Cluster| cluster.replica(3).timers().any(|(timer, _)| timer == Timer::CatchUp);
@@ -186,11 +180,11 @@ fn r10_who_was_catching_up_when_the_view_ended_excuses_not_the_next_primary() {
     enter_view_one(&mut cluster);
     assert!(!catches_up(&cluster));
 
-    // Nor does who only hears of the new view.
+    // The same holds for a replica that learns of the view change only from the NEW-VIEW.
     let mut cluster = behind();
     cluster.submit(3, "b").unwrap();
     cluster.run_until(800, catches_up);
-    cluster.lie = Box::new(|_, to, message| match message {
+    cluster.filter = Box::new(|_, to, message| match message {
         Message::Suspect { .. } | Message::ViewChange(_) if to == 3 => vec![],
         other => vec![other],
     });
@@ -200,9 +194,9 @@ fn r10_who_was_catching_up_when_the_view_ended_excuses_not_the_next_primary() {
 }
 
 #[test]
-fn r10_who_is_behind_suspects_a_dead_primary_once_it_has_had_its_time_to_catch_up() {
+fn r10_a_lagging_replica_suspects_a_dead_primary_after_the_grace_period() {
     let mut cluster = behind();
-    // It waits for no request: only the primary's heartbeats are missing.
+    // No request is pending: only the primary's heartbeats are missing.
     cluster.crash(0);
     cluster.run(800);
     assert_eq!((cluster.replica(3).view(), cluster.replica(3).progress().suspicion), (View(0), None));
@@ -210,13 +204,14 @@ fn r10_who_is_behind_suspects_a_dead_primary_once_it_has_had_its_time_to_catch_u
     assert!(cluster.replica(3).progress().suspicion.is_some(), "{}", cluster.describe());
 }
 
-/// Replicas 1 and 2 do not hear the primary. Replica 3 does, hears no suspicion of these, and no view-change of those.
-fn left_behind(unsuspected: &'static [u32], unchanged: &'static [u32]) -> Cluster {
+/// A cluster in which replicas 1 and 2 cannot hear the primary and start a view change. Replica 3 hears the primary, and misses
+/// the SUSPECT messages from `lost_suspects` and the VIEW-CHANGE messages from `lost_view_changes`.
+fn left_behind(lost_suspects: &'static [u32], lost_view_changes: &'static [u32]) -> Cluster {
     let mut cluster = Cluster::new(4);
     cluster.cut.extend([(0, 1), (0, 2)]);
-    cluster.lie = Box::new(move |from, to, message| match &message {
-        Message::Suspect { .. } if to == 3 && unsuspected.contains(&from) => vec![],
-        Message::ViewChange(_) if to == 3 && unchanged.contains(&from) => vec![],
+    cluster.filter = Box::new(move |from, to, message| match &message {
+        Message::Suspect { .. } if to == 3 && lost_suspects.contains(&from) => vec![],
+        Message::ViewChange(_) if to == 3 && lost_view_changes.contains(&from) => vec![],
         _ => vec![message],
     });
     cluster.run_until(1_000, |cluster| [1, 2].iter().all(|id| cluster.replica(*id).view() == View(1)));
@@ -225,7 +220,7 @@ fn left_behind(unsuspected: &'static [u32], unchanged: &'static [u32]) -> Cluste
 }
 
 #[test]
-fn r10_two_that_want_a_higher_view_take_along_who_heard_no_suspicion() {
+fn r10_a_weak_quorum_of_view_changes_is_joined_without_any_suspicion() {
     assert_eq!(left_behind(&[0, 1, 2], &[0]).views(), [1, 1, 1, 1]);
 }
 
@@ -235,19 +230,19 @@ fn r10_a_suspicion_of_one_and_a_view_change_of_another_are_a_weak_quorum() {
 }
 
 #[test]
-fn r10_a_primary_that_nobody_answers_suspects_not_itself() {
+fn r10_a_primary_without_votes_does_not_suspect_itself() {
     let mut cluster = Cluster::new(4);
     cluster.cut.extend([(1, 0), (2, 0), (3, 0)]);
     cluster.submit(0, "a").unwrap();
     cluster.run(2_000);
-    assert_eq!((cluster.served(0), cluster.replica(0).progress().suspicion), (0, None));
+    assert_eq!((cluster.requests_executed(0), cluster.replica(0).progress().suspicion), (0, None));
     assert!(!cluster.sent.iter().any(|(from, _, message)| *from == 0 && matches!(message, Message::Suspect { .. })));
 }
 
 #[test]
 fn r10_the_timeout_doubles_with_each_view_and_halves_with_each_quiet_checkpoint() {
     let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|_, _, message| if matches!(message, Message::NewView(_)) { vec![] } else { vec![message] });
+    cluster.drop_messages(|_, _, message| matches!(message, Message::NewView(_)));
     cluster.crash(0);
     let timeout = |cluster: &Cluster| cluster.replica(1).progress().timeout.as_millis();
     let mut timeouts = vec![timeout(&cluster)];
@@ -256,9 +251,9 @@ fn r10_the_timeout_doubles_with_each_view_and_halves_with_each_quiet_checkpoint(
         timeouts.push(timeout(&cluster));
     }
     assert_eq!(timeouts, [500, 500, 1_000, 2_000, 4_000, 4_000, 4_000]);
-    cluster.lie = Box::new(|_, _, message| vec![message]);
+    cluster.clear_filter();
     cluster.submit_to_all("a");
-    cluster.run_until(10_000, |cluster| cluster.all_served(1));
+    cluster.run_until(10_000, |cluster| cluster.all_executed(1));
     let attempts = cluster.replica(1).view_change_count();
     let mut timeouts = vec![timeout(&cluster)];
     for checkpoint in 1..8 {
@@ -267,7 +262,7 @@ fn r10_the_timeout_doubles_with_each_view_and_halves_with_each_quiet_checkpoint(
         timeouts.push(timeout(&cluster));
     }
     assert_eq!(cluster.replica(1).view_change_count(), attempts);
-    // The first checkpoint is not of a quiet view. However long it took, the second one halves the time-out.
+    // The first checkpoint interval includes a view change. The second halves the timeout, however many attempts there were.
     assert_eq!(timeouts, [4_000, 4_000, 2_000, 1_000, 500, 500, 500, 500]);
 }
 
@@ -289,7 +284,7 @@ fn r10_a_suspicion_is_repeated_while_it_lasts_and_withdrawn_when_it_ends() {
 }
 
 #[test]
-fn r10_of_those_that_want_higher_views_the_weak_quorums_lowest_is_joined() {
+fn r10_a_replica_joins_the_lowest_view_of_a_weak_quorum() {
     let mut cluster = Cluster::new(7);
     cluster.isolate(6, true);
     for (from, view) in [(1, 9), (2, 3), (3, 5)] {
@@ -301,7 +296,7 @@ fn r10_of_those_that_want_higher_views_the_weak_quorums_lowest_is_joined() {
 }
 
 #[test]
-fn r10_a_primary_that_was_never_heard_is_left_too() {
+fn r10_a_primary_that_never_started_is_replaced() {
     let mut cluster = Cluster::new(4);
     for id in 0..4 {
         cluster.crash(id);
@@ -313,7 +308,7 @@ fn r10_a_primary_that_was_never_heard_is_left_too() {
 }
 
 #[test]
-fn r10_one_that_wants_ever_higher_views_keeps_nobody_waiting_in_the_one_that_it_should_open() {
+fn r10_view_changes_for_ever_higher_views_do_not_restart_the_new_view_timer() {
     let mut cluster = Cluster::new(4);
     cluster.isolate(1, true);
     assert!(!cluster.hand_over(0), "it leads");
@@ -327,13 +322,13 @@ fn r10_one_that_wants_ever_higher_views_keeps_nobody_waiting_in_the_one_that_it_
     assert_eq!([0, 2, 3].map(entered), [(View(2), true); 3], "{}", cluster.describe());
 }
 
-/// Between an own vote and its durability it leaves the view.
+/// The replica leaves the view after casting its PREPARE but before that is durable.
 #[test]
-fn r10_who_has_left_a_view_commits_nothing_in_it() {
+fn r10_a_replica_sends_no_commit_in_a_view_that_it_has_left() {
     let mut cluster = Cluster::new(4);
     cluster.isolate(3, true);
     let (digest, proposal) = signed::proposal(&mut cluster, 0, "a");
-    // Its own prepare is the second one, and makes it prepared.
+    // Replica 3's own prepare will be the second one, which completes the certificate.
     let prepare = signed::prepare_message(&cluster, 0, digest, 1);
     cluster.inject(1, 3, prepare);
     cluster.run(2);
@@ -343,13 +338,13 @@ fn r10_who_has_left_a_view_commits_nothing_in_it() {
     }
     cluster.run(5);
     assert_eq!((cluster.replica(3).view(), cluster.replica(3).is_active()), (View(1), false));
-    let said = |name: &str| cluster.nodes[3].journal.iter().filter(|record| format!("{record:?}").starts_with(name)).count();
-    assert_eq!((said("Prepare("), said("Commit("), said("ViewChange(")), (1, 0, 1));
+    let count = |name: &str| cluster.nodes[3].journal.iter().filter(|record| format!("{record:?}").starts_with(name)).count();
+    assert_eq!((count("Prepare("), count("Commit("), count("ViewChange(")), (1, 0, 1));
 }
 
-/// Nor is a proposal accepted that waited for its time to come.
+/// The proposal is parked because its time is too far ahead, and falls due after the replica has left the view.
 #[test]
-fn r10_who_has_left_a_view_accepts_nothing_in_it() {
+fn r10_a_replica_accepts_no_proposal_in_a_view_that_it_has_left() {
     let accepted = |leaves: bool| {
         let mut cluster = Cluster::new(4);
         cluster.isolate(3, true);
@@ -368,9 +363,9 @@ fn r10_who_has_left_a_view_accepts_nothing_in_it() {
     assert_eq!((accepted(false), accepted(true)), (true, false));
 }
 
-/// Backups look again at what waits for its time as soon as the first of it is due.
+/// Backups recheck parked proposals as soon as the earliest one is due.
 #[test]
-fn r03_a_liars_proposal_from_the_far_future_delays_no_other() {
+fn r03_a_proposal_from_the_far_future_delays_no_other() {
     let mut cluster = Cluster::new(4);
     let drift = cluster.config.timing.clock_drift;
     let batch = Batch::of_verified(cluster.wall() * 2, vec![cluster.request(0, "far")]);
@@ -384,16 +379,16 @@ fn r03_a_liars_proposal_from_the_far_future_delays_no_other() {
     cluster.run_until(1_000, |cluster| cluster.views() == [1, 1, 1] && [1, 2, 3].iter().all(|id| cluster.replica(*id).is_active()));
     cluster.nodes[1].wall_offset = i64::try_from(drift.as_micros()).unwrap() + 50_000;
     cluster.submit(1, "near").unwrap();
-    cluster.run_until(100, |cluster| cluster.all_served(1));
+    cluster.run_until(100, |cluster| cluster.all_executed(1));
 }
 
 #[test]
-fn r03_a_clock_that_was_wrong_once_costs_its_replica_no_later_view() {
+fn r03_a_primary_whose_clock_was_corrected_can_lead_a_later_view() {
     let mut cluster = Cluster::new(4);
     let hour = 3_600_000_000;
     cluster.nodes[0].wall_offset = hour;
     cluster.submit_to_all("far");
-    cluster.run_until(5_000, |cluster| cluster.all_served(1));
+    cluster.run_until(5_000, |cluster| cluster.all_executed(1));
     cluster.nodes[0].wall_offset = 0;
     for view in 1..4 {
         cluster.hand_over(view);
@@ -401,19 +396,19 @@ fn r03_a_clock_that_was_wrong_once_costs_its_replica_no_later_view() {
         cluster.run_until(2_000, |cluster| (0..4).all(|id| cluster.replica(id).view() == next && cluster.replica(id).is_active()));
     }
     cluster.submit(0, "near").unwrap();
-    cluster.run_until(100, |cluster| cluster.all_served(2));
+    cluster.run_until(100, |cluster| cluster.all_executed(2));
 }
 
-/// As after a power cut, where all had their clocks from one wrong source.
+/// This can happen after a power cut, if all clocks were set from one wrong source.
 #[test]
-fn r03_clocks_that_were_all_ahead_and_are_set_right_hold_up_nothing() {
+fn r03_correcting_clocks_that_were_all_ahead_causes_no_delay() {
     let mut cluster = Cluster::new(4);
     cluster.nodes.iter_mut().for_each(|node| node.wall_offset = 3_600_000_000);
     cluster.submit_to_all("far");
-    cluster.run_until(100, |cluster| cluster.all_served(1));
+    cluster.run_until(100, |cluster| cluster.all_executed(1));
     cluster.nodes.iter_mut().for_each(|node| node.wall_offset = 0);
     cluster.submit_to_all("near");
-    cluster.run_until(100, |cluster| cluster.all_served(2));
+    cluster.run_until(100, |cluster| cluster.all_executed(2));
 }
 
 #[test]
@@ -422,18 +417,18 @@ fn r10_a_primary_that_left_before_its_view_was_entered_is_left_at_once() {
     cluster.delay = Box::new(|_, _, message| if message.name() == "new-view" { MS * 50 } else { MS });
     cluster.hand_over(0);
     cluster.run_until(100, |cluster| cluster.replica(1).is_active() && cluster.replica(1).view() == View(1));
-    // Its view-change overtakes its new-view.
+    // The new primary's VIEW-CHANGE overtakes its NEW-VIEW.
     cluster.hand_over(1);
     cluster.run(100);
     assert_eq!(cluster.views(), [2; 4], "{}", cluster.describe());
 }
 
 #[test]
-fn r10_a_primary_that_was_proven_a_liar_before_a_restart_is_suspected_after_it() {
+fn r10_evidence_against_the_primary_still_causes_suspicion_after_a_restart() {
     let mut cluster = Cluster::new(4);
     let [one, another] = [signed::other_digest(), NULL_DIGEST].map(|digest| signed::header(&cluster, 0, signed::ONE, digest));
-    // The others never hear of it.
-    cluster.lie = Box::new(|_, _, message| if matches!(message, Message::Evidence(_)) { vec![] } else { vec![message] });
+    // The other replicas never receive the evidence.
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Evidence(_)));
     cluster.inject(0, 3, Message::Evidence(Evidence::PrePrepares(one, another)));
     cluster.run(20);
     cluster.crash(3);
@@ -445,7 +440,7 @@ fn r10_a_primary_that_was_proven_a_liar_before_a_restart_is_suspected_after_it()
 }
 
 #[test]
-fn r10_a_primary_that_lies_more_often_than_is_held_is_left_at_once_each_time() {
+fn r10_an_equivocating_primary_is_replaced_even_if_the_evidence_store_is_full() {
     let mut cluster = Cluster::new(4);
     for view in (1..5).map(|turn| turn * 4) {
         let [first, second] =
@@ -467,7 +462,7 @@ fn r10_a_primary_that_lies_more_often_than_is_held_is_left_at_once_each_time() {
 #[test]
 fn r10_a_primary_that_dies_right_after_its_new_view_is_left_without_requests() {
     let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|from, _, message| match message {
+    cluster.filter = Box::new(|from, _, message| match message {
         Message::Heartbeat { .. } if from == 1 => vec![],
         message => vec![message],
     });
@@ -476,11 +471,11 @@ fn r10_a_primary_that_dies_right_after_its_new_view_is_left_without_requests() {
 }
 
 #[test]
-fn r02_other_backups_get_one_request_of_a_client_at_a_time_and_yet_none_can_be_left_out() {
+fn r02_backups_get_a_clients_requests_one_at_a_time_and_none_can_be_censored() {
     let mut cluster = Cluster::new(4);
     let requests = [1, 2, 3].map(|timestamp| cluster.request_at(0, timestamp, "to one backup"));
     let timestamp = |message: &Message| if let Message::Request(request) = message { Some(request.timestamp.0) } else { None };
-    let passed_on = |cluster: &Cluster, receiver| -> Vec<u64> {
+    let relayed = |cluster: &Cluster, receiver| -> Vec<u64> {
         cluster
             .sent
             .iter()
@@ -488,28 +483,28 @@ fn r02_other_backups_get_one_request_of_a_client_at_a_time_and_yet_none_can_be_l
             .filter_map(|(.., message)| timestamp(message))
             .collect()
     };
-    cluster.lie = Box::new(move |_, to, message| if to == 0 && timestamp(&message) == Some(3) { vec![] } else { vec![message] });
+    cluster.drop_messages(move |_, to, message| to == 0 && timestamp(message) == Some(3));
     for request in requests {
         cluster.with_replica(2, |replica, now| replica.handle_request(now, request)).unwrap().unwrap();
     }
-    assert_eq!((passed_on(&cluster, 0), passed_on(&cluster, 3)), (vec![1, 2], vec![1]));
+    assert_eq!((relayed(&cluster, 0), relayed(&cluster, 3)), (vec![1, 2], vec![1]));
     cluster.run(50);
-    assert_eq!(passed_on(&cluster, 3), [1, 2, 3]);
+    assert_eq!(relayed(&cluster, 3), [1, 2, 3]);
     cluster.run(700);
-    assert!(cluster.all_served(3), "{}", cluster.describe());
+    assert!(cluster.all_executed(3), "{}", cluster.describe());
     assert_eq!(cluster.views(), [1; 4]);
 }
 
 #[test]
-fn r19_a_request_that_becomes_the_lowest_again_and_again_is_passed_on_to_all_once() {
+fn r19_a_request_is_relayed_to_all_once_even_if_it_repeatedly_becomes_the_lowest() {
     let mut cluster = Cluster::new(4);
     let is_parked = |message: &Message| matches!(message, Message::Request(request) if request.timestamp == Timestamp(100));
-    cluster.lie = Box::new(move |_, to, message| if to == 0 && is_parked(&message) { vec![] } else { vec![message] });
+    cluster.drop_messages(move |_, to, message| to == 0 && is_parked(message));
     for timestamp in [100, 1, 2, 3] {
         let request = cluster.request_at(0, timestamp, "to one backup");
         cluster.with_replica(2, |replica, now| replica.handle_request(now, request)).unwrap().unwrap();
         cluster.run(20);
     }
-    assert!(cluster.all_served(3));
+    assert!(cluster.all_executed(3));
     assert_eq!(cluster.sent.iter().filter(|(_, to, message)| *to == 3 && is_parked(message)).count(), 1);
 }

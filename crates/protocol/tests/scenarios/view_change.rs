@@ -1,4 +1,4 @@
-//! R10-R13 and R17 in scenarios: dead, deaf, mute, lying and leaving primaries.
+//! Tests of view changes away from dead, unreachable, Byzantine and stopping primaries (R10-R13, R17).
 
 use crate::cluster::{Cluster, signed};
 use pbft_message::*;
@@ -12,13 +12,13 @@ fn r10_a_dead_primary_is_replaced_and_requests_go_on_for_every_n() {
         cluster.run(20);
         cluster.crash(0);
         cluster.submit_to_all("after");
-        cluster.run_until(1_500, |cluster| cluster.all_served(2));
+        cluster.run_until(1_500, |cluster| cluster.all_executed(2));
         assert!(cluster.views().iter().all(|view| *view == 1), "n = {n}: {}", cluster.describe());
     }
 }
 
 #[test]
-fn r10_fewer_than_a_quorum_wait_for_the_others_in_the_next_view_and_run_no_further() {
+fn r10_fewer_than_a_quorum_do_not_advance_past_the_next_view() {
     for n in [4, 5, 6, 7, 10] {
         let mut cluster = Cluster::new(n);
         let connected = cluster.genesis.quorum() - 1;
@@ -30,23 +30,23 @@ fn r10_fewer_than_a_quorum_wait_for_the_others_in_the_next_view_and_run_no_furth
 }
 
 #[test]
-fn r13_a_new_view_that_was_lost_is_sent_again_to_who_waits_for_it() {
+fn r13_a_lost_new_view_is_retransmitted() {
     let mut cluster = Cluster::new(4);
     cluster.crash(0);
-    cluster.lie = Box::new(|_, to, message| if to == 3 && matches!(message, Message::NewView(_)) { vec![] } else { vec![message] });
+    cluster.drop_messages(|_, to, message| to == 3 && matches!(message, Message::NewView(_)));
     cluster.submit_to_all("a");
     cluster.run_until(3_000, |cluster| {
         [1, 2].iter().all(|id| cluster.replica(*id).view() == View(1) && cluster.replica(*id).is_active())
     });
     cluster.run(100);
     assert_eq!((cluster.views(), cluster.replica(3).is_active()), (vec![1, 1, 1], false));
-    cluster.lie = Box::new(|_, _, message| vec![message]);
+    cluster.clear_filter();
     cluster.run_until(400, |cluster| cluster.replica(3).is_active() && cluster.replica(3).view() == View(1));
 }
 
 #[test]
 fn r10_a_primary_that_orders_others_but_censors_one_client_or_one_request_is_replaced() {
-    // The others are another client's, or the same one's.
+    // The requests that do get ordered are from another client (0) or from the victim itself (1).
     for favoured in [0, 1] {
         censor(favoured);
     }
@@ -56,7 +56,7 @@ fn censor(favoured: u64) {
     let mut cluster = Cluster::new(4);
     let victim = cluster.request(1, "censored");
     // The primary never gets to see the victim's request, and so never proposes it.
-    cluster.lie = Box::new(|_, to, message| {
+    cluster.filter = Box::new(|_, to, message| {
         let censored = matches!(&message, Message::Request(request) if to == 0 && request.operations.each().eq([b"censored"]));
         if censored { vec![] } else { vec![message] }
     });
@@ -70,62 +70,60 @@ fn censor(favoured: u64) {
         }
         cluster.run(50);
     }
-    assert!(cluster.views().iter().all(|view| *view >= 1), "within the time-out: {}", cluster.describe());
+    assert!(cluster.views().iter().all(|view| *view >= 1), "within the timeout: {}", cluster.describe());
     cluster.run(1_500);
     assert!(cluster.nodes[1].executor.requests.iter().any(|(client, _)| *client == victim.client), "{}", cluster.describe());
     assert!(cluster.views().iter().all(|view| *view >= 1));
 }
 
-/// Only the state tells it that the request was executed long ago.
 #[test]
-fn r02_a_replica_alone_in_a_view_that_it_would_lead_passes_requests_on() {
+fn r02_a_replica_alone_in_a_view_that_it_would_lead_relays_requests() {
     let mut cluster = Cluster::new(5);
     for from in [0, 3] {
         let change = signed::view_change(&cluster, 2, vec![], from);
         cluster.inject(from, 2, Message::ViewChange(change));
     }
     cluster.run_until(500, |cluster| cluster.replica(2).view() == View(2) && !cluster.replica(2).is_active());
-    // What it passes on first is lost.
-    cluster.lie =
-        Box::new(|from, _, message| if from == 2 && matches!(message, Message::Request(_)) { vec![] } else { vec![message] });
+    // The first relay is lost.
+    cluster.drop_messages(|from, _, message| from == 2 && matches!(message, Message::Request(_)));
     let request = cluster.request(0, "a");
     cluster.with_replica(2, |replica, now| replica.handle_request(now, request.clone())).unwrap().unwrap();
     cluster.run(20);
-    assert_eq!(cluster.served(0), 0);
-    cluster.lie = Box::new(|_, _, message| vec![message]);
-    // It is sent again in time, and not whenever the client asks: nobody makes it flood the others.
+    assert_eq!(cluster.requests_executed(0), 0);
+    cluster.clear_filter();
+    // Only a timer repeats the relay, so a client's retransmissions cannot make the replica flood its peers.
     for _ in 0..100 {
         cluster.with_replica(2, |replica, now| replica.handle_request(now, request.clone())).unwrap().unwrap();
     }
     cluster.run(20);
-    assert_eq!(cluster.served(0), 0);
-    cluster.run_until(2_000, |cluster| cluster.all_served(1));
+    assert_eq!(cluster.requests_executed(0), 0);
+    cluster.run_until(2_000, |cluster| cluster.all_executed(1));
 }
 
 #[test]
-fn r10_successive_dead_primaries_are_passed_over() {
+fn r10_successive_dead_primaries_are_skipped() {
     let mut cluster = Cluster::new(7);
     cluster.crash(0);
     cluster.crash(1);
     cluster.submit_to_all("a");
-    cluster.run_until(5_000, |cluster| cluster.all_served(1));
+    cluster.run_until(5_000, |cluster| cluster.all_executed(1));
     assert!(cluster.views().iter().all(|view| *view == 2), "{}", cluster.describe());
 }
 
 #[test]
-fn r10_those_whom_one_has_left_behind_in_a_view_follow_it() {
+fn r10_replicas_follow_one_that_has_moved_on_to_a_higher_view() {
     let mut cluster = Cluster::new(4);
     cluster.crash(0);
-    // 3 hears all that want view 1 and gives it up in time; 1, its primary, and 2 do not hear each other until then.
+    // Replica 3 sees a quorum for view 1, times out and moves on. Replicas 1 and 2 cannot reach each other until then.
     cluster.cut.extend([(1, 2), (2, 1)]);
     cluster.submit_to_all("a");
     cluster.run_until(5_000, |cluster| cluster.views() == [1, 1, 2]);
     cluster.cut.clear();
-    cluster.run_until(5_000, |cluster| cluster.all_served(1));
+    cluster.run_until(5_000, |cluster| cluster.all_executed(1));
 }
 
 #[test]
-fn r10_after_a_total_partition_heals_the_views_meet() {
+fn r10_views_converge_after_a_total_partition_heals() {
     let mut cluster = Cluster::new(4);
     for id in 0..4 {
         cluster.isolate(id, true);
@@ -135,29 +133,29 @@ fn r10_after_a_total_partition_heals_the_views_meet() {
     for id in 0..4 {
         cluster.isolate(id, false);
     }
-    cluster.run_until(10_000, |cluster| cluster.all_served(1));
+    cluster.run_until(10_000, |cluster| cluster.all_executed(1));
 }
 
 #[test]
 fn r10_the_timeout_is_capped() {
     let mut cluster = Cluster::new(4);
     // No new-view ever arrives: every attempt fails.
-    cluster.lie = Box::new(|_, _, message| if matches!(message, Message::NewView(_)) { vec![] } else { vec![message] });
+    cluster.drop_messages(|_, _, message| matches!(message, Message::NewView(_)));
     cluster.crash(0);
     cluster.run(60_000);
     let changes = cluster.replica(1).view_change_count();
     assert!((14..=24).contains(&changes), "{changes} view changes in 60 s: capped at 4 s each");
-    cluster.lie = Box::new(|_, _, message| vec![message]);
+    cluster.clear_filter();
     cluster.submit_to_all("a");
-    cluster.run_until(10_000, |cluster| cluster.all_served(1));
+    cluster.run_until(10_000, |cluster| cluster.all_executed(1));
 }
 
 #[test]
-fn r11_what_prepared_anywhere_survives_into_the_next_view() {
+fn r11_a_prepared_batch_survives_into_the_next_view() {
     for n in [4, 5, 6, 7, 10] {
         let mut cluster = Cluster::new(n);
-        // Commits never arrive: the batch prepares at all and commits nowhere.
-        cluster.lie = Box::new(|_, _, message| if matches!(message, Message::Commit(_)) { vec![] } else { vec![message] });
+        // Commits are dropped, so the batch prepares everywhere and commits nowhere.
+        cluster.drop_messages(|_, _, message| matches!(message, Message::Commit(_)));
         cluster.submit(0, "prepared").unwrap();
         cluster.run(20);
         let digest = cluster.nodes[1].journal.iter().find_map(|record| match record {
@@ -165,15 +163,15 @@ fn r11_what_prepared_anywhere_survives_into_the_next_view() {
             _ => None,
         });
         cluster.crash(0);
-        cluster.lie = Box::new(|_, _, message| vec![message]);
-        cluster.run_until(3_000, |cluster| cluster.all_served(1));
+        cluster.clear_filter();
+        cluster.run_until(3_000, |cluster| cluster.all_executed(1));
         assert_eq!(cluster.nodes[1].executor.executed[0], digest.unwrap(), "n = {n}: the same batch at the same number");
     }
 }
 
 /// The first proposal reaches nobody, the second prepares everywhere but does not commit; then the primary dies.
 fn leave_a_gap(cluster: &mut Cluster) {
-    cluster.lie = Box::new(|_, _, message| match &message {
+    cluster.filter = Box::new(|_, _, message| match &message {
         Message::PrePrepare { header, .. } if header.view == View(0) && header.sequence == SequenceNumber(1) => vec![],
         Message::Commit(_) => vec![],
         _ => vec![message],
@@ -182,27 +180,27 @@ fn leave_a_gap(cluster: &mut Cluster) {
     cluster.submit(0, "prepared").unwrap();
     cluster.run(20);
     cluster.crash(0);
-    cluster.lie = Box::new(|_, _, message| vec![message]);
+    cluster.clear_filter();
 }
 
 #[test]
-fn r12_numbers_that_nobody_prepared_become_null() {
+fn r12_unprepared_sequence_numbers_become_null_requests() {
     let mut cluster = Cluster::new(4);
     leave_a_gap(&mut cluster);
-    cluster.run_until(3_000, |cluster| cluster.all_served(1));
+    cluster.run_until(3_000, |cluster| cluster.all_executed(1));
     let executed = &cluster.nodes[1].executor.executed;
     assert_eq!(executed[0], NULL_DIGEST);
     assert_ne!(executed[1], NULL_DIGEST);
 }
 
 #[test]
-fn r23_who_was_away_is_told_of_null_requests_too() {
+fn r23_a_lagging_replica_catches_up_on_null_requests_too() {
     let mut cluster = Cluster::new(7);
     cluster.isolate(6, true);
     leave_a_gap(&mut cluster);
     cluster.run_until(3_000, |cluster| (1..6).all(|id| cluster.replica(id).executed() == SequenceNumber(2)));
-    // The others send their own votes for it to nobody any more.
-    cluster.lie = Box::new(|_, to, message| if to == 6 && matches!(message, Message::Commit(_)) { vec![] } else { vec![message] });
+    // Replica 6 receives no COMMIT messages, so it can only learn from commit certificates.
+    cluster.drop_messages(|_, to, message| to == 6 && matches!(message, Message::Commit(_)));
     cluster.isolate(6, false);
     cluster.run_until(1_000, |cluster| cluster.replica(6).executed() == SequenceNumber(2));
     assert_eq!(cluster.nodes[6].executor.executed[0], NULL_DIGEST);
@@ -210,43 +208,43 @@ fn r23_who_was_away_is_told_of_null_requests_too() {
 }
 
 #[test]
-fn r23_votes_for_what_prepared_in_the_view_before_are_sent_again_when_they_were_lost() {
+fn r23_lost_votes_for_a_reproposed_batch_are_retransmitted() {
     let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|_, _, message| if matches!(message, Message::Commit(_)) { vec![] } else { vec![message] });
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Commit(_)));
     cluster.submit(0, "prepared").unwrap();
     cluster.run(20);
     cluster.crash(0);
-    // In view 1 replica 3, without which there is no quorum, gets no vote at first.
-    cluster.lie = Box::new(|_, to, message| match &message {
+    // In view 1, replica 3 is needed for a quorum but receives no prepares at first.
+    cluster.filter = Box::new(|_, to, message| match &message {
         Message::Commit(commit) if commit.view == View(0) => vec![],
         Message::Prepare { .. } if to == 3 => vec![],
         _ => vec![message],
     });
     cluster.run_until(3_000, |cluster| cluster.replica(3).view() == View(1) && cluster.replica(3).is_active());
     cluster.run(50);
-    assert!(!cluster.all_served(1));
-    cluster.lie = Box::new(|_, _, message| match &message {
+    assert!(!cluster.all_executed(1));
+    cluster.filter = Box::new(|_, _, message| match &message {
         Message::Commit(commit) if commit.view == View(0) => vec![],
         _ => vec![message],
     });
-    cluster.run_until(300, |cluster| cluster.all_served(1));
+    cluster.run_until(300, |cluster| cluster.all_executed(1));
     assert_eq!(cluster.views(), [1, 1, 1]);
 }
 
 #[test]
-fn r03_what_a_new_view_proposes_again_does_not_wait_for_its_time() {
+fn r03_a_reproposed_batch_is_not_parked_for_its_time() {
     let mut cluster = Cluster::new(4);
     let drift = i64::try_from(cluster.config.timing.clock_drift.as_micros()).unwrap();
-    // For replica 3 it is still to come; the others prepare it.
+    // The proposed time is too far ahead for replica 3, but the others prepare the batch.
     (0..3).for_each(|id| cluster.nodes[id].wall_offset = drift + 5_000_000);
-    cluster.lie = Box::new(|_, _, message| if matches!(message, Message::Commit(_)) { vec![] } else { vec![message] });
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Commit(_)));
     cluster.submit(0, "prepared").unwrap();
     cluster.run(20);
     cluster.crash(0);
-    cluster.lie = Box::new(|_, _, message| vec![message]);
+    cluster.clear_filter();
     cluster.run_until(2_000, |cluster| cluster.replica(3).view() == View(1) && cluster.replica(3).is_active());
-    assert_eq!(cluster.served(3), 0);
-    cluster.run_until(20, |cluster| cluster.all_served(1));
+    assert_eq!(cluster.requests_executed(3), 0);
+    cluster.run_until(20, |cluster| cluster.all_executed(1));
 }
 
 #[test]
@@ -258,7 +256,7 @@ fn r13_a_batch_that_was_executed_is_not_executed_again_in_the_new_view() {
     }
     cluster.crash(0);
     cluster.submit_to_all("after");
-    cluster.run_until(2_000, |cluster| cluster.all_served(4));
+    cluster.run_until(2_000, |cluster| cluster.all_executed(4));
     assert_eq!(cluster.nodes[1].executor.requests.len(), 4);
 }
 
@@ -284,7 +282,10 @@ fn r13_a_replayed_new_view_of_a_lower_view_changes_nothing() {
     cluster.run(50);
     assert!(cluster.views().iter().all(|view| *view == 2));
     assert_eq!(cluster.rejections, [3, 4, 5, 6].map(|id| (id, Rejection::Stale)));
-    assert!(!cluster.events.iter().any(|(_, event)| matches!(event, Event::ViewEntered { .. })), "not for a moment either");
+    assert!(
+        !cluster.events.iter().any(|(_, event)| matches!(event, Event::ViewEntered { .. })),
+        "no view is entered, even briefly"
+    );
 }
 
 #[test]
@@ -293,40 +294,42 @@ fn r13_a_lagging_replica_in_a_lower_view_gets_the_new_view_from_a_peer() {
     cluster.isolate(6, true);
     cluster.crash(0);
     cluster.submit_to_all("a");
-    cluster.run_until(3_000, |cluster| (1..6).all(|id| cluster.served(id) == 1));
+    cluster.run_until(3_000, |cluster| (1..6).all(|id| cluster.requests_executed(id) == 1));
     cluster.isolate(6, false);
     cluster.run_until(2_000, |cluster| {
-        cluster.replica(6).view() == View(1) && cluster.replica(6).is_active() && cluster.served(6) == 1
+        cluster.replica(6).view() == View(1) && cluster.replica(6).is_active() && cluster.requests_executed(6) == 1
     });
 }
 
 #[test]
-fn r13_a_false_new_view_is_refused_proven_and_its_primary_passed_over() {
+fn r13_a_false_new_view_is_rejected_kept_as_evidence_and_its_primary_skipped() {
     let mut cluster = Cluster::new(4);
-    cluster.lie = Box::new(|_, _, message| if matches!(message, Message::Commit(_)) { vec![] } else { vec![message] });
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Commit(_)));
     cluster.submit(0, "prepared").unwrap();
     cluster.run(20);
     cluster.crash(0);
-    // The primary of view 1 leaves out what prepared.
-    let liar = cluster.signer(1);
-    cluster.lie = Box::new(move |from, _, message| match message {
+    // The primary of view 1 omits the prepared batch from its NEW-VIEW.
+    let faulty = cluster.signer(1);
+    cluster.filter = Box::new(move |from, _, message| match message {
         Message::NewView(new_view) if from == 1 && new_view.view == View(1) => {
             let mut body = (*new_view).clone();
             body.pre_prepares.clear();
-            vec![Message::NewView(liar.sign(body).into_inner())]
+            vec![Message::NewView(faulty.sign(body).into_inner())]
         }
         other => vec![other],
     });
-    cluster.run_until(5_000, |cluster| [2, 3].iter().all(|id| cluster.replica(*id).view() >= View(2) && cluster.served(*id) == 1));
+    cluster.run_until(5_000, |cluster| {
+        [2, 3].iter().all(|id| cluster.replica(*id).view() >= View(2) && cluster.requests_executed(*id) == 1)
+    });
     assert!(cluster.evidence(2).contains(&(1, EvidenceKind::FalseNewView)), "{:?}", cluster.evidence(2));
 }
 
-/// The primary tells one half of the backups one thing and the other half another.
-fn equivocate(cluster: &mut Cluster, liar: u32) {
-    let signer = cluster.signer(u64::from(liar));
+/// Makes the primary send different batches to the odd and the even backups.
+fn equivocate(cluster: &mut Cluster, faulty: u32) {
+    let signer = cluster.signer(u64::from(faulty));
     let authenticator = cluster.config.authenticator.clone();
-    cluster.lie = Box::new(move |from, to, message| match message {
-        Message::PrePrepare { header, body } if from == liar && to % 2 == 1 && !body.is_empty() => {
+    cluster.filter = Box::new(move |from, to, message| match message {
+        Message::PrePrepare { header, body } if from == faulty && to % 2 == 1 && !body.is_empty() => {
             let Proposal::Valid(batch) = authenticator.verify_body(body) else { return vec![] };
             let other = Batch::of_verified(batch.time() + 1, batch.verified_requests().collect());
             let header = signer.sign(PrePrepare { digest: other.digest(), ..*header }).into_inner();
@@ -337,13 +340,13 @@ fn equivocate(cluster: &mut Cluster, liar: u32) {
 }
 
 #[test]
-fn r17_both_halves_of_an_equivocation_meet_at_every_correct_replica_and_the_primary_is_replaced() {
+fn r17_every_correct_replica_detects_an_equivocation_and_the_primary_is_replaced() {
     for n in [4, 5, 6, 7, 10] {
         let mut cluster = Cluster::new(n);
         equivocate(&mut cluster, 0);
         cluster.submit_to_all("a");
         let correct: Vec<u32> = (1..u32::try_from(n).unwrap()).collect();
-        cluster.run_until(3_000, |cluster| correct.iter().all(|id| cluster.served(*id) == 1));
+        cluster.run_until(3_000, |cluster| correct.iter().all(|id| cluster.requests_executed(*id) == 1));
         for id in correct {
             assert!(cluster.evidence(id).contains(&(0, EvidenceKind::TwoPrePrepares)), "n = {n}, replica {id}");
             assert!(cluster.replica(id).view() >= View(1));
@@ -367,14 +370,14 @@ fn r17_evidence_is_stored_spread_once_and_survives_a_restart() {
     assert!(held.iter().all(|(accused, _)| *accused == 0), "nobody else is accused: {held:?}");
 }
 
-/// The evidence is there before the view is.
+/// The evidence arrives before the accused replica's view starts.
 #[test]
-fn r10_a_proven_liar_is_suspected_as_soon_as_its_view_is_entered() {
+fn r10_a_primary_with_evidence_against_it_is_suspected_as_soon_as_its_view_starts() {
     let mut cluster = Cluster::new(4);
     let other = signed::proposal(&mut cluster, 1, "a").0;
     let [one, another] = [other, signed::other_digest()].map(|digest| signed::header(&cluster, 1, signed::ONE, digest));
     let evidence = Evidence::PrePrepares(one, another);
-    // What it is told stays with it.
+    // Keep replica 3 from forwarding the evidence.
     cluster.cut.extend((0..3).map(|to| (3, to)));
     cluster.inject(0, 3, Message::Evidence(evidence));
     cluster.run(20);
@@ -408,15 +411,15 @@ fn r17_a_replica_that_was_away_gets_the_evidence_when_it_is_connected_again() {
 #[test]
 fn r17_double_votes_are_caught() {
     let mut cluster = Cluster::new(4);
-    let liar = cluster.signer(3);
+    let faulty = cluster.signer(3);
     let other = pbft_crypto::Digest::of("another", &[]);
-    cluster.lie = Box::new(move |from, _, message| match message {
+    cluster.filter = Box::new(move |from, _, message| match message {
         Message::Prepare { prepare, pre_prepare } if from == 3 => {
-            let second = liar.sign(Prepare { digest: other, ..*prepare }).into_inner();
+            let second = faulty.sign(Prepare { digest: other, ..*prepare }).into_inner();
             vec![Message::Prepare { prepare, pre_prepare }, Message::Prepare { prepare: second, pre_prepare }]
         }
         Message::Commit(commit) if from == 3 => {
-            let second = liar.sign(Commit { digest: other, ..*commit }).into_inner();
+            let second = faulty.sign(Commit { digest: other, ..*commit }).into_inner();
             vec![Message::Commit(commit), Message::Commit(second)]
         }
         message => vec![message],
@@ -424,7 +427,7 @@ fn r17_double_votes_are_caught() {
     cluster.submit(0, "a").unwrap();
     cluster.run(100);
     for id in 0..3 {
-        assert_eq!(cluster.served(id), 1);
+        assert_eq!(cluster.requests_executed(id), 1);
         let evidence = cluster.evidence(id);
         assert!(evidence.contains(&(3, EvidenceKind::TwoPrepares)), "{evidence:?}");
         assert!(evidence.contains(&(3, EvidenceKind::TwoCommits)), "{evidence:?}");
@@ -433,19 +436,19 @@ fn r17_double_votes_are_caught() {
 }
 
 #[test]
-fn r17_a_view_change_that_hides_what_was_committed_is_evidence() {
+fn r17_a_view_change_that_hides_a_commit_is_evidence() {
     let mut cluster = Cluster::new(4);
     cluster.submit(0, "a").unwrap();
     cluster.run(20);
-    let liar = cluster.signer(3);
+    let faulty = cluster.signer(3);
     let change = ViewChange { view: View(1), stable: None, prepared: vec![], replica: ReplicaId(3) };
-    cluster.inject(3, 2, Message::ViewChange(liar.sign(change).into_inner()));
+    cluster.inject(3, 2, Message::ViewChange(faulty.sign(change).into_inner()));
     cluster.run(20);
     assert_eq!(cluster.evidence(2), [(3, EvidenceKind::HiddenPrepared)]);
 }
 
 #[test]
-fn r04_a_batch_with_a_forged_request_is_refused_proven_and_its_primary_replaced() {
+fn r04_a_batch_with_a_forged_request_is_evidence_and_its_primary_is_replaced() {
     let mut cluster = Cluster::new(4);
     let signer = cluster.signer(0);
     let mut forged = codec::encode(&(0_u64, vec![cluster.request(0, "a").into_inner()]));
@@ -466,7 +469,7 @@ fn r04_a_batch_with_a_forged_request_is_refused_proven_and_its_primary_replaced(
 }
 
 #[test]
-fn r10_a_primary_that_is_to_stop_hands_over_without_any_timer() {
+fn r10_a_stopping_primary_hands_over_without_a_timeout() {
     for n in [4, 5, 6, 7, 10] {
         let mut cluster = Cluster::new(n);
         cluster.submit_to_all("before");
@@ -480,18 +483,18 @@ fn r10_a_primary_that_is_to_stop_hands_over_without_any_timer() {
         assert!(cluster.hand_over(0), "n = {n}: a backup is not needed");
         cluster.crash(0);
         cluster.submit_to_all("after");
-        cluster.run_until(1_000, |cluster| cluster.alive().iter().all(|id| cluster.served(*id) == 2));
+        cluster.run_until(1_000, |cluster| cluster.alive().iter().all(|id| cluster.requests_executed(*id) == 2));
         assert!(cluster.alive().iter().all(|id| cluster.replica(*id).view() == View(1)), "n = {n}: one view change is enough");
     }
 }
 
-/// Null requests, so that nothing else is late.
+/// The new view re-proposes null requests, so no request timer is running.
 #[test]
-fn r10_a_view_that_never_commits_what_it_began_with_is_left() {
+fn r10_a_view_that_never_commits_its_reproposals_is_left() {
     let mut cluster = Cluster::new(4);
     cluster.submit(0, "a").unwrap();
     cluster.run(20);
-    cluster.lie = Box::new(|_, _, message| if matches!(message, Message::Commit(_)) { vec![] } else { vec![message] });
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Commit(_)));
     // Long enough for the primary to fill the log to the next checkpoint.
     cluster.run(700);
     cluster.hand_over(0);
@@ -512,7 +515,7 @@ fn r09_a_new_primary_without_work_fills_the_log_to_the_next_checkpoint() {
 }
 
 #[test]
-fn r13_a_view_that_begins_with_what_was_committed_is_not_left() {
+fn r13_a_view_that_reproposes_committed_batches_is_not_left() {
     let mut cluster = Cluster::new(4);
     cluster.config.timing.idle_checkpoint = std::time::Duration::from_secs(60);
     for id in 0..4 {
@@ -523,7 +526,7 @@ fn r13_a_view_that_begins_with_what_was_committed_is_not_left() {
     }
     cluster.run(1_000);
     cluster.submit_to_all("a");
-    cluster.run_until(2_000, |cluster| cluster.all_served(1));
+    cluster.run_until(2_000, |cluster| cluster.all_executed(1));
     let view = cluster.views()[1];
     cluster.hand_over(u32::try_from(view % 4).unwrap());
     cluster.run(4_000);
@@ -532,7 +535,7 @@ fn r13_a_view_that_begins_with_what_was_committed_is_not_left() {
 }
 
 #[test]
-fn r10_a_view_that_begins_with_nothing_is_not_suspected_over_what_the_last_one_began_with() {
+fn r10_a_view_without_reproposals_cancels_the_previous_views_timer() {
     let mut cluster = Cluster::new(4);
     let prepared = signed::prepared(&cluster, 0, signed::other_digest(), &[1, 2]);
     let mut enter = |view: u64, prepared: Vec<PreparedCertificate>| {

@@ -1,7 +1,5 @@
-//! A cluster of replicas with a fake clock, network, disk and executor, for scenarios of ten lines. What is true of
-//! every scenario is checked after every event: correct replicas never execute different batches at one number.
-
-#![allow(dead_code, clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used, clippy::panic)]
+//! The test harness: a cluster of replicas with a fake clock, network, disk and executor. After every event it checks that no two
+//! replicas have executed different batches at the same sequence number.
 
 pub mod signed;
 
@@ -17,7 +15,7 @@ use std::time::Duration;
 pub const MS: Duration = Duration::from_millis(1);
 const WALL_AT_START: u64 = 1_700_000_000_000_000;
 
-/// From, to and what.
+/// Computes the transit time of a message from its sender, recipient and content.
 pub type Delay = Box<dyn Fn(u32, u32, &Message) -> Duration>;
 
 pub struct Cluster {
@@ -25,71 +23,74 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     pub now: Duration,
     pub config: Config,
-    queue: BTreeMap<(Duration, u64), Happening>,
+    queue: BTreeMap<(Duration, u64), Scheduled>,
     serial: u64,
-    /// Directed links that lose everything.
+    /// The directed links that drop every message.
     pub cut: BTreeSet<(u32, u32)>,
-    /// What a replica's message becomes on its way to another; the identity for correct ones.
-    pub lie: Box<dyn FnMut(u32, u32, Message) -> Vec<Message>>,
-    /// How long a message takes from one replica to another.
+    /// Replaces each message, given its sender and recipient, by the messages to deliver. It models loss and Byzantine senders.
+    pub filter: Box<dyn FnMut(u32, u32, Message) -> Vec<Message>>,
     pub delay: Delay,
     pub events: Vec<(u32, Event)>,
     pub rejections: Vec<(u32, Rejection)>,
-    /// The states that replicas wanted to fetch.
+    /// The state transfers that replicas requested.
     pub transfers: Vec<(u32, StableCertificate)>,
+    /// The messages that passed the filter, each with its sender and recipient.
     pub sent: Vec<(u32, u32, Message)>,
     next_timestamp: u64,
-    /// Every request made so far.
-    pub asked: Vec<Verified<Signed<Request>>>,
+    /// Every request created so far.
+    pub requests: Vec<Verified<Signed<Request>>>,
 }
 
 pub struct Node {
     pub replica: Option<Replica>,
     pub journal: Vec<Record>,
-    base: Option<usize>,
-    pub executor: Chain,
+    /// The journal index of a compaction point that is written but not yet adopted.
+    compaction_point: Option<usize>,
+    pub executor: ChainExecutor,
+    /// The number of crashes so far. Writes that an earlier incarnation queued are lost.
     incarnation: u32,
     /// Clock error of this replica's wall clock, in microseconds.
     pub wall_offset: i64,
-    /// How long its disk takes to make records durable.
+    /// The time that its disk takes to make records durable.
     pub sync: Duration,
 }
 
-/// A service whose state is the hash of everything executed.
+/// A fake executor whose state is a hash chain over the executed batches.
 #[derive(Clone)]
-pub struct Chain {
+pub struct ChainExecutor {
     pub executed: Vec<Digest>,
     pub state: Digest,
     windows: BTreeMap<ClientId, RequestWindow>,
-    saved: BTreeMap<u64, Saved>,
+    saved: BTreeMap<u64, ChainSnapshot>,
+    /// While set, batches queue up and state transfers do not complete.
     pub stalled: bool,
     waiting: Vec<Ordered>,
     pub requests: Vec<(ClientId, Timestamp)>,
 }
 
-/// A state at a checkpoint.
+/// The executor's state at a checkpoint.
 #[derive(Clone)]
-struct Saved {
+struct ChainSnapshot {
     executed: Vec<Digest>,
     state: Digest,
     windows: BTreeMap<ClientId, RequestWindow>,
     requests: Vec<(ClientId, Timestamp)>,
 }
 
-enum Happening {
+enum Scheduled {
     Message { from: u32, to: u32, message: Box<Message> },
     Durable { node: u32, incarnation: u32, rest: Unpersisted },
     Execute { node: u32 },
 }
 
-/// A journal, and where its base begins that is not adopted yet.
+/// An in-memory journal: a node's records and its pending compaction point.
 struct Disk<'a>(&'a mut Vec<Record>, &'a mut Option<usize>);
 
 impl Persist for Disk<'_> {
     type Error = std::convert::Infallible;
 
     fn append(&mut self, records: &[Record]) -> Result<usize, Self::Error> {
-        // What is written must read back the same.
+        // Round-trip each record through the codec, as a real journal would.
         self.0.extend(records.iter().map(|record| codec::decode::<Record>(&codec::encode(record)).unwrap()));
         Ok(records.len())
     }
@@ -105,8 +106,8 @@ impl Persist for Disk<'_> {
     }
 }
 
-/// A snapshot of the state at this number is written.
-pub fn save(replica: &mut Replica, now: Now, sequence: SequenceNumber) {
+/// Reports to the replica that a snapshot at `sequence` was started and is now durable.
+pub fn save_snapshot(replica: &mut Replica, now: Now, sequence: SequenceNumber) {
     replica.handle_snapshot_started(now, sequence);
     replica.handle_snapshot(now, sequence);
 }
@@ -134,7 +135,7 @@ pub fn genesis(n: u64, parameters: Parameters) -> Arc<Genesis> {
     Arc::new(genesis)
 }
 
-impl Chain {
+impl ChainExecutor {
     fn new(genesis: &Genesis) -> Self {
         let windows = genesis
             .clients
@@ -153,7 +154,7 @@ impl Chain {
     }
 
     fn execute(&mut self, ordered: &Ordered, interval: u64) -> Option<Digest> {
-        assert_eq!(ordered.sequence.0, self.executed.len() as u64 + 1, "r07: execution has no gaps and no repetitions");
+        assert_eq!(ordered.sequence.0, self.executed.len() as u64 + 1, "execution must have no gaps or repetitions");
         let digest = ordered.body.as_ref().map_or(NULL_DIGEST, |batch| batch.digest());
         self.executed.push(digest);
         self.state = Digest::of("chain", &[self.state.as_bytes(), digest.as_bytes()]);
@@ -164,7 +165,7 @@ impl Chain {
         if !ordered.sequence.0.is_multiple_of(interval) {
             return None;
         }
-        let saved = Saved {
+        let saved = ChainSnapshot {
             executed: self.executed.clone(),
             state: self.state,
             windows: self.windows.clone(),
@@ -194,24 +195,24 @@ impl Cluster {
             queue: BTreeMap::new(),
             serial: 0,
             cut: BTreeSet::new(),
-            lie: Box::new(|_, _, message| vec![message]),
+            filter: Box::new(|_, _, message| vec![message]),
             delay: Box::new(|_, _, _| MS),
             events: vec![],
             transfers: Vec::new(),
             rejections: vec![],
             sent: vec![],
             next_timestamp: 1,
-            asked: vec![],
+            requests: vec![],
             config,
             genesis,
         };
         for id in 0..n {
             let replica = Replica::new(cluster.config.clone(), cluster.signer(id), cluster.clock(0));
-            let executor = Chain::new(&cluster.genesis);
+            let executor = ChainExecutor::new(&cluster.genesis);
             cluster.nodes.push(Node {
                 replica: Some(replica),
                 journal: vec![],
-                base: None,
+                compaction_point: None,
                 executor,
                 incarnation: 0,
                 wall_offset: 0,
@@ -233,7 +234,7 @@ impl Cluster {
         Now { monotonic: self.now, wall: self.wall().saturating_add_signed(offset) }
     }
 
-    /// The time of day, in microseconds since 1970.
+    /// The wall clock, in microseconds since 1970.
     pub fn wall(&self) -> u64 {
         WALL_AT_START + u64::try_from(self.now.as_micros()).unwrap()
     }
@@ -246,12 +247,12 @@ impl Cluster {
         (0..self.nodes.len()).filter(|id| self.nodes[*id].replica.is_some()).map(|id| u32::try_from(id).unwrap()).collect()
     }
 
-    /// The views of those that are up.
+    /// The views of the running replicas.
     pub fn views(&self) -> Vec<u64> {
         self.alive().into_iter().map(|id| self.replica(id).view().0).collect()
     }
 
-    /// Hands something to a replica and carries out what it wants.
+    /// Calls `act` on a replica and carries out the resulting effects. Returns `None` if the replica is down.
     pub fn with_replica<R>(&mut self, id: u32, act: impl FnOnce(&mut Replica, Now) -> R) -> Option<R> {
         let now = self.clock(self.nodes[id as usize].wall_offset);
         let result = act(self.nodes[id as usize].replica.as_mut()?, now);
@@ -269,13 +270,13 @@ impl Cluster {
             let (at_once, rest) = effects.split();
             if !rest.is_empty() {
                 let Node { incarnation, sync, .. } = self.nodes[id as usize];
-                self.enqueue(sync, Happening::Durable { node: id, incarnation, rest });
+                self.enqueue(sync, Scheduled::Durable { node: id, incarnation, rest });
             }
             for action in at_once {
                 self.act(id, action);
             }
         }
-        self.agree();
+        self.assert_agreement();
     }
 
     fn act(&mut self, id: u32, action: Action) {
@@ -290,7 +291,7 @@ impl Cluster {
             Action::Send(to, message) => self.send(id, to.0, message),
             Action::Execute(ordered) => {
                 self.nodes[id as usize].executor.waiting.push(ordered);
-                self.enqueue(Duration::ZERO, Happening::Execute { node: id });
+                self.enqueue(Duration::ZERO, Scheduled::Execute { node: id });
             }
             Action::TransferState(certificate) => {
                 self.transfers.push((id, (*certificate).clone()));
@@ -316,12 +317,12 @@ impl Cluster {
         }
     }
 
-    /// State transfer as a copy from whoever has the certified state.
+    /// Performs a state transfer by copying the certified state from any node that has it.
     pub fn transfer(&mut self, id: u32, certificate: &StableCertificate) {
         let saved = self.nodes.iter().find_map(|node| {
             node.executor.saved.get(&certificate.sequence.0).filter(|saved| saved.state == certificate.digest).cloned()
         });
-        let Some(Saved { executed, state, windows, requests }) = saved else { return };
+        let Some(ChainSnapshot { executed, state, windows, requests }) = saved else { return };
         let executor = &mut self.nodes[id as usize].executor;
         executor.executed = executed;
         executor.state = state;
@@ -335,30 +336,30 @@ impl Cluster {
         if self.cut.contains(&(from, to)) {
             return;
         }
-        for message in (self.lie)(from, to, message) {
+        for message in (self.filter)(from, to, message) {
             self.sent.push((from, to, message.clone()));
-            self.enqueue((self.delay)(from, to, &message), Happening::Message { from, to, message: Box::new(message) });
+            self.enqueue((self.delay)(from, to, &message), Scheduled::Message { from, to, message: Box::new(message) });
         }
     }
 
-    /// Puts a message on the wire as if `from` had sent it.
+    /// Delivers a message from `from` after 1 ms, bypassing the filter and cut links.
     pub fn inject(&mut self, from: u32, to: u32, message: Message) {
-        self.enqueue(MS, Happening::Message { from, to, message: Box::new(message) });
+        self.enqueue(MS, Scheduled::Message { from, to, message: Box::new(message) });
     }
 
-    fn enqueue(&mut self, delay: Duration, happening: Happening) {
+    fn enqueue(&mut self, delay: Duration, scheduled: Scheduled) {
         self.serial += 1;
-        self.queue.insert((self.now + delay, self.serial), happening);
+        self.queue.insert((self.now + delay, self.serial), scheduled);
     }
 
-    /// Runs for so many milliseconds.
+    /// Advances the clock by `milliseconds`, processing all events that fall due.
     pub fn run(&mut self, milliseconds: u64) {
         let end = self.now + Duration::from_millis(milliseconds);
         while self.step(end) {}
         self.now = end;
     }
 
-    /// Runs until the condition holds; fails after so many milliseconds.
+    /// Runs until the condition holds. Panics if that takes longer than `milliseconds`.
     pub fn run_until(&mut self, milliseconds: u64, condition: impl Fn(&Self) -> bool) {
         let end = self.now + Duration::from_millis(milliseconds);
         while !condition(self) {
@@ -396,9 +397,9 @@ impl Cluster {
         let Some(key) = arrival.filter(|(at, _)| *at <= end) else { return false };
         self.now = self.now.max(key.0);
         match self.queue.remove(&key).unwrap() {
-            Happening::Message { from, to, message } => self.deliver(from, to, *message),
-            Happening::Execute { node } => self.execute_waiting(node),
-            Happening::Durable { node, incarnation, rest } => self.make_durable(node, incarnation, rest),
+            Scheduled::Message { from, to, message } => self.deliver(from, to, *message),
+            Scheduled::Execute { node } => self.execute_waiting(node),
+            Scheduled::Durable { node, incarnation, rest } => self.make_durable(node, incarnation, rest),
         }
         true
     }
@@ -420,34 +421,34 @@ impl Cluster {
         if node.incarnation != incarnation || node.replica.is_none() {
             return;
         }
-        let Ok((actions, position)) = rest.persist(&mut Disk(&mut node.journal, &mut node.base));
+        let Ok((actions, position)) = rest.persist(&mut Disk(&mut node.journal, &mut node.compaction_point));
         for action in actions {
             self.act(id, action);
         }
         self.with_replica(id, |replica, now| replica.handle_durable(now, position));
     }
 
-    /// As before a stop: whether it may stop now.
+    /// Asks a replica to hand over leadership before a shutdown. Returns whether it may stop now.
     pub fn hand_over(&mut self, id: u32) -> bool {
         self.with_replica(id, |replica, now| replica.hand_over(now)).unwrap()
     }
 
-    /// kill -9: everything that is not durable is lost.
+    /// Kills a replica. Everything that is not durable is lost.
     pub fn crash(&mut self, id: u32) {
         let node = &mut self.nodes[id as usize];
         node.replica = None;
         node.incarnation += 1;
-        node.base = None;
-        node.executor = Chain::new(&self.genesis);
+        node.compaction_point = None;
+        node.executor = ChainExecutor::new(&self.genesis);
     }
 
-    /// Starts again from the journal.
+    /// Restarts a replica from its journal.
     pub fn restart(&mut self, id: u32) {
-        self.restart_from(id, Chain::new(&self.genesis));
+        self.restart_from(id, ChainExecutor::new(&self.genesis));
     }
 
-    /// Starts again from a snapshot and the journal.
-    pub fn restart_from(&mut self, id: u32, executor: Chain) {
+    /// Restarts a replica from its journal and a snapshot, for which `executor` stands in.
+    pub fn restart_from(&mut self, id: u32, executor: ChainExecutor) {
         let restored = (SequenceNumber(executor.executed.len() as u64), executor.windows.clone());
         let records = verify_records(&self.config.authenticator, self.nodes[id as usize].journal.clone()).unwrap();
         let now = self.clock(0);
@@ -458,7 +459,7 @@ impl Cluster {
         self.settle(id);
     }
 
-    /// Cuts a replica off, in both directions, or joins it again.
+    /// Cuts or restores all links of a replica, in both directions.
     pub fn isolate(&mut self, id: u32, cut: bool) {
         for other in (0..u32::try_from(self.nodes.len()).unwrap()).filter(|other| *other != id) {
             for link in [(id, other), (other, id)] {
@@ -471,6 +472,17 @@ impl Cluster {
         }
     }
 
+    /// Drops the messages for which `is_lost(from, to, message)` holds, and replaces any earlier filter.
+    pub fn drop_messages(&mut self, mut is_lost: impl FnMut(u32, u32, &Message) -> bool + 'static) {
+        self.filter = Box::new(move |from, to, message| if is_lost(from, to, &message) { vec![] } else { vec![message] });
+    }
+
+    /// Delivers all messages unchanged again.
+    pub fn clear_filter(&mut self) {
+        self.drop_messages(|_, _, _| false);
+    }
+
+    /// Creates a signed request with the next timestamp, without sending it.
     pub fn request(&mut self, client: u64, text: &str) -> Verified<Signed<Request>> {
         let timestamp = self.next_timestamp;
         self.next_timestamp += 1;
@@ -483,17 +495,25 @@ impl Cluster {
         let request = Request { client: ClientId(client_key.public()), timestamp, operations: Blobs::new(&[text]) };
         let signed = sign_request(request, self.config.authenticator.domain(), &client_key);
         let request = self.config.authenticator.verify_requests(vec![signed]).pop().unwrap().unwrap();
-        self.asked.push(request.clone());
+        self.requests.push(request.clone());
         request
     }
 
-    /// A client's request to one replica.
+    /// Sends a new request of client 0 to one replica.
     pub fn submit(&mut self, to: u32, text: &str) -> Result<(), RequestRefusal> {
         let request = self.request(0, text);
         self.with_replica(to, |replica, now| replica.handle_request(now, request)).unwrap()
     }
 
-    /// A client's request to all replicas, as after its timer expired.
+    /// Sends `count` requests to replica 0, 10 ms apart, so that each gets a batch of its own.
+    pub fn submit_batches(&mut self, count: usize) {
+        for number in 0..count {
+            self.submit(0, &number.to_string()).unwrap();
+            self.run(10);
+        }
+    }
+
+    /// Sends a new request of client 0 to all replicas, as a client does after a timeout.
     pub fn submit_to_all(&mut self, text: &str) {
         let request = self.request(0, text);
         for id in self.alive() {
@@ -502,24 +522,27 @@ impl Cluster {
     }
 
     /// The number of requests that a replica executed.
-    pub fn served(&self, id: u32) -> usize {
+    pub fn requests_executed(&self, id: u32) -> usize {
         self.nodes[id as usize].executor.requests.len()
     }
 
-    pub fn all_served(&self, count: usize) -> bool {
-        self.alive().into_iter().all(|id| self.served(id) >= count)
+    /// Whether every running replica has executed at least `count` requests.
+    pub fn all_executed(&self, count: usize) -> bool {
+        self.alive().into_iter().all(|id| self.requests_executed(id) >= count)
     }
 
-    pub fn told(&self, id: u32, wanted: impl Fn(&Event) -> bool) -> usize {
+    /// The number of matching events that a replica has reported.
+    pub fn count_events(&self, id: u32, wanted: impl Fn(&Event) -> bool) -> usize {
         self.events.iter().filter(|(from, event)| *from == id && wanted(event)).count()
     }
 
+    /// The accused replica and the kind of each piece of evidence that a replica holds.
     pub fn evidence(&self, id: u32) -> Vec<(u32, EvidenceKind)> {
         self.replica(id).evidence().iter().map(|evidence| (evidence.accused().0.0, evidence.kind())).collect()
     }
 
-    /// Of any two correct replicas, one has executed a prefix of what the other has.
-    fn agree(&self) {
+    /// Asserts that of any two replicas, one has executed a prefix of the other's batches.
+    fn assert_agreement(&self) {
         let longest = self.nodes.iter().max_by_key(|node| node.executor.executed.len()).unwrap();
         for node in &self.nodes {
             assert!(longest.executor.executed.starts_with(&node.executor.executed), "replicas executed different batches");

@@ -1,4 +1,4 @@
-//! What a replica signs, true or not: votes for number 1, certificates of them, and what view changes are made of.
+//! Builders for signed messages and certificates in any replica's name. Votes and certificates are for sequence number 1.
 
 use super::Cluster;
 use pbft_crypto::Digest;
@@ -26,7 +26,7 @@ pub fn header(cluster: &Cluster, view: u64, sequence: SequenceNumber, digest: Di
     cluster.signer(u64::from(replica.0)).sign(body).into_inner()
 }
 
-/// A proposal at number 1 by the primary of a view, of a batch of its own.
+/// A PRE-PREPARE for a new batch at sequence number 1, from the primary of `view`, and the batch's digest.
 pub fn proposal(cluster: &mut Cluster, view: u64, text: &str) -> (Digest, Message) {
     let batch = Batch::of_verified(7, vec![cluster.request(0, text)]);
     let header = header(cluster, view, ONE, batch.digest());
@@ -54,7 +54,7 @@ pub fn view_change(cluster: &Cluster, view: u64, prepared: Vec<PreparedCertifica
     cluster.signer(u64::from(replica)).sign(body).into_inner()
 }
 
-/// A new-view with these view-changes, and the O that follows from them.
+/// A valid NEW-VIEW: its pre-prepares (O) follow from these view changes.
 pub fn new_view(cluster: &Cluster, view: u64, view_changes: Vec<Signed<ViewChange>>) -> Signed<NewView> {
     let plan = NewViewPlan::of(view_changes.iter().map(|change| &**change)).unwrap();
     let pre_prepares: Vec<_> = plan.proposals().map(|(sequence, digest)| header(cluster, view, sequence, digest)).collect();
