@@ -1,0 +1,248 @@
+//! Records the clients' requests to the key-value store with their answers, and checks that this history is linearisable.
+
+use pbft_client::{Client, ClientError};
+use pbft_message::{Blob, ClientId, SequenceNumber, ServiceParameters, Timestamp};
+use pbft_services::kv::{KvResult, Model, Operation, StepResult};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// Timeout of a request's first attempt. Retries use the client's own timeout.
+const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A request and the answer that its client accepted.
+#[derive(Clone, Debug)]
+pub struct Answer {
+    /// The client that sent the request.
+    pub client: ClientId,
+    /// The request's timestamp.
+    pub timestamp: Timestamp,
+    /// The request's operations.
+    pub operations: Vec<Operation>,
+    /// The sequence number of the batch that contains the request.
+    pub sequence: SequenceNumber,
+    /// One encoded result per operation.
+    pub results: Vec<Blob>,
+    /// The time of the first attempt.
+    pub sent: Instant,
+    /// The time at which the answer was accepted.
+    pub accepted: Instant,
+}
+
+impl Answer {
+    /// The store's revision after the request, or `None` if its last operation failed.
+    pub fn revision(&self) -> Option<u64> {
+        revision(&KvResult::decode(self.results.last()?).ok()?)
+    }
+
+    fn decode(&self) -> Result<Vec<KvResult>, String> {
+        let results = self.results.iter().map(|bytes| KvResult::decode(bytes)).collect::<Result<_, _>>();
+        results.map_err(|error| format!("the answer to request {} cannot be decoded: {error}", self.timestamp))
+    }
+}
+
+/// The accepted answers of all clients. Clones share one history.
+#[derive(Clone, Debug, Default)]
+pub struct History(Arc<Mutex<Vec<Answer>>>);
+
+impl History {
+    /// The answers so far, in the order in which they were recorded.
+    pub fn answers(&self) -> Vec<Answer> {
+        self.lock().clone()
+    }
+
+    /// The number of answers so far.
+    pub fn count(&self) -> usize {
+        self.lock().len()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Answer>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sends a request and records its answer.
+    ///
+    /// An unanswered request is retried once, and then again until `retry_for` has passed since the first attempt. If it may have
+    /// been executed, the retry reuses its timestamp, so it takes effect at most once.
+    pub async fn send(&self, client: &Client, operations: Vec<Operation>, retry_for: Duration) -> Result<Answer, ClientError> {
+        let encoded: Vec<Vec<u8>> = operations.iter().map(Operation::encode).collect();
+        let sent = Instant::now();
+        let mut outcome = client.request_with_timeout(encoded.clone(), FIRST_ATTEMPT_TIMEOUT).await;
+        loop {
+            outcome = match outcome {
+                Err(ClientError::OutcomeUnknown { timestamp } | ClientError::NoQuorum { timestamp: Some(timestamp), .. }) => {
+                    client.retry(timestamp, encoded.clone()).await
+                }
+                Err(ClientError::NotSent | ClientError::NoQuorum { timestamp: None, .. }) => client.request(encoded.clone()).await,
+                _ => break,
+            };
+            if sent.elapsed() >= retry_for {
+                break;
+            }
+        }
+        let (timestamp, sequence, results) = outcome.map(|reply| (reply.timestamp, reply.sequence, reply.results))?;
+        let answer = Answer { client: client.id(), timestamp, operations, sequence, results, sent, accepted: Instant::now() };
+        self.lock().push(answer.clone());
+        Ok(answer)
+    }
+
+    /// Checks that no operation failed, and that a single store, starting empty, gives the same answers when it runs the requests
+    /// in an order that respects both sequence numbers and real time. Returns the number of answers.
+    ///
+    /// Answers do not state their position within a batch, but it can be derived: every write creates a new revision, and reads
+    /// at one revision commute. So the reference model replays the requests sorted by sequence number, then by revision, with the
+    /// write before the reads. A wrong answer, a lost write or a write that no client sent changes some result or revision. To
+    /// cover the final state too, end the history with a read of all keys.
+    pub fn check(&self, parameters: &ServiceParameters) -> Result<usize, String> {
+        let mut replay = Vec::new();
+        for answer in self.answers() {
+            let results = answer.decode()?;
+            let last = answer.revision().filter(|_| results.iter().all(|result| revision(result).is_some()));
+            let last = last.ok_or_else(|| format!("request {} was answered without a revision: {results:?}", answer.timestamp))?;
+            let read_only = !results.iter().any(is_write);
+            replay.push(((answer.sequence, last, read_only), answer, results));
+        }
+        replay.sort_by_key(|(position, ..)| *position);
+        let mut model = Model::new(parameters);
+        for (_, answer, results) in &replay {
+            let expected: Vec<KvResult> = answer.operations.iter().map(|operation| model.apply(operation)).collect();
+            if expected != *results {
+                return Err(format!(
+                    "request {} at sequence number {}: {:?} was answered with {results:?}, but the model gives {expected:?}",
+                    answer.timestamp, answer.sequence, answer.operations
+                ));
+            }
+        }
+        check_real_time_order(replay.iter().map(|(_, answer, _)| answer))?;
+        Ok(replay.len())
+    }
+}
+
+/// Checks that a request sent after another was answered is also executed after it. `answers` are in execution order.
+fn check_real_time_order<'a>(answers: impl DoubleEndedIterator<Item = &'a Answer>) -> Result<(), String> {
+    // Among the requests executed after `answer`, the one that was answered first.
+    let mut first_accepted: Option<&Answer> = None;
+    for answer in answers.rev() {
+        if let Some(early) = first_accepted
+            && early.accepted < answer.sent
+        {
+            return Err(format!(
+                "request {} was sent after request {} was answered, but was executed before it (sequence numbers {} and {})",
+                answer.timestamp, early.timestamp, answer.sequence, early.sequence
+            ));
+        }
+        if first_accepted.is_none_or(|early| answer.accepted < early.accepted) {
+            first_accepted = Some(answer);
+        }
+    }
+    Ok(())
+}
+
+/// The store's revision after an operation, or `None` if the operation failed.
+fn revision(result: &KvResult) -> Option<u64> {
+    match result {
+        KvResult::Step(
+            StepResult::Put { revision, .. }
+            | StepResult::Get { revision, .. }
+            | StepResult::Delete { revision, .. }
+            | StepResult::Range { revision, .. },
+        )
+        | KvResult::CompareAndSwap { revision, .. }
+        | KvResult::Transaction { revision, .. } => Some(*revision),
+        KvResult::Error(_) => None,
+    }
+}
+
+fn is_write(result: &KvResult) -> bool {
+    match result {
+        KvResult::Step(step) => step_is_write(step),
+        KvResult::CompareAndSwap { swapped, .. } => *swapped,
+        KvResult::Transaction { results, .. } => results.iter().any(step_is_write),
+        KvResult::Error(_) => false,
+    }
+}
+
+fn step_is_write(result: &StepResult) -> bool {
+    match result {
+        StepResult::Put { .. } => true,
+        StepResult::Delete { deleted, .. } => *deleted > 0,
+        StepResult::Get { .. } | StepResult::Range { .. } => false,
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::arithmetic_side_effects)]
+mod tests {
+    use super::*;
+    use pbft_crypto::SecretKey;
+
+    /// A correct history of 300 requests, three per batch, recorded in reverse order of execution.
+    fn correct_history() -> Vec<Answer> {
+        let mut model = Model::new(&ServiceParameters::default());
+        let start = Instant::now();
+        let answer = |number: u64| {
+            let key = format!("key {}", number % 7);
+            let operations = match number % 5 {
+                0 => vec![Operation::put(key.as_str(), "value"), Operation::get(key)],
+                1 | 2 => vec![Operation::get(key)],
+                _ => vec![Operation::delete(key)],
+            };
+            let results = operations.iter().map(|operation| model.apply(operation).encode().into()).collect();
+            Answer {
+                client: ClientId(SecretKey::from_seed(&[(number % 4) as u8; 32]).public()),
+                timestamp: Timestamp(number),
+                operations,
+                sequence: SequenceNumber(number / 3 + 1),
+                results,
+                sent: start + Duration::from_millis(number / 3),
+                accepted: start + Duration::from_millis(number / 3 + 1),
+            }
+        };
+        let mut answers: Vec<Answer> = (0..300).map(answer).collect();
+        answers.reverse();
+        answers
+    }
+
+    fn check(answers: Vec<Answer>) -> Result<usize, String> {
+        History(Arc::new(Mutex::new(answers))).check(&ServiceParameters::default())
+    }
+
+    #[test]
+    fn a_correct_history_passes_in_any_recording_order() {
+        assert_eq!(check(correct_history()), Ok(300));
+    }
+
+    #[test]
+    fn an_altered_answer_is_detected() {
+        for number in (0..300).step_by(17) {
+            let mut answers = correct_history();
+            let operation = Operation::get("never written");
+            let mut model = Model::new(&ServiceParameters::default());
+            answers[number].results[0] = model.apply(&operation).encode().into();
+            assert!(check(answers).is_err(), "{number}");
+        }
+    }
+
+    #[test]
+    fn a_write_that_no_client_sent_is_detected() {
+        let mut answers = correct_history();
+        let first_write = answers.iter().rposition(|answer| answer.decode().unwrap().iter().any(is_write)).unwrap();
+        answers.remove(first_write); // executed, but missing from the history
+        assert!(check(answers).is_err());
+    }
+
+    #[test]
+    fn a_violation_of_real_time_order_is_detected() {
+        let mut answers = correct_history();
+        let late = answers.iter_mut().find(|answer| answer.timestamp == Timestamp(0)).unwrap();
+        late.sent += Duration::from_secs(1);
+        late.accepted += Duration::from_secs(1);
+        assert!(check(answers).unwrap_err().contains("sent after"));
+    }
+
+    #[test]
+    fn sequence_numbers_that_contradict_the_revisions_are_detected() {
+        let mut answers = correct_history();
+        answers.last_mut().unwrap().sequence = SequenceNumber(50);
+        assert!(check(answers).unwrap_err().contains("the model gives"));
+    }
+}
