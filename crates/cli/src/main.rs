@@ -1,4 +1,4 @@
-//! `pbft`: the toolbox. Makes networks, runs replicas, honest and lying, and speaks to clusters.
+//! The `pbft` command-line tool: creates networks, runs honest and Byzantine replicas, and acts as a client of a cluster.
 
 mod bench;
 mod client_home;
@@ -12,14 +12,17 @@ mod testnet;
 mod usage;
 
 use clap::{Parser, Subcommand};
-use commands::*;
-use tikv_jemallocator::Jemalloc;
+use commands::{
+    audit, devnet, doctor, drain, evidence, genesis, journal, keygen, kv, manual, replica, request, sim, snapshot, status,
+    testnet_command, top, version,
+};
 
-// Faster than that of glibc, and holds less (docs/performance.md).
+// jemalloc is faster than glibc's allocator and retains less memory (docs/performance.md).
+#[cfg(target_os = "linux")]
 #[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Make, run and use Byzantine fault-tolerant clusters.
+/// Create, run and use Byzantine fault-tolerant clusters.
 #[derive(Parser)]
 #[command(name = "pbft", version)]
 struct Arguments {

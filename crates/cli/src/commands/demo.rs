@@ -1,16 +1,16 @@
-//! `pbft demo`: the story of a dead and a lying primary.
+//! `pbft demo`: runs the demo in a temporary directory and prints the results of its checks.
 
 use crate::cluster::run_until_signal;
-use crate::demo::{Check, Report, Story, play};
+use crate::demo::{Check, Narrator, Report, run_acts};
 use crate::failure::Failure;
 use crate::output::{FormatOption, by_ok, print_table, print_text};
 use pbft_node::ExitCode;
 
-/// See a cluster survive a dead and a lying primary, in a minute and with nothing prepared.
+/// Watch a cluster survive a crashed and a lying primary. Takes under a minute and needs no setup.
 ///
-/// With -o json the story goes to standard error.
+/// With -o json, progress messages go to standard error.
 #[derive(clap::Args)]
-#[command(after_help = "Examples:\n  pbft demo\n  pbft demo -o json\n\nExits 0 only if every check held.")]
+#[command(after_help = "Examples:\n  pbft demo\n  pbft demo -o json\n\nExits 0 only if every check passed.")]
 pub struct Demo {
     #[command(flatten)]
     format: FormatOption,
@@ -18,22 +18,23 @@ pub struct Demo {
 
 impl Demo {
     pub fn run(self) -> ExitCode {
-        let story = Story::new(self.format.format);
-        self.format.format.end(played(&story), show)
+        let narrator = Narrator::new(self.format.format);
+        self.format.format.end(run_demo(&narrator), show)
     }
 }
 
-fn played(story: &Story) -> Result<(Report, ExitCode), Failure> {
+/// Runs the demo. If it fails, the replicas' homes are kept for inspection.
+fn run_demo(narrator: &Narrator) -> Result<(Report, ExitCode), Failure> {
     let home = tempfile::Builder::new().prefix("pbft-demo-").tempdir().map_err(Failure::io)?;
     let network = home.path().join("network");
-    let result = run_until_signal(play(&network, story));
-    story.end();
+    let result = run_until_signal(run_acts(&network, narrator));
+    narrator.finish();
     let keep = match &result {
         Ok(report) => !report.ok,
         Err(failure) => failure.exit != ExitCode::Interrupted,
     };
     if keep {
-        story.tell(&format!("\nThe homes and logs of the replicas are kept in {}", home.keep().display()));
+        narrator.print(&format!("\nThe homes and logs of the replicas are kept in {}", home.keep().display()));
     }
     result.map(|report| by_ok(report.ok, report))
 }
@@ -44,9 +45,9 @@ fn show(report: &Report) {
         [check.name.to_owned(), if check.ok { "yes" } else { "NO" }.to_owned(), time]
     };
     print_text("");
-    print_table(&["check", "held", "time"], report.checks.iter().map(row));
+    print_table(&["check", "passed", "time"], report.checks.iter().map(row));
     for check in report.checks.iter().filter(|check| !check.ok) {
         print_text(&format!("{}: {}", check.name, check.detail));
     }
-    print_text(if report.ok { "Every check held." } else { "Not every check held." });
+    print_text(if report.ok { "All checks passed." } else { "Some checks failed." });
 }

@@ -1,7 +1,9 @@
+//! Collects the results of the demo's checks into its report.
+
 use serde::Serialize;
 use std::time::Duration;
 
-/// What the demo checks, in the order of its acts. The names are fixed: programs rely on them.
+/// The names of all checks, in the order of the acts. Programs rely on these names.
 pub const NAMES: [&str; 11] = [
     "normal",
     "primary_killed",
@@ -16,26 +18,26 @@ pub const NAMES: [&str; 11] = [
     "answers_match_model",
 ];
 
-/// One thing that was measured, and whether it is as it must be.
+/// The result of one check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Check {
-    /// Its name.
+    /// One of [`NAMES`].
     pub name: &'static str,
-    /// Whether it held.
+    /// Whether the check passed.
     pub ok: bool,
-    /// What was measured.
+    /// A description of the observed result.
     pub detail: String,
-    /// The time that it is about, in milliseconds.
+    /// The duration that the check measured, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value_ms: Option<u64>,
 }
 
-/// What the demo found.
+/// The result of the demo.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Report {
-    /// Whether every check held.
+    /// Whether every check passed.
     pub ok: bool,
-    /// All checks, also those that were not reached.
+    /// All checks, including those that were not reached.
     pub checks: Vec<Check>,
 }
 
@@ -44,9 +46,9 @@ pub struct Report {
 pub struct Checks(Vec<Check>);
 
 impl Checks {
-    /// Notes a check: held with a detail, or not with what was found instead.
-    pub fn note(&mut self, name: &'static str, found: Result<String, String>, time: Option<Duration>) {
-        let (ok, detail) = match found {
+    /// Records a check. `outcome` is `Ok` if it passed, and holds the detail text in either case.
+    pub fn record(&mut self, name: &'static str, outcome: Result<String, String>, time: Option<Duration>) {
+        let (ok, detail) = match outcome {
             Ok(detail) => (true, detail),
             Err(detail) => (false, detail),
         };
@@ -54,17 +56,12 @@ impl Checks {
         self.0.push(Check { name, ok, detail, value_ms });
     }
 
-    /// Whether the last check held, and what was found.
-    pub fn last(&self) -> Option<&Check> {
-        self.0.last()
-    }
-
-    /// All checks by their fixed names. One that was not made did not hold, for the reason given.
+    /// Builds the report. Checks that were never recorded count as failed, with `interruption` as the reason.
     pub fn report(&self, interruption: Option<&str>) -> Report {
-        let reason = interruption.unwrap_or("the check was not made");
+        let reason = interruption.unwrap_or("the check did not run");
         let missing = |name| Check { name, ok: false, detail: format!("not reached: {reason}"), value_ms: None };
-        let found = |name| self.0.iter().find(|check| check.name == name).cloned();
-        let checks: Vec<Check> = NAMES.into_iter().map(|name| found(name).unwrap_or_else(|| missing(name))).collect();
+        let recorded = |name| self.0.iter().find(|check| check.name == name).cloned();
+        let checks: Vec<Check> = NAMES.into_iter().map(|name| recorded(name).unwrap_or_else(|| missing(name))).collect();
         Report { ok: interruption.is_none() && checks.iter().all(|check| check.ok), checks }
     }
 }
@@ -74,22 +71,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_check_that_was_not_made_did_not_hold() {
+    fn a_check_that_did_not_run_counts_as_failed() {
         let mut checks = Checks::default();
-        NAMES.into_iter().skip(1).for_each(|name| checks.note(name, Ok("fine".to_owned()), None));
+        NAMES.into_iter().skip(1).for_each(|name| checks.record(name, Ok("fine".to_owned()), None));
         let report = checks.report(None);
         assert!(!report.ok);
         assert_eq!(report.checks.iter().map(|check| check.name).collect::<Vec<_>>(), NAMES);
         assert!(!report.checks[0].ok);
-        checks.note("normal", Ok("fine".to_owned()), Some(Duration::from_millis(7)));
+        checks.record("normal", Ok("fine".to_owned()), Some(Duration::from_millis(7)));
         assert!(checks.report(None).ok);
         assert!(!checks.report(Some("interrupted")).ok);
     }
 
     #[test]
-    fn one_that_did_not_hold_spoils_the_whole() {
+    fn one_failed_check_fails_the_report() {
         let mut checks = Checks::default();
-        NAMES.into_iter().for_each(|name| checks.note(name, Ok("fine".to_owned()), None));
+        NAMES.into_iter().for_each(|name| checks.record(name, Ok("fine".to_owned()), None));
         checks.0[10] = Check { name: NAMES[10], ok: false, detail: "a mismatch".to_owned(), value_ms: None };
         assert!(!checks.report(None).ok);
     }

@@ -1,129 +1,103 @@
-use super::history::{Answer, History};
+//! The demo's clients and the background load that they generate.
+
 use super::operations;
 use crate::failure::Failure;
-use pbft_client::{Accepted, Client, ClientError};
-use pbft_message::Timestamp;
+use pbft_client::{Client, ClientError};
+use pbft_localnet::{Answer, History};
 use pbft_node::ExitCode;
-use pbft_services::kv::{KvResult, Operation};
+use pbft_services::kv::Operation;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// How long a request may stay without an answer before the demo gives up.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// The demo gives up on a request that is still unanswered after this time.
+const RETRY_FOR: Duration = Duration::from_secs(30);
 
-/// One of the demo's clients. Whatever it has answered goes into the history. Clones are the same client.
+/// A client that records its answers in the shared history. Clones are the same client.
 #[derive(Clone)]
 pub struct Writer {
-    /// The client.
     pub client: Client,
     number: u64,
-    asked: Arc<AtomicU64>,
+    next_request: Arc<AtomicU64>,
     history: History,
 }
 
 impl Writer {
     pub fn new(client: Client, number: u64, history: History) -> Self {
-        Self { client, number, asked: Arc::default(), history }
+        Self { client, number, next_request: Arc::default(), history }
     }
 
-    /// Sends a request until it is answered: a request whose outcome is unknown is sent again with its timestamp.
+    /// Sends a request, and retries until it is answered.
     pub async fn send(&self, operations: Vec<Operation>) -> Result<Answer, Failure> {
-        let asked = Instant::now();
-        let bytes: Vec<Vec<u8>> = operations.iter().map(Operation::encode).collect();
-        let accepted = self.accepted(&bytes, asked).await?;
-        let (timestamp, sequence, results) = (accepted.timestamp, accepted.sequence, accepted.results);
-        let answer = Answer { client: self.client.id(), timestamp, operations, sequence, results, asked, accepted: Instant::now() };
-        self.history.push(answer.clone());
-        Ok(answer)
+        self.history.send(&self.client, operations, RETRY_FOR).await.map_err(|error| match error {
+            ClientError::OutcomeUnknown { .. } | ClientError::NoQuorum { .. } | ClientError::NotSent => {
+                Failure::new(ExitCode::Unknown, "Unknown", format!("a request was not answered: {error}"))
+            }
+            _ => Failure::new(ExitCode::Refused, "Refused", format!("a request was refused: {error}")),
+        })
     }
 
-    /// Sends this client's next request of the mix.
+    /// Sends this client's next request of the demo's workload.
     pub async fn send_next(&self) -> Result<Answer, Failure> {
-        let number = self.asked.fetch_add(1, Ordering::Relaxed);
+        let number = self.next_request.fetch_add(1, Ordering::Relaxed);
         self.send(operations::request(self.number, number)).await
     }
 
-    /// The store's revision, read like any other answer.
+    /// Reads the store's current revision.
     pub async fn revision(&self) -> Result<u64, Failure> {
         let answer = self.send(vec![Operation::get("no such key")]).await?;
-        let result = answer.results.first().and_then(|bytes| KvResult::decode(bytes).ok());
-        let revision = result.as_ref().and_then(super::history::revision);
-        revision.ok_or_else(|| Failure::new(ExitCode::No, "Answer", "a read was answered without a revision"))
-    }
-
-    async fn accepted(&self, operations: &[Vec<u8>], asked: Instant) -> Result<Accepted, Failure> {
-        let mut unknown: Option<Timestamp> = None;
-        loop {
-            let sent = match unknown {
-                None => self.client.request(operations.to_vec()).await,
-                Some(timestamp) => self.client.retry(timestamp, operations.to_vec()).await,
-            };
-            let error = match sent {
-                Ok(accepted) => return Ok(accepted),
-                Err(error) => error,
-            };
-            match &error {
-                ClientError::OutcomeUnknown { timestamp } => unknown = Some(*timestamp),
-                ClientError::NoQuorum { timestamp, .. } => unknown = *timestamp,
-                ClientError::NotSent => {}
-                _ => return Err(Failure::new(ExitCode::Refused, "Refused", format!("a request was refused: {error}"))),
-            }
-            if asked.elapsed() >= PATIENCE {
-                return Err(Failure::new(ExitCode::Unknown, "Unknown", format!("a request was not answered: {error}")));
-            }
-        }
+        answer.revision().ok_or_else(|| Failure::new(ExitCode::No, "Answer", "a read was answered without a revision"))
     }
 }
 
-/// Clients at work in the background. Dropping it ends the work where it stands.
+/// Background tasks that send requests. Dropping it aborts them.
 pub struct Load {
-    lanes: JoinSet<Result<(), Failure>>,
+    tasks: JoinSet<Result<(), Failure>>,
     stop: CancellationToken,
 }
 
 impl Load {
-    /// Each client sends `count` requests, as fast as they are answered, with `lanes` of them in flight.
-    pub fn burst(writers: &[Writer], lanes: usize, count: u64) -> Self {
-        Self::start(writers, lanes, count, Duration::ZERO)
+    /// Each client sends `count` requests without pausing, with `in_flight` of them outstanding at a time.
+    pub fn burst(writers: &[Writer], in_flight: usize, count: u64) -> Self {
+        Self::start(writers, in_flight, count, Duration::ZERO)
     }
 
-    /// Each client sends requests until it is stopped, with two in flight and a pause after each.
+    /// Each client sends requests until it is stopped, with two in flight and a short pause after each.
     pub fn steady(writers: &[Writer]) -> Self {
         Self::start(writers, 2, u64::MAX, Duration::from_millis(5))
     }
 
-    fn start(writers: &[Writer], lanes: usize, count: u64, pause: Duration) -> Self {
-        let mut load = Self { lanes: JoinSet::new(), stop: CancellationToken::new() };
+    fn start(writers: &[Writer], in_flight: usize, count: u64, pause: Duration) -> Self {
+        let mut load = Self { tasks: JoinSet::new(), stop: CancellationToken::new() };
         for writer in writers {
-            let left = Arc::new(AtomicU64::new(count));
-            for _ in 0..lanes {
-                load.lanes.spawn(lane(writer.clone(), left.clone(), load.stop.clone(), pause));
+            let remaining = Arc::new(AtomicU64::new(count));
+            for _ in 0..in_flight {
+                load.tasks.spawn(send_requests(writer.clone(), remaining.clone(), load.stop.clone(), pause));
             }
         }
         load
     }
 
-    /// Waits until all that was to be sent is answered.
+    /// Waits until all requests have been sent and answered.
     pub async fn finish(mut self) -> Result<(), Failure> {
-        while let Some(ended) = self.lanes.join_next().await {
+        while let Some(ended) = self.tasks.join_next().await {
             ended.map_err(Failure::io)??;
         }
         Ok(())
     }
 
-    /// Sends nothing more, and waits for the answers that are missing.
+    /// Stops sending, and waits for the outstanding answers.
     pub async fn stop(self) -> Result<(), Failure> {
         self.stop.cancel();
         self.finish().await
     }
 }
 
-async fn lane(writer: Writer, left: Arc<AtomicU64>, stop: CancellationToken, pause: Duration) -> Result<(), Failure> {
-    let take = |left: u64| left.checked_sub(1);
-    while !stop.is_cancelled() && left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
+async fn send_requests(writer: Writer, remaining: Arc<AtomicU64>, stop: CancellationToken, pause: Duration) -> Result<(), Failure> {
+    let take = |remaining: u64| remaining.checked_sub(1);
+    while !stop.is_cancelled() && remaining.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
         writer.send_next().await?;
         tokio::time::sleep(pause).await;
     }

@@ -1,53 +1,52 @@
-//! The acts of `pbft demo`: real processes, real QUIC, real journals. Every check measures; none is assumed.
+//! The five acts of `pbft demo`. They run against real replica processes, with QUIC and journals on disk.
 //!
 //! - `normal`: four honest replicas answer 1,000 signed requests.
-//! - `dead_primary`: the primary is killed, the view changes, it comes back.
+//! - `dead_primary`: the primary is killed, the view changes, and the replica restarts and catches up.
 //! - `lying_primary`: a primary equivocates, and is caught with evidence that anyone can verify.
-//! - `refusals`: forged, foreign, replayed and outdated requests have no effect.
-//! - `agreement`: equal state roots, and answers that a reference model gives too.
+//! - `refusals`: forged, unauthorised, replayed and outdated requests have no effect.
+//! - `agreement`: the state roots are equal, and all answers match a reference model.
 
 mod agreement;
 mod checks;
+mod context;
 mod dead_primary;
-mod history;
 mod load;
 mod lying_primary;
+mod narrator;
 mod normal;
 mod operations;
 mod refusals;
-mod stage;
-mod story;
 
 pub use checks::{Check, Report};
-pub use story::Story;
+pub use narrator::Narrator;
 
 use crate::failure::Failure;
-use stage::Stage;
+use context::Context;
 use std::path::Path;
 use std::time::Duration;
 
-/// The whole demo ends within a minute.
-const TIME: Duration = Duration::from_secs(55);
+/// The time limit for all acts together, so that the demo ends within a minute.
+const TIME_LIMIT: Duration = Duration::from_secs(55);
 
-/// Plays all acts in a network whose files are made below `home`. Fails only if the stage cannot be set up; whatever
-/// goes wrong later is a check that did not hold.
-pub async fn play(home: &Path, story: &Story) -> Result<Report, Failure> {
-    let mut stage = Stage::set_up(home, story.clone()).await?;
-    let ended = tokio::time::timeout(TIME, acts(&mut stage)).await;
+/// Runs all acts on a new network in `home`. Returns an error only if the cluster does not start; later problems are reported
+/// as failed checks.
+pub async fn run_acts(home: &Path, narrator: &Narrator) -> Result<Report, Failure> {
+    let mut context = Context::set_up(home, narrator.clone()).await?;
+    let ended = tokio::time::timeout(TIME_LIMIT, acts(&mut context)).await;
     let interruption = match ended {
         Ok(Ok(())) => None,
         Ok(Err(failure)) => Some(failure.message),
-        Err(_) => Some(format!("the demo was not over after {} s", TIME.as_secs())),
+        Err(_) => Some(format!("the demo did not finish within {} s", TIME_LIMIT.as_secs())),
     };
-    story.end();
-    stage.cluster.stop_all().await;
-    Ok(stage.checks.report(interruption.as_deref()))
+    narrator.finish();
+    context.cluster.stop_all().await;
+    Ok(context.checks.report(interruption.as_deref()))
 }
 
-async fn acts(stage: &mut Stage) -> Result<(), Failure> {
-    normal::act(stage).await?;
-    dead_primary::act(stage).await?;
-    lying_primary::act(stage).await?;
-    refusals::act(stage).await?;
-    agreement::act(stage).await
+async fn acts(context: &mut Context) -> Result<(), Failure> {
+    normal::act(context).await?;
+    dead_primary::act(context).await?;
+    lying_primary::act(context).await?;
+    refusals::act(context).await?;
+    agreement::act(context).await
 }

@@ -1,11 +1,11 @@
-//! What the demo's clients ask: a fixed mix of everything that the store can do.
+//! The demo's workload: a deterministic mix of all key-value operations.
 
 use pbft_crypto::Digest;
 use pbft_services::kv::{Compare, Expected, Operation, RangeEnd, Relation, Step, Target};
 
-/// The n-th request of a client: one to three operations. The same numbers give the same request.
+/// Request `number` of a client, with one or three operations. Equal arguments give equal requests.
 ///
-/// Half of the keys are the client's own, half are shared by all, so that clients get in each other's way.
+/// Half of the keys are private to the client. The other half are shared, so that clients conflict with each other.
 pub fn request(client: u64, number: u64) -> Vec<Operation> {
     let count = if number.is_multiple_of(10) { 3 } else { 1 };
     (0..count).map(|part| operation(client, number, part)).collect()
@@ -27,7 +27,7 @@ fn operation(client: u64, number: u64, part: u64) -> Operation {
     }
 }
 
-/// If the key exists: overwrite it and read the other; else create it and delete the other.
+/// If `one` exists, overwrites it and reads `other`. Otherwise creates it and deletes `other`.
 fn transaction(one: &str, other: &str, value: &str) -> Operation {
     let compare = vec![Compare::new(one, Relation::Greater, Target::Version(0))];
     let success = vec![Step::put(one, value), Step::get(other)];

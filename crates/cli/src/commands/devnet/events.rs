@@ -1,63 +1,64 @@
-//! What the devnet tells, as values: one line of JSON an event.
+//! The events of `pbft devnet`. With `-o json`, each is printed as one line.
 
-use crate::cluster::{Cluster, Standing};
+use crate::cluster::Cluster;
+use pbft_localnet::ClusterStatus;
 use pbft_message::{ReplicaId, ReplicaReport};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-/// An event.
+/// A devnet event.
 #[derive(Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum Event {
-    /// The first: all replicas answer.
+    /// All replicas respond. This is always the first event.
     Ready {
-        /// The folder of all homes.
+        /// The directory that contains all homes.
         home: PathBuf,
         /// The clients' homes.
         clients: Vec<PathBuf>,
         /// The replicas.
-        replicas: Vec<Started>,
+        replicas: Vec<StartedReplica>,
     },
-    /// A replica's process ended without our doing.
+    /// A replica's process exited unexpectedly.
     ReplicaExited {
         /// The replica.
         replica: ReplicaId,
-        /// How, and its last words.
+        /// The exit status and the last log line.
         reason: String,
     },
-    /// Where the replicas stand, every second.
+    /// The replicas' status, once a second.
     Status {
-        /// All of them.
-        replicas: Vec<Line>,
+        /// One entry per replica.
+        replicas: Vec<ReplicaStatus>,
     },
 }
 
-/// A replica that was started.
+/// A replica's entry in the `ready` event.
 #[derive(Serialize)]
-pub struct Started {
+pub struct StartedReplica {
     replica: ReplicaId,
     pid: Option<u32>,
     address: String,
     home: PathBuf,
 }
 
-/// Where one replica stands. What a replica that does not answer would have said is missing.
+/// A replica's entry in the `status` event.
 #[derive(Clone, Debug, Serialize)]
-pub struct Line {
+pub struct ReplicaStatus {
     /// The replica.
     pub replica: ReplicaId,
-    /// Whether it answers.
+    /// Whether the replica responded.
     pub reachable: bool,
-    /// What it says.
+    /// The replica's report, if it responded.
     #[serde(flatten)]
-    pub stands: Option<Stands>,
+    pub state: Option<ReplicaState>,
 }
 
-/// What a replica says of itself.
+/// The displayed part of a replica's report.
 #[derive(Clone, Debug, Serialize)]
-pub struct Stands {
+pub struct ReplicaState {
     pub pid: u32,
     pub role: &'static str,
     pub view: u64,
@@ -68,12 +69,12 @@ pub struct Stands {
     pub requests_per_second: u64,
 }
 
-/// How many requests each process had executed, and when that was.
+/// Computes request rates. Stores each replica's last sample: process ID, executed requests and time.
 #[derive(Default)]
 pub struct Rates(BTreeMap<ReplicaId, (u32, u64, Instant)>);
 
 impl Rates {
-    /// Requests a second since the last report of the same process.
+    /// Requests per second since the same process last reported; 0 for its first report.
     fn rate(&mut self, report: &ReplicaReport) -> u64 {
         let now = Instant::now();
         match self.0.insert(report.replica, (report.pid, report.requests_executed, now)) {
@@ -87,9 +88,9 @@ impl Rates {
 }
 
 impl Event {
-    /// The first event.
+    /// Builds the `ready` event.
     pub fn ready(cluster: &Cluster) -> Self {
-        let started = |replica| Started {
+        let started = |replica| StartedReplica {
             replica,
             pid: cluster.pid(replica),
             address: cluster.addresses.get(replica.0 as usize).map(ToString::to_string).unwrap_or_default(),
@@ -103,10 +104,10 @@ impl Event {
     }
 }
 
-/// Where all replicas stand.
-pub fn status(cluster: &Cluster, standing: &Standing, rates: &mut Rates) -> Vec<Line> {
+/// Builds the entries of a `status` event.
+pub fn status(cluster: &Cluster, status: &ClusterStatus, rates: &mut Rates) -> Vec<ReplicaStatus> {
     let genesis = &cluster.network.genesis;
-    let mut stands = |report: &ReplicaReport| Stands {
+    let mut state = |report: &ReplicaReport| ReplicaState {
         pid: report.pid,
         role: if genesis.primary(report.view) == report.replica { "primary" } else { "backup" },
         view: report.view.0,
@@ -117,13 +118,13 @@ pub fn status(cluster: &Cluster, standing: &Standing, rates: &mut Rates) -> Vec<
         requests_per_second: rates.rate(report),
     };
     let line = |replica| {
-        let stands = standing.of(replica).map(&mut stands);
-        Line { replica, reachable: stands.is_some(), stands }
+        let state = status.reports.get(&replica).map(&mut state);
+        ReplicaStatus { replica, reachable: state.is_some(), state }
     };
     cluster.replicas().map(line).collect()
 }
 
-/// Commands that can be pasted into a shell.
+/// Example client commands, ready to paste into a shell.
 pub fn client_commands(cluster: &Cluster) -> Vec<String> {
     let program = std::env::current_exe().map_or_else(|_| "pbft".to_owned(), |path| quoted(&path));
     let home = cluster.network.clients.first().map(|home| quoted(&absolute(home))).unwrap_or_default();
@@ -135,7 +136,7 @@ fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
-/// As a shell reads it back.
+/// Quotes a path for the shell, if necessary.
 fn quoted(path: &Path) -> String {
     let text = path.display().to_string();
     let plain = |char: char| char.is_ascii_alphanumeric() || "/._-+".contains(char);
@@ -147,14 +148,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_survive_the_shell() {
+    fn paths_are_quoted_for_the_shell() {
         assert_eq!(quoted(Path::new("/home/ann/net-1")), "/home/ann/net-1");
         assert_eq!(quoted(Path::new("/my net/it's")), r"'/my net/it'\''s'");
     }
 
     #[test]
     fn events_have_their_documented_shape() {
-        let line = Line { replica: ReplicaId(2), reachable: false, stands: None };
+        let line = ReplicaStatus { replica: ReplicaId(2), reachable: false, state: None };
         let text = serde_json::to_value(Event::Status { replicas: vec![line] }).unwrap();
         assert_eq!(text, serde_json::json!({ "event": "status", "replicas": [{ "replica": 2, "reachable": false }] }));
         let text = serde_json::to_value(Event::ReplicaExited { replica: ReplicaId(1), reason: "why".to_owned() }).unwrap();

@@ -1,48 +1,50 @@
-//! `pbft devnet`: a cluster in the foreground.
+//! `pbft devnet`: runs a local cluster in the foreground.
 
+mod display;
 mod events;
-mod lines;
+mod ports;
 
 use super::strategies::{liars, parse_liar, strategies};
-use crate::cluster::{Cluster, Standing, consecutive_ports, free_ports, keep_logs};
+use crate::cluster::{Cluster, QUERY_TIMEOUT, free_ports, keep_logs};
 use crate::failure::Failure;
 use crate::output::{Format, FormatOption, print_json, print_text};
 use crate::testnet::Service;
+use display::StatusDisplay;
 use events::{Event, Rates};
-use lines::Lines;
 use pbft_byzantine::Lie;
 use pbft_client::Client;
+use pbft_localnet::ClusterStatus;
 use pbft_message::ReplicaId;
 use pbft_node::{ExitCode, TimingConfig};
+use ports::consecutive_ports;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// How long the replicas may take to start and to find each other.
-const START: Duration = Duration::from_secs(20);
-/// How often it is told where the replicas stand.
-const PERIOD: Duration = Duration::from_secs(1);
+/// Time allowed for the replicas to start and connect to each other.
+const START_TIMEOUT: Duration = Duration::from_secs(20);
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Run a local cluster in the foreground, to play with.
+/// Run a local cluster in the foreground, for experiments.
 ///
-/// Every replica is a process of its own; what it logs is in replica.log in its home. Ctrl-C or SIGTERM ends them all.
+/// Each replica is a separate process and logs to replica.log in its home. Ctrl-C or SIGTERM stops them all.
 #[derive(clap::Args)]
 #[command(after_help = after_help())]
 pub struct Devnet {
-    /// How many replicas; at least 4. Of n replicas (n - 1) / 3 may lie.
+    /// Number of replicas, at least 4. A cluster of n replicas tolerates (n - 1) / 3 faulty ones.
     #[arg(long, value_name = "N", default_value_t = 4)]
     replicas: u32,
-    /// How many clients get keys and a home.
+    /// Number of clients to create keys and a home for.
     #[arg(long, value_name = "C", default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     clients: u32,
-    /// A replica that lies, and how, as in 0=equivocate or 3=intermittent:mute. May be given for several.
+    /// Make a replica Byzantine, for example 0=equivocate or 3=intermittent:mute. Can be repeated.
     #[arg(long, value_name = "ID=STRATEGY", value_parser = parse_liar)]
     byzantine: Vec<(ReplicaId, Lie)>,
-    /// Where the homes are made; must not exist, or be empty. Without it they are temporary.
+    /// Directory for the homes; must be missing or empty. The default is a temporary directory.
     #[arg(long, value_name = "DIR")]
     home: Option<PathBuf>,
-    /// Replica i uses port P + i of this machine, for UDP and, to tell how it is, for TCP; 0: free ones.
+    /// Replica i listens on local port P + i, for both QUIC (UDP) and HTTP monitoring (TCP). 0 picks free ports.
     #[arg(long, value_name = "P", default_value_t = 7100)]
     base_port: u16,
     #[command(flatten)]
@@ -50,7 +52,10 @@ pub struct Devnet {
 }
 
 fn after_help() -> String {
-    let examples = "Examples:\n  pbft devnet\n  pbft devnet --replicas 7 --byzantine 0=equivocate --byzantine 3=mute\n  pbft devnet --home net --base-port 9000 -o json\n\nKill a replica, and start it again with its journal: kill -9 PID; pbft replica --home DIR/replica-N\n\nExits 0 after SIGTERM, 130 after Ctrl-C.";
+    let examples = "Examples:\n  pbft devnet\n  pbft devnet --replicas 7 --byzantine 0=equivocate --byzantine 3=mute\n  \
+                    pbft devnet --home net --base-port 9000 -o json\n\n\
+                    To kill a replica and restart it from its journal: kill -9 PID; pbft replica --home DIR/replica-N\n\n\
+                    Exits 0 after SIGTERM, 130 after Ctrl-C.";
     format!("{}\n\n{examples}", strategies())
 }
 
@@ -61,7 +66,7 @@ impl Devnet {
             Some(_) => None,
             None => match tempfile::Builder::new().prefix("pbft-devnet-").tempdir() {
                 Ok(folder) => Some(folder),
-                Err(error) => return format.fail(&Failure::io(format!("cannot make a temporary home: {error}"))),
+                Err(error) => return format.fail(&Failure::io(format!("cannot create a temporary directory: {error}"))),
             },
         };
         let home = self.home.clone().or_else(|| Some(temporary.as_ref()?.path().join("network"))).unwrap_or_default();
@@ -77,14 +82,14 @@ impl Devnet {
         runtime.block_on(async {
             let on = |kind| signal(kind).map_err(Failure::io);
             let (mut terminate, mut interrupt) = (on(SignalKind::terminate())?, on(SignalKind::interrupt())?);
-            // Nothing is made before it is known that the ports can be had.
+            // Check the ports before creating any files.
             let addresses = match self.base_port {
                 0 => free_ports(self.replicas)?,
                 base => consecutive_ports(base, self.replicas)?,
             };
             let mut cluster = Cluster::make(home, addresses, self.clients, Service::Kv, TimingConfig::default())?;
             let ended = tokio::select! {
-                failed = stay(&mut cluster, &liars, self.format.format) => failed,
+                failed = start_and_watch(&mut cluster, &liars, self.format.format) => failed,
                 _ = terminate.recv() => Ok(ExitCode::Yes),
                 _ = interrupt.recv() => Ok(ExitCode::Interrupted),
             };
@@ -94,46 +99,46 @@ impl Devnet {
     }
 }
 
-/// Starts the replicas and tells what becomes of them. Ends only by a failure to start.
-async fn stay(cluster: &mut Cluster, liars: &BTreeMap<ReplicaId, Lie>, format: Format) -> Result<ExitCode, Failure> {
-    let client = cluster.start_all(liars, 0, START).await?;
+/// Starts the replicas and prints their status until it is cancelled. Returns only if they fail to start.
+async fn start_and_watch(cluster: &mut Cluster, liars: &BTreeMap<ReplicaId, Lie>, format: Format) -> Result<ExitCode, Failure> {
+    let client = cluster.start_all(liars, 0, START_TIMEOUT).await?;
     match format {
         Format::Json => print_json(&Event::ready(cluster)),
-        Format::Table => introduce(cluster, liars),
+        Format::Table => print_introduction(cluster, liars),
     }
-    watch(cluster, &client, Lines::new(cluster.replicas().count(), liars), format).await
+    watch(cluster, &client, StatusDisplay::new(cluster.replicas().count(), liars), format).await
 }
 
-async fn watch(cluster: &mut Cluster, client: &Client, mut lines: Lines, format: Format) -> Result<ExitCode, Failure> {
+async fn watch(cluster: &mut Cluster, client: &Client, mut display: StatusDisplay, format: Format) -> Result<ExitCode, Failure> {
     let mut rates = Rates::default();
-    let mut pulse = tokio::time::interval(PERIOD);
+    let mut interval = tokio::time::interval(STATUS_INTERVAL);
     loop {
-        pulse.tick().await;
+        interval.tick().await;
         while let Some((replica, reason)) = cluster.take_exited() {
             match format {
                 Format::Json => print_json(&Event::ReplicaExited { replica, reason }),
-                Format::Table => lines.tell(&format!("replica {replica} {reason}")),
+                Format::Table => display.print(&format!("replica {replica} {reason}")),
             }
         }
-        let standing = Standing::ask(client).await;
-        let status = events::status(cluster, &standing, &mut rates);
+        let status = ClusterStatus::query(client, QUERY_TIMEOUT).await;
+        let status = events::status(cluster, &status, &mut rates);
         match format {
             Format::Json => print_json(&Event::Status { replicas: status }),
-            Format::Table => lines.show(&status),
+            Format::Table => display.show(&status),
         }
     }
 }
 
-fn introduce(cluster: &Cluster, liars: &BTreeMap<ReplicaId, Lie>) {
+fn print_introduction(cluster: &Cluster, liars: &BTreeMap<ReplicaId, Lie>) {
     let genesis = &cluster.network.genesis;
     let (n, f) = (genesis.replica_count(), genesis.max_faulty());
     print_text(&format!("A cluster of {n} replicas, of which {f} may fail in any way, is ready."));
     if liars.len() > f {
-        print_text(&format!("{} of them lie: more than it can bear, so nothing is guaranteed.", liars.len()));
+        print_text(&format!("{} of them are Byzantine: more than it tolerates, so nothing is guaranteed.", liars.len()));
     }
     print_text("\nIn another terminal:");
     for command in events::client_commands(cluster) {
         print_text(&format!("  {command}"));
     }
-    print_text("\nCtrl-C ends it.\n");
+    print_text("\nPress Ctrl-C to stop.\n");
 }

@@ -1,10 +1,6 @@
-//! Commands that need no cluster, and what is refused before a cluster is asked.
+//! Tests the commands that need no cluster, and the errors that occur before a cluster is contacted.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
-
-mod network;
-
-use network::{Ended, command, path, pbft};
+use crate::harness::{Outcome, command, path, pbft};
 use serde_json::json;
 use std::ffi::OsStr;
 use std::fs;
@@ -12,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-/// A network's files.
+/// Creates a test network's files in `folder`, and returns their directory.
 fn testnet(folder: &Path) -> PathBuf {
     let output = folder.join("net");
     let made = pbft(&["testnet", "--replicas", "4", "--clients", "1", "--output", path(&output)]);
@@ -20,17 +16,18 @@ fn testnet(folder: &Path) -> PathBuf {
     output
 }
 
+/// Runs a command that must fail, and returns its exit code, error code and message.
 fn error(arguments: &[&str]) -> (i32, String, String) {
-    let ended = pbft(&[arguments, &["-o", "json"]].concat());
-    let document = ended.json();
+    let outcome = pbft(&[arguments, &["-o", "json"]].concat());
+    let document = outcome.json();
     assert_eq!(document["ok"], false);
     let text = |name: &str| document["error"][name].as_str().unwrap().to_owned();
-    assert!(!ended.stderr.is_empty(), "standard error is for people");
-    (ended.code, text("code"), text("message"))
+    assert!(!outcome.stderr.is_empty(), "the error must also be printed to standard error");
+    (outcome.code, text("code"), text("message"))
 }
 
 #[test]
-fn a_test_network_has_a_genesis_and_a_home_for_each() {
+fn testnet_writes_a_genesis_and_all_homes() {
     let folder = tempfile::tempdir().unwrap();
     let output = folder.path().join("net");
     let made =
@@ -58,7 +55,7 @@ fn a_test_network_has_a_genesis_and_a_home_for_each() {
 }
 
 #[test]
-fn clients_can_have_ports_of_their_own() {
+fn testnet_can_give_clients_separate_ports() {
     let folder = tempfile::tempdir().unwrap();
     let output = folder.path().join("net");
     let arguments = ["--host", "r{id}.org", "--base-port", "9000", "--client-base-port", "9100", "--client-host", "c{id}.org"];
@@ -71,7 +68,7 @@ fn clients_can_have_ports_of_their_own() {
     assert!(config.contains("c2.org:9102") && !config.contains("r2.org"), "{config}");
 }
 
-/// What `pbft keygen` prints for a new party.
+/// Runs `pbft keygen`, and returns a file with the public keys that it printed.
 fn public_keys(folder: &Path, name: &str) -> PathBuf {
     let made = pbft(&["keygen", "--output", path(&folder.join(name))]);
     let file = folder.join(format!("{name}.toml"));
@@ -80,14 +77,14 @@ fn public_keys(folder: &Path, name: &str) -> PathBuf {
 }
 
 #[test]
-fn many_organisations_make_one_genesis_of_their_public_keys() {
+fn a_genesis_is_assembled_from_separately_generated_public_keys() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let (draft, genesis) = (folder.join("draft.toml"), folder.join("genesis.toml"));
     let add = |who: &str, keys: &Path| pbft(&["genesis", "add", path(&draft), who, path(keys), "-o", "json"]);
     let replicas: Vec<PathBuf> = (0..4).map(|id| public_keys(folder, &format!("replica-{id}"))).collect();
     for (number, keys) in replicas.iter().enumerate() {
-        // Three replicas are no cluster yet.
+        // Fewer than four replicas cannot form a cluster.
         let (code, _, _) = error(&["genesis", "finalise", path(&draft), path(&genesis)]);
         assert_eq!((code, genesis.exists()), (3, false));
         assert_eq!(add("replica", keys).json(), json!({ "ok": true, "number": number }));
@@ -110,7 +107,7 @@ fn many_organisations_make_one_genesis_of_their_public_keys() {
 }
 
 #[test]
-fn man_pages_and_completions_are_made_of_the_command_line() {
+fn man_pages_and_completions_are_generated() {
     let folder = tempfile::tempdir().unwrap();
     let pages = folder.path().join("man1");
     assert_eq!(pbft(&["man", path(&pages)]).code, 0);
@@ -118,7 +115,7 @@ fn man_pages_and_completions_are_made_of_the_command_line() {
         [("pbft.1", "doctor"), ("pbft-doctor.1", "Exit code 0 if nothing is wrong"), ("pbftd-start.1", "PBFT_LISTEN")]
     {
         let text = fs::read_to_string(pages.join(page)).unwrap();
-        assert!(text.contains(words), "{page} does not say {words}");
+        assert!(text.contains(words), "{page} does not contain {words}");
     }
     for shell in ["bash", "zsh", "fish"] {
         let made = pbft(&["completions", shell]);
@@ -141,7 +138,7 @@ fn keys_are_private_and_never_overwritten() {
 }
 
 #[test]
-fn a_home_with_a_fault_is_refused_with_the_place_of_the_fault() {
+fn errors_in_a_client_home_are_reported_with_their_location() {
     let folder = tempfile::tempdir().unwrap();
     let home = testnet(folder.path()).join("client-0");
     let get = || error(&["get", "a", "--home", path(&home)]);
@@ -169,7 +166,7 @@ fn a_home_with_a_fault_is_refused_with_the_place_of_the_fault() {
 }
 
 #[test]
-fn published_keys_are_for_test_networks_only() {
+fn development_keys_are_for_test_networks_only() {
     let folder = tempfile::tempdir().unwrap();
     let home = testnet(folder.path()).join("client-0");
     fs::remove_dir_all(home.join("keys")).unwrap();
@@ -185,7 +182,7 @@ fn published_keys_are_for_test_networks_only() {
 fn without_replicas_there_is_no_quorum() {
     let folder = tempfile::tempdir().unwrap();
     let home = testnet(folder.path()).join("client-0");
-    // Nobody can listen at port 0.
+    // Nothing can listen on port 0.
     let config = fs::read_to_string(home.join("config.toml")).unwrap();
     let nowhere = (7100..7104).fold(config, |text, port| text.replace(&format!(":{port}"), ":0"));
     fs::write(home.join("config.toml"), nowhere).unwrap();
@@ -195,28 +192,29 @@ fn without_replicas_there_is_no_quorum() {
 }
 
 #[test]
-fn what_cannot_be_written_is_no_success_unless_its_reader_is_gone() {
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
+fn a_write_error_on_standard_output_fails_but_a_closed_pipe_does_not() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path().join("home");
     let genesis = testnet(folder.path()).join("genesis.toml");
     let show = ["genesis", "show", path(&genesis), "-o", "json"];
     for arguments in [&show[..], &["keygen", "--output", path(&home)], &["completions", "bash"], &["--help"]] {
         let full = fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
-        let ended = network::command().args(arguments).stdout(full).output().unwrap();
-        let told = String::from_utf8(ended.stderr).unwrap();
+        let outcome = command().args(arguments).stdout(full).output().unwrap();
+        let stderr = String::from_utf8(outcome.stderr).unwrap();
         assert_eq!(
-            (ended.status.code(), told.contains("cannot write to standard output")),
+            (outcome.status.code(), stderr.contains("cannot write to standard output")),
             (Some(6), true),
-            "{arguments:?}: {told}"
+            "{arguments:?}: {stderr}"
         );
     }
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
-    assert_eq!(network::command().args(show).stdout(writer).status().unwrap().code(), Some(0));
+    assert_eq!(command().args(show).stdout(writer).status().unwrap().code(), Some(0));
 }
 
 #[test]
-fn wrong_use_is_exit_code_2_and_one_document() {
+fn a_usage_error_gives_exit_code_2_and_one_json_document() {
     for arguments in [
         &["get"][..],
         &["cas", "a", "b", "--home", "x"],
@@ -229,22 +227,22 @@ fn wrong_use_is_exit_code_2_and_one_document() {
         let (code, name, _) = error(arguments);
         assert_eq!((code, name.as_str()), (2, "Usage"), "{arguments:?}");
     }
-    assert!(error(&["range", "--home", "x"]).2.contains("--all"), "it says how to read everything");
+    assert!(error(&["range", "--home", "x"]).2.contains("--all"), "the message must mention --all");
     let image = OsStr::from_bytes(b"\x89PNG");
-    let ended = Ended::from(command().args(["put", "photo"]).arg(image).args(["-o", "json"]).output().unwrap());
-    assert_eq!((ended.code, &ended.json()["error"]["code"]), (2, &json!("Usage")), "{ended:?}");
+    let outcome = Outcome::from(command().args(["put", "photo"]).arg(image).args(["-o", "json"]).output().unwrap());
+    assert_eq!((outcome.code, &outcome.json()["error"]["code"]), (2, &json!("Usage")), "{outcome:?}");
 }
 
 #[test]
-fn what_json_cannot_say_is_an_error() {
+fn a_path_that_json_cannot_represent_is_an_error() {
     let folder = tempfile::tempdir().unwrap();
     let output = folder.path().join(OsStr::from_bytes(b"caf\xe9"));
-    let ended = Ended::from(command().args(["keygen", "-o", "json", "--output"]).arg(output).output().unwrap());
-    assert_eq!(ended.code, 6, "{ended:?}");
+    let outcome = Outcome::from(command().args(["keygen", "-o", "json", "--output"]).arg(output).output().unwrap());
+    assert_eq!(outcome.code, 6, "{outcome:?}");
 }
 
 #[test]
-fn every_command_explains_itself_with_examples() {
+fn every_command_has_help_with_examples() {
     for command in [
         &["testnet"][..],
         &["keygen"],

@@ -1,26 +1,22 @@
-//! Measurements: which figures there are. How large they are is nobody's promise, but that operations are answered is.
+//! Tests `pbft bench`: it reports all its figures and its requests are answered. The tests set no performance targets.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
-
-mod network;
-
-use network::{Ended, Network, command, path, pbft};
+use crate::harness::{Network, Outcome, command, path, pbft};
 use serde_json::Value;
 
-/// Little load for a short time.
+/// Arguments for a short run under light load.
 const SMALL: [&str; 9] = ["bench", "--in-flight", "8", "--warmup", "100ms", "--duration", "1s", "-o", "json"];
 
-fn bench(arguments: &[&str]) -> Ended {
+fn bench(arguments: &[&str]) -> Outcome {
     pbft(&[&SMALL, arguments].concat())
 }
 
 fn figures(arguments: &[&str]) -> Value {
-    let ended = bench(arguments);
-    assert_eq!(ended.code, 0, "{ended:?}");
-    ended.json()
+    let outcome = bench(arguments);
+    assert_eq!(outcome.code, 0, "{outcome:?}");
+    outcome.json()
 }
 
-/// Something was answered, nothing failed, and percentiles are in their order.
+/// Asserts that requests were answered, that none failed, and that the latency percentiles ascend.
 fn check_answers(found: &Value) {
     assert!(found["throughput_ops_per_s"].as_f64().unwrap() > 0.0, "{found}");
     assert_eq!((&found["ok"], &found["errors"]), (&Value::from(true), &Value::from(0)), "{found}");
@@ -47,7 +43,7 @@ fn a_second_of_load_yields_the_documented_figures() {
 }
 
 #[test]
-fn a_liar_is_named_and_a_fixed_number_of_operations_is_kept() {
+fn a_byzantine_replica_is_labelled_and_ops_per_request_is_respected() {
     let arguments =
         ["--clients", "1", "--service", "null", "--durability", "memory", "--ops-per-request", "4", "--byzantine", "3=mute"];
     let found = figures(&arguments);
@@ -58,24 +54,24 @@ fn a_liar_is_named_and_a_fixed_number_of_operations_is_kept() {
 }
 
 #[test]
-fn a_cluster_that_runs_already_is_measured_at_a_rate() {
+fn an_existing_cluster_is_measured_at_a_fixed_rate() {
     let mut network = Network::start(None);
-    // From now on it takes seconds to ask all replicas: nothing that happens meanwhile is to count.
+    // With a replica down, each status query takes seconds. That time must not count towards the measurement.
     network.kill(3);
     let homes = [0, 1].map(|client| network.folder().join(format!("net/client-{client}")));
     let [one, other] = homes.each_ref().map(|home| path(home));
     let mut bench = command();
     bench.args(["bench", "--home", one, "--home", other, "--rate", "5000", "--in-flight", "1"]);
     bench.args(["--warmup", "100ms", "--duration", "3s", "-o", "json"]);
-    // No replica has its home there.
-    let found = Ended::from(bench.env("TMPDIR", "/nowhere").output().unwrap()).json();
+    // No replica is started, so the temporary directory is not needed.
+    let found = Outcome::from(bench.env("TMPDIR", "/nowhere").output().unwrap()).json();
     check_answers(&found);
     assert_eq!((&found["clients"], &found["rate"], &found["service"]), (&2.into(), &5000.0.into(), &"kv".into()));
     assert_eq!(found["unreachable"], serde_json::json!([3]));
     let names = ["mean_ops_per_request", "duration_s", "operations", "unanswered"];
     let [mean, time, answered, unanswered] = names.map(|name| found[name].as_f64().unwrap());
     assert!((0.9..1.1).contains(&mean), "{found}");
-    assert!(answered + unanswered < 5000.0 * (time + 1.0), "no more was due, with the warm-up: {found}");
+    assert!(answered + unanswered < 5000.0 * (time + 1.0), "more operations than the rate allows, including warm-up: {found}");
     let cpu = &found["cpu_us_per_op"];
     assert!(cpu["client"].is_f64(), "{found}");
     for of_replicas in [&cpu["primary"], &cpu["total"], &found["rss_mb"], &found["floor"], &found["floor_fraction"]] {
@@ -84,7 +80,7 @@ fn a_cluster_that_runs_already_is_measured_at_a_rate() {
 }
 
 #[test]
-fn a_sweep_measures_each_level_and_draws_them() {
+fn a_sweep_measures_and_plots_each_level() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("curve.svg");
     let arguments = ["--clients", "1", "--in-flight", "3", "--sweep", "--plot", path(&file)];
@@ -97,10 +93,10 @@ fn a_sweep_measures_each_level_and_draws_them() {
 }
 
 #[test]
-fn the_machine_alone_is_measured() {
-    let ended = pbft(&["bench", "--floor", "-o", "json"]);
-    assert_eq!(ended.code, 0, "{ended:?}");
-    let found = ended.json();
+fn the_floor_option_measures_the_machine() {
+    let outcome = pbft(&["bench", "--floor", "-o", "json"]);
+    assert_eq!(outcome.code, 0, "{outcome:?}");
+    let found = outcome.json();
     assert!(found["fsyncs_per_s"].as_f64().unwrap() > 0.0, "{found}");
     assert!(found["signatures"].as_array().unwrap().iter().all(|cost| cost["verify_us"].as_f64().unwrap() > 0.0), "{found}");
     for speeds in ["hashes", "quic"] {
@@ -109,7 +105,7 @@ fn the_machine_alone_is_measured() {
 }
 
 #[test]
-fn wrong_use_is_refused() {
+fn invalid_arguments_are_rejected() {
     for (arguments, hint) in [
         (&["--ops-per-request", "0"][..], "neither a number from 1 on nor auto"),
         (&["--byzantine", "4=mute"], "there are 4 replicas"),
@@ -123,13 +119,16 @@ fn wrong_use_is_refused() {
         (&["--payload", "9999999"], "--payload can be"),
         (&["--durability", "none"], "sync"),
     ] {
-        let ended = bench(arguments);
-        assert_eq!(ended.code, 2, "{ended:?}");
-        let message = ended.json()["error"]["message"].as_str().unwrap().to_owned();
+        let outcome = bench(arguments);
+        assert_eq!(outcome.code, 2, "{outcome:?}");
+        let message = outcome.json()["error"]["message"].as_str().unwrap().to_owned();
         assert!(message.contains(hint), "{hint}: {message}");
     }
-    assert_eq!(bench(&["--replicas", "3"]).code, 3, "a genesis of three is refused");
-    let ended = bench(&["--sweep", "--plot", "/nowhere/x.svg"]);
-    assert!(ended.json()["error"]["message"].as_str().unwrap().starts_with("cannot write"), "before it measures: {ended:?}");
+    assert_eq!(bench(&["--replicas", "3"]).code, 3, "three replicas are too few");
+    let outcome = bench(&["--sweep", "--plot", "/nowhere/x.svg"]);
+    assert!(
+        outcome.json()["error"]["message"].as_str().unwrap().starts_with("cannot write"),
+        "must fail before the run: {outcome:?}"
+    );
     assert_eq!(bench(&["--home", "/nowhere"]).code, 3);
 }

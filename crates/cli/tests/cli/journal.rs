@@ -1,10 +1,6 @@
-//! The journal of a stopped replica, read by `pbft journal`.
+//! Tests `pbft journal verify` and `pbft journal dump` on intact, damaged and torn journals.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
-
-mod network;
-
-use network::{command, path, pbft};
+use crate::harness::{command, path, pbft, pbft_json};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{Authenticator, Genesis, Prepare, ReplicaId, SequenceNumber, Signer, View, codec};
 use pbft_protocol::agreement::Record;
@@ -34,7 +30,7 @@ fn prepare(view: u64, sequence: u64) -> Record {
     Record::Prepare(signer.sign(body).into_inner())
 }
 
-/// A replica's folder with a journal of these groups.
+/// Creates a home in `folder` with a journal that holds one frame per group of records.
 fn home(folder: &Path, groups: &[&[Record]]) -> PathBuf {
     let data = folder.join("data");
     fs::create_dir(&data).unwrap();
@@ -47,8 +43,7 @@ fn home(folder: &Path, groups: &[&[Record]]) -> PathBuf {
 }
 
 fn verify(home: &Path) -> (i32, Value) {
-    let ended = pbft(&["journal", "verify", path(home), "-o", "json"]);
-    (ended.code, ended.json())
+    pbft_json(&["journal", "verify", path(home)])
 }
 
 fn change(home: &Path, change: impl FnOnce(&mut Vec<u8>)) {
@@ -59,7 +54,7 @@ fn change(home: &Path, change: impl FnOnce(&mut Vec<u8>)) {
 }
 
 #[test]
-fn a_whole_journal_is_counted_and_dumped_with_the_place_of_each_record() {
+fn an_intact_journal_is_counted_and_dumped_with_record_offsets() {
     let folder = tempfile::tempdir().unwrap();
     let home = home(folder.path(), &[&[Record::Opened(View(3)), prepare(3, 17)], &[prepare(4, 18)]]);
     let before = fs::read(home.join("data").join(FILE)).unwrap();
@@ -68,7 +63,7 @@ fn a_whole_journal_is_counted_and_dumped_with_the_place_of_each_record() {
     let counts = ["segments", "frames", "records", "bytes", "newest_view"].map(|name| found[name].as_u64().unwrap());
     assert_eq!(counts, [1, 2, 3, 1024, 4]);
     assert_eq!(found["cluster_id"], "01".repeat(32));
-    assert_eq!(verify(&home.join("data")), (0, found), "its data directory names it as well");
+    assert_eq!(verify(&home.join("data")), (0, found), "the data directory is accepted too");
 
     let dumped = pbft(&["journal", "dump", path(&home)]);
     let lines: Vec<Value> = dumped.text().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
@@ -80,19 +75,21 @@ fn a_whole_journal_is_counted_and_dumped_with_the_place_of_each_record() {
         "view": 4, "sequence": 18, "digest": "09".repeat(32), "replica": 2,
     });
     assert_eq!(lines[2], last);
-    assert_eq!(fs::read(home.join("data").join(FILE)).unwrap(), before, "nothing is changed");
+    assert_eq!(fs::read(home.join("data").join(FILE)).unwrap(), before, "the journal must be unchanged");
 
     let mut shown = command().args(["journal", "dump", path(&home)]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(shown.stdout.take());
-    let mut complaint = String::new();
-    shown.stderr.take().unwrap().read_to_string(&mut complaint).unwrap();
-    assert_eq!((shown.wait().unwrap().code(), complaint.as_str()), (Some(0), ""), "a reader may go away");
-    let full = fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
-    assert_eq!(command().args(["journal", "dump", path(&home)]).stdout(full).status().unwrap().code(), Some(6));
+    let mut stderr = String::new();
+    shown.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
+    assert_eq!((shown.wait().unwrap().code(), stderr.as_str()), (Some(0), ""), "a closed pipe is not an error");
+    if cfg!(target_os = "linux") {
+        let full = fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
+        assert_eq!(command().args(["journal", "dump", path(&home)]).stdout(full).status().unwrap().code(), Some(6));
+    }
 }
 
 #[test]
-fn damage_is_told_with_file_and_offset_and_what_is_before_it_is_dumped() {
+fn damage_is_reported_with_file_and_offset_and_earlier_records_are_dumped() {
     let folder = tempfile::tempdir().unwrap();
     let home = home(folder.path(), &[&[prepare(3, 17)], &[prepare(4, 18)], &[prepare(4, 19)]]);
     change(&home, |bytes| bytes[1024 + 100] ^= 1);
@@ -105,7 +102,7 @@ fn damage_is_told_with_file_and_offset_and_what_is_before_it_is_dumped() {
 }
 
 #[test]
-fn a_torn_tail_is_told_and_no_failure() {
+fn a_torn_tail_is_reported_but_is_not_a_failure() {
     let folder = tempfile::tempdir().unwrap();
     let long: Vec<Record> = (0..20).map(|sequence| prepare(4, sequence)).collect();
     let home = home(folder.path(), &[&[prepare(3, 17)], &long]);
@@ -117,7 +114,7 @@ fn a_torn_tail_is_told_and_no_failure() {
 }
 
 #[test]
-fn what_is_no_journal_of_this_format_or_in_use_is_refused_by_name() {
+fn a_missing_locked_or_incompatible_journal_gives_a_specific_error() {
     let folder = tempfile::tempdir().unwrap();
     let refused = |home: &Path| {
         let (code, found) = verify(home);
@@ -128,7 +125,7 @@ fn what_is_no_journal_of_this_format_or_in_use_is_refused_by_name() {
     assert_eq!(refused(&folder.path().join("nowhere")).0, 6);
 
     let home = home(folder.path(), &[&[prepare(3, 17)]]);
-    // A process that another test is about to start may hold the lock that was just given back, until it runs.
+    // Retry: a child that another test has just forked inherits the released lock until it calls exec.
     let running = (0..1_000_000).find_map(|_| FileDisk::open(&home.join("data")).ok()).unwrap();
     let (code, name, message) = refused(&home);
     assert_eq!((code, name.as_str()), (6, "Locked"));
@@ -147,7 +144,7 @@ fn what_is_no_journal_of_this_format_or_in_use_is_refused_by_name() {
     }
 }
 
-/// Castagnoli's CRC, bit by bit.
+/// A bitwise CRC-32C.
 fn crc32c(bytes: &[u8]) -> u32 {
     let step = |crc: u32, _| if crc & 1 == 1 { crc >> 1 ^ 0x82F6_3B78 } else { crc >> 1 };
     !bytes.iter().fold(u32::MAX, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), step))

@@ -1,16 +1,18 @@
+//! Prints the demo's progress.
+
 use crate::output::{Format, print_text};
 use indicatif::{ProgressBar, ProgressStyle};
 use std::time::Duration;
 
-/// Tells what happens, in plain words: on standard output, or on standard error when standard output is for a JSON
-/// document. What is under way is shown on a terminal only.
+/// Prints progress messages to standard output, or to standard error if the output format is JSON. On a terminal, a spinner also
+/// shows the current step.
 #[derive(Clone)]
-pub struct Story {
+pub struct Narrator {
     format: Format,
     progress: ProgressBar,
 }
 
-impl Story {
+impl Narrator {
     pub fn new(format: Format) -> Self {
         let progress = ProgressBar::new_spinner();
         if let Ok(style) = ProgressStyle::with_template("  {spinner} {msg} [{elapsed}]") {
@@ -19,31 +21,31 @@ impl Story {
         Self { format, progress }
     }
 
-    /// A new act.
-    pub fn act(&self, title: &str) {
-        self.tell("");
-        self.tell(title);
+    /// Prints the heading of an act.
+    pub fn heading(&self, title: &str) {
+        self.print("");
+        self.print(title);
     }
 
-    /// A sentence.
-    pub fn tell(&self, line: &str) {
+    /// Prints one line.
+    pub fn print(&self, line: &str) {
         use std::io::Write;
         self.progress.suspend(|| match self.format {
             Format::Table => print_text(line),
-            // Who does not listen need not hear it.
+            // A closed standard error must not stop the demo.
             Format::Json => drop(writeln!(std::io::stderr(), "{line}")),
         });
     }
 
-    /// What is under way from now on.
-    pub fn doing(&self, what: impl Into<String>) {
+    /// Shows the current step next to the spinner.
+    pub fn step(&self, description: impl Into<String>) {
         self.progress.reset_elapsed();
-        self.progress.set_message(what.into());
+        self.progress.set_message(description.into());
         self.progress.enable_steady_tick(Duration::from_millis(100));
     }
 
-    /// Nothing is under way any more.
-    pub fn end(&self) {
+    /// Removes the spinner.
+    pub fn finish(&self) {
         self.progress.disable_steady_tick();
         self.progress.finish_and_clear();
     }

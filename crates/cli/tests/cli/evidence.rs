@@ -1,10 +1,6 @@
-//! A real replica that lies, and the proof that anyone can check offline.
+//! Tests `pbft evidence`: lists, exports and verifies offline the evidence against a real Byzantine replica.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
-
-mod network;
-
-use network::{Network, path, pbft};
+use crate::harness::{Network, path, pbft_json};
 use serde_json::{Value, json};
 
 fn two_proposals(item: &Value) -> bool {
@@ -14,21 +10,18 @@ fn two_proposals(item: &Value) -> bool {
 #[test]
 fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
     let mut network = Network::start(Some("equivocate"));
-    assert_eq!(network.json(&["put", "a", "1", "--timeout", "30s"]).0, 0, "the lie is overcome");
-    let items = network.evidence();
-    let proof = items.iter().find(|item| two_proposals(item)).expect("the lie is found out");
+    assert_eq!(network.json(&["put", "a", "1", "--timeout", "30s"]).0, 0, "the cluster must survive the equivocation");
+    let items = network.wait_for_evidence();
+    let proof = items.iter().find(|item| two_proposals(item)).unwrap();
     for item in &items {
-        // It also commits what it never prepared, which its view-change shows.
+        // The liar also commits batches that it never prepared, which its view-change message reveals.
         assert!(two_proposals(item) || item["kind"] == "hidden_prepared", "{item}");
         assert_eq!(item["accused"], 0);
         assert!(item["view"].is_u64() && item["sequence"].is_u64() && item["id"].is_string(), "{item}");
     }
     let file = proof["file"].as_str().unwrap();
     let genesis = network.genesis();
-    let verify = |file: &str| {
-        let ended = pbft(&["evidence", "verify", file, "--genesis", path(&genesis), "-o", "json"]);
-        (ended.code, ended.json())
-    };
+    let verify = |file: &str| pbft_json(&["evidence", "verify", file, "--genesis", path(&genesis)]);
     let (code, valid) = verify(file);
     assert_eq!((code, &valid["ok"], &valid["accused"], &valid["kind"]), (0, &json!(true), &json!(0), &json!("two_pre_prepares")));
 
@@ -41,7 +34,7 @@ fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
     let (code, unknown) = network.json(&["evidence", "export", "no-such-id", path(&exported)]);
     assert_eq!((code, &unknown["error"]["code"]), (1, &json!("NoSuchEvidence")));
 
-    // Each replica holds its own pair; a lie is listed once, and no replica counts more than are listed.
+    // Replicas may hold different proofs of the same offence, but each offence is listed once.
     let lies: std::collections::BTreeSet<_> = items.iter().map(|item| (item["kind"].to_string(), item["view"].as_u64())).collect();
     assert_eq!(lies.len(), items.len());
 

@@ -1,9 +1,9 @@
-//! The example service keeps its promises.
+//! Tests the example service in `examples/counter.rs`.
 
-#[path = "../examples/counter.rs"]
-mod counter;
+#[path = "../../examples/counter.rs"]
+mod example;
 
-use counter::Counter;
+use example::Counter;
 use pbft_crypto::SecretKey;
 use pbft_message::{ClientId, SequenceNumber};
 use pbft_protocol::service::{Context, Service};
@@ -14,12 +14,12 @@ fn execute(counter: &mut Counter, operation: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn the_counter_adds_reads_and_refuses_nonsense() {
+fn the_counter_adds_reads_and_rejects_invalid_operations() {
     let mut counter = Counter::default();
     assert_eq!(execute(&mut counter, b"add 5"), b"5");
     assert_eq!(execute(&mut counter, b"add 37"), b"42");
-    for nonsense in [b"add -1".as_slice(), b"add 18446744073709551615", b"", b"subtract 1", &[0xff]] {
-        assert!(execute(&mut counter, nonsense).starts_with(b"error: "));
+    for invalid in [b"add -1".as_slice(), b"add 18446744073709551615", b"", b"subtract 1", &[0xff]] {
+        assert!(execute(&mut counter, invalid).starts_with(b"error: "));
     }
     assert_eq!(execute(&mut counter, b"read"), b"42");
 }
@@ -39,5 +39,5 @@ fn the_counter_is_restored_from_its_snapshot() {
 
 #[test]
 fn the_example_runs() {
-    counter::main();
+    example::main();
 }

@@ -1,41 +1,37 @@
-//! Simulated clusters: what is run, what is told, and the exit codes.
+//! Tests the options, output and exit codes of `pbft sim`.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
-
-mod network;
-
-use network::{Ended, path, pbft};
+use crate::harness::{Outcome, path, pbft};
 use serde_json::{Value, json};
 
-/// A small cluster, so that a seed takes little time.
+/// Arguments for a small cluster, so that each seed runs quickly.
 const SMALL: [&str; 5] = ["sim", "--replicas", "4", "--requests", "30"];
 
-fn sim(arguments: &[&str]) -> Ended {
+fn sim(arguments: &[&str]) -> Outcome {
     pbft(&[&SMALL, arguments].concat())
 }
 
 fn document(arguments: &[&str]) -> Value {
-    let ended = sim(&[arguments, &["-o", "json"]].concat());
-    assert_eq!(ended.code, 0, "{ended:?}");
-    ended.json()
+    let outcome = sim(&[arguments, &["-o", "json"]].concat());
+    assert_eq!(outcome.code, 0, "{outcome:?}");
+    outcome.json()
 }
 
 #[test]
-fn seeds_that_hold_are_counted() {
+fn passing_seeds_are_counted() {
     let found = document(&["--seeds", "3", "--byzantine", "none", "--faults", "loss,crash"]);
     assert_eq!((&found["ok"], &found["seeds"], &found["failed"]), (&json!(true), &json!(3), &json!([])));
     for number in ["events", "events_per_s", "seeds_per_s", "elapsed_s"] {
         assert!(found[number].as_f64().unwrap() > 0.0, "{number}: {found}");
     }
-    assert_eq!(found.get("trace_hash"), None, "many seeds have no one trace");
+    assert_eq!(found.get("trace_hash"), None, "only a single seed has a trace hash");
 
-    let ended = sim(&["--seeds", "2", "--seed-start", "5", "--threads", "1", "--byzantine", "equivocate,intermittent:mute"]);
-    assert_eq!(ended.code, 0, "{ended:?}");
-    assert!(ended.text().starts_with("2 seeds and ") && ended.text().ends_with("Everything held.\n"), "{ended:?}");
+    let outcome = sim(&["--seeds", "2", "--seed-start", "5", "--threads", "1", "--byzantine", "equivocate,intermittent:mute"]);
+    assert_eq!(outcome.code, 0, "{outcome:?}");
+    assert!(outcome.text().starts_with("2 seeds and ") && outcome.text().ends_with("Everything held.\n"), "{outcome:?}");
 }
 
 #[test]
-fn one_seed_has_one_trace() {
+fn the_seed_determines_the_trace() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("trace");
     let found = document(&["--seed", "9"]);
@@ -50,15 +46,15 @@ fn one_seed_has_one_trace() {
 }
 
 #[test]
-fn a_time_ends_it() {
+fn a_time_limit_ends_the_run() {
     let found = document(&["--time", "1ms", "--threads", "1"]);
-    assert_eq!(found["seeds"], 1, "one at least is run, and ended");
+    assert_eq!(found["seeds"], 1, "at least one seed runs to completion");
     assert_eq!(document(&["--time", "1ms", "--threads", "1", "--seeds", "1000"])["seeds"], 1);
     assert_eq!(document(&["--time", "1h", "--seeds", "2"])["seeds"], 2);
 }
 
 #[test]
-fn wrong_use_is_refused_with_what_there_is() {
+fn invalid_arguments_are_rejected_with_the_valid_choices() {
     for (arguments, hints) in [
         (&["--byzantine", "fib"][..], &["fib is no strategy", "equivocate", "selective-sender"][..]),
         (&["--byzantine", "mute,"], &["is no strategy"]),
@@ -69,9 +65,9 @@ fn wrong_use_is_refused_with_what_there_is() {
         (&["--twins", "0"], &["0 is not in 1.."]),
         (&["--threads", "0"], &["zero"]),
     ] {
-        let ended = pbft(&[&["sim", "-o", "json"], arguments].concat());
-        let message = ended.json()["error"]["message"].as_str().unwrap().to_owned();
-        assert_eq!(ended.code, 2, "{ended:?}");
+        let outcome = pbft(&[&["sim", "-o", "json"], arguments].concat());
+        let message = outcome.json()["error"]["message"].as_str().unwrap().to_owned();
+        assert_eq!(outcome.code, 2, "{outcome:?}");
         for hint in hints {
             assert!(message.contains(hint), "{hint}: {message}");
         }

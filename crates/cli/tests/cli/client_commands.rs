@@ -1,15 +1,11 @@
-//! Every client command against four real replicas: its JSON document and its exit code.
+//! Tests the JSON output and exit code of every client command against four real replicas.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
-
-mod network;
-
-use network::{Network, path};
+use crate::harness::{Network, path, pbft};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-/// The document without where and when the request was ordered, which differs from run to run.
-fn core(mut document: Value) -> Value {
+/// Removes the sequence number and timestamp, which differ between runs, and the error text.
+fn normalise(mut document: Value) -> Value {
     let fields = document.as_object_mut().expect("an object");
     assert!(fields.remove("sequence").is_some_and(|sequence| sequence.as_u64() > Some(0)), "{fields:?}");
     assert!(fields.remove("timestamp").is_some_and(|timestamp| timestamp.is_u64()), "{fields:?}");
@@ -18,8 +14,8 @@ fn core(mut document: Value) -> Value {
 }
 
 fn check(network: &Network, arguments: &[&str], code: i32, document: Value) {
-    let (ended, found) = network.json(arguments);
-    assert_eq!((ended, core(found)), (code, document), "{arguments:?}");
+    let (outcome, found) = network.json(arguments);
+    assert_eq!((outcome, normalise(found)), (code, document), "{arguments:?}");
 }
 
 fn entry(key: &str, value: &str, create_revision: u64, mod_revision: u64, version: u64) -> Value {
@@ -27,14 +23,14 @@ fn entry(key: &str, value: &str, create_revision: u64, mod_revision: u64, versio
 }
 
 #[test]
-fn every_client_command_gives_the_document_and_exit_code_of_its_answer() {
+fn every_client_command_returns_the_expected_document_and_exit_code() {
     let mut network = Network::start(None);
     put_get_and_delete(&network);
     compare_and_swap(&network);
     range_and_transaction(&network);
-    bytes_that_are_no_text(&network);
+    binary_keys_and_values(&network);
     refusals_name_their_reason(&network);
-    a_request_is_asked_about_and_repeated(&network);
+    request_status_and_replay(&network);
     status(&network);
     without_a_quorum_the_outcome_is_unknown(&mut network);
 }
@@ -82,7 +78,7 @@ fn range_and_transaction(network: &Network) {
         { "op": "delete", "revision": 8, "deleted": 0 },
         { "op": "get", "revision": 8, "kv": entry("d", "4", 8, 8, 1) },
     ]);
-    assert_eq!((code, core(found)), (0, json!({ "ok": true, "revision": 8, "succeeded": true, "results": results })));
+    assert_eq!((code, normalise(found)), (0, json!({ "ok": true, "revision": 8, "succeeded": true, "results": results })));
 
     let file = network.client().join("txn.json");
     std::fs::write(&file, transaction("other")).unwrap();
@@ -102,7 +98,7 @@ fn range_and_transaction(network: &Network) {
     check(network, &["range", "nothing"], 0, range(json!([]), false));
 }
 
-fn bytes_that_are_no_text(network: &Network) {
+fn binary_keys_and_values(network: &Network) {
     let (code, _) = network.json_with_input(&["put", "bytes", "-"], &[0xff, 0]);
     assert_eq!(code, 0);
     let (code, found) = network.json(&["get", "bytes"]);
@@ -123,13 +119,13 @@ fn refusals_name_their_reason(network: &Network) {
     assert_eq!((code, &found["error"]["code"]), (2, &json!("Usage")));
 }
 
-/// The client's name: its public signing key.
+/// The ID of client 0, which is its public signing key.
 fn client_key(network: &Network) -> String {
-    let shown = network::pbft(&["genesis", "show", path(&network.genesis()), "-o", "json"]).json();
+    let shown = pbft(&["genesis", "show", path(&network.genesis()), "-o", "json"]).json();
     shown["clients"][0]["signing_key"].as_str().unwrap().to_owned()
 }
 
-fn a_request_is_asked_about_and_repeated(network: &Network) {
+fn request_status_and_replay(network: &Network) {
     let client = client_key(network);
     let first = network.json(&["put", "once", "1"]).1;
     let timestamp = first["timestamp"].to_string();
@@ -140,7 +136,7 @@ fn a_request_is_asked_about_and_repeated(network: &Network) {
     assert_eq!(found["results"], json!([{ "op": "put", "revision": first["revision"], "previous_revision": null }]));
     let (code, found) = network.json(&["request", "status", &client, "99999999999999999"]);
     assert_eq!((code, &found["ok"], &found["state"]), (1, &json!(false), &json!("not_executed")));
-    let stranger = network::pbft(&["keygen", "--output", path(&network.client().join("other")), "-o", "json"]).json();
+    let stranger = pbft(&["keygen", "--output", path(&network.client().join("other")), "-o", "json"]).json();
     let (code, found) = network.json(&["request", "status", stranger["signing_key"].as_str().unwrap(), "1"]);
     assert_eq!((code, &found["ok"], &found["state"]), (1, &json!(false), &json!("unknown_client")));
 }
@@ -161,8 +157,8 @@ fn status(network: &Network) {
     }
     let primaries = replicas.iter().filter(|replica| replica["role"] == "primary").count();
     assert_eq!(primaries, 1);
-    let people = network.pbft(&["status"]);
-    assert!(people.code == 0 && people.text().contains("primary") && !people.text().contains('\u{1b}'), "{people:?}");
+    let table = network.pbft(&["status"]);
+    assert!(table.code == 0 && table.text().contains("primary") && !table.text().contains('\u{1b}'), "{table:?}");
     assert_eq!(network.pbft(&["evidence", "list", "-o", "json"]).json(), json!([]));
 }
 
@@ -171,10 +167,10 @@ fn without_a_quorum_the_outcome_is_unknown(network: &mut Network) {
     assert_eq!(network.json(&["put", "three", "are enough"]).0, 0);
     let (code, found) = network.json(&["status"]);
     assert_eq!((code, &found["replicas"][2]), (0, &json!({ "replica": 2, "reachable": false })));
-    let asked = Instant::now();
+    let started = Instant::now();
     let (code, found) = network.json(&["doctor"]);
     assert_eq!((code, &found["ok"], &found["findings"][0]["code"]), (1, &json!(false), &json!("Unreachable")), "{found}");
-    assert!(asked.elapsed() < Duration::from_secs(5), "one that is missing is waited for twice, a second each");
+    assert!(started.elapsed() < Duration::from_secs(5), "doctor waits only twice one second for a missing replica");
     network.kill(3);
     let (code, found) = network.json(&["put", "two", "are not", "--timeout", "5s"]);
     assert_eq!((code, &found["ok"], &found["error"]["code"]), (5, &json!(false), &json!("NoQuorum")));
@@ -184,21 +180,21 @@ fn without_a_quorum_the_outcome_is_unknown(network: &mut Network) {
         "{message}"
     );
     let operator = network.folder().join("net/operator");
-    let revoked = network::pbft(&["client", "revoke", &client_key(network), "--home", path(&operator), "--timeout", "1s"]);
+    let revoked = pbft(&["client", "revoke", &client_key(network), "--home", path(&operator), "--timeout", "1s"]);
     assert_eq!(revoked.code, 5);
-    assert!(!revoked.stderr.contains("--timestamp"), "it has no such option: {revoked:?}");
+    assert!(!revoked.stderr.contains("--timestamp"), "client revoke has no --timestamp option: {revoked:?}");
     let (code, found) = network.json(&["status", "--timeout", "1s"]);
     assert_eq!((code, &found["ok"], &found["error"]["code"]), (5, &json!(false), &json!("NoQuorum")));
     assert_eq!(found["replicas"].as_array().unwrap().len(), 4);
     assert_eq!(network.json(&["status", "--wait-stable", "--timeout", "1s"]).0, 5);
-    assert_eq!(network.json(&["evidence", "list", "--timeout", "5s"]).0, 0, "who has a proof needs nobody to confirm it");
+    assert_eq!(network.json(&["evidence", "list", "--timeout", "5s"]).0, 0, "listing evidence needs no quorum");
 }
 
 #[test]
-fn a_client_that_the_cluster_does_not_know_is_refused() {
+fn an_unknown_client_is_refused() {
     let network = Network::start(None);
     let stranger = network.client().join("stranger");
-    let made = network::pbft(&["keygen", "--output", path(&stranger)]);
+    let made = pbft(&["keygen", "--output", path(&stranger)]);
     assert_eq!(made.code, 0, "{made:?}");
     for file in ["config.toml", "genesis.toml", "keys/transport.key"] {
         std::fs::copy(network.client().join(file), stranger.join(file)).unwrap();
@@ -208,9 +204,9 @@ fn a_client_that_the_cluster_does_not_know_is_refused() {
 
     std::fs::copy(network.client().join("keys/signing.key"), stranger.join("keys/transport.key")).unwrap();
     for command in [&["get", "a"][..], &["status"]] {
-        let asked = Instant::now();
+        let started = Instant::now();
         let (code, found) = network.json(&[command, &["--home", path(&stranger), "--timeout", "60s"]].concat());
         assert_eq!((code, &found["error"]["code"]), (4, &json!("ConnectionRefused")), "an unknown transport key");
-        assert!(asked.elapsed() < Duration::from_secs(30), "all refuse at once: there is nothing to wait for");
+        assert!(started.elapsed() < Duration::from_secs(30), "a refusal by all replicas must not wait for the timeout");
     }
 }

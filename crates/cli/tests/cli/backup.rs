@@ -1,19 +1,9 @@
-//! Backup and restore, and the audit of journals, with real replicas' folders.
+//! Tests `pbft snapshot` and `pbft audit` on the homes of real replicas.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
-
-mod network;
-
-use network::{Network, path, pbft};
+use crate::harness::{Network, path, pbft, pbft_json};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
-
-/// A command with `-o json`: its exit code and its document.
-fn run(arguments: &[&str]) -> (i32, Value) {
-    let ended = pbft(&[arguments, &["-o", "json"]].concat());
-    (ended.code, ended.json())
-}
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
@@ -31,7 +21,7 @@ fn copy(from: &Path, to: &Path) {
 #[test]
 fn a_backup_of_a_running_replica_verifies_and_is_restored_into_another() {
     let mut network = Network::start(None);
-    // A copy from before anything was ordered: its journal is behind, and its own.
+    // Copy a home before any request is ordered, to get a valid journal that is out of date.
     let behind = network.folder().join("behind");
     copy(&network.home(3), &behind);
     for key in ["a", "b", "c"] {
@@ -41,40 +31,40 @@ fn a_backup_of_a_running_replica_verifies_and_is_restored_into_another() {
 
     let file = network.folder().join("backup.snapshot");
     let (home, genesis) = (network.home(0), network.genesis());
-    let (code, saved) = run(&["snapshot", "save", path(&home), path(&file)]);
+    let (code, saved) = pbft_json(&["snapshot", "save", path(&home), path(&file)]);
     assert_eq!((code, &saved["ok"]), (0, &json!(true)), "{saved}");
     let sequence = saved["sequence"].as_u64().unwrap();
     assert!(sequence > 0);
-    let verify = |file: &Path, genesis: &Path| run(&["snapshot", "verify", path(file), "--genesis", path(genesis)]);
+    let verify = |file: &Path, genesis: &Path| pbft_json(&["snapshot", "verify", path(file), "--genesis", path(genesis)]);
     let (code, valid) = verify(&file, &genesis);
     assert_eq!((code, &valid["sequence"], &valid["state_root"]), (0, &saved["sequence"], &saved["state_root"]));
     assert_eq!(valid["signers"].as_array().unwrap().len(), 3);
 
-    let (code, in_use) = run(&["snapshot", "restore", path(&file), "--home", path(&home)]);
+    let (code, in_use) = pbft_json(&["snapshot", "restore", path(&file), "--home", path(&home)]);
     assert_eq!((code, &in_use["error"]["code"]), (6, &json!("Locked")), "{in_use}");
 
     for replica in 0..4 {
         network.kill(replica);
     }
-    let (code, stopped) = run(&["snapshot", "save", path(&home), path(&file)]);
-    assert_eq!((code, &stopped["state_root"]), (0, &saved["state_root"]), "the same from a replica that does not run");
+    let (code, stopped) = pbft_json(&["snapshot", "save", path(&home), path(&file)]);
+    assert_eq!((code, &stopped["state_root"]), (0, &saved["state_root"]), "a stopped replica gives the same state");
 
-    let restore = |home: &Path| run(&["snapshot", "restore", path(&file), "--home", path(home)]);
+    let restore = |home: &Path| pbft_json(&["snapshot", "restore", path(&file), "--home", path(home)]);
     let (code, restored) = restore(&behind);
     assert_eq!((code, &restored["learner"], &restored["sequence"]), (0, &json!(false), &json!(sequence)), "{restored}");
     let (code, again) = restore(&behind);
     assert_eq!((code, &again["error"]["code"]), (1, &json!("NotNewer")));
-    let (code, of_it) = run(&["snapshot", "save", path(&behind), path(&network.folder().join("second.snapshot"))]);
-    assert_eq!((code, &of_it["state_root"]), (0, &saved["state_root"]), "what was restored is saved again");
+    let (code, resaved) = pbft_json(&["snapshot", "save", path(&behind), path(&network.folder().join("second.snapshot"))]);
+    assert_eq!((code, &resaved["state_root"]), (0, &saved["state_root"]), "a restored state can be saved again");
 
     let data = behind.join("data");
     fs::remove_dir_all(&data).unwrap();
     fs::create_dir(&data).unwrap();
-    let (code, empty) = run(&["snapshot", "save", path(&behind), path(&file)]);
+    let (code, empty) = pbft_json(&["snapshot", "save", path(&behind), path(&file)]);
     assert_eq!((code, &empty["error"]["code"]), (3, &json!("Empty")));
     assert!(empty["error"]["message"].as_str().unwrap().starts_with(path(&data)), "{empty}");
     let (code, restored) = restore(&behind);
-    assert_eq!((code, &restored["learner"]), (0, &json!(true)), "without a journal nobody votes: {restored}");
+    assert_eq!((code, &restored["learner"]), (0, &json!(true)), "a replica without a journal must not vote: {restored}");
 
     let other = network.folder().join("other");
     assert_eq!(pbft(&["testnet", "--replicas", "4", "--clients", "1", "--output", path(&other)]).code, 0);
@@ -93,22 +83,22 @@ fn a_backup_of_a_running_replica_verifies_and_is_restored_into_another() {
     assert_eq!(verify(&network.folder().join("none"), &genesis).0, 6);
 }
 
-/// More than f replicas are gone for good: what is left of the cluster is a backup.
+/// Disaster recovery: more than f replicas are lost, and only a backup remains.
 #[test]
-fn the_keys_of_a_lost_cluster_are_put_into_a_new_one_and_replace_nothing() {
+fn a_backup_is_loaded_into_a_new_cluster_without_overwriting_keys() {
     let mut lost = Network::start(None);
     for (key, value) in [("a", "1"), ("b", "2"), ("c", "3")] {
         assert_eq!(lost.json(&["put", key, value]).0, 0);
     }
     assert_eq!(lost.json(&["status", "--wait-stable", "--timeout", "60s"]).0, 0);
     let file = lost.folder().join("backup.snapshot");
-    assert_eq!(run(&["snapshot", "save", path(&lost.home(2)), path(&file)]).0, 0);
+    assert_eq!(pbft_json(&["snapshot", "save", path(&lost.home(2)), path(&file)]).0, 0);
     (0..4).for_each(|replica| lost.kill(replica));
 
     let new = Network::start(None);
     assert_eq!(new.json(&["put", "b", "newer"]).0, 0);
     let load = |genesis: &Path| new.json(&["snapshot", "load", path(&file), "--genesis", path(genesis)]);
-    assert_eq!(load(&new.genesis()).1["error"]["code"], "Foreign", "verified with the genesis of the cluster that it is of");
+    assert_eq!(load(&new.genesis()).1["error"]["code"], "Foreign", "a backup only verifies with its own cluster's genesis");
     let (code, loaded) = load(&lost.genesis());
     assert_eq!((code, loaded), (0, json!({"ok": true, "loaded": 2, "already_there": 1})));
     let (code, again) = load(&lost.genesis());
@@ -119,7 +109,7 @@ fn the_keys_of_a_lost_cluster_are_put_into_a_new_one_and_replace_nothing() {
 }
 
 #[test]
-fn r17_the_journals_of_honest_replicas_name_the_liar_and_nobody_else() {
+fn r17_an_audit_of_honest_journals_accuses_only_the_liar() {
     let mut network = Network::start(Some("equivocate"));
     assert_eq!(network.json(&["put", "a", "1", "--timeout", "30s"]).0, 0);
     network.wait_until_all_hold_the_evidence();
@@ -127,10 +117,10 @@ fn r17_the_journals_of_honest_replicas_name_the_liar_and_nobody_else() {
     let homes: Vec<PathBuf> = (1..4).map(|replica| network.home(replica)).collect();
     let audit = |homes: &[&Path], more: &[&str]| {
         let homes: Vec<&str> = homes.iter().map(|home| path(home)).collect();
-        run(&[&["audit", "--genesis", path(&genesis)], &homes[..], more].concat())
+        pbft_json(&[&["audit", "--genesis", path(&genesis)], &homes[..], more].concat())
     };
     let (code, running) = audit(&[&homes[0]], &[]);
-    assert_eq!((code, &running["error"]["code"]), (6, &json!("Locked")), "a journal that is written to is not read");
+    assert_eq!((code, &running["error"]["code"]), (6, &json!("Locked")), "a running replica's journal is not read");
     for replica in 0..4 {
         network.kill(replica);
     }
@@ -146,10 +136,10 @@ fn r17_the_journals_of_honest_replicas_name_the_liar_and_nobody_else() {
     for lie in lies {
         assert_eq!(lie["accused"], 0, "{lie}");
         let file = lie["file"].as_str().unwrap();
-        let (code, verdict) = run(&["evidence", "verify", file, "--genesis", path(&genesis)]);
+        let (code, verdict) = pbft_json(&["evidence", "verify", file, "--genesis", path(&genesis)]);
         assert_eq!((code, &verdict["accused"], &verdict["kind"]), (0, &json!(0), &lie["kind"]), "{verdict}");
     }
-    // Nobody hinders it by a damaged journal. Its first frame was followed by others.
+    // A damaged journal does not stop the audit. The damaged frame is not the last one, so it is not a torn tail.
     let journal = homes[2].join("data/journal-00000001.log");
     let mut bytes = fs::read(&journal).unwrap();
     bytes[700] ^= 1;
@@ -160,7 +150,7 @@ fn r17_the_journals_of_honest_replicas_name_the_liar_and_nobody_else() {
     let damage = found["journals"][2]["damage"].as_str().unwrap();
     assert!(damage.contains("journal-00000001.log, offset"), "{damage}");
     assert_eq!((&found["journals"][0]["damage"], &found["journals"][1]["damage"]), (&Value::Null, &Value::Null));
-    // Nor by no journal at all, or another cluster's.
+    // Neither does a missing journal, or one from another cluster.
     let other = network.folder().join("other");
     assert_eq!(pbft(&["testnet", "--replicas", "4", "--clients", "1", "--output", path(&other)]).code, 0);
     let (foreign, empty) = (other.join("replica-0"), network.folder().join("empty"));
@@ -172,13 +162,13 @@ fn r17_the_journals_of_honest_replicas_name_the_liar_and_nobody_else() {
     assert!(damage(0).contains("another cluster"), "{found}");
     assert!(!damage(1).is_empty(), "{found}");
     let (code, found) = audit(&[&homes[2]], &[]);
-    assert!(code == 6 || !found["lies"].as_array().unwrap().is_empty(), "what is damaged is not called sound: {found}");
+    assert!(code == 6 || !found["lies"].as_array().unwrap().is_empty(), "a damaged journal must not pass: {found}");
     let (code, _) = audit(&[Path::new("no-such-directory")], &[]);
     assert_eq!(code, 6);
 }
 
 #[test]
-fn r17_an_audit_of_replicas_that_told_the_truth_names_nobody() {
+fn r17_an_audit_of_an_honest_cluster_accuses_nobody() {
     let mut network = Network::start(None);
     assert_eq!(network.json(&["put", "a", "1"]).0, 0);
     assert_eq!(network.json(&["status", "--wait-stable", "--timeout", "60s"]).0, 0);
@@ -186,9 +176,9 @@ fn r17_an_audit_of_replicas_that_told_the_truth_names_nobody() {
         network.kill(replica);
     }
     let genesis = network.genesis();
-    // A home and a data directory are the same.
+    // The audit accepts both a home and a data directory.
     let (first, second) = (network.home(0), network.home(1).join("data"));
-    let (code, found) = run(&["audit", path(&first), path(&second), "--genesis", path(&genesis)]);
+    let (code, found) = pbft_json(&["audit", path(&first), path(&second), "--genesis", path(&genesis)]);
     assert_eq!((code, &found["ok"], &found["lies"]), (0, &json!(true), &json!([])), "{found}");
     assert!(found["statements"].as_u64().unwrap() > 10);
 }

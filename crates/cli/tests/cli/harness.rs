@@ -1,0 +1,166 @@
+//! Runs `pbft` commands, and starts a cluster the way a user does: with `pbft testnet` and `pbft replica`.
+
+use pbft_localnet::{Process, free_ports, wait_until};
+use serde_json::Value;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+use std::time::Duration;
+use tempfile::TempDir;
+
+/// The exit code and output of a command.
+#[derive(Debug)]
+pub struct Outcome {
+    pub code: i32,
+    pub stdout: Vec<u8>,
+    pub stderr: String,
+}
+
+impl Outcome {
+    /// Parses standard output, which must be exactly one JSON document.
+    pub fn json(&self) -> Value {
+        serde_json::from_slice(&self.stdout).unwrap_or_else(|error| panic!("not one JSON document: {error}: {self:?}"))
+    }
+
+    pub fn text(&self) -> &str {
+        str::from_utf8(&self.stdout).unwrap()
+    }
+}
+
+impl From<Output> for Outcome {
+    fn from(output: Output) -> Self {
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        Self { code: output.status.code().expect("killed by a signal"), stdout: output.stdout, stderr }
+    }
+}
+
+/// A `pbft` command that ignores the caller's `PBFT_HOME` and `PBFT_TIMEOUT`.
+pub fn command() -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_pbft"));
+    command.env_remove("PBFT_HOME").env_remove("PBFT_TIMEOUT").stdin(Stdio::null());
+    command
+}
+
+/// Runs `pbft`.
+pub fn pbft(arguments: &[&str]) -> Outcome {
+    command().args(arguments).output().unwrap().into()
+}
+
+/// Runs `pbft` with `-o json`, and returns the exit code and the document.
+pub fn pbft_json(arguments: &[&str]) -> (i32, Value) {
+    let outcome = pbft(&[arguments, &["-o", "json"]].concat());
+    (outcome.code, outcome.json())
+}
+
+pub fn path(path: &Path) -> &str {
+    path.to_str().unwrap()
+}
+
+/// Four running replicas, with homes for two clients and an operator. Dropping it kills the replicas.
+pub struct Network {
+    replicas: Vec<Process>,
+    folder: TempDir,
+}
+
+impl Network {
+    /// Creates a network and starts its replicas. If `strategy` is given, replica 0 is Byzantine.
+    pub fn start(strategy: Option<&str>) -> Self {
+        let mut network = Self { replicas: Vec::new(), folder: tempfile::tempdir().unwrap() };
+        // `--base-port` needs consecutive ports.
+        let mut candidates = std::iter::repeat_with(|| free_ports(4).unwrap());
+        let base_port = candidates.find(|ports| ports[0].port() + 3 == ports[3].port()).unwrap()[0].port().to_string();
+        let output = network.folder().join("net");
+        let made = pbft(&["testnet", "--replicas", "4", "--clients", "2", "--output", path(&output), "--base-port", &base_port]);
+        assert_eq!(made.code, 0, "{made:?}");
+        network.replicas = (0..4).map(|replica| network.spawn(replica, strategy.filter(|_| replica == 0))).collect();
+        let stable = network.pbft(&["status", "--wait-stable", "--timeout", "60s"]);
+        assert_eq!(stable.code, 0, "{stable:?}");
+        network
+    }
+
+    fn spawn(&self, replica: usize, strategy: Option<&str>) -> Process {
+        let (mut command, home) = (command(), self.home(replica));
+        match strategy {
+            Some(strategy) => command.args(["byzantine", "--strategy", strategy]),
+            None => command.arg("replica"),
+        };
+        Process::spawn_supervised(command.arg("--home").arg(&home), home.join("replica.log")).unwrap()
+    }
+
+    /// Kills a replica with SIGKILL.
+    pub fn kill(&mut self, replica: usize) {
+        self.replicas[replica].kill();
+    }
+
+    /// Kills a replica if it is running, and starts it again.
+    pub fn restart(&mut self, replica: usize) {
+        self.kill(replica);
+        self.replicas[replica] = self.spawn(replica, None);
+    }
+
+    /// The home of client 0.
+    pub fn client(&self) -> PathBuf {
+        self.folder.path().join("net/client-0")
+    }
+
+    pub fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
+    pub fn home(&self, replica: usize) -> PathBuf {
+        self.folder.path().join(format!("net/replica-{replica}"))
+    }
+
+    pub fn genesis(&self) -> PathBuf {
+        self.folder.path().join("net/genesis.toml")
+    }
+
+    /// Runs a command as client 0.
+    pub fn pbft(&self, arguments: &[&str]) -> Outcome {
+        command().args(arguments).env("PBFT_HOME", self.client()).output().unwrap().into()
+    }
+
+    /// Runs a command as client 0 with `-o json`, and returns the exit code and the document.
+    pub fn json(&self, arguments: &[&str]) -> (i32, Value) {
+        let outcome = self.pbft(&[arguments, &["-o", "json"]].concat());
+        (outcome.code, outcome.json())
+    }
+
+    /// Like [`Self::json`], with `input` on standard input.
+    pub fn json_with_input(&self, arguments: &[&str], input: &[u8]) -> (i32, Value) {
+        let mut command = command();
+        command.args(arguments).args(["--home", path(&self.client()), "-o", "json"]);
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(input).unwrap();
+        let outcome = Outcome::from(child.wait_with_output().unwrap());
+        (outcome.code, outcome.json())
+    }
+
+    /// The output of `pbft evidence list`, if it includes an equivocation.
+    fn evidence(&self) -> Option<Vec<Value>> {
+        let (code, found) = self.json(&["evidence", "list"]);
+        assert_eq!(code, 0, "{found}");
+        Some(found.as_array().unwrap().clone()).filter(|items| items.iter().any(|item| item["kind"] == "two_pre_prepares"))
+    }
+
+    /// Waits for evidence of an equivocation, and returns all evidence.
+    pub fn wait_for_evidence(&self) -> Vec<Value> {
+        eventually("evidence of an equivocation", || self.evidence())
+    }
+
+    /// Waits until every honest replica reports all known evidence, including an equivocation. It is then in their journals.
+    pub fn wait_until_all_hold_the_evidence(&self) {
+        eventually("all honest replicas to hold the evidence", || {
+            let (_, status) = self.json(&["status"]);
+            let known = self.evidence()?.len() as u64;
+            (1..4).all(|replica| status["replicas"][replica]["evidence"].as_u64() >= Some(known)).then_some(())
+        });
+    }
+}
+
+/// Calls `poll` until it returns a value, for at most a minute.
+fn eventually<T>(condition: &str, mut poll: impl FnMut() -> Option<T>) -> T {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let value = runtime.block_on(wait_until(Duration::from_secs(60), async || poll()));
+    value.unwrap_or_else(|| panic!("timed out waiting for {condition}"))
+}

@@ -1,0 +1,15 @@
+//! Tests of the `pbft` program as a user runs it. They form one binary, because every test binary adds build time.
+
+// A panic fails the test.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+
+mod backup;
+mod bench;
+mod client_commands;
+mod counter;
+mod evidence;
+mod harness;
+mod journal;
+mod membership;
+mod offline;
+mod sim;
