@@ -1,4 +1,6 @@
-use crate::{Network, PATIENCE, eventually};
+//! A minimal HTTP client for the replicas' monitoring endpoints.
+
+use crate::{MAX_WAIT, Network, eventually};
 use pbft_message::ReplicaId;
 use pbft_node::StatusPage;
 use std::collections::BTreeMap;
@@ -7,22 +9,22 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// A page that a replica gave.
+/// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
-    /// HTTP's status code.
+    /// The status code.
     pub status: u16,
-    /// The lines before the body, lower case.
+    /// The status line and headers, in lower case.
     pub head: String,
-    /// What it says.
+    /// The body.
     pub body: String,
 }
 
-/// The samples of `/metrics`, by name with labels as they are written.
+/// The samples of `/metrics`, keyed by name and labels exactly as they appear there.
 #[derive(Clone, Debug, Default)]
 pub struct Samples(BTreeMap<String, f64>);
 
-/// Asks for a page. None if nobody listens, or the connection ends without an answer.
+/// Sends an HTTP request. Returns `None` if the connection is refused or closes without a response.
 pub async fn page(address: SocketAddr, method: &str, path: &str) -> Option<Page> {
     let request = format!("{method} {path} HTTP/1.1\r\nhost: {address}\r\n\r\n");
     let answer = async {
@@ -34,21 +36,21 @@ pub async fn page(address: SocketAddr, method: &str, path: &str) -> Option<Page>
         let status = head.split(' ').nth(1)?.parse().ok()?;
         Some(Page { status, head: head.to_lowercase(), body: body.to_owned() })
     };
-    timeout(PATIENCE, answer).await.expect("a replica answers or closes the connection")
+    timeout(MAX_WAIT, answer).await.expect("the replica neither responded nor closed the connection")
 }
 
 impl Samples {
-    /// A sample, by its name with its labels; 0 if it is not there, as a counter is that has not been needed.
+    /// The value of a sample. Returns 0 if it is missing, as a counter is until its first increment.
     pub fn of(&self, name: &str) -> f64 {
         self.0.get(name).copied().unwrap_or(0.0)
     }
 
-    /// Whether there is such a sample.
+    /// Whether the sample exists.
     pub fn has(&self, name: &str) -> bool {
         self.0.contains_key(name)
     }
 
-    /// All samples of a metric, whatever their labels, added up.
+    /// The sum of a metric's samples over all labels.
     pub fn sum(&self, metric: &str) -> f64 {
         let of_metric = |name: &str| name.strip_prefix(metric).is_some_and(|rest| rest.is_empty() || rest.starts_with('{'));
         self.0.iter().filter(|(name, _)| of_metric(name)).map(|(_, value)| value).sum()
@@ -56,46 +58,41 @@ impl Samples {
 
     fn parse(text: &str) -> Self {
         let samples = text.lines().filter(|line| !line.starts_with('#')).map(|line| {
-            let (name, value) = line.rsplit_once(' ').unwrap_or_else(|| panic!("no sample: {line}"));
-            (name.to_owned(), value.parse().unwrap_or_else(|_| panic!("no number: {line}")))
+            let (name, value) = line.rsplit_once(' ').unwrap_or_else(|| panic!("not a sample: {line}"));
+            (name.to_owned(), value.parse().unwrap_or_else(|_| panic!("not a number: {line}")))
         });
         Self(samples.collect())
     }
 }
 
 impl Network {
-    /// Where a replica tells how it is.
-    pub fn http_address(&self, id: ReplicaId) -> SocketAddr {
-        self.address(id)
-    }
-
-    /// A page of a replica. None while it does not run.
+    /// Fetches `path` from a replica. Returns `None` if the replica is not running.
     pub async fn page(&self, id: ReplicaId, path: &str) -> Option<Page> {
-        page(self.http_address(id), "GET", path).await
+        page(self.address(id), "GET", path).await
     }
 
-    /// The metrics of a replica that runs.
+    /// Fetches `/metrics` from a running replica.
     pub async fn metrics(&self, id: ReplicaId) -> Samples {
-        let page = self.page(id, "/metrics").await.unwrap_or_else(|| panic!("replica {id} gives no metrics"));
+        let page = self.page(id, "/metrics").await.unwrap_or_else(|| panic!("replica {id} does not serve /metrics"));
         Samples::parse(&page.body)
     }
 
-    /// Waits until the metrics of a replica show something.
-    pub async fn metrics_show(&self, id: ReplicaId, what: &str, look: impl Fn(&Samples) -> bool) -> Samples {
-        let what = format!("the metrics of replica {id}: {what}");
-        eventually(&what, async || Some(self.metrics(id).await).filter(&look)).await
+    /// Waits until a replica's metrics satisfy `predicate`.
+    pub async fn wait_for_metrics(&self, id: ReplicaId, condition: &str, predicate: impl Fn(&Samples) -> bool) -> Samples {
+        let condition = format!("the metrics of replica {id}: {condition}");
+        eventually(&condition, async || Some(self.metrics(id).await).filter(&predicate)).await
     }
 
-    /// Waits until a replica is ready, or not ready for a reason with these words.
-    pub async fn readiness(&self, id: ReplicaId, status: u16, words: &str) {
-        let what = format!("replica {id} answers {status}, {words:?}");
-        let fits = |page: &Page| page.status == status && page.body.contains(words);
-        eventually(&what, async || self.page(id, "/readyz").await.filter(&fits)).await;
+    /// Waits until a replica's `/readyz` returns `status` with a body that contains `text`.
+    pub async fn wait_for_readiness(&self, id: ReplicaId, status: u16, text: &str) {
+        let condition = format!("replica {id} responds with {status}, {text:?}");
+        let matches = |page: &Page| page.status == status && page.body.contains(text);
+        eventually(&condition, async || self.page(id, "/readyz").await.filter(&matches)).await;
     }
 
-    /// The status of a replica that runs.
+    /// Fetches `/status` from a running replica.
     pub async fn status(&self, id: ReplicaId) -> StatusPage {
-        let page = self.page(id, "/status").await.unwrap_or_else(|| panic!("replica {id} gives no status"));
+        let page = self.page(id, "/status").await.unwrap_or_else(|| panic!("replica {id} does not serve /status"));
         serde_json::from_str(&page.body).unwrap_or_else(|error| panic!("{error} in {}", page.body))
     }
 }

@@ -1,41 +1,65 @@
-//! Networks of real replicas for tests: processes, sockets and disks, without root.
+//! The harness for tests with real replica processes, sockets and disks. It builds on `pbft-localnet` and does not need root.
 //!
-//! - [`Network`]: the files and processes of a cluster; kills, pauses and restarts replicas.
-//! - [`Links`]: a UDP proxy for each link between two replicas, which loses, delays, duplicates and cuts.
-//! - [`Load`]: clients that write and read without end, and the [`History`] of what they were answered.
-//! - [`Stranger`]: speaks QUIC by hand, to send what no honest party sends.
+//! - [`Network`]: a cluster's files and processes; kills, pauses and restarts replicas.
+//! - [`Links`]: UDP proxies between the replicas that drop, delay and duplicate datagrams.
+//! - [`Load`]: clients that keep reading and writing, and record a [`History`].
+//! - [`RawPeer`]: a bare QUIC connection, for sending malformed input.
 //!
-//! Everything waits for a condition with [`eventually`], and never for time to pass.
+//! Tests wait for conditions with [`eventually`] instead of sleeping.
 
-// A failed step of a test is a failed test: it ends with the reason.
+// The harness panics on errors, which fails the calling test.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
-mod agreement;
 mod binaries;
-mod history;
+mod checks;
 mod http;
 mod links;
 mod load;
 mod network;
 mod plan;
-mod ports;
-mod random;
-mod replica;
-mod stranger;
+mod raw_peer;
 
-pub use agreement::{Agreement, eventually, eventually_within};
 pub use binaries::{pbft, pbftd, pbftd_with_fail_points};
-pub use history::{Answer, History};
+pub use checks::Agreement;
 pub use http::{Page, Samples, page};
 pub use links::{Fault, Links};
 pub use load::Load;
-pub use network::{Keys, Network, write_toml};
+pub use network::Network;
+pub use pbft_localnet::{History, Keys};
+pub use pbft_random::Rng;
 pub use plan::Plan;
-pub use ports::free_port;
-pub use random::Random;
-pub use stranger::{Frames, Stranger, frame};
+pub use raw_peer::{Frames, RawPeer, frame};
 
+use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Duration;
 
-/// Longer than anything here takes, unless it hangs.
-pub const PATIENCE: Duration = Duration::from_secs(90);
+/// The default limit for every wait. Only a hung test should reach it.
+pub const MAX_WAIT: Duration = Duration::from_secs(90);
+
+/// Calls `poll` until it returns a value. Panics after [`MAX_WAIT`], with `condition` in the message.
+pub async fn eventually<T>(condition: &str, poll: impl AsyncFnMut() -> Option<T>) -> T {
+    eventually_within(MAX_WAIT, condition, poll).await
+}
+
+/// Like [`eventually`], with a custom timeout.
+pub async fn eventually_within<T>(timeout: Duration, condition: &str, poll: impl AsyncFnMut() -> Option<T>) -> T {
+    pbft_localnet::wait_until(timeout, poll).await.unwrap_or_else(|| panic!("timed out waiting for: {condition}"))
+}
+
+/// A generator seeded from `PBFT_TEST_SEED`, or from `seed` if that is not set. The output of a failed test shows the seed.
+pub fn test_rng(seed: u64) -> Rng {
+    let seed = std::env::var("PBFT_TEST_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(seed);
+    println!("PBFT_TEST_SEED={seed}");
+    Rng::new(seed)
+}
+
+/// A free loopback address, reserved until this process exits.
+pub fn free_port() -> SocketAddr {
+    pbft_localnet::free_ports(1).unwrap()[0]
+}
+
+/// Writes `value` to `path` as TOML.
+pub fn write_toml(path: &Path, value: &impl serde::Serialize) {
+    pbft_localnet::write_toml(path, value).unwrap();
+}

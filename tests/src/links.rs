@@ -1,7 +1,7 @@
-//! A UDP proxy for each link between two replicas.
+//! Network fault injection: a UDP proxy on each link between two replicas.
 
-use crate::Random;
 use pbft_message::ReplicaId;
+use pbft_random::Rng;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
@@ -10,64 +10,64 @@ use tokio::net::UdpSocket;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-/// What happens to the datagrams of one direction.
+/// The faults applied to the datagrams in one direction of a link.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Fault {
-    /// Nothing passes.
+    /// Whether all datagrams are dropped.
     pub cut: bool,
-    /// How many of a hundred are lost.
+    /// The percentage of datagrams that are dropped.
     pub loss: u64,
-    /// How many of a hundred come twice.
+    /// The percentage of datagrams that are duplicated.
     pub duplication: u64,
-    /// How long each takes at least.
+    /// The minimum delay.
     pub delay: Duration,
-    /// How much longer some take: those overtake each other.
+    /// The maximum random extra delay, which reorders datagrams.
     pub jitter: Duration,
 }
 
-/// From a replica to another.
+/// A sender and a receiver.
 type Direction = (ReplicaId, ReplicaId);
 
-/// The proxies between all replicas of a network. Of two replicas the one with the lower number dials, so it has the
-/// entrance; what comes back takes the same way. Datagrams are lost, delayed and doubled as a seed says.
+/// The proxies between all replicas of a network. Of two replicas, the one with the lower ID dials, so only it is given the proxy's
+/// address; replies return through the same proxy. A seed determines which datagrams are dropped, delayed and duplicated.
 #[derive(Debug)]
 pub struct Links {
     faults: Arc<Mutex<BTreeMap<Direction, Fault>>>,
-    entrances: BTreeMap<Direction, SocketAddr>,
+    proxies: BTreeMap<Direction, SocketAddr>,
     tasks: Vec<JoinHandle<()>>,
 }
 
 impl Links {
     /// Starts proxies between the replicas at these addresses, without faults.
     pub(crate) async fn start(addresses: &[SocketAddr], seed: u64) -> Self {
-        let mut links = Self { faults: Arc::default(), entrances: BTreeMap::new(), tasks: Vec::new() };
+        let mut links = Self { faults: Arc::default(), proxies: BTreeMap::new(), tasks: Vec::new() };
         let numbered: Vec<(ReplicaId, SocketAddr)> = (0..).map(ReplicaId).zip(addresses.iter().copied()).collect();
-        let mut random = Random::new(seed);
+        let mut random = Rng::new(seed);
         for (dialler, dialler_address) in &numbered {
             for (listener, listener_address) in numbered.iter().filter(|(listener, _)| listener > dialler) {
-                let (entrance, exit) = (socket().await, socket().await);
-                links.entrances.insert((*dialler, *listener), entrance.local_addr().unwrap());
+                let (dialler_side, listener_side) = (socket().await, socket().await);
+                links.proxies.insert((*dialler, *listener), dialler_side.local_addr().unwrap());
                 let (to, from) = ((*dialler, *listener), (*listener, *dialler));
-                links.carry(to, &entrance, &exit, *listener_address, random.draw());
-                links.carry(from, &exit, &entrance, *dialler_address, random.draw());
+                links.forward(to, &dialler_side, &listener_side, *listener_address, random.next_u64());
+                links.forward(from, &listener_side, &dialler_side, *dialler_address, random.next_u64());
             }
         }
         links
     }
 
-    /// Where `from` dials to reach `to`.
-    pub(crate) fn entrance(&self, from: ReplicaId, to: ReplicaId) -> Option<SocketAddr> {
-        self.entrances.get(&(from, to)).copied()
+    /// The address that `from` dials to reach `to`.
+    pub(crate) fn proxy(&self, from: ReplicaId, to: ReplicaId) -> Option<SocketAddr> {
+        self.proxies.get(&(from, to)).copied()
     }
 
-    /// From now on this happens in this direction.
+    /// Sets the faults in one direction.
     pub fn set(&self, from: ReplicaId, to: ReplicaId, fault: Fault) {
         self.faults.lock().unwrap().insert((from, to), fault);
     }
 
-    /// From now on this happens in all directions.
+    /// Sets the faults in both directions of every link.
     pub fn set_all(&self, fault: Fault) {
-        for (from, to) in self.entrances.keys() {
+        for (from, to) in self.proxies.keys() {
             self.set(*from, *to, fault);
             self.set(*to, *from, fault);
         }
@@ -76,32 +76,33 @@ impl Links {
     /// Cuts a replica off from all others.
     pub fn isolate(&self, replica: ReplicaId) {
         let fault = Fault { cut: true, ..Fault::default() };
-        for (from, to) in self.entrances.keys().filter(|(from, to)| *from == replica || *to == replica) {
+        for (from, to) in self.proxies.keys().filter(|(from, to)| *from == replica || *to == replica) {
             self.set(*from, *to, fault);
             self.set(*to, *from, fault);
         }
     }
 
-    /// Ends all faults.
+    /// Removes all faults.
     pub fn heal(&self) {
         self.faults.lock().unwrap().clear();
     }
 
-    fn carry(&mut self, direction: Direction, inlet: &Arc<UdpSocket>, outlet: &Arc<UdpSocket>, to: SocketAddr, seed: u64) {
+    /// Spawns the task that forwards one direction of a link.
+    fn forward(&mut self, direction: Direction, inlet: &Arc<UdpSocket>, outlet: &Arc<UdpSocket>, to: SocketAddr, seed: u64) {
         let (inlet, outlet, faults) = (inlet.clone(), outlet.clone(), self.faults.clone());
         self.tasks.push(tokio::spawn(async move {
-            let mut random = Random::new(seed);
+            let mut random = Rng::new(seed);
             let mut buffer = vec![0; 65_536];
             loop {
-                // An error tells that an earlier datagram found nobody: the replica is dead for now.
+                // An error means that an earlier datagram was undeliverable because the replica is down.
                 let Ok((length, _)) = inlet.recv_from(&mut buffer).await else { continue };
                 let fault = faults.lock().unwrap().get(&direction).copied().unwrap_or_default();
-                let copies = if random.happens(fault.duplication) { 2 } else { 1 };
+                let copies = if random.percent(fault.duplication) { 2 } else { 1 };
                 for _ in 0..copies {
-                    let lost = random.happens(fault.loss);
+                    let lost = random.percent(fault.loss);
                     let delay = fault.delay + fault.jitter.mul_f64(random.below(1000) as f64 / 1000.0);
                     if !lost && !fault.cut {
-                        pass(&outlet, to, &buffer[..length], delay).await;
+                        send_after(&outlet, to, &buffer[..length], delay).await;
                     }
                 }
             }
@@ -121,8 +122,8 @@ async fn socket() -> Arc<UdpSocket> {
     Arc::new(UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap())
 }
 
-/// Sends a datagram, now or later. One that finds no room is lost, as on any network.
-async fn pass(outlet: &Arc<UdpSocket>, to: SocketAddr, datagram: &[u8], delay: Duration) {
+/// Sends a datagram after `delay`. If the send fails, the datagram is lost, as on a real network.
+async fn send_after(outlet: &Arc<UdpSocket>, to: SocketAddr, datagram: &[u8], delay: Duration) {
     if delay.is_zero() {
         let _ = outlet.send_to(datagram, to).await;
         return;

@@ -1,84 +1,73 @@
-use crate::replica::Replica;
-use crate::{Links, PATIENCE, Plan, free_port, pbft, pbftd, pbftd_with_fail_points};
+//! A test cluster: creates its files, and starts, kills, pauses and restarts its `pbftd` processes.
+
+use crate::{Links, MAX_WAIT, Plan, free_port, pbft, pbftd, pbftd_with_fail_points, write_toml};
 use pbft_client::{Client, ClientConfig};
-use pbft_crypto::{SecretKey, write_secret_key};
-use pbft_message::{ClientEntry, ClientId, Genesis, ReplicaEntry, ReplicaId};
-use pbft_node::{ReplicaConfig, initialise_data};
+use pbft_localnet::{Keys, Process, Signal, write_home, write_replica_home};
+use pbft_message::{Genesis, ReplicaId, ServiceParameters};
+use pbft_node::ReplicaConfig;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use tempfile::TempDir;
 
-/// How many clients each network has.
+/// The number of clients in the genesis.
 const CLIENTS: usize = 5;
 
-/// A party's two keys.
-#[derive(Clone, Debug)]
-pub struct Keys {
-    /// Signs votes or requests.
-    pub signing: SecretKey,
-    /// Authenticates connections.
-    pub transport: SecretKey,
-}
-
-impl Keys {
-    /// New ones.
-    pub fn generate() -> Self {
-        let key = || SecretKey::generate().expect("randomness");
-        Self { signing: key(), transport: key() }
-    }
-}
-
-/// A cluster of real processes, with its files in a temporary folder. Dropping it kills them.
+/// A cluster of real processes, with its files in a temporary directory. Dropping it kills the processes.
 #[derive(Debug)]
 pub struct Network {
-    /// What the cluster is.
+    /// The cluster's genesis.
     pub genesis: Arc<Genesis>,
-    /// The proxies between the replicas, if the plan wanted them.
+    /// The proxies between the replicas, if the plan asks for them.
     pub links: Option<Links>,
-    replicas: Vec<Replica>,
+    /// The most recent process of each replica, running or not.
+    processes: BTreeMap<ReplicaId, Process>,
+    /// The number of processes started so far, for naming their logs.
+    starts: u32,
+    addresses: Vec<SocketAddr>,
     replica_keys: Vec<Keys>,
     client_keys: Vec<Keys>,
     folder: TempDir,
 }
 
 impl Network {
-    /// Writes the files. Nothing is started but the proxies.
+    /// Writes the files and starts the proxies, but not the replicas.
     pub async fn new(plan: &Plan) -> Self {
         let folder = tempfile::Builder::new().prefix("pbft-test-").tempdir().unwrap();
-        let keys = |count: usize| (0..count).map(|_| Keys::generate()).collect::<Vec<_>>();
+        let keys = |count: usize| (0..count).map(|_| Keys::generate().unwrap()).collect::<Vec<_>>();
         let (replica_keys, client_keys) = (keys(plan.replicas as usize), keys(CLIENTS));
-        let mut genesis = plan.genesis();
-        genesis.replicas = replica_keys.iter().map(replica_entry).collect();
-        genesis.clients = client_keys.iter().map(client_entry).collect();
+        let genesis = Arc::new(Genesis {
+            name: "test".to_owned(),
+            test_network: plan.test_network,
+            parameters: plan.parameters.clone(),
+            service: ServiceParameters::default(),
+            replicas: replica_keys.iter().map(Keys::replica_entry).collect(),
+            operators: Vec::new(),
+            clients: client_keys.iter().map(Keys::client_entry).collect(),
+        });
         let addresses: Vec<SocketAddr> = replica_keys.iter().map(|_| free_port()).collect();
         let links = match plan.links {
             Some(seed) => Some(Links::start(&addresses, seed).await),
             None => None,
         };
-        let mut replicas = Vec::new();
-        for (id, keys) in (0..plan.replicas).map(ReplicaId).zip(&replica_keys) {
-            let home = folder.path().join(format!("replica-{id}"));
-            let address = addresses[id.0 as usize];
-            let reach = (0..plan.replicas).map(ReplicaId).zip(&addresses);
-            let reach = reach.map(|(peer, address)| links.as_ref().and_then(|links| links.entrance(id, peer)).unwrap_or(*address));
+        let network = Self { genesis, links, processes: BTreeMap::new(), starts: 0, addresses, replica_keys, client_keys, folder };
+        for id in network.ids() {
+            let route = |peer| network.links.as_ref().and_then(|links| links.proxy(id, peer)).unwrap_or(network.address(peer));
             let config = ReplicaConfig {
                 replica: id,
-                listen: address,
+                listen: network.address(id),
                 listen_clients: None,
                 http: None,
-                replicas: reach.map(|address| address.to_string()).collect(),
+                replicas: network.ids().into_iter().map(|peer| route(peer).to_string()).collect(),
                 timing: plan.timing.clone(),
                 limits: plan.limits.clone(),
             };
-            write_home(&home, &config, &genesis, keys);
-            replicas.push(Replica::new(id, home, address));
+            write_replica_home(&network.home(id), network.replica_keys(id), &config, &network.genesis).unwrap();
         }
-        Self { genesis: Arc::new(genesis), links, replicas, replica_keys, client_keys, folder }
+        network
     }
 
     /// Writes the files and starts all replicas.
@@ -90,111 +79,109 @@ impl Network {
         network
     }
 
-    /// All replicas' numbers.
+    /// The IDs of all replicas.
     pub fn ids(&self) -> Vec<ReplicaId> {
         self.genesis.replica_ids().collect()
     }
 
-    /// Starts `pbftd` on a replica's home.
+    /// Runs `command` with `--home` set to the replica's home. Each process gets a new log file.
+    pub fn spawn(&mut self, id: ReplicaId, command: &mut Command) {
+        assert!(!self.is_running(id), "replica {id} is already running");
+        self.starts += 1;
+        let home = self.home(id);
+        let process = Process::spawn(command.arg("--home").arg(&home), home.join(format!("log-{}", self.starts)));
+        self.processes.insert(id, process.expect("cannot start the replica"));
+    }
+
+    /// Starts `pbftd`.
     pub fn start(&mut self, id: ReplicaId) {
-        let mut command = pbftd();
-        command.arg("start").arg("--home").arg(self.home(id));
-        self.replica(id).run(command);
+        self.start_with(id, &[]);
     }
 
-    /// Starts `pbftd` where it takes no processor from the others, as on a machine of its own.
-    pub fn start_aside(&mut self, id: ReplicaId) {
-        let mut command = Command::new("nice");
-        command.args(["-n", "19"]).arg(pbftd().get_program()).arg("start").arg("--home").arg(self.home(id));
-        self.replica(id).run(command);
-    }
-
-    /// Starts `pbftd` on a replica's home with these environment variables.
+    /// Starts `pbftd` with these environment variables.
     pub fn start_with(&mut self, id: ReplicaId, variables: &[(&str, &str)]) {
-        let mut command = pbftd();
-        command.envs(variables.iter().copied()).arg("start").arg("--home").arg(self.home(id));
-        self.replica(id).run(command);
+        self.spawn(id, pbftd().envs(variables.iter().copied()).arg("start"));
     }
 
-    /// Starts `pbftd` on the home of a replica that lost its journal.
+    /// Starts `pbftd` at the lowest priority, so that it takes no CPU time from the others, as if it had its own machine.
+    pub fn start_low_priority(&mut self, id: ReplicaId) {
+        self.spawn(id, Command::new("nice").args(["-n", "19"]).arg(pbftd().get_program()).arg("start"));
+    }
+
+    /// Starts `pbftd --rejoin`, for a replica that has lost its journal.
     pub fn rejoin(&mut self, id: ReplicaId) {
-        let mut command = pbftd();
-        command.args(["start", "--rejoin", "--home"]).arg(self.home(id));
-        self.replica(id).run(command);
+        self.spawn(id, pbftd().args(["start", "--rejoin"]));
     }
 
-    /// Starts a `pbftd` of another build: one with fail points, none of which is reached, and with a message that others do not know.
+    /// Starts the fail-point build with no fail point set. It stands in for a newer release, because it knows one more message.
     pub fn start_other_build(&mut self, id: ReplicaId) {
-        let mut command = pbftd_with_fail_points();
-        command.arg("start").arg("--home").arg(self.home(id));
-        self.replica(id).run(command);
+        self.spawn(id, pbftd_with_fail_points().arg("start"));
     }
 
-    /// Starts a `pbftd` that kills itself at a fail point, "OPERATION SUBJECT VISIT", or whose disk fails there: with " error".
-    pub fn start_doomed(&mut self, id: ReplicaId, fail_point: &str) {
-        let mut command = pbftd_with_fail_points();
-        command.env("PBFT_FAIL_POINT", fail_point).arg("start").arg("--home").arg(self.home(id));
-        self.replica(id).run(command);
+    /// Starts a `pbftd` that kills itself at the fail point `OPERATION SUBJECT VISIT`. With ` error` appended, the disk operation
+    /// fails instead.
+    pub fn start_with_fail_point(&mut self, id: ReplicaId, fail_point: &str) {
+        self.spawn(id, pbftd_with_fail_points().env("PBFT_FAIL_POINT", fail_point).arg("start"));
     }
 
-    /// Starts a lying replica on an honest one's home.
-    pub fn start_lying(&mut self, id: ReplicaId, strategy: &str) {
-        let mut command = pbft();
-        command.args(["byzantine", "--strategy", strategy, "--home"]).arg(self.home(id));
-        self.replica(id).run(command);
+    /// Starts a Byzantine replica with this strategy.
+    pub fn start_byzantine(&mut self, id: ReplicaId, strategy: &str) {
+        self.spawn(id, pbft().args(["byzantine", "--strategy", strategy]));
     }
 
-    /// kill -9.
+    /// Sends SIGKILL, if the replica is running.
     pub fn kill(&mut self, id: ReplicaId) {
-        self.replica(id).kill();
+        if let Some(process) = self.processes.get_mut(&id) {
+            process.kill();
+        }
     }
 
-    /// SIGTERM, and the exit code.
+    /// Sends SIGTERM and returns the exit code.
     pub fn stop(&mut self, id: ReplicaId) -> Option<i32> {
-        self.replica(id).stop()
+        self.process(id).signal(Signal::TERM).unwrap();
+        self.process(id).wait().unwrap().code()
     }
 
-    /// `pbft drain`, and the exit code of the replica.
+    /// Runs `pbft drain` and returns the replica's exit code.
     pub fn drain(&mut self, id: ReplicaId) -> Option<i32> {
-        let drained = pbft().args(["drain", "--home"]).arg(self.home(id)).status().expect("pbft runs");
+        let drained = pbft().args(["drain", "--home"]).arg(self.home(id)).status().expect("cannot run pbft");
         assert!(drained.success(), "pbft drain: {drained}");
-        self.replica(id).wait()
+        self.process(id).wait().unwrap().code()
     }
 
-    /// SIGSTOP.
+    /// Sends SIGSTOP.
     pub fn pause(&mut self, id: ReplicaId) {
-        self.replica(id).signal("STOP");
+        self.process(id).signal(Signal::STOP).unwrap();
     }
 
-    /// SIGCONT.
+    /// Sends SIGCONT.
     pub fn resume(&mut self, id: ReplicaId) {
-        self.replica(id).signal("CONT");
+        self.process(id).signal(Signal::CONT).unwrap();
     }
 
-    /// Takes leave of a process that ended on its own: its exit code, or none if a signal ended it.
-    pub fn bury(&mut self, id: ReplicaId) -> Option<i32> {
-        assert!(!self.runs(id), "replica {id} lives");
-        self.replica(id).wait()
+    /// The exit code of a replica that has exited, or `None` if a signal killed it.
+    pub fn exit_code(&mut self, id: ReplicaId) -> Option<i32> {
+        self.process(id).exit_status().unwrap_or_else(|| panic!("replica {id} is still running")).code()
     }
 
-    /// Whether the replica's process lives.
-    pub fn runs(&mut self, id: ReplicaId) -> bool {
-        self.replica(id).runs()
+    /// Whether the replica's process is running.
+    pub fn is_running(&mut self, id: ReplicaId) -> bool {
+        self.processes.get_mut(&id).is_some_and(|process| process.exit_status().is_none())
     }
 
-    /// What the replica's newest process logged.
+    /// The log of the replica's most recent process.
     pub fn log(&self, id: ReplicaId) -> String {
-        self.replicas[id.0 as usize].log()
+        self.processes.get(&id).map(Process::log).unwrap_or_default()
     }
 
-    /// A replica's folder.
+    /// A replica's home directory.
     pub fn home(&self, id: ReplicaId) -> PathBuf {
-        self.replicas[id.0 as usize].home.clone()
+        self.folder.path().join(format!("replica-{id}"))
     }
 
-    /// Where a replica listens.
+    /// A replica's listen address, for both QUIC and HTTP.
     pub fn address(&self, id: ReplicaId) -> SocketAddr {
-        self.replicas[id.0 as usize].address
+        self.addresses[id.0 as usize]
     }
 
     /// A replica's keys.
@@ -207,75 +194,58 @@ impl Network {
         &self.client_keys[number]
     }
 
-    /// Connects a client of the genesis.
+    /// Connects one of the genesis clients.
     pub fn client(&self, number: usize) -> Client {
         self.client_with(self.client_keys[number].clone())
     }
 
-    /// Connects a client with any keys.
+    /// Connects a client with the given keys.
     pub fn client_with(&self, keys: Keys) -> Client {
-        let addresses = self.replicas.iter().map(|replica| replica.address);
-        let mut config = ClientConfig::new(self.genesis.clone(), keys.signing, keys.transport, addresses);
-        config.timeout = PATIENCE;
-        Client::connect(config).expect("a client can be made")
+        let mut config = ClientConfig::new(self.genesis.clone(), keys.signing, keys.transport, self.addresses.clone());
+        config.timeout = MAX_WAIT;
+        Client::connect(config).expect("cannot create a client")
     }
 
-    /// Writes the home of a client of the genesis, for the toolbox.
+    /// Writes the home of a genesis client, for use with `pbft` commands.
     pub fn client_home(&self, number: usize) -> PathBuf {
         let home = self.folder.path().join(format!("client-{number}"));
-        write_keys(&home, &self.client_keys[number]);
-        self.write_addresses(&home, &self.replicas.iter().map(|replica| replica.address).collect::<Vec<_>>());
-        write_toml(&home.join("genesis.toml"), &*self.genesis);
+        write_home(&home, &self.client_keys[number], &client_config(&self.addresses), &self.genesis).unwrap();
         home
     }
 
-    /// Tells a client's home where the replicas are.
+    /// Replaces the replica addresses in a client's home.
     pub fn write_addresses(&self, home: &Path, addresses: &[SocketAddr]) {
-        let replicas: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
-        write_toml(&home.join("config.toml"), &BTreeMap::from([("replicas", replicas)]));
+        write_toml(&home.join("config.toml"), &client_config(addresses));
     }
 
-    /// The system's number for a replica's process.
+    /// The ID of the replica's most recent process.
     pub fn process_id(&self, id: ReplicaId) -> u32 {
-        self.replicas[id.0 as usize].process_id().expect("the replica runs")
+        self.processes[&id].pid()
     }
 
-    /// The memory that a replica's process occupies, in bytes.
+    /// The resident memory of a running replica, in bytes.
     pub fn memory(&self, id: ReplicaId) -> u64 {
-        let process = self.process_id(id);
-        let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("a resident size");
-        line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() << 10
+        resident_kib(self.process_id(id)) << 10
     }
 
-    fn replica(&mut self, id: ReplicaId) -> &mut Replica {
-        &mut self.replicas[id.0 as usize]
+    fn process(&mut self, id: ReplicaId) -> &mut Process {
+        self.processes.get_mut(&id).expect("the replica was never started")
     }
 }
 
-fn replica_entry(keys: &Keys) -> ReplicaEntry {
-    ReplicaEntry { signing_key: keys.signing.public(), transport_key: keys.transport.public() }
+fn client_config(addresses: &[SocketAddr]) -> impl Serialize {
+    BTreeMap::from([("replicas", addresses.iter().map(SocketAddr::to_string).collect::<Vec<_>>())])
 }
 
-fn client_entry(keys: &Keys) -> ClientEntry {
-    ClientEntry { signing_key: ClientId(keys.signing.public()), transport_key: keys.transport.public() }
+#[cfg(target_os = "linux")]
+fn resident_kib(pid: u32) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    let size = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("the process is not running");
+    size.trim().trim_end_matches(" kB").parse().unwrap()
 }
 
-fn write_keys(home: &Path, keys: &Keys) {
-    let folder = home.join("keys");
-    fs::create_dir_all(&folder).unwrap();
-    write_secret_key(&folder.join("signing.key"), &keys.signing).unwrap();
-    write_secret_key(&folder.join("transport.key"), &keys.transport).unwrap();
-}
-
-fn write_home(home: &Path, config: &ReplicaConfig, genesis: &Genesis, keys: &Keys) {
-    write_keys(home, keys);
-    write_toml(&home.join("config.toml"), config);
-    write_toml(&home.join("genesis.toml"), genesis);
-    initialise_data(home, genesis.cluster_id(), keys.signing.public()).unwrap();
-}
-
-/// Writes a file as TOML.
-pub fn write_toml(path: &Path, value: &impl Serialize) {
-    fs::write(path, toml::to_string_pretty(value).unwrap()).unwrap();
+#[cfg(not(target_os = "linux"))]
+fn resident_kib(pid: u32) -> u64 {
+    let output = Command::new("ps").args(["-o", "rss=", "-p", &pid.to_string()]).output().expect("cannot run ps");
+    String::from_utf8_lossy(&output.stdout).trim().parse().expect("the process is not running")
 }

@@ -1,25 +1,27 @@
-use pbft_message::{Genesis, Parameters};
+//! The settings of a test cluster.
+
+use pbft_message::Parameters;
 use pbft_node::{LimitsConfig, TimingConfig};
 
-/// What a network is to be.
+/// The settings from which a [`Network`](crate::Network) is created.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// How many replicas.
+    /// The number of replicas.
     pub replicas: u32,
-    /// The cluster's numbers.
+    /// The protocol parameters in the genesis.
     pub parameters: Parameters,
-    /// Each replica's timers.
+    /// Each replica's timeouts.
     pub timing: TimingConfig,
-    /// Each replica's bounds.
+    /// Each replica's resource limits.
     pub limits: LimitsConfig,
-    /// Whether replicas reach each other through proxies, and the seed of those.
+    /// If set, replicas connect through [`Links`](crate::Links) proxies with this seed.
     pub links: Option<u64>,
-    /// Whether lies and development keys are allowed.
+    /// Whether Byzantine replicas and development keys are allowed.
     pub test_network: bool,
 }
 
 impl Plan {
-    /// The ordinary network of so many replicas.
+    /// A network of `replicas` replicas with default settings.
     pub fn of(replicas: u32) -> Self {
         Self {
             replicas,
@@ -31,30 +33,18 @@ impl Plan {
         }
     }
 
-    /// Through proxies that draw from this seed.
+    /// Routes the traffic between replicas through proxies with this seed.
     #[must_use]
     pub fn with_links(self, seed: u64) -> Self {
         Self { links: Some(seed), ..self }
     }
 
-    /// A short log, and a journal that begins anew every few batches, so that snapshots and state transfer happen soon.
+    /// Uses a small log window and journal, so that snapshots and state transfer happen after a few batches.
     #[must_use]
     pub fn with_short_log(mut self) -> Self {
         self.parameters.checkpoint_interval = 4;
         self.parameters.log_window = 8;
         self.limits.journal_bytes = 16 << 10;
         self
-    }
-
-    pub(crate) fn genesis(&self) -> Genesis {
-        Genesis {
-            name: "test".to_owned(),
-            test_network: self.test_network,
-            parameters: self.parameters.clone(),
-            service: pbft_message::ServiceParameters::default(),
-            replicas: Vec::new(),
-            operators: Vec::new(),
-            clients: Vec::new(),
-        }
     }
 }

@@ -66,7 +66,7 @@ fn copy_folder(from: &Path, to: &Path) {
 /// Waits until a replica has executed what another one has.
 async fn follows(network: &Network, observer: &Client, id: ReplicaId, of: ReplicaId) {
     let there = network.reports(observer).await[&of].executed;
-    network.report_shows(observer, id, "follows", |report| (report.executed >= there).then_some(())).await;
+    network.wait_for_report(observer, id, "follows", |report| (report.executed >= there).then_some(())).await;
 }
 
 /// The name of the state that a diverged replica keeps.
@@ -113,7 +113,7 @@ async fn r16_a_replica_that_lost_its_disk_is_refused_and_rejoins_as_a_learner() 
     let mut network = Network::started(&Plan::of(4).with_short_log()).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 61);
-    load.goes_on(60).await;
+    load.wait_for_answers(60).await;
     let id = replica(3);
     let home = network.home(id);
     let (code, message) = ended(on(&home, pbftd(), &["start", "--rejoin"])).await;
@@ -127,21 +127,21 @@ async fn r16_a_replica_that_lost_its_disk_is_refused_and_rejoins_as_a_learner() 
     assert_eq!((code, message.contains("--rejoin")), (CONFIGURATION, true), "{message}");
     network.rejoin(id);
     let shows = |report: &ReplicaReport| (report.learner && report.alarm.is_none()).then_some(());
-    network.report_shows(&observer, id, "is a learner", shows).await;
+    network.wait_for_report(&observer, id, "is a learner", shows).await;
     follows(&network, &observer, id, replica(0)).await;
-    load.goes_on(60).await;
+    load.wait_for_answers(60).await;
 
     // It remains one without the word.
     network.kill(id);
     network.start(id);
-    network.report_shows(&observer, id, "is a learner", shows).await;
-    load.goes_on(40).await;
+    network.wait_for_report(&observer, id, "is a learner", shows).await;
+    load.wait_for_answers(40).await;
     let history = load.finish().await;
     all_is_well_among(&network, &observer, history, &network.ids()).await;
     // It is no substitute for another one: three are heard, and two vote.
     network.kill(replica(2));
-    network.readiness(replica(0), 503, "no quorum: 2 of the 3 votes").await;
-    network.readiness(id, 503, "no quorum: 2 of the 3 votes").await;
+    network.wait_for_readiness(replica(0), 503, "no quorum: 2 of the 3 votes").await;
+    network.wait_for_readiness(id, 503, "no quorum: 2 of the 3 votes").await;
     network.kill(id);
     assert_eq!(signed(&network, id), 0);
     assert!(records(&network, id).contains(&Record::Learner));
@@ -152,7 +152,7 @@ async fn r16_an_old_copy_of_the_disk_halts_the_replica_before_it_votes() {
     let mut network = Network::started(&Plan::of(4)).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 62);
-    load.goes_on(40).await;
+    load.wait_for_answers(40).await;
     let id = replica(2);
     let (data, copy) = (network.home(id).join("data"), network.home(id).join("copy"));
     network.kill(id);
@@ -160,7 +160,7 @@ async fn r16_an_old_copy_of_the_disk_halts_the_replica_before_it_votes() {
     let before = signed(&network, id);
     network.start(id);
     follows(&network, &observer, id, replica(0)).await;
-    load.goes_on(80).await;
+    load.wait_for_answers(80).await;
     network.kill(id);
     assert!(signed(&network, id) > before, "it voted after the copy was made");
     fs::remove_dir_all(&data).unwrap();
@@ -168,20 +168,20 @@ async fn r16_an_old_copy_of_the_disk_halts_the_replica_before_it_votes() {
 
     network.start(id);
     let alarm = |report: &ReplicaReport| report.alarm.clone();
-    let told = network.report_shows(&observer, id, "halts", alarm).await;
+    let told = network.wait_for_report(&observer, id, "halts", alarm).await;
     assert!(told.contains("a vote of this replica that its journal lacks") && told.contains("--rejoin"), "{told}");
-    load.goes_on(60).await;
+    load.wait_for_answers(60).await;
     // Not even a restart makes it forget that.
     network.kill(id);
     assert_eq!(signed(&network, id), before, "it signed nothing more");
     network.start(id);
-    assert_eq!(network.report_shows(&observer, id, "is halted", alarm).await, told);
+    assert_eq!(network.wait_for_report(&observer, id, "is halted", alarm).await, told);
     let (code, message) = {
         network.kill(id);
         ended(on(&network.home(id), pbftd(), &["repair", "--from-certificate"])).await
     };
     assert_eq!((code, message.contains("a certified state does not heal this")), (NO, true), "{message}");
-    load.goes_on(40).await;
+    load.wait_for_answers(40).await;
     let history = load.finish().await;
     let honest = others(&network, id);
     all_is_well_among(&network, &observer, history, &honest).await;
@@ -192,7 +192,7 @@ async fn r09_a_diverged_replica_is_repaired_on_the_operators_word_and_votes_agai
     let mut network = Network::started(&Plan::of(4).with_short_log()).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 63);
-    load.goes_on(40).await;
+    load.wait_for_answers(40).await;
     let id = replica(1);
     let home = network.home(id);
     let repair = || on(&home, pbftd(), &["repair", "--from-certificate"]);
@@ -208,31 +208,31 @@ async fn r09_a_diverged_replica_is_repaired_on_the_operators_word_and_votes_agai
     let flawed = Flawed { inner: KeyValueStore::new(&network.genesis.service), erred: false };
     let running = tokio::spawn(run(Home::load(&home).unwrap(), flawed, None, stop.clone()));
     let halted = |report: &ReplicaReport| report.alarm.clone();
-    let told = network.report_shows(&observer, id, "is halted", halted).await;
+    let told = network.wait_for_report(&observer, id, "is halted", halted).await;
     assert!(told.contains("differs from the certified one"), "{told}");
     eventually("the state is kept", async || kept_for_forensics(&home)).await;
-    load.goes_on(60).await;
+    load.wait_for_answers(60).await;
     stop.cancel();
     running.await.unwrap().unwrap();
     let (before, newest) = (signed(&network, id), newest_vote(&network, id));
 
     // A restart heals nothing, and neither does a sound service.
     network.start(id);
-    assert_eq!(network.report_shows(&observer, id, "is halted still", halted).await, told);
-    load.goes_on(60).await;
+    assert_eq!(network.wait_for_report(&observer, id, "is halted still", halted).await, told);
+    load.wait_for_answers(60).await;
     network.kill(id);
     assert_eq!(signed(&network, id), before, "it signs nothing");
     assert!(kept_for_forensics(&home).is_some());
     assert_eq!(ended(repair()).await.0, 0);
     assert_eq!(ended(repair()).await.0, NO, "once is enough");
     network.start(id);
-    network.report_shows(&observer, id, "votes again", |report| report.alarm.is_none().then_some(())).await;
+    network.wait_for_report(&observer, id, "votes again", |report| report.alarm.is_none().then_some(())).await;
     assert!(network.log(id).contains("a certified state has taken the place"), "{}", network.log(id));
     // If the others have left its view meanwhile, it follows by certificates alone until it has their new-view.
     let view = network.reports(&observer).await[&replica(0)].view;
     let in_view = |report: &ReplicaReport| (report.active && report.view >= view).then_some(());
-    network.report_shows(&observer, id, "has entered the others' view", in_view).await;
-    load.goes_on(60).await;
+    network.wait_for_report(&observer, id, "has entered the others' view", in_view).await;
+    load.wait_for_answers(60).await;
     let history = load.finish().await;
     all_is_well_among(&network, &observer, history, &network.ids()).await;
     network.kill(id);

@@ -12,20 +12,20 @@ async fn a_replica_away_beyond_the_log_catches_up_by_state_transfer() {
     let mut network = Network::started(&Plan::of(4).with_short_log()).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 51);
-    load.goes_on(40).await;
+    load.wait_for_answers(40).await;
     let away = replica(3);
     network.kill(away);
     let here = network.reports(&observer).await[&replica(1)].stable_checkpoint;
     // The others keep bodies for a log window below h; beyond twice that nobody has them.
     let beyond = here.plus(4 * network.genesis.parameters.log_window);
     let look = |report: &ReplicaReport| (report.stable_checkpoint > beyond).then_some(());
-    network.report_shows(&observer, replica(1), "is beyond the log of the one that is away", look).await;
+    network.wait_for_report(&observer, replica(1), "is beyond the log of the one that is away", look).await;
     network.start(away);
     // While the others go on, so that the target moves.
     let passed = |report: &ReplicaReport| (report.executed > beyond).then_some(());
-    network.report_shows(&observer, away, "passed the gap", passed).await;
+    network.wait_for_report(&observer, away, "passed the gap", passed).await;
     assert!(network.log(away).contains(INSTALLED), "{}", network.log(away));
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     let history = load.finish().await;
     all_is_well(&network, &observer, history).await;
 }
@@ -35,12 +35,12 @@ async fn a_replica_killed_after_its_state_transfer_restarts_from_that_state() {
     let mut network = Network::started(&Plan::of(4).with_short_log()).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 52);
-    load.goes_on(40).await;
+    load.wait_for_answers(40).await;
     let away = replica(2);
     network.kill(away);
-    load.goes_on(300).await;
+    load.wait_for_answers(300).await;
     network.start(away);
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     let history = load.finish().await;
     let agreement = all_is_well(&network, &observer, history).await;
     let saved = async || {
@@ -55,11 +55,11 @@ async fn a_replica_killed_after_its_state_transfer_restarts_from_that_state() {
     }
     network.start(away);
     let executed = |report: &ReplicaReport| Some(report.executed).filter(|executed| *executed >= agreement.sequence);
-    network.report_shows(&observer, away, "has its state without the others", executed).await;
+    network.wait_for_report(&observer, away, "has its state without the others", executed).await;
     for id in network.ids().into_iter().filter(|id| *id != away) {
         network.start(id);
     }
-    network.agreed(&observer, &network.ids()).await;
+    network.wait_for_agreement(&observer, &network.ids()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -67,7 +67,7 @@ async fn the_disk_stays_bounded() {
     let network = Network::started(&Plan::of(4).with_short_log()).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 53);
-    load.goes_on(1500).await;
+    load.wait_for_answers(1500).await;
     let history = load.finish().await;
     all_is_well(&network, &observer, history).await;
     for id in network.ids() {

@@ -5,7 +5,7 @@ use crate::start::{CONFIGURATION, ended, on};
 use crate::{OBSERVER, all_is_well, replica};
 use pbft_message::ReplicaId;
 use pbft_services::kv::{Operation, Step};
-use pbft_tests::{Load, Network, Plan, Random, eventually, pbft};
+use pbft_tests::{Load, Network, Plan, Rng, eventually, pbft, test_rng};
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -34,7 +34,7 @@ fn name(file: &Path) -> &str {
 }
 
 /// Flips some bits between two offsets, or cuts the file there. In words what was done.
-fn damage(file: &Path, within: Range<u64>, random: &mut Random) -> String {
+fn damage(file: &Path, within: Range<u64>, random: &mut Rng) -> String {
     let mut bytes = fs::read(file).unwrap();
     let mut offset = || (within.start + random.below(within.end - within.start)) as usize;
     let first = offset();
@@ -64,13 +64,13 @@ fn length(file: &Path) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn r14_a_damaged_snapshot_is_told_by_name_and_costs_no_more_than_a_state_of_the_others() {
-    let mut random = Random::of_test(81);
+    let mut random = test_rng(81);
     let mut network = Network::started(&Plan::of(4).with_short_log()).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 81);
     for round in 0..8 {
         let victim = replica(random.below(4) as u32);
-        load.goes_on(80).await;
+        load.wait_for_answers(80).await;
         eventually("it has a snapshot", async || snapshots(&network, victim).pop()).await;
         network.kill(victim);
         let mut snapshots = snapshots(&network, victim);
@@ -85,11 +85,11 @@ async fn r14_a_damaged_snapshot_is_told_by_name_and_costs_no_more_than_a_state_o
         let (code, message) = ended(verify).await;
         assert_eq!((code, message.contains(name(&newest)) && message.contains("offset")), (NO, true), "{done}: {message}");
 
-        network.comes_back(&observer, victim).await;
+        network.start_and_wait(&observer, victim).await;
         let log = network.log(victim);
         assert!(log.contains("damaged_snapshot") && log.contains(name(&newest)), "{done}: {log}");
     }
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     let history = load.finish().await;
     all_is_well(&network, &observer, history).await;
 }
@@ -98,7 +98,7 @@ async fn r14_a_damaged_snapshot_is_told_by_name_and_costs_no_more_than_a_state_o
 async fn r14_damage_to_a_half_fetched_state_is_fetched_again_and_blames_nobody() {
     const VALUE: usize = 100_000;
     const VALUES: u64 = 160;
-    let mut random = Random::of_test(82);
+    let mut random = test_rng(82);
     let mut plan = Plan::of(4).with_short_log();
     plan.limits.transfer_bytes_per_second = 1 << 20;
     let mut network = Network::started(&plan).await;
@@ -106,12 +106,12 @@ async fn r14_damage_to_a_half_fetched_state_is_fetched_again_and_blames_nobody()
     let away = replica(random.below(4) as u32);
     network.kill(away);
     for number in 0..VALUES {
-        let value = (0..VALUE / 8).flat_map(|_| random.draw().to_le_bytes()).collect::<Vec<u8>>();
+        let value = (0..VALUE / 8).flat_map(|_| random.next_u64().to_le_bytes()).collect::<Vec<u8>>();
         let put = Step::put(format!("large {number}").into_bytes(), value);
         observer.request(vec![Operation::from(put).encode()]).await.unwrap();
     }
     let others: Vec<ReplicaId> = network.ids().into_iter().filter(|id| *id != away).collect();
-    network.agreed(&observer, &others).await;
+    network.wait_for_agreement(&observer, &others).await;
 
     let mut kept = 0;
     let mut logs = String::new();
@@ -127,20 +127,20 @@ async fn r14_damage_to_a_half_fetched_state_is_fetched_again_and_blames_nobody()
         kept = length(&file);
     }
     network.start(away);
-    network.agreed(&observer, &network.ids()).await;
+    network.wait_for_agreement(&observer, &network.ids()).await;
     logs += &network.log(away);
     assert!(logs.contains("installed the fetched state"), "{logs}");
     assert!(!logs.contains("poisoned_state"), "a rotten file is nobody else's fault: {logs}");
-    network.nobody_is_accused(&observer).await;
+    network.assert_no_evidence(&observer).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn r15_a_damaged_journal_is_refused_by_file_and_offset_or_was_never_acknowledged() {
-    let mut random = Random::of_test(83);
+    let mut random = test_rng(83);
     let mut network = Network::started(&Plan::of(4).with_short_log()).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 83);
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     let victim = replica(random.below(4) as u32);
     network.kill(victim);
     let mut refused = 0;
@@ -167,8 +167,8 @@ async fn r15_a_damaged_journal_is_refused_by_file_and_offset_or_was_never_acknow
         fs::write(&file, &whole).unwrap();
     }
     assert!(refused >= 9, "only the last write can be taken for a torn one");
-    network.comes_back(&observer, victim).await;
-    load.goes_on(50).await;
+    network.start_and_wait(&observer, victim).await;
+    load.wait_for_answers(50).await;
     let history = load.finish().await;
     all_is_well(&network, &observer, history).await;
 }

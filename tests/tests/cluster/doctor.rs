@@ -10,7 +10,7 @@ use pbft_message::{ReplicaId, SequenceNumber};
 use pbft_node::initialise_data;
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_services::kv::Operation;
-use pbft_tests::{Fault, Keys, Load, Network, PATIENCE, Plan, Random, eventually, free_port, pbft, pbftd};
+use pbft_tests::{Fault, Keys, Load, MAX_WAIT, Network, Plan, Rng, eventually, free_port, pbft, pbftd};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ async fn diagnosis(home: &Path) -> Value {
     let mut command = pbft();
     command.args(["doctor", "-o", "json", "--home"]).arg(home).stdin(Stdio::null()).stderr(Stdio::piped());
     let mut command = tokio::process::Command::from(command);
-    let output = timeout(PATIENCE, command.kill_on_drop(true).output()).await.expect("the doctor ends").unwrap();
+    let output = timeout(MAX_WAIT, command.kill_on_drop(true).output()).await.expect("the doctor ends").unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     let diagnosis: Value =
         serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text} {}", String::from_utf8_lossy(&output.stderr)));
@@ -155,7 +155,7 @@ async fn another_genesis_and_a_client_that_is_not_in_it() {
     assert!(told.contains("pbft genesis show"), "{told}");
     found(&home, "DifferentGenesis", Some(replica(0))).await;
 
-    let stranger = Keys::generate();
+    let stranger = Keys::generate().unwrap();
     let key = home.join("keys/transport.key");
     fs::remove_file(&key).unwrap();
     pbft_crypto::write_secret_key(&key, &stranger.transport).unwrap();
@@ -218,9 +218,9 @@ async fn a_replica_that_is_behind_and_fetches_the_state() {
     let away = replica(3);
     network.kill(away);
     let client = network.client(0);
-    let mut random = Random::new(92);
+    let mut random = Rng::new(92);
     for number in 0..60 {
-        let value: Vec<u8> = (0..64 << 10).flat_map(|_| random.draw().to_le_bytes()).collect();
+        let value: Vec<u8> = (0..64 << 10).flat_map(|_| random.next_u64().to_le_bytes()).collect();
         client.request(vec![Operation::put(format!("key {number}"), value).encode()]).await.unwrap();
     }
     network.start(away);
@@ -234,11 +234,11 @@ async fn a_log_that_is_full_for_want_of_a_checkpoint() {
     let mut network = Network::new(&Plan::of(4).with_short_log()).await;
     // Two liars and one that is missing: more than the cluster survives. One liar has the honest votes for a certificate.
     network.start(replica(0));
-    network.start_lying(replica(1), "checkpoint-liar");
-    network.start_lying(replica(2), "checkpoint-liar");
+    network.start_byzantine(replica(1), "checkpoint-liar");
+    network.start_byzantine(replica(2), "checkpoint-liar");
     let home = network.client_home(PATIENT);
     let client = network.client(OBSERVER);
-    client.wait_for_quorum(PATIENCE).await.unwrap();
+    client.wait_for_quorum(MAX_WAIT).await.unwrap();
     let load = tokio::spawn(async move {
         for number in 0.. {
             let ordered = client.request(vec![Operation::put(format!("key {number}"), "value").encode()]).await;
@@ -320,13 +320,13 @@ async fn a_liar_and_different_versions() {
     let (liar, newer) = (replica(2), replica(3));
     network.start(replica(0));
     network.start(replica(1));
-    network.start_lying(liar, "double-vote");
+    network.start_byzantine(liar, "double-vote");
     network.start_other_build(newer);
     let home = network.client_home(PATIENT);
     let told = found(&home, "VersionsDiffer", None).await;
     assert!(told.contains("replica 3 run") && told.contains("+fail-points"), "{told}");
     let mut load = Load::start(&network, 93);
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     let told = found(&home, "Evidence", Some(liar)).await;
     assert!(told.contains("is proven to have lied") && told.contains("pbft evidence list"), "{told}");
     // With another one missing, more are faulty than the cluster survives, though it goes on.

@@ -72,13 +72,13 @@ async fn write(client: &Client, bytes: u64, keys: u64) {
 /// The load's history says nothing here: it does not know of the large values. What the replicas agree on does.
 async fn all_is_well(network: &Network, observer: &Client, load: Load) {
     load.finish().await;
-    network.agreed(observer, &network.ids()).await;
-    network.nobody_is_accused(observer).await;
+    network.wait_for_agreement(observer, &network.ids()).await;
+    network.assert_no_evidence(observer).await;
 }
 
 async fn is_full(network: &Network, observer: &Client, id: ReplicaId, full: bool) {
     let look = |report: &ReplicaReport| (report.disk_full == full).then_some(());
-    network.report_shows(observer, id, if full { "tells that its disk is full" } else { "has room again" }, look).await;
+    network.wait_for_report(observer, id, if full { "tells that its disk is full" } else { "has room again" }, look).await;
 }
 
 fn occupied(folder: &Path) -> u64 {
@@ -98,23 +98,23 @@ async fn r15_a_primary_without_room_is_replaced_takes_no_memory_and_comes_back_b
     network.ids().into_iter().for_each(|id| network.start(id));
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 71);
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     disk.fill(0);
     // More than the rest of the segment.
     write(&observer, 20 * MIB, 4).await;
     is_full(&network, &observer, full, true).await;
     let before = network.memory(full);
     let active = |report: &ReplicaReport| (report.active && report.view.0 > 0).then_some(report.view);
-    network.report_shows(&observer, replica(1), "has left the view of the full primary", active).await;
+    network.wait_for_report(&observer, replica(1), "has left the view of the full primary", active).await;
     write(&observer, 100 * MIB, 4).await;
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     let after = network.memory(full);
     println!("the full replica's memory: {before} bytes, after 100 MiB of requests {after}");
     assert!(after < before + 64 * MIB, "{before} {after}");
     is_full(&network, &observer, full, true).await;
     disk.free();
     is_full(&network, &observer, full, false).await;
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     all_is_well(&network, &observer, load).await;
 }
 
@@ -127,17 +127,17 @@ async fn r14_a_state_transfer_waits_for_room_and_goes_on_by_itself() {
     network.ids().into_iter().for_each(|id| network.start(id));
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 72);
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     network.kill(away);
     write(&observer, 40 * MIB, 1000).await;
     disk.fill(30 * MIB);
     network.start(away);
     is_full(&network, &observer, away, true).await;
-    load.goes_on(50).await;
-    assert!(network.runs(away), "a full disk ends no process");
+    load.wait_for_answers(50).await;
+    assert!(network.is_running(away), "a full disk ends no process");
     disk.free();
     is_full(&network, &observer, away, false).await;
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     all_is_well(&network, &observer, load).await;
 }
 
@@ -159,7 +159,7 @@ async fn a_snapshot_without_room_is_saved_later_even_if_nothing_happens_any_more
         network.reports(&observer).await.get(&full).filter(|report| report.disk_full).map(|_| ())
     })
     .await;
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     all_is_well(&network, &observer, load).await;
     is_full(&network, &observer, full, true).await;
     disk.free();

@@ -5,7 +5,7 @@ use crate::{OBSERVER, all_is_well, replica};
 use pbft_message::{EvidenceKind, ReplicaId};
 use pbft_node::{ReplicaConfig, StatusPage};
 use pbft_services::kv::Operation;
-use pbft_tests::{Load, Network, PATIENCE, Plan, Random, Samples, eventually, page, pbftd, write_toml};
+use pbft_tests::{Load, MAX_WAIT, Network, Plan, Rng, Samples, eventually, page, pbftd, write_toml};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
@@ -21,7 +21,7 @@ const HEALTH_CHECK: Duration = Duration::from_secs(3);
 
 async fn ready(network: &Network) {
     for id in network.ids() {
-        network.readiness(id, 200, "ready").await;
+        network.wait_for_readiness(id, 200, "ready").await;
     }
 }
 
@@ -35,9 +35,9 @@ async fn the_pages_say_how_a_replica_is_and_nothing_can_be_changed_by_them() {
     let metrics = network.page(id, "/metrics").await.unwrap();
     assert!(metrics.head.contains("content-type: text/plain; version=0.0.4"), "{}", metrics.head);
     assert_eq!(network.page(id, "/").await.unwrap().status, 404);
-    assert_eq!(page(network.http_address(id), "HEAD", "/readyz").await.unwrap().body, "");
+    assert_eq!(page(network.address(id), "HEAD", "/readyz").await.unwrap().body, "");
     for method in ["POST", "PUT", "DELETE"] {
-        let refused = page(network.http_address(id), method, "/status").await.unwrap();
+        let refused = page(network.address(id), method, "/status").await.unwrap();
         assert!(refused.status == 405 && refused.head.contains("allow: get, head"), "{refused:?}");
     }
 
@@ -87,13 +87,13 @@ async fn metrics_move_with_requests_and_with_a_view_change() {
         before.push(network.metrics(id).await);
     }
     let mut load = Load::start(&network, 81);
-    load.goes_on(300).await;
+    load.wait_for_answers(300).await;
     let history = load.finish().await;
-    let requests = history.answers.len() as f64;
-    let operations: usize = history.answers.iter().map(|answer| answer.operations.len()).sum();
+    let requests = history.count() as f64;
+    let operations: usize = history.answers().iter().map(|answer| answer.operations.len()).sum();
     for (id, before) in network.ids().into_iter().zip(&before) {
         let served = |metrics: &Samples| metrics.of("pbft_requests_executed_total") >= requests;
-        let after = network.metrics_show(id, "all requests are executed", served).await;
+        let after = network.wait_for_metrics(id, "all requests are executed", served).await;
         assert_eq!(after.of("pbft_requests_executed_total"), requests);
         assert_eq!(after.of("pbft_operations_executed_total"), operations as f64);
         for name in AT_WORK {
@@ -111,7 +111,7 @@ async fn metrics_move_with_requests_and_with_a_view_change() {
     network.kill(replica(0));
     for id in [replica(1), replica(2), replica(3)] {
         let entered = |metrics: &Samples| metrics.of("pbft_view") >= 1.0 && metrics.of("pbft_view_active") == 1.0;
-        let after = network.metrics_show(id, "the next view is entered", entered).await;
+        let after = network.wait_for_metrics(id, "the next view is entered", entered).await;
         assert!(after.sum("pbft_view_changes_total") >= 1.0);
         assert!(after.of("pbft_views_entered_total") >= 1.0);
         assert!(after.sum("pbft_timers_expired_total") > 0.0);
@@ -121,7 +121,7 @@ async fn metrics_move_with_requests_and_with_a_view_change() {
     let left: f64 = known.iter().map(|reason| reasons.of(&format!("pbft_view_changes_total{{reason=\"{reason}\"}}"))).sum();
     assert_eq!(left, reasons.sum("pbft_view_changes_total"));
     let down = |metrics: &Samples| metrics.of("pbft_peer_up{peer=\"0\"}") == 0.0;
-    network.metrics_show(replica(1), "the dead replica is known to be away", down).await;
+    network.wait_for_metrics(replica(1), "the dead replica is known to be away", down).await;
 
     network.start(replica(0));
     all_is_well(&network, &observer, history).await;
@@ -134,18 +134,18 @@ async fn a_replica_without_a_quorum_is_not_ready_and_says_so() {
     let (code, message) = crate::start::ended(on(&network.home(first), pbftd(), &["healthcheck"])).await;
     assert!(code == 1 && message.contains("nobody answers at http://127.0.0.1:"), "{message}");
     network.start(first);
-    network.readiness(first, 503, "no quorum: 1 of the 3 votes").await;
+    network.wait_for_readiness(first, 503, "no quorum: 1 of the 3 votes").await;
     assert_eq!(crate::start::ended(on(&network.home(first), pbftd(), &["healthcheck"])).await.0, 1);
     assert_eq!(network.page(first, "/healthz").await.unwrap().status, 200);
     assert!(!network.status(first).await.ready);
     network.start(second);
-    network.readiness(first, 503, "no quorum: 2 of the 3 votes").await;
+    network.wait_for_readiness(first, 503, "no quorum: 2 of the 3 votes").await;
     network.start(third);
     // The primary of view 0 is missing.
-    network.readiness(first, 200, "ready").await;
+    network.wait_for_readiness(first, 200, "ready").await;
     assert_eq!(crate::start::ended(on(&network.home(first), pbftd(), &["healthcheck"])).await.0, 0);
     network.kill(third);
-    network.readiness(first, 503, "no quorum: 2 of the 3 votes").await;
+    network.wait_for_readiness(first, 503, "no quorum: 2 of the 3 votes").await;
     let metrics = network.metrics(first).await;
     assert_eq!(metrics.of("pbft_ready"), 0.0);
     assert_eq!(metrics.of("pbft_unready{reason=\"no_quorum\"}"), 1.0);
@@ -163,14 +163,14 @@ async fn a_replica_that_is_behind_is_not_ready_until_it_has_caught_up() {
     let away = replica(3);
     network.kill(away);
     let client = network.client(0);
-    let mut random = Random::new(7);
+    let mut random = Rng::new(7);
     for number in 0..24 {
-        let value: Vec<u8> = (0..64 << 10).flat_map(|_| random.draw().to_le_bytes()).collect();
+        let value: Vec<u8> = (0..64 << 10).flat_map(|_| random.next_u64().to_le_bytes()).collect();
         client.request(vec![Operation::put(format!("key {number}"), value).encode()]).await.unwrap();
     }
     network.start(away);
-    network.readiness(away, 503, "behind").await;
-    network.readiness(away, 200, "ready").await;
+    network.wait_for_readiness(away, 503, "behind").await;
+    network.wait_for_readiness(away, 200, "ready").await;
     let metrics = network.metrics(away).await;
     assert!(metrics.of("pbft_states_installed_total") >= 1.0);
     assert!(metrics.of("pbft_state_fetched_bytes_total") > f64::from(4 << 20));
@@ -188,12 +188,12 @@ pub fn rewrite_config(network: &Network, id: ReplicaId, change: impl FnOnce(&mut
 async fn an_occupied_address_is_refused_in_one_line() {
     let network = Network::new(&Plan::of(4)).await;
     let id = replica(0);
-    let _occupant = TcpListener::bind(network.http_address(id)).unwrap();
+    let _occupant = TcpListener::bind(network.address(id)).unwrap();
     let (code, message) = crate::start::ended(on(&network.home(id), pbftd(), &["start"])).await;
     assert_eq!(code, IO, "{message}");
     let words = format!(
         "TCP address {} (http) is already in use: stop what listens there, or set http in config.toml",
-        network.http_address(id)
+        network.address(id)
     );
     assert!(message.contains(&words), "{message}");
     // Another address will do, from the command line or from config.toml.
@@ -219,13 +219,13 @@ async fn whoever_abuses_the_address_is_cut_off_and_the_replica_goes_on() {
     ready(&network).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 82);
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     let (id, before) = (replica(0), network.memory(replica(0)));
 
     // Connections that say nothing, that never end their request, and that send what is no request.
     let mut held = Vec::new();
     for number in 0..60 {
-        let mut stream = TcpStream::connect(network.http_address(id)).await.unwrap();
+        let mut stream = TcpStream::connect(network.address(id)).await.unwrap();
         let words: &[u8] = match number % 3 {
             0 => b"",
             1 => b"GET /metrics HTTP/1.1\r\nx: ",
@@ -238,13 +238,13 @@ async fn whoever_abuses_the_address_is_cut_off_and_the_replica_goes_on() {
     assert_eq!(health.unwrap().status, 200);
     for mut stream in held {
         let mut said = Vec::new();
-        let ended = timeout(PATIENCE, stream.read_to_end(&mut said)).await.expect("the replica ends the connection");
+        let ended = timeout(MAX_WAIT, stream.read_to_end(&mut said)).await.expect("the replica ends the connection");
         // Either way of ending it will do.
         drop(ended);
         assert!(said.len() < 1_000, "{}", String::from_utf8_lossy(&said));
     }
     // A request without end.
-    let mut stream = TcpStream::connect(network.http_address(id)).await.unwrap();
+    let mut stream = TcpStream::connect(network.address(id)).await.unwrap();
     let header = [b"x: ".as_slice(), &[b'a'; 16 << 10], b"\r\n"].concat();
     let mut sent = stream.write_all(b"GET /metrics HTTP/1.1\r\n").await;
     for _ in 0..64 {
@@ -254,11 +254,11 @@ async fn whoever_abuses_the_address_is_cut_off_and_the_replica_goes_on() {
         sent = stream.write_all(&header).await;
     }
     let mut said = String::new();
-    let _ = timeout(PATIENCE, stream.read_to_string(&mut said)).await.expect("the replica ends the connection");
+    let _ = timeout(MAX_WAIT, stream.read_to_string(&mut said)).await.expect("the replica ends the connection");
     assert!(said.is_empty() || said.starts_with("HTTP/1.1 4"), "{said}");
 
-    network.readiness(id, 200, "ready").await;
-    load.goes_on(50).await;
+    network.wait_for_readiness(id, 200, "ready").await;
+    load.wait_for_answers(50).await;
     let after = network.memory(id);
     assert!(after < before + (32 << 20), "replica {id} grew from {before} to {after} bytes");
     let history = load.finish().await;

@@ -3,7 +3,7 @@ use crate::{OBSERVER, all_is_well_among, replica};
 use pbft_client::Client;
 use pbft_message::{EvidenceKind, ReplicaId, ReplicaReport, Request, Signed, View};
 use pbft_services::kv::Operation;
-use pbft_tests::{Load, Network, PATIENCE, Plan, eventually, eventually_within};
+use pbft_tests::{Load, MAX_WAIT, Network, Plan, eventually, eventually_within};
 
 /// All but the liar.
 fn honest(network: &Network, liar: ReplicaId) -> Vec<ReplicaId> {
@@ -15,7 +15,7 @@ async fn with_liar(replicas: u32, liar: ReplicaId, strategy: &str) -> (Network, 
     let mut network = Network::new(&Plan::of(replicas)).await;
     for id in network.ids() {
         if id == liar {
-            network.start_lying(id, strategy);
+            network.start_byzantine(id, strategy);
         } else {
             network.start(id);
         }
@@ -28,7 +28,7 @@ async fn with_liar(replicas: u32, liar: ReplicaId, strategy: &str) -> (Network, 
 async fn caught(network: &Network, observer: &Client, liar: ReplicaId, lie: EvidenceKind) {
     for holder in honest(network, liar) {
         let what = format!("replica {holder} has evidence that {liar} lied");
-        eventually(&what, async || network.proven_lies(observer, holder, liar).await.contains(&lie).then_some(())).await;
+        eventually(&what, async || network.evidence_against(observer, holder, liar).await.contains(&lie).then_some(())).await;
     }
 }
 
@@ -36,7 +36,7 @@ async fn caught(network: &Network, observer: &Client, liar: ReplicaId, lie: Evid
 async fn is_back(network: &Network, observer: &Client, id: ReplicaId) {
     let others = network.genesis.replica_count() - 1;
     let look = |report: &ReplicaReport| (report.active && report.peers_up.len() == others).then_some(());
-    network.report_shows(observer, id, "is back", look).await;
+    network.wait_for_report(observer, id, "is back", look).await;
 }
 
 /// Restarts the primary of this view, unless it is the liar: the next one's turn comes.
@@ -47,7 +47,7 @@ async fn pass_the_turn(network: &mut Network, observer: &Client, liar: ReplicaId
     }
     network.kill(primary);
     let survivor = *honest(network, liar).iter().find(|id| **id != primary).expect("more than one is honest");
-    network.report_shows(observer, survivor, "a higher view", |report| (report.view > view).then_some(())).await;
+    network.wait_for_report(observer, survivor, "a higher view", |report| (report.view > view).then_some(())).await;
     network.start(primary);
     is_back(network, observer, primary).await;
 }
@@ -60,7 +60,7 @@ async fn caught_as_primary(network: &mut Network, observer: &Client, liar: Repli
         let view = network.reports(observer).await.values().map(|report| report.view).max()?;
         let mut holders = 0;
         for holder in &honest {
-            let kinds = network.proven_lies(observer, *holder, liar).await;
+            let kinds = network.evidence_against(observer, *holder, liar).await;
             holders += usize::from(kinds.contains(&lie));
         }
         if holders == 0 {
@@ -69,13 +69,13 @@ async fn caught_as_primary(network: &mut Network, observer: &Client, liar: Repli
         (holders == honest.len()).then_some(())
     };
     // It takes turns in which others are restarted, on a small machine ten seconds each.
-    eventually_within(4 * PATIENCE, "all honest replicas hold evidence of the lie", turn).await;
+    eventually_within(4 * MAX_WAIT, "all honest replicas hold evidence of the lie", turn).await;
 }
 
 async fn left_the_first_view(network: &Network, observer: &Client, liar: ReplicaId) {
     for id in honest(network, liar) {
         let look = |report: &ReplicaReport| (report.view > View(0) && report.active).then_some(());
-        network.report_shows(observer, id, "entered a higher view", look).await;
+        network.wait_for_report(observer, id, "entered a higher view", look).await;
     }
 }
 
@@ -84,9 +84,9 @@ async fn an_equivocating_primary_is_caught(replicas: u32) {
     let (mut network, observer) = with_liar(replicas, liar, "equivocate").await;
     let mut load = Load::start(&network, 31);
     caught_as_primary(&mut network, &observer, liar, EvidenceKind::TwoPrePrepares).await;
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     left_the_first_view(&network, &observer, liar).await;
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     let history = load.finish().await;
     all_is_well_among(&network, &observer, history, &honest(&network, liar)).await;
     caught(&network, &observer, liar, EvidenceKind::TwoPrePrepares).await;
@@ -107,14 +107,14 @@ async fn an_honest_primary_that_turns_into_a_liar_is_caught_and_may_come_back_ho
     let mut network = Network::started(&Plan::of(4)).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 32);
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     let view = network.reports(&observer).await.values().map(|report| report.view).max().unwrap();
     let liar = network.genesis.primary(view.next());
     network.kill(liar);
-    network.start_lying(liar, "equivocate");
+    network.start_byzantine(liar, "equivocate");
     is_back(&network, &observer, liar).await;
     caught_as_primary(&mut network, &observer, liar, EvidenceKind::TwoPrePrepares).await;
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     // Evidence outlives its holders' restarts.
     for id in honest(&network, liar) {
         network.kill(id);
@@ -123,7 +123,7 @@ async fn an_honest_primary_that_turns_into_a_liar_is_caught_and_may_come_back_ho
     caught(&network, &observer, liar, EvidenceKind::TwoPrePrepares).await;
     network.kill(liar);
     network.start(liar);
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     let history = load.finish().await;
     all_is_well_among(&network, &observer, history, &network.ids()).await;
 }
@@ -133,11 +133,11 @@ async fn a_mute_primary_is_replaced() {
     let liar = replica(0);
     let (network, observer) = with_liar(4, liar, "mute").await;
     let mut load = Load::start(&network, 33);
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     left_the_first_view(&network, &observer, liar).await;
     let history = load.finish().await;
     all_is_well_among(&network, &observer, history, &honest(&network, liar)).await;
-    network.nobody_is_accused(&observer).await;
+    network.assert_no_evidence(&observer).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -145,16 +145,16 @@ async fn a_double_voting_backup_is_caught_and_does_no_harm() {
     let liar = replica(2);
     let (network, observer) = with_liar(4, liar, "double-vote").await;
     let mut load = Load::start(&network, 34);
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     for holder in honest(&network, liar) {
         let what = format!("replica {holder} has evidence of two votes of {liar}");
         let look = async || {
-            let kinds = network.proven_lies(&observer, holder, liar).await;
+            let kinds = network.evidence_against(&observer, holder, liar).await;
             (kinds.contains(&EvidenceKind::TwoPrepares) || kinds.contains(&EvidenceKind::TwoCommits)).then_some(())
         };
         eventually(&what, look).await;
     }
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     let history = load.finish().await;
     all_is_well_among(&network, &observer, history, &honest(&network, liar)).await;
 }
@@ -199,13 +199,13 @@ async fn r18_a_primary_that_holds_its_proposals_inside_the_timeout_is_replaced_f
         }
         (slow > 0.0).then_some(())
     };
-    eventually_within(4 * PATIENCE, "the slow primary is left because it is slow", left_for_slowness).await;
+    eventually_within(4 * MAX_WAIT, "the slow primary is left because it is slow", left_for_slowness).await;
     asking.abort();
-    load.goes_on(200).await;
+    load.wait_for_answers(200).await;
     let history = load.finish().await;
     all_is_well_among(&network, &observer, history, &honest).await;
     for id in honest {
-        assert_eq!(network.proven_lies(&observer, id, liar).await.len(), 0, "slowness is suspicion, never evidence");
+        assert_eq!(network.evidence_against(&observer, id, liar).await.len(), 0, "slowness is suspicion, never evidence");
     }
 }
 
@@ -215,7 +215,7 @@ async fn r04_a_primary_that_hides_a_forged_request_in_a_batch_is_caught_under_lo
     let (mut network, observer) = with_liar(4, liar, "poison-batch").await;
     let mut load = Load::start(&network, 53);
     caught_as_primary(&mut network, &observer, liar, EvidenceKind::InvalidBatch).await;
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     all_is_well_among(&network, &observer, load.finish().await, &honest(&network, liar)).await;
 }
 
@@ -229,6 +229,6 @@ async fn r18_a_primary_that_leaves_one_client_out_is_replaced_and_that_client_se
         network.client(number).request(vec![Operation::get("a key").encode()]).await.unwrap();
     }
     left_the_first_view(&network, &observer, liar).await;
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     all_is_well_among(&network, &observer, load.finish().await, &honest(&network, liar)).await;
 }

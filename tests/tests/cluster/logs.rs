@@ -20,9 +20,9 @@ async fn every_line_is_one_object_with_the_name_of_its_event() {
     }
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 91);
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     network.kill(replica(0));
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     let history = load.finish().await;
     let log = network.log(replica(1));
     let lines = lines(&log);

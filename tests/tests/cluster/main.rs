@@ -38,12 +38,12 @@ const OBSERVER: usize = 4;
 /// What must hold at the end of every test with honest replicas only.
 async fn all_is_well(network: &Network, observer: &Client, history: History) -> Agreement {
     let agreement = all_is_well_among(network, observer, history, &network.ids()).await;
-    network.nobody_is_accused(observer).await;
+    network.assert_no_evidence(observer).await;
     agreement
 }
 
 /// What must hold at the end of every test, for these replicas, the honest ones.
 async fn all_is_well_among(network: &Network, observer: &Client, history: History, honest: &[ReplicaId]) -> Agreement {
-    history.check(network, observer).await;
-    network.agreed(observer, honest).await
+    network.check_history(observer, history).await;
+    network.wait_for_agreement(observer, honest).await
 }

@@ -6,9 +6,9 @@ async fn serves(replicas: u32) {
     let mut network = Network::started(&Plan::of(replicas)).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, u64::from(replicas));
-    load.goes_on(600).await;
+    load.wait_for_answers(600).await;
     let history = load.finish().await;
-    assert!(history.answers.len() >= 600);
+    assert!(history.count() >= 600);
     let agreement = all_is_well(&network, &observer, history).await;
     assert!(agreement.sequence.0 > 0);
 
@@ -18,7 +18,7 @@ async fn serves(replicas: u32) {
         let others: Vec<ReplicaId> = network.ids().into_iter().filter(|other| *other != id).collect();
         assert_eq!(report.peers_up, others);
         assert!(report.requests_executed >= 600);
-        assert!(network.runs(id));
+        assert!(network.is_running(id));
     }
 }
 
@@ -37,11 +37,11 @@ async fn sigterm_ends_a_replica_cleanly_and_it_comes_back() {
     let mut network = Network::started(&Plan::of(4)).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 1);
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     assert_eq!(network.stop(replica(2)), Some(0));
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     network.start(replica(2));
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     let history = load.finish().await;
     all_is_well(&network, &observer, history).await;
 }

@@ -10,11 +10,11 @@ async fn a_paused_backup_is_not_missed_and_catches_up() {
     let mut network = Network::started(&Plan::of(4)).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 21);
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     network.pause(replica(3));
-    load.goes_on(300).await;
+    load.wait_for_answers(300).await;
     network.resume(replica(3));
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     let history = load.finish().await;
     all_is_well(&network, &observer, history).await;
 }
@@ -24,15 +24,15 @@ async fn a_paused_primary_is_replaced_and_comes_back_as_a_backup() {
     let mut network = Network::started(&Plan::of(4)).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 22);
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     let view = network.reports(&observer).await.values().map(|report| report.view).max().unwrap();
     let primary = network.genesis.primary(view);
     network.pause(primary);
-    load.goes_on(200).await;
+    load.wait_for_answers(200).await;
     network.resume(primary);
     let look = |report: &ReplicaReport| (report.active && report.view > view).then_some(());
-    network.report_shows(&observer, primary, "entered the others' view", look).await;
-    load.goes_on(50).await;
+    network.wait_for_report(&observer, primary, "entered the others' view", look).await;
+    load.wait_for_answers(50).await;
     let history = load.finish().await;
     all_is_well(&network, &observer, history).await;
 }
@@ -56,14 +56,14 @@ async fn r19_a_replica_paused_for_a_minute_under_load_costs_the_others_nothing_a
     let mut network = Network::started(&Plan::of(4)).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 23);
-    load.goes_on(500).await;
+    load.wait_for_answers(500).await;
     let before: Vec<u64> = (0..3).map(|id| network.memory(replica(id))).collect();
     network.pause(replica(3));
     let filling = tokio::spawn(fill(network.client(FILLER)));
     let (paused_at, mut answered, mut longest) = (Instant::now(), 0, Duration::ZERO);
     while paused_at.elapsed() < Duration::from_secs(60) {
         let began = Instant::now();
-        load.goes_on(10).await;
+        load.wait_for_answers(10).await;
         answered += 10;
         longest = longest.max(began.elapsed());
     }
@@ -76,7 +76,7 @@ async fn r19_a_replica_paused_for_a_minute_under_load_costs_the_others_nothing_a
     assert!(longest < Duration::from_secs(5), "the others stood still for {longest:?}");
     assert!(before.iter().zip(&after).all(|(before, after)| *after < before + (256 << 20)), "{before:?} {after:?}");
     network.resume(replica(3));
-    load.goes_on(100).await;
+    load.wait_for_answers(100).await;
     let history = load.finish().await;
     all_is_well(&network, &observer, history).await;
 }

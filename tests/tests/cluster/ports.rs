@@ -61,5 +61,5 @@ async fn a_name_that_does_not_resolve_stops_no_replica() {
     let told = found(&home, "UnresolvedName", Some(replica(0))).await;
     assert!(told.contains("for replica 3"), "{told}");
     assert!(network.log(replica(0)).contains("event=\"unresolved\""), "{}", network.log(replica(0)));
-    assert!(network.runs(replica(0)));
+    assert!(network.is_running(replica(0)));
 }

@@ -8,7 +8,7 @@ use pbft_message::{
     codec, sign_request,
 };
 use pbft_services::kv::{KvResult, Operation, StepResult};
-use pbft_tests::{Keys, Load, Network, Plan, Stranger, eventually, frame};
+use pbft_tests::{Keys, Load, Network, Plan, RawPeer, eventually, frame};
 
 pub fn signed(network: &Network, keys: &Keys, timestamp: u64, operations: Vec<Vec<u8>>) -> Signed<Request> {
     signed_in(Authenticator::new(network.genesis.clone()).domain(), keys, &keys.signing, timestamp, operations)
@@ -56,7 +56,7 @@ async fn r19_a_client_beyond_its_rate_is_told_busy_and_served_in_time_and_costs_
     }
     let mut busy = 0;
     for id in network.ids() {
-        busy += network.refused(&observer, id, "Busy").await;
+        busy += network.refusal_count(&observer, id, "Busy").await;
     }
     assert!(busy > 0, "its burst is ten requests");
     assert!(network.reports(&observer).await.values().all(|report| report.view == view));
@@ -80,7 +80,7 @@ async fn forged_and_unauthorised_requests_get_typed_errors_and_have_no_effect() 
     let foreign = signed_in(&elsewhere, keys, &keys.signing, 2, put("a key"));
     assert_eq!(refusal(&client, foreign).await, RequestRefusal::BadSignature);
 
-    let nobody = Keys::generate();
+    let nobody = Keys::generate().unwrap();
     assert_eq!(refusal(&client, signed(&network, &nobody, 3, put("a key"))).await, RequestRefusal::UnknownClient);
 
     let empty = signed(&network, keys, 4, vec![]);
@@ -93,7 +93,7 @@ async fn forged_and_unauthorised_requests_get_typed_errors_and_have_no_effect() 
     assert_eq!(revision(&client).await, before, "what was refused had no effect");
     for id in network.ids() {
         for reason in ["BadSignature", "UnknownClient", "Malformed", "TooLarge"] {
-            network.refuses(&client, id, reason, 0).await;
+            network.wait_for_refusal(&client, id, reason, 0).await;
         }
     }
 }
@@ -105,7 +105,7 @@ async fn r20_every_replica_refuses_forged_requests_amid_valid_ones_under_load() 
     let (client, keys) = (network.client(OBSERVER), network.client_keys(OBSERVER));
     eventually("all replicas hear the client", async || (client.connected().len() == 4).then_some(())).await;
     let mut load = Load::start(&network, 52);
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     let domain = *Authenticator::new(network.genesis.clone()).domain();
     let request = |timestamp| match timestamp % 16 {
         0 => signed_in(&domain, keys, &network.client_keys(0).signing, timestamp, put("forged")),
@@ -121,9 +121,9 @@ async fn r20_every_replica_refuses_forged_requests_amid_valid_ones_under_load() 
         assert!(if timestamp % 16 == 0 { is_refused } else { answer.is_ok() }, "{timestamp}: {answer:?}");
     }
     for id in network.ids() {
-        network.refuses(&client, id, "BadSignature", 0).await;
+        network.wait_for_refusal(&client, id, "BadSignature", 0).await;
     }
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     all_is_well_among(&network, &client, load.finish().await, &network.ids()).await;
 }
 
@@ -164,12 +164,12 @@ async fn operations_beyond_the_limits_of_the_store_are_refused_by_name() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_request_on_a_bare_connection_is_refused_with_its_reason() {
     let network = Network::started(&Plan::of(4)).await;
-    network.client(OBSERVER).wait_for_quorum(pbft_tests::PATIENCE).await.unwrap();
-    let bare = Stranger::connect(&network.client_keys(0).transport, network.address(replica(1))).await.unwrap();
-    let mut votes = bare.greet(network.genesis.cluster_id()).await;
-    let mut frames = bare.hears().await;
+    network.client(OBSERVER).wait_for_quorum(pbft_tests::MAX_WAIT).await.unwrap();
+    let bare = RawPeer::connect(&network.client_keys(0).transport, network.address(replica(1))).await.unwrap();
+    let mut votes = bare.send_client_hello(network.genesis.cluster_id()).await;
+    let mut frames = bare.accept_vote_lane().await;
     let _hello = frames.next().await;
-    let request = signed(&network, &Keys::generate(), 7, put("a key"));
+    let request = signed(&network, &Keys::generate().unwrap(), 7, put("a key"));
     votes.write_all(&frame(&codec::encode(&ClientMessage::Request(request.clone())))).await.unwrap();
     match codec::decode(&frames.next().await).unwrap() {
         ReplicaMessage::Refused { client, timestamp, refusal, .. } => {
@@ -183,10 +183,10 @@ async fn a_request_on_a_bare_connection_is_refused_with_its_reason() {
 async fn a_client_whose_transport_key_is_not_pinned_cannot_connect() {
     let network = Network::started(&Plan::of(4)).await;
     let observer = network.client(OBSERVER);
-    observer.wait_for_quorum(pbft_tests::PATIENCE).await.unwrap();
-    let stranger = network.client_with(Keys { transport: Keys::generate().transport, ..network.client_keys(0).clone() });
+    observer.wait_for_quorum(pbft_tests::MAX_WAIT).await.unwrap();
+    let stranger = network.client_with(Keys { transport: Keys::generate().unwrap().transport, ..network.client_keys(0).clone() });
     for id in network.ids() {
-        network.refuses(&observer, id, "unknown_key", 0).await;
+        network.wait_for_refusal(&observer, id, "unknown_key", 0).await;
     }
     let error = stranger.request_with_timeout(put("a key"), std::time::Duration::from_secs(1)).await.unwrap_err();
     assert!(matches!(error, ClientError::NoQuorum { connected: 0, refused: 1.., .. }), "{error}");

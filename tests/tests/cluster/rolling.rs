@@ -12,15 +12,15 @@ async fn a_rolling_restart_costs_nobody_a_timeout() {
     let mut network = Network::started(&Plan::of(4)).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 31);
-    load.goes_on(50).await;
+    load.wait_for_answers(50).await;
     for id in network.ids() {
         assert_eq!(network.drain(id), Some(0));
         let log = network.log(id);
         assert!(log.contains("the primary hands over before it stops"), "replica {id} was primary in its turn: {log}");
         nobody_waited_for_a_timer(&log);
-        load.goes_on(30).await;
-        network.comes_back(&observer, id).await;
-        load.goes_on(30).await;
+        load.wait_for_answers(30).await;
+        network.start_and_wait(&observer, id).await;
+        load.wait_for_answers(30).await;
     }
     let history = load.finish().await;
     all_is_well(&network, &observer, history).await;
@@ -58,7 +58,7 @@ async fn no_client_sees_an_error_or_waits_for_long_while_all_restart_in_turn() {
     let load = steady_load(&network, 25);
     for id in network.ids() {
         assert_eq!(network.drain(id), Some(0));
-        network.comes_back(&observer, id).await;
+        network.start_and_wait(&observer, id).await;
     }
     no_error_and_no_long_wait(load).await;
 }
@@ -75,17 +75,17 @@ async fn no_client_sees_an_upgrade_to_a_build_that_knows_one_more_message() {
         assert_eq!(network.drain(id), Some(0));
         network.start_other_build(id);
         network
-            .report_shows(&observer, id, "runs, upgraded", |report| report.version.ends_with("+fail-points").then_some(()))
+            .wait_for_report(&observer, id, "runs, upgraded", |report| report.version.ends_with("+fail-points").then_some(()))
             .await;
-        network.readiness(id, 200, "ready").await;
+        network.wait_for_readiness(id, 200, "ready").await;
         for other in network.ids() {
-            assert_eq!(network.refused(&observer, other, "malformed_message").await, 0, "{other} after {id}");
+            assert_eq!(network.refusal_count(&observer, other, "malformed_message").await, 0, "{other} after {id}");
             let hears = network.metrics(other).await.has(NOTES);
             assert!(other <= id || !hears, "replica {other}, which is not upgraded");
         }
     }
     for id in network.ids() {
-        network.metrics_show(id, "hears the new message", |metrics| metrics.of(NOTES) > 0.0).await;
+        network.wait_for_metrics(id, "hears the new message", |metrics| metrics.of(NOTES) > 0.0).await;
     }
     no_error_and_no_long_wait(load).await;
 }
@@ -94,7 +94,7 @@ async fn no_client_sees_an_upgrade_to_a_build_that_knows_one_more_message() {
 async fn a_primary_without_a_quorum_stops_all_the_same() {
     let mut network = Network::started(&Plan::of(4)).await;
     let observer = network.client(OBSERVER);
-    network.report_shows(&observer, replica(0), "runs, and heeds signals", |_| Some(())).await;
+    network.wait_for_report(&observer, replica(0), "runs, and heeds signals", |_| Some(())).await;
     network.kill(replica(2));
     network.kill(replica(3));
     assert_eq!(network.stop(replica(0)), Some(0), "nobody takes over, and it stops");

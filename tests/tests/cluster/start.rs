@@ -4,7 +4,7 @@ use crate::replica;
 use pbft_crypto::{SecretKey, write_secret_key};
 use pbft_message::{Genesis, ReplicaId};
 use pbft_node::{LimitsConfig, ReplicaConfig, TimingConfig, initialise_data};
-use pbft_tests::{Keys, Network, PATIENCE, Plan, pbft, pbftd, write_toml};
+use pbft_tests::{Keys, MAX_WAIT, Network, Plan, pbft, pbftd, write_toml};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -28,7 +28,7 @@ async fn home() -> (Network, PathBuf) {
 pub async fn ended(mut command: Command) -> (i32, String) {
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut command = tokio::process::Command::from(command);
-    let output = timeout(PATIENCE, command.kill_on_drop(true).output()).await.expect("it refuses to start").unwrap();
+    let output = timeout(MAX_WAIT, command.kill_on_drop(true).output()).await.expect("it refuses to start").unwrap();
     (output.status.code().expect("no signal ended it"), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
@@ -139,7 +139,7 @@ async fn a_key_that_stands_twice_in_the_genesis_is_refused() {
 async fn a_key_that_is_not_in_the_genesis_is_refused() {
     for name in ["signing.key", "transport.key"] {
         let (_network, home) = home().await;
-        replace_key(&home, name, &Keys::generate().signing);
+        replace_key(&home, name, &Keys::generate().unwrap().signing);
         refused_by_check(&home, &[name, "not the key that the genesis names for replica 0"]).await;
     }
 }
@@ -249,14 +249,14 @@ async fn an_occupied_port_is_refused() {
 async fn a_second_process_on_one_home_is_refused_and_the_first_goes_on() {
     let mut network = Network::started(&Plan::of(4)).await;
     let client = network.client(0);
-    client.wait_for_quorum(PATIENCE).await.unwrap();
+    client.wait_for_quorum(MAX_WAIT).await.unwrap();
     let id = replica(0);
-    network.report_shows(&client, id, "runs", |_| Some(())).await;
+    network.wait_for_report(&client, id, "runs", |_| Some(())).await;
     let (code, message) = ended(on(&network.home(id), pbftd(), &["start"])).await;
     assert_eq!(code, IO, "{message}");
     assert!(message.contains("in use by another process"), "{message}");
-    assert!(network.runs(id));
-    network.report_shows(&client, id, "answers still", |_| Some(())).await;
+    assert!(network.is_running(id));
+    network.wait_for_report(&client, id, "answers still", |_| Some(())).await;
 }
 
 #[tokio::test]
@@ -268,7 +268,7 @@ async fn r16_a_damaged_journal_is_refused() {
         client.request(vec![put.encode()]).await.unwrap();
     }
     let id = replica(1);
-    network.report_shows(&client, id, "has executed", |report| (report.executed.0 > 10).then_some(())).await;
+    network.wait_for_report(&client, id, "has executed", |report| (report.executed.0 > 10).then_some(())).await;
     network.kill(id);
     let data = network.home(id).join("data");
     let names = fs::read_dir(&data).unwrap().map(|entry| entry.unwrap().path());

@@ -50,7 +50,7 @@ async fn a_replica_that_was_away_comes_back_while_the_cluster_serves() {
     load.during("three", sleep(CALM)).await;
 
     let began = Instant::now();
-    network.start_aside(AWAY);
+    network.start_low_priority(AWAY);
     let meanwhile = load.during("while it comes back", is_even(&network, &observer)).await;
     println!("even again after {:.1} s", began.elapsed().as_secs_f64());
     load.during("all four again", sleep(CALM)).await;
@@ -60,7 +60,7 @@ async fn a_replica_that_was_away_comes_back_while_the_cluster_serves() {
     for id in network.ids() {
         println!("replica {id}: {} MB resident", network.memory(id) >> 20);
     }
-    network.agreed(&observer, &network.ids()).await;
+    network.wait_for_agreement(&observer, &network.ids()).await;
     assert!(log.contains("state_installed"), "it came back by a state");
     assert_eq!(meanwhile.failed, 0, "{meanwhile:?}");
     assert!(meanwhile.answered_per_second >= 0.98 * meanwhile.sent_per_second, "the rate is kept: {meanwhile:?}");

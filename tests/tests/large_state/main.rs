@@ -29,8 +29,8 @@ fn key(number: u64) -> String {
 
 /// No two alike, so that nothing is stored or sent once for many.
 fn value(seed: u64) -> Vec<u8> {
-    let mut random = pbft_tests::Random::new(seed);
-    (0..VALUE / 8).flat_map(|_| random.draw().to_le_bytes()).collect()
+    let mut random = pbft_tests::Rng::new(seed);
+    (0..VALUE / 8).flat_map(|_| random.next_u64().to_le_bytes()).collect()
 }
 
 /// The value below which so many hundredths lie.

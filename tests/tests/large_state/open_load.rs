@@ -3,13 +3,13 @@
 use crate::{key, keys, percentile, value};
 use pbft_client::Client;
 use pbft_services::kv::Operation;
-use pbft_tests::Random;
+use pbft_tests::Rng;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::time::{interval, sleep};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const MAX_WAIT: Duration = Duration::from_secs(60);
 
 /// Writes random keys at a rate, from several clients in turn.
 pub struct OpenLoad {
@@ -38,14 +38,14 @@ impl OpenLoad {
         let shared = Arc::new(Shared::default());
         let sharing = shared.clone();
         let generator = tokio::spawn(async move {
-            let mut random = Random::new(3);
+            let mut random = Rng::new(3);
             let (began, mut sent) = (Instant::now(), 0);
             let mut tick = interval(Duration::from_millis(5));
             loop {
                 tick.tick().await;
                 while sent < began.elapsed().as_millis() as u64 * per_second / 1000 {
                     let client = clients[sent as usize % clients.len()].clone();
-                    tokio::spawn(write(client, random.draw(), sharing.clone()));
+                    tokio::spawn(write(client, random.next_u64(), sharing.clone()));
                     sent += 1;
                 }
             }
@@ -82,7 +82,7 @@ async fn write(client: Client, seed: u64, shared: Arc<Shared>) {
     let began = Instant::now();
     shared.sent.fetch_add(1, Ordering::Relaxed);
     let operation = Operation::put(key(seed % keys()), value(seed)).encode();
-    match client.request_with_timeout(vec![operation], PATIENCE).await {
+    match client.request_with_timeout(vec![operation], MAX_WAIT).await {
         Ok(_) => shared.latencies.lock().unwrap().push(began.elapsed()),
         Err(_) => _ = shared.failed.fetch_add(1, Ordering::Relaxed),
     }
@@ -95,10 +95,10 @@ pub async fn peak(clients: &[Client], time: Duration) -> u64 {
     for (number, client) in (0..64).flat_map(|_| clients).cloned().enumerate() {
         let answered = answered.clone();
         workers.push(tokio::spawn(async move {
-            let mut random = Random::new(number as u64);
+            let mut random = Rng::new(number as u64);
             loop {
-                let operation = Operation::put(key(random.below(keys())), value(random.draw())).encode();
-                if client.request_with_timeout(vec![operation], PATIENCE).await.is_ok() {
+                let operation = Operation::put(key(random.below(keys())), value(random.next_u64())).encode();
+                if client.request_with_timeout(vec![operation], MAX_WAIT).await.is_ok() {
                     answered.fetch_add(1, Ordering::Relaxed);
                 }
             }
@@ -126,7 +126,7 @@ pub async fn fill(clients: &[Client], operations: u64) {
                 }
                 let numbers = first..first + 500;
                 let encoded = numbers.map(|number| Operation::put(key(number % keys()), value(number)).encode()).collect();
-                client.request_with_timeout(encoded, PATIENCE).await.expect("the state is filled");
+                client.request_with_timeout(encoded, MAX_WAIT).await.expect("the state is filled");
             }
         }));
     }

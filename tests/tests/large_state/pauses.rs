@@ -5,7 +5,7 @@ use pbft_protocol::execution::{Executor, InstalledState, Ordered};
 use pbft_replica::save_snapshot;
 use pbft_services::kv::{KeyValueStore, Operation};
 use pbft_storage::{FileDisk, Identity, Snapshots};
-use pbft_tests::{Keys, Random};
+use pbft_tests::{Keys, Rng};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -23,7 +23,7 @@ struct Store {
 
 impl Store {
     fn new() -> Self {
-        let keys: Vec<Keys> = (0..4).map(|_| Keys::generate()).collect();
+        let keys: Vec<Keys> = (0..4).map(|_| Keys::generate().unwrap()).collect();
         let client = SecretKey::generate().unwrap();
         let entry = |keys: &Keys| ReplicaEntry { signing_key: keys.signing.public(), transport_key: keys.transport.public() };
         let genesis = Arc::new(Genesis {
@@ -35,7 +35,7 @@ impl Store {
             operators: vec![],
             clients: vec![ClientEntry {
                 signing_key: ClientId(client.public()),
-                transport_key: Keys::generate().transport.public(),
+                transport_key: Keys::generate().unwrap().transport.public(),
             }],
         });
         let executor = Executor::new(genesis.clone(), KeyValueStore::new(&genesis.service));
@@ -72,10 +72,10 @@ impl Store {
     }
 
     /// Batches of small writes until a checkpoint: the pauses of ordinary batches, and that of the checkpoint.
-    fn reach_checkpoint(&mut self, random: &mut Random) -> (Vec<Duration>, Duration, Digest) {
+    fn reach_checkpoint(&mut self, random: &mut Rng) -> (Vec<Duration>, Duration, Digest) {
         let mut pauses = Vec::new();
         loop {
-            let write = |random: &mut Random| vec![Operation::put(key(random.below(keys())), value(random.draw()))];
+            let write = |random: &mut Rng| vec![Operation::put(key(random.below(keys())), value(random.next_u64()))];
             let requests = (0..REQUESTS_IN_A_BATCH).map(|_| write(random)).collect();
             let (took, checkpoint) = self.execute(requests);
             if let Some(digest) = checkpoint {
@@ -103,7 +103,7 @@ fn memory(field: &str) -> u64 {
 #[ignore = "a measurement"]
 fn the_longest_pause_of_execution_at_checkpoints_and_while_a_snapshot_is_saved() {
     let mut store = Store::new();
-    let random = &mut Random::new(1);
+    let random = &mut Rng::new(1);
     let mut number = 0;
     while number < keys() {
         let operations = (number..number + 1000).map(|number| Operation::put(key(number), value(number))).collect();

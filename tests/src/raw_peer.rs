@@ -1,4 +1,6 @@
-use crate::PATIENCE;
+//! A bare QUIC connection to a test replica, for checking how it handles invalid handshakes and frames.
+
+use crate::MAX_WAIT;
 use pbft_crypto::{Digest, PublicKey, SecretKey};
 use pbft_message::{Hello, Role, codec};
 use quinn::crypto::rustls::QuicClientConfig;
@@ -13,32 +15,32 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::time::timeout;
 
-/// What precedes the 32 bytes of an Ed25519 key in a SubjectPublicKeyInfo (RFC 8410, section 4).
+/// The bytes before the 32-byte Ed25519 key in a SubjectPublicKeyInfo (RFC 8410, section 4).
 const SPKI_PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
-/// What precedes the 32-byte seed in a PKCS#8 document (RFC 8410, section 7).
+/// The bytes before the 32-byte seed in a PKCS#8 document (RFC 8410, section 7).
 const PKCS8_PREFIX: [u8; 16] = [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
-/// The byte that opens the lane of votes.
+/// The first byte of the stream that carries votes.
 const VOTES: u8 = 1;
 
-/// A party that speaks QUIC by hand, with any key, and trusts whoever answers.
+/// A QUIC connection that bypasses `pbft-network`. It can present any key, and does not verify the replica's.
 #[derive(Debug)]
-pub struct Stranger {
+pub struct RawPeer {
     connection: quinn::Connection,
     _endpoint: quinn::Endpoint,
 }
 
-impl Stranger {
-    /// Connects with this transport key. A refusal may show only later, in [`end`](Self::end).
+impl RawPeer {
+    /// Connects with this transport key. A refusal may only show up later, in [`close_reason`](Self::close_reason).
     pub async fn connect(key: &SecretKey, to: SocketAddr) -> Result<Self, ConnectionError> {
         Self::connect_with(certified(key, key.public()), pbft_message::alpn(), to).await
     }
 
-    /// Connects as a speaker of another protocol.
-    pub async fn connect_speaking(alpn: Vec<Vec<u8>>, key: &SecretKey, to: SocketAddr) -> Result<Self, ConnectionError> {
+    /// Connects with other ALPN protocol names.
+    pub async fn connect_with_alpn(alpn: Vec<Vec<u8>>, key: &SecretKey, to: SocketAddr) -> Result<Self, ConnectionError> {
         Self::connect_with(certified(key, key.public()), alpn, to).await
     }
 
-    /// Connects under a public key whose secret it does not have.
+    /// Connects presenting the public key `claimed`, but signs the handshake with `key`.
     pub async fn connect_as(claimed: PublicKey, key: &SecretKey, to: SocketAddr) -> Result<Self, ConnectionError> {
         Self::connect_with(certified(key, claimed), pbft_message::alpn(), to).await
     }
@@ -48,7 +50,7 @@ impl Stranger {
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(TrustsAll))
+            .with_custom_certificate_verifier(Arc::new(AcceptAnyKey))
             .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(Arc::new(key))));
         tls.alpn_protocols = alpn;
         tls.enable_sni = false;
@@ -56,55 +58,55 @@ impl Stranger {
         let config = quinn::ClientConfig::new(Arc::new(QuicClientConfig::try_from(tls).unwrap()));
         let endpoint = quinn::Endpoint::client((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
         let connecting = endpoint.connect_with(config, to, "replica").unwrap();
-        let connection = timeout(PATIENCE, connecting).await.expect("the handshake ends")?;
+        let connection = timeout(MAX_WAIT, connecting).await.expect("the handshake timed out")?;
         Ok(Self { connection, _endpoint: endpoint })
     }
 
-    /// Opens the lane of votes with a client's hello. The stream must be kept: dropping it would end it.
-    pub async fn greet(&self, cluster: Digest) -> SendStream {
-        self.greet_as(Hello::new(cluster, Role::Client)).await
+    /// Opens the vote lane with a client's hello. Keep the stream: dropping it closes the lane.
+    pub async fn send_client_hello(&self, cluster: Digest) -> SendStream {
+        self.send_hello(Hello::new(cluster, Role::Client)).await
     }
 
-    /// Opens the lane of votes with any hello.
-    pub async fn greet_as(&self, hello: Hello) -> SendStream {
+    /// Opens the vote lane with the given hello.
+    pub async fn send_hello(&self, hello: Hello) -> SendStream {
         let hello = codec::encode(&hello);
         self.open(&[&[VOTES], frame(&hello).as_slice()].concat()).await
     }
 
-    /// Opens a stream with these bytes.
+    /// Opens a stream and writes `bytes` to it.
     pub async fn open(&self, bytes: &[u8]) -> SendStream {
-        let mut stream = self.connection.open_uni().await.expect("a stream opens");
-        stream.write_all(bytes).await.expect("bytes are sent");
+        let mut stream = self.connection.open_uni().await.expect("cannot open a stream");
+        stream.write_all(bytes).await.expect("cannot write to the stream");
         stream
     }
 
-    /// What the replica says on its lane of votes, its hello first.
-    pub async fn hears(&self) -> Frames {
+    /// Accepts the replica's vote lane. Its first frame is the replica's hello.
+    pub async fn accept_vote_lane(&self) -> Frames {
         loop {
-            let mut stream = timeout(PATIENCE, self.connection.accept_uni()).await.expect("a stream comes").expect("connected");
+            let mut stream = timeout(MAX_WAIT, self.connection.accept_uni()).await.expect("no stream").expect("disconnected");
             let mut lane = [0];
-            timeout(PATIENCE, stream.read_exact(&mut lane)).await.expect("the lane is named").expect("connected");
+            timeout(MAX_WAIT, stream.read_exact(&mut lane)).await.expect("no lane byte").expect("disconnected");
             if lane == [VOTES] {
                 return Frames(stream);
             }
         }
     }
 
-    /// Waits for the end of the connection. The replica's reason, or what QUIC says.
-    pub async fn end(&self) -> String {
-        match timeout(PATIENCE, self.connection.closed()).await.expect("the replica closes the connection") {
+    /// Waits until the connection closes. Returns the replica's reason, or else the QUIC error.
+    pub async fn close_reason(&self) -> String {
+        match timeout(MAX_WAIT, self.connection.closed()).await.expect("the replica did not close the connection") {
             ConnectionError::ApplicationClosed(close) => String::from_utf8_lossy(&close.reason).into_owned(),
             other => other.to_string(),
         }
     }
 }
 
-/// Frames as they come from a replica.
+/// A stream of length-prefixed frames from a replica.
 #[derive(Debug)]
 pub struct Frames(quinn::RecvStream);
 
 impl Frames {
-    /// The next frame.
+    /// Reads the next frame.
     pub async fn next(&mut self) -> Vec<u8> {
         let mut length = [0; 4];
         self.read(&mut length).await;
@@ -114,11 +116,11 @@ impl Frames {
     }
 
     async fn read(&mut self, bytes: &mut [u8]) {
-        timeout(PATIENCE, self.0.read_exact(bytes)).await.expect("the replica answers").expect("the replica stays connected");
+        timeout(MAX_WAIT, self.0.read_exact(bytes)).await.expect("the replica did not respond").expect("disconnected");
     }
 }
 
-/// A frame as it is on a stream.
+/// Prefixes `bytes` with their length, as on the wire.
 pub fn frame(bytes: &[u8]) -> Vec<u8> {
     let length = u32::try_from(bytes.len()).unwrap();
     [length.to_le_bytes().as_slice(), bytes].concat()
@@ -132,9 +134,9 @@ fn certified(key: &SecretKey, claimed: PublicKey) -> CertifiedKey {
 }
 
 #[derive(Debug)]
-struct TrustsAll;
+struct AcceptAnyKey;
 
-impl ServerCertVerifier for TrustsAll {
+impl ServerCertVerifier for AcceptAnyKey {
     fn verify_server_cert(
         &self,
         _certificate: &CertificateDer<'_>,
