@@ -75,17 +75,17 @@ impl Audit {
             return;
         }
         if let Some(known) = self.statements.get(&place)
-            && (*known == statement || !self.takes_the_place(&known.clone(), &statement))
+            && (*known == statement || !self.replaces(&known.clone(), &statement))
         {
             return;
         }
-        self.look_for_hidden(&statement);
+        self.find_hidden_prepared(&statement);
         self.statements.insert(place, statement);
     }
 
     /// Whether a statement is to stand where one stands that is not the same: if that one turns out to be forged. If both
     /// are signed and differ, their signer lied, or its state diverged.
-    fn takes_the_place(&mut self, known: &Statement, statement: &Statement) -> bool {
+    fn replaces(&mut self, known: &Statement, statement: &Statement) -> bool {
         if self.check(known).is_err() {
             return true;
         }
@@ -104,15 +104,15 @@ impl Audit {
     }
 
     /// R17 (b), in either order.
-    fn look_for_hidden(&mut self, statement: &Statement) {
+    fn find_hidden_prepared(&mut self, statement: &Statement) {
         let hidden: Vec<Evidence> = match statement {
             Statement::Commit(commit) => {
-                let later = self.of(commit.replica, StatementKind::ViewChange, commit.view.next(), View(u64::MAX));
+                let later = self.statements_by(commit.replica, StatementKind::ViewChange, commit.view.next(), View(u64::MAX));
                 later.filter_map(|change| Evidence::between(statement, change)).collect()
             }
             Statement::ViewChange(change) => {
                 let before = View(change.view.0.saturating_sub(1));
-                let commits = self.of(change.replica, StatementKind::Commit, View(0), before);
+                let commits = self.statements_by(change.replica, StatementKind::Commit, View(0), before);
                 commits.filter_map(|commit| Evidence::between(commit, statement)).collect()
             }
             _ => return,
@@ -121,7 +121,7 @@ impl Audit {
     }
 
     /// What a replica said of one kind in these views.
-    fn of(&self, signer: ReplicaId, kind: StatementKind, from: View, to: View) -> impl Iterator<Item = &Statement> {
+    fn statements_by(&self, signer: ReplicaId, kind: StatementKind, from: View, to: View) -> impl Iterator<Item = &Statement> {
         let place = |view, sequence| Place { signer, kind, view, sequence };
         let range = place(from, SequenceNumber::GENESIS)..=place(to.max(from), SequenceNumber(u64::MAX));
         self.statements.range(range).map(|(_, statement)| statement)
@@ -182,7 +182,7 @@ mod tests {
         Record::Checkpoint(Signer::new(ReplicaId(3), *authenticator().domain(), key(signer)).sign(body).into_inner())
     }
 
-    fn hiding() -> Record {
+    fn hiding_view_change() -> Record {
         let body = ViewChange { view: View(2), stable: None, prepared: vec![], replica: ReplicaId(3) };
         Record::ViewChange(Signer::new(ReplicaId(3), *authenticator().domain(), key(3)).sign(body).into_inner())
     }
@@ -233,13 +233,13 @@ mod tests {
     #[test]
     fn r17_a_hidden_commit_is_named_in_either_order_and_if_a_forged_one_came_before() {
         for records in [
-            vec![Record::Commit(commit(3, 1, "a")), hiding()],
-            vec![hiding(), Record::Commit(commit(3, 1, "a"))],
-            vec![hiding(), Record::Commit(commit(1, 1, "a")), Record::Commit(commit(3, 1, "a"))],
+            vec![Record::Commit(commit(3, 1, "a")), hiding_view_change()],
+            vec![hiding_view_change(), Record::Commit(commit(3, 1, "a"))],
+            vec![hiding_view_change(), Record::Commit(commit(1, 1, "a")), Record::Commit(commit(3, 1, "a"))],
         ] {
             assert_eq!(kinds(&audited(records)), [EvidenceKind::HiddenPrepared]);
         }
-        assert_eq!(kinds(&audited([hiding(), Record::Commit(commit(3, 2, "a"))])), [], "of the same view");
+        assert_eq!(kinds(&audited([hiding_view_change(), Record::Commit(commit(3, 2, "a"))])), [], "of the same view");
     }
 
     #[test]

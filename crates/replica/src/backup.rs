@@ -1,6 +1,6 @@
 //! Backup: the newest stable state out of a replica's data, checked with the genesis alone, and back into another's.
 
-use crate::snapshots::{choose_snapshot, reaches};
+use crate::snapshots::{choose_snapshot, commits_all};
 use pbft_crypto::Digest;
 use pbft_message::{
     Authenticator, Batch, CheckpointState, Proposal, SequenceNumber, StableCertificate, StatePart, Verified, View, codec,
@@ -111,9 +111,9 @@ pub fn newest_stable_state<D: Disk, S: Service>(
 fn read_records<D: Disk>(disk: D) -> Result<(Identity, Vec<Record>), BackupError> {
     let mut records = Vec::new();
     let mut undecoded = None;
-    let summary = Journal::read(disk, |place, bytes| match codec::decode::<Record>(bytes) {
+    let summary = Journal::read(disk, |location, bytes| match codec::decode::<Record>(bytes) {
         Ok(record) => records.push(record),
-        Err(_) => drop(undecoded.get_or_insert((place.file.to_owned(), place.offset))),
+        Err(_) => drop(undecoded.get_or_insert((location.file.to_owned(), location.offset))),
     })?;
     match undecoded {
         Some((file, offset)) => Err(BackupError::Record { file, offset }),
@@ -192,7 +192,7 @@ pub fn restore_snapshot<D: Disk, F: Disk>(
     let journal = if has_journal { Some(Journal::open(journal_disk, identity, |_, _| {})?.0) } else { None };
     let mut snapshots = Snapshots::open(snapshot_disk, identity)?;
     let readable = choose_snapshot(&mut snapshots)?.0.map_or(0, |snapshot| snapshot.sequence);
-    let has_it = reaches(&records, readable, offered.0);
+    let is_reachable = commits_all(&records, readable, offered.0);
     let mut here = SequenceNumber(readable);
     let mut halted = None;
     for record in records {
@@ -209,7 +209,7 @@ pub fn restore_snapshot<D: Disk, F: Disk>(
     if let Some(alarm) = halted {
         return Err(BackupError::Halted(alarm));
     }
-    if has_it {
+    if is_reachable {
         return Err(BackupError::NotNewer { here, offered });
     }
     snapshots.adopt(snapshot)?;

@@ -1,5 +1,5 @@
-use crate::answers::Answers;
-use crate::serving::Serving;
+use crate::reply_limiter::ReplyLimiter;
+use crate::state_server::StateServer;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
     ClientId, FetchState, Message, ReplicaId, Reply, RequestState, SequenceNumber, StableCertificate, StateReply, Timestamp,
@@ -14,11 +14,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Between two tries to keep on a full disk what is fetched.
-const RETRY: Duration = Duration::from_secs(1);
+const FULL_DISK_RETRY: Duration = Duration::from_secs(1);
 
 /// What others want of the executor.
 #[derive(Debug)]
-pub enum Order {
+pub enum ExecutorCommand {
     /// The next batch.
     Execute(Ordered),
     /// A checkpoint is stable.
@@ -107,12 +107,12 @@ impl FromExecutor {
 }
 
 /// The core's action as the executor's order, if it is for the executor. `view` is the core's.
-pub fn order_of(action: &Action, view: View) -> Option<Order> {
+pub fn executor_command(action: &Action, view: View) -> Option<ExecutorCommand> {
     match action {
-        Action::Execute(ordered) => Some(Order::Execute(ordered.clone())),
-        Action::Stable(certificate) => Some(Order::Stable(certificate.clone())),
-        Action::TransferState(certificate) => Some(Order::Transfer(certificate.clone())),
-        Action::Answer(client, timestamp) => Some(Order::Answer { client: *client, timestamp: *timestamp, view }),
+        Action::Execute(ordered) => Some(ExecutorCommand::Execute(ordered.clone())),
+        Action::Stable(certificate) => Some(ExecutorCommand::Stable(certificate.clone())),
+        Action::TransferState(certificate) => Some(ExecutorCommand::Transfer(certificate.clone())),
+        Action::Answer(client, timestamp) => Some(ExecutorCommand::Answer { client: *client, timestamp: *timestamp, view }),
         Action::Broadcast(_) | Action::Send(..) | Action::Tell(_) => None,
     }
 }
@@ -178,53 +178,63 @@ pub struct Execution<S, D> {
     is_full: bool,
     fetched: FetchedChunks<D>,
     fetched_bytes: u64,
-    serving: Serving,
-    answers: Answers,
+    state_server: StateServer,
+    reply_limiter: ReplyLimiter,
 }
 
 impl<S: Service, D: Disk> Execution<S, D> {
     /// Around an executor. `others` may be asked for state, and ask; they get so many bytes a second of it, together.
     /// What is fetched is kept in `fetched` until it is installed.
     pub const fn new(executor: Executor<S>, others: Vec<ReplicaId>, fetched: FetchedChunks<D>, bytes_per_second: u64) -> Self {
-        let serving = Serving::new(bytes_per_second);
-        let answers = Answers::new();
-        Self { executor, others, transfer: None, postponed: None, is_full: false, fetched, fetched_bytes: 0, serving, answers }
+        let state_server = StateServer::new(bytes_per_second);
+        let reply_limiter = ReplyLimiter::new();
+        Self {
+            executor,
+            others,
+            transfer: None,
+            postponed: None,
+            is_full: false,
+            fetched,
+            fetched_bytes: 0,
+            state_server,
+            reply_limiter,
+        }
     }
 
     /// Does one thing, at this time on the monotonic clock. After an error the replica is over.
-    pub fn handle(&mut self, now: Duration, order: Order) -> Result<Vec<ExecutionEffect>, ExecutionError> {
-        let mut effects = match order {
-            Order::Execute(ordered) => {
+    pub fn handle(&mut self, now: Duration, command: ExecutorCommand) -> Result<Vec<ExecutionEffect>, ExecutionError> {
+        let mut effects = match command {
+            ExecutorCommand::Execute(ordered) => {
                 let executed = self.executor.execute(&ordered)?;
-                let told = FromExecutor::Executed { sequence: executed.sequence, checkpoint: executed.checkpoint };
-                let certified = executed.checkpoint.map(|_| self.certified(executed.sequence));
-                let clients = self.executor.clients_changed().then(|| self.clients(executed.sequence));
+                let event = FromExecutor::Executed { sequence: executed.sequence, checkpoint: executed.checkpoint };
+                let certified = executed.checkpoint.map(|_| self.checkpoint_effects(executed.sequence));
+                let clients = self.executor.clients_changed().then(|| self.client_effects(executed.sequence));
                 // Whoever is answered that a client is authorised, finds it so.
-                let effects = [ExecutionEffect::Reply(executed.replies), ExecutionEffect::Tell(told)];
+                let effects = [ExecutionEffect::Reply(executed.replies), ExecutionEffect::Tell(event)];
                 let effects = clients.into_iter().flatten().chain(effects);
                 effects.chain(certified.into_iter().flatten()).collect()
             }
-            Order::Stable(certificate) => {
+            ExecutorCommand::Stable(certificate) => {
                 let sequence = certificate.sequence;
-                self.serving.forget_old(now, &mut self.executor);
-                self.answers.forget_old(now);
+                self.state_server.prune(now, &mut self.executor);
+                self.reply_limiter.prune(now);
                 self.executor.stable(certificate);
-                self.certified(sequence).into_iter().chain(self.stalled(true)).collect()
+                self.checkpoint_effects(sequence).into_iter().chain(self.stall_effect(true)).collect()
             }
-            Order::Transfer(target) => {
+            ExecutorCommand::Transfer(target) => {
                 self.start_transfer(now, target)?;
                 Vec::new()
             }
-            Order::Answer { client, timestamp, view } => {
+            ExecutorCommand::Answer { client, timestamp, view } => {
                 let reply = self.executor.answer(client, timestamp, view);
-                vec![ExecutionEffect::Reply(reply.into_iter().filter(|reply| self.answers.admit(reply, now)).collect())]
+                vec![ExecutionEffect::Reply(reply.into_iter().filter(|reply| self.reply_limiter.admit(reply, now)).collect())]
             }
-            Order::Fetch { from, question } => {
-                self.serving.ask(now, from, question, &mut self.executor);
+            ExecutorCommand::Fetch { from, question } => {
+                self.state_server.ask(now, from, question, &mut self.executor);
                 Vec::new()
             }
-            Order::State { from, reply } => self.take_state(now, from, *reply)?,
-            Order::Saved(sequence) => {
+            ExecutorCommand::State { from, reply } => self.handle_state_reply(now, from, *reply)?,
+            ExecutorCommand::Saved(sequence) => {
                 self.fetched.forget(sequence.0)?;
                 Vec::new()
             }
@@ -240,7 +250,7 @@ impl<S: Service, D: Disk> Execution<S, D> {
         if let Some((target, _)) = self.postponed.take_if(|(_, due)| *due <= now) {
             self.begin_transfer(now, target)?;
         }
-        while let Some((peer, reply)) = self.serving.next_answer(now, &mut self.executor) {
+        while let Some((peer, reply)) = self.state_server.next_answer(now, &mut self.executor) {
             effects.push(ExecutionEffect::Send(peer, Message::State(reply)));
         }
         let Some(transfer) = &mut self.transfer else { return Ok(effects) };
@@ -248,13 +258,13 @@ impl<S: Service, D: Disk> Execution<S, D> {
         while let Some((peer, question)) = transfer.poll(now) {
             effects.push(ExecutionEffect::Send(peer, Message::FetchState(question)));
         }
-        effects.extend(self.stalled(was_served));
+        effects.extend(self.stall_effect(was_served));
         Ok(effects)
     }
 
     /// Nobody serves the state that is being fetched, and that is new, or there is a newer one.
-    fn stalled(&self, is_news: bool) -> Option<ExecutionEffect> {
-        let stalled = is_news && self.transfer.as_ref().is_some_and(|transfer| !transfer.is_served());
+    fn stall_effect(&self, is_new: bool) -> Option<ExecutionEffect> {
+        let stalled = is_new && self.transfer.as_ref().is_some_and(|transfer| !transfer.is_served());
         stalled.then_some(ExecutionEffect::Tell(FromExecutor::TransferStalled))
     }
 
@@ -262,11 +272,11 @@ impl<S: Service, D: Disk> Execution<S, D> {
     pub fn poll_timeout(&self) -> Option<Duration> {
         let fetches = self.transfer.as_ref().and_then(Transfer::poll_timeout);
         let postponed = self.postponed.as_ref().map(|(_, due)| *due);
-        fetches.into_iter().chain(postponed).chain(self.serving.poll_timeout()).min()
+        fetches.into_iter().chain(postponed).chain(self.state_server.poll_timeout()).min()
     }
 
     /// Whether a state is to be fetched and the disk has no room for it: it is tried again and again.
-    pub const fn waits_for_room(&self) -> bool {
+    pub const fn waits_for_space(&self) -> bool {
         self.is_full
     }
 
@@ -280,9 +290,9 @@ impl<S: Service, D: Disk> Execution<S, D> {
         self.executor.executed()
     }
 
-    fn clients(&self, sequence: SequenceNumber) -> [ExecutionEffect; 2] {
-        let told = FromExecutor::Clients { sequence, windows: self.executor.windows() };
-        [ExecutionEffect::Authorise(self.executor.authorised()), ExecutionEffect::Tell(told)]
+    fn client_effects(&self, sequence: SequenceNumber) -> [ExecutionEffect; 2] {
+        let event = FromExecutor::Clients { sequence, windows: self.executor.windows() };
+        [ExecutionEffect::Authorise(self.executor.authorised()), ExecutionEffect::Tell(event)]
     }
 
     /// What is executed of each authorised client.
@@ -325,25 +335,30 @@ impl<S: Service, D: Disk> Execution<S, D> {
     fn postpone(&mut self, now: Duration, target: Verified<StableCertificate>) {
         self.is_full = true;
         self.transfer = None;
-        self.postponed = Some((target, now.saturating_add(RETRY)));
+        self.postponed = Some((target, now.saturating_add(FULL_DISK_RETRY)));
     }
 
-    fn save(&self, sequence: SequenceNumber, installed: bool) -> Option<ExecutionEffect> {
+    fn save_effect(&self, sequence: SequenceNumber, installed: bool) -> Option<ExecutionEffect> {
         let (state, certificate) = self.executor.frozen(sequence)?;
         Some(ExecutionEffect::Save { state, certificate, installed })
     }
 
     /// What comes of a state that is here and certified, whichever came first: it may be saved, unless it is another one (R9).
-    fn certified(&self, sequence: SequenceNumber) -> Vec<ExecutionEffect> {
-        if let Some(save) = self.save(sequence, false) {
+    fn checkpoint_effects(&self, sequence: SequenceNumber) -> Vec<ExecutionEffect> {
+        if let Some(save) = self.save_effect(sequence, false) {
             return vec![save];
         }
         let Some((state, certificate)) = self.executor.diverged(sequence) else { return Vec::new() };
-        let told = ExecutionEffect::Tell(FromExecutor::Diverged(sequence));
-        vec![told, ExecutionEffect::Diverged { state, certificate }]
+        let event = ExecutionEffect::Tell(FromExecutor::Diverged(sequence));
+        vec![event, ExecutionEffect::Diverged { state, certificate }]
     }
 
-    fn take_state(&mut self, now: Duration, from: ReplicaId, reply: StateReply) -> Result<Vec<ExecutionEffect>, ExecutionError> {
+    fn handle_state_reply(
+        &mut self,
+        now: Duration,
+        from: ReplicaId,
+        reply: StateReply,
+    ) -> Result<Vec<ExecutionEffect>, ExecutionError> {
         let Some(transfer) = &mut self.transfer else { return Ok(Vec::new()) };
         let was_served = transfer.is_served();
         let taken = transfer.handle(now, from, reply);
@@ -361,7 +376,7 @@ impl<S: Service, D: Disk> Execution<S, D> {
         }
         let mut effects: Vec<_> = poisoned(from, taken.poison).into_iter().collect();
         let complete = transfer.is_complete();
-        effects.extend(self.stalled(was_served));
+        effects.extend(self.stall_effect(was_served));
         if complete {
             effects.extend(self.install()?);
         }
@@ -381,9 +396,9 @@ impl<S: Service, D: Disk> Execution<S, D> {
             Err(InstallError::NotNewer { .. }) => return Ok(vec![ExecutionEffect::Tell(FromExecutor::TransferFailed)]),
             Err(error) => return Err(ExecutionError::Install(error)),
         }
-        let told = FromExecutor::Installed { sequence, windows: self.executor.windows(), fetched_bytes: self.fetched_bytes };
-        let effects = [ExecutionEffect::Authorise(self.executor.authorised()), ExecutionEffect::Tell(told)];
-        Ok(effects.into_iter().chain(self.save(sequence, true)).collect())
+        let event = FromExecutor::Installed { sequence, windows: self.executor.windows(), fetched_bytes: self.fetched_bytes };
+        let effects = [ExecutionEffect::Authorise(self.executor.authorised()), ExecutionEffect::Tell(event)];
+        Ok(effects.into_iter().chain(self.save_effect(sequence, true)).collect())
     }
 }
 

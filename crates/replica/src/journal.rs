@@ -78,7 +78,7 @@ impl<D: Disk> JournalWriter<D> {
     /// Call it when nothing has come for a while, and at the end: later damage to the last group is then found out. On a
     /// full disk it is left to the next time.
     pub fn seal(&mut self) -> Result<(), JournalError> {
-        unless_full(self.journal.seal())
+        ignore_full(self.journal.seal())
     }
 
     /// The disk.
@@ -113,16 +113,16 @@ impl<D: Disk> Persist for Writer<'_, D> {
 
     fn begin_base(&mut self, records: &[Record]) -> Result<(), JournalError> {
         let encoded: Vec<Vec<u8>> = records.iter().map(codec::encode).collect();
-        unless_full(self.0.begin_base(&encoded))
+        ignore_full(self.0.begin_compaction(&encoded))
     }
 
     fn adopt_base(&mut self) -> Result<(), JournalError> {
-        self.0.adopt_base()
+        self.0.finish_compaction()
     }
 }
 
 /// What has no room is left to the next snapshot: it holds up no vote that has.
-fn unless_full(done: Result<(), JournalError>) -> Result<(), JournalError> {
+fn ignore_full(done: Result<(), JournalError>) -> Result<(), JournalError> {
     match done {
         Err(JournalError::Full(_)) => Ok(()),
         done => done,

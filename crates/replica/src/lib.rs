@@ -11,27 +11,29 @@
 //!                                         SnapshotPolicy, save_snapshot
 //! ```
 
-mod answers;
 mod audit;
 mod backup;
-mod bucket;
+mod compat;
 mod execution;
 mod forensics;
 mod journal;
 mod operator;
-mod pace;
+mod rate_limiter;
 mod recovery;
-mod serving;
+mod reply_limiter;
 mod snapshots;
+mod state_server;
 mod throttle;
+mod token_bucket;
 
 pub use audit::Audit;
 pub use backup::{BackupError, RestoredInto, newest_stable_state, read_service_state, restore_snapshot, verify_snapshot};
-pub use bucket::Bucket;
-pub use execution::{Execution, ExecutionEffect, ExecutionError, FromExecutor, Order, order_of};
+pub use compat::*;
+pub use execution::{Execution, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, executor_command};
 pub use forensics::keep_for_forensics;
 pub use journal::{GROUP_BYTES, JournalWriter};
 pub use operator::{RejoinError, RepairError, create_learner, repair};
-pub use recovery::{RecordPlace, Recovered, RecoveryError, recover};
+pub use recovery::{RecordLocation, Recovered, RecoveryError, recover};
 pub use snapshots::{SnapshotPolicy, save_snapshot};
 pub use throttle::Throttle;
+pub use token_bucket::Bucket;

@@ -1,6 +1,6 @@
 //! What an operator does to a replica's journal while it does not run (R9, R16).
 
-use crate::recovery::{Read, RecoveryError, read_journal};
+use crate::recovery::{OpenJournal, RecoveryError, read_journal};
 use pbft_message::codec;
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_storage::{CreateError, Disk, Identity, Journal, JournalError};
@@ -34,7 +34,7 @@ pub fn create_learner<D: Disk>(
 pub enum RepairError {
     /// The journal is not readable.
     #[error(transparent)]
-    Read(#[from] RecoveryError),
+    OpenJournal(#[from] RecoveryError),
     /// It is not halted.
     #[error("nothing to repair: this replica did not stop voting over its state")]
     Healthy,
@@ -51,12 +51,12 @@ pub enum RepairError {
 
 /// The operator's word that the state of a halted replica is to be replaced by a certified one (R9). Gives what halted it.
 pub fn repair<D: Disk>(disk: D, identity: &Identity) -> Result<Alarm, RepairError> {
-    let Read { mut journal, records, .. } = read_journal(disk, identity)?;
-    let (mut halted, mut is_asked) = (None, false);
+    let OpenJournal { mut journal, records, .. } = read_journal(disk, identity)?;
+    let (mut halted, mut is_requested) = (None, false);
     for record in records {
         match record {
-            Record::Halted(alarm) => (halted, is_asked) = (Some(alarm), false),
-            Record::Repair => is_asked = true,
+            Record::Halted(alarm) => (halted, is_requested) = (Some(alarm), false),
+            Record::Repair => is_requested = true,
             Record::Repaired => halted = None,
             _ => {}
         }
@@ -64,7 +64,7 @@ pub fn repair<D: Disk>(disk: D, identity: &Identity) -> Result<Alarm, RepairErro
     match halted {
         None => Err(RepairError::Healthy),
         Some(alarm) if !alarm.is_repairable() => Err(RepairError::NotOfItsState(alarm)),
-        Some(_) if is_asked => Err(RepairError::UnderWay),
+        Some(_) if is_requested => Err(RepairError::UnderWay),
         Some(alarm) => {
             journal.commit(&[codec::encode(&Record::Repair)])?;
             Ok(alarm)

@@ -18,13 +18,13 @@ pub enum RecoveryError {
     #[error("{at}: the record does not decode; it was written by another version of the program, or altered")]
     Undecodable {
         /// The record's place.
-        at: RecordPlace,
+        at: RecordLocation,
     },
     /// A record's signatures do not verify, or its batch is invalid.
     #[error("{at}: {source}; the journal was written under another genesis, or altered")]
     Unverified {
         /// The record's place.
-        at: RecordPlace,
+        at: RecordLocation,
         /// What is wrong with it.
         source: RecoverError,
     },
@@ -57,14 +57,14 @@ pub enum RecoveryError {
 
 /// Where a record of the journal stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecordPlace {
+pub struct RecordLocation {
     /// The segment.
     pub file: Arc<str>,
     /// Bytes from its beginning.
     pub offset: u64,
 }
 
-impl fmt::Display for RecordPlace {
+impl fmt::Display for RecordLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}, offset {}", self.file, self.offset)
     }
@@ -101,7 +101,7 @@ pub fn recover<D: Disk, S: Service>(
     now: Now,
     verify: impl FnOnce(Vec<Record>) -> Result<Vec<VerifiedRecord>, RecoverError>,
 ) -> Result<Recovered<D, S>, RecoveryError> {
-    let Read { journal, records, places, torn } = read_journal(journal_disk, identity)?;
+    let OpenJournal { journal, records, locations, torn } = read_journal(journal_disk, identity)?;
     let mut snapshots = Snapshots::open(snapshot_disk, identity)?;
     let genesis = config.authenticator.genesis().clone();
     let (snapshot, damaged) = choose_snapshot(&mut snapshots)?;
@@ -121,43 +121,43 @@ pub fn recover<D: Disk, S: Service>(
     };
     let mut fetched = FetchedChunks::new(fetched_disk);
     fetched.forget(executor.executed().0)?;
-    let records = verify(records).map_err(|error| place_of(&places, error))?;
+    let records = verify(records).map_err(|error| unverified_record(&locations, error))?;
     // An empty journal may be an old copy too: nobody votes before the others have been asked (R16).
     let replica = Replica::recover(config, signer, now, (executor.executed(), executor.windows()), records);
     Ok(Recovered { journal, snapshots, fetched, executor, replica, torn, damaged })
 }
 
 /// An open journal and what it holds.
-pub struct Read<D> {
+pub struct OpenJournal<D> {
     pub journal: Journal<D>,
     pub records: Vec<Record>,
     /// Where each record stands.
-    places: Vec<RecordPlace>,
+    locations: Vec<RecordLocation>,
     torn: Option<TornTail>,
 }
 
 /// Opens a journal and decodes what it holds.
-pub fn read_journal<D: Disk>(disk: D, identity: &Identity) -> Result<Read<D>, RecoveryError> {
-    let (mut records, mut places, mut undecodable) = (Vec::new(), Vec::<RecordPlace>::new(), None);
-    let (journal, torn) = Journal::open(disk, identity, |place, bytes| {
-        let file = match places.last() {
-            Some(last) if *last.file == *place.file => last.file.clone(),
-            _ => place.file.into(),
+pub fn read_journal<D: Disk>(disk: D, identity: &Identity) -> Result<OpenJournal<D>, RecoveryError> {
+    let (mut records, mut locations, mut undecodable) = (Vec::new(), Vec::<RecordLocation>::new(), None);
+    let (journal, torn) = Journal::open(disk, identity, |location, bytes| {
+        let file = match locations.last() {
+            Some(last) if *last.file == *location.file => last.file.clone(),
+            _ => location.file.into(),
         };
-        let at = RecordPlace { file, offset: place.offset };
+        let at = RecordLocation { file, offset: location.offset };
         match codec::decode::<Record>(bytes) {
             Ok(record) => records.push(record),
             Err(_) => _ = undecodable.get_or_insert_with(|| at.clone()),
         }
-        places.push(at);
+        locations.push(at);
     })?;
     match undecodable {
         Some(at) => Err(RecoveryError::Undecodable { at }),
-        None => Ok(Read { journal, records, places, torn }),
+        None => Ok(OpenJournal { journal, records, locations, torn }),
     }
 }
 
-fn place_of(places: &[RecordPlace], source: RecoverError) -> RecoveryError {
-    let at = places.get(source.index()).cloned();
-    RecoveryError::Unverified { at: at.unwrap_or_else(|| RecordPlace { file: "the journal".into(), offset: 0 }), source }
+fn unverified_record(locations: &[RecordLocation], source: RecoverError) -> RecoveryError {
+    let at = locations.get(source.index()).cloned();
+    RecoveryError::Unverified { at: at.unwrap_or_else(|| RecordLocation { file: "the journal".into(), offset: 0 }), source }
 }

@@ -43,7 +43,7 @@ pub fn choose_snapshot<D: Disk>(snapshots: &mut Snapshots<D>) -> Result<(Option<
 }
 
 /// Whether the journal executes all numbers after one up to another.
-pub fn reaches(records: &[Record], after: u64, through: u64) -> bool {
+pub fn commits_all(records: &[Record], after: u64, through: u64) -> bool {
     let committed: BTreeSet<u64> = records.iter().filter_map(committed_at).collect();
     (after.saturating_add(1)..=through).all(|sequence| committed.contains(&sequence))
 }
@@ -99,7 +99,7 @@ mod tests {
         Identity { cluster: Digest::from_bytes([1; 32]), owner: PublicKey::from_bytes([2; 32]) }
     }
 
-    fn rot(disk: &mut MemoryDisk, sequence: u64) {
+    fn corrupt(disk: &mut MemoryDisk, sequence: u64) {
         disk.damage(&file(sequence), |bytes| bytes[50] ^= 1);
     }
 
@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn the_newest_snapshot_is_taken_whatever_the_older_ones_look_like() {
         let mut disk = saved(&[8, 16]);
-        rot(&mut disk, 8);
+        corrupt(&mut disk, 8);
         assert_eq!(chosen(&disk), (Some(16), None));
         assert_eq!(chosen(&MemoryDisk::default()), (None, None));
     }
@@ -129,9 +129,9 @@ mod tests {
     #[test]
     fn a_damaged_snapshot_is_told_and_an_older_one_or_none_taken_in_its_place() {
         let mut disk = saved(&[8, 16]);
-        rot(&mut disk, 16);
+        corrupt(&mut disk, 16);
         assert_eq!(chosen(&disk), (Some(8), Some(file(16))));
-        rot(&mut disk, 8);
+        corrupt(&mut disk, 8);
         assert_eq!(chosen(&disk), (None, Some(file(16))));
     }
 
@@ -185,7 +185,7 @@ mod tests {
             Record::Committed(CommitCertificate { view: View(0), sequence: SequenceNumber(sequence), digest, commits })
         };
         let records: Vec<Record> = [9, 10, 12].into_iter().map(record).collect();
-        assert!(reaches(&records, 8, 10) && reaches(&records, 11, 12) && reaches(&[], 16, 16));
-        assert!(!reaches(&records, 7, 10) && !reaches(&records, 8, 12) && !reaches(&records, 8, 13));
+        assert!(commits_all(&records, 8, 10) && commits_all(&records, 11, 12) && commits_all(&[], 16, 16));
+        assert!(!commits_all(&records, 7, 10) && !commits_all(&records, 8, 12) && !commits_all(&records, 8, 13));
     }
 }

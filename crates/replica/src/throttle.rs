@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How often one replica gets one more token, and in what time the 640 that it has at most.
-const TOKEN: Duration = Duration::from_millis(5);
+const TOKEN_INTERVAL: Duration = Duration::from_millis(5);
 const BURST: Duration = Duration::from_millis(3200);
 
 /// A token bucket for each replica (R19). View-changes, new-views and evidence hold hundreds of signatures; a question
@@ -33,7 +33,7 @@ impl Throttle {
     /// Whether a message may pass at this time, on the monotonic clock.
     pub fn admits(&mut self, from: ReplicaId, message: &Message, now: Duration) -> bool {
         let cost = cost(message);
-        cost == 0 || self.0.entry(from).or_default().take(TOKEN.saturating_mul(cost), BURST, now).is_ok()
+        cost == 0 || self.0.entry(from).or_default().take(TOKEN_INTERVAL.saturating_mul(cost), BURST, now).is_ok()
     }
 }
 

@@ -8,7 +8,7 @@ use pbft_storage::{FileDisk, Identity, Journal, SEGMENT_SIZE};
 use std::time::{Duration, Instant};
 
 /// When the journal begins anew, in bytes.
-const LONG: u64 = 64 << 20;
+const COMPACTION_THRESHOLD: u64 = 64 << 20;
 
 fn journal(criterion: &mut Criterion) {
     let folder = tempfile::tempdir().unwrap();
@@ -24,9 +24,9 @@ fn journal(criterion: &mut Criterion) {
             bencher.iter_custom(|iterations| {
                 let mut time = Duration::ZERO;
                 for _ in 0..iterations {
-                    if journal.bytes() > LONG {
-                        journal.begin_base(&nothing).unwrap();
-                        journal.adopt_base().unwrap();
+                    if journal.bytes() > COMPACTION_THRESHOLD {
+                        journal.begin_compaction(&nothing).unwrap();
+                        journal.finish_compaction().unwrap();
                     }
                     let started = Instant::now();
                     journal.commit(&group_of_records).unwrap();

@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use crate::fields::{Fields, seal, unseal};
+use crate::fields::{FieldReader, append_checksum, strip_checksum};
 use crate::{Disk, DiskError};
 use pbft_crypto::Digest;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ const SUFFIX: &str = ".bin";
 /// Before each chunk: its digest, its length as u64, the crc32c of both.
 const ENTRY_HEADER: u64 = 44;
 /// Between two syncs.
-const UNSYNCED_BYTES: u64 = 16 << 20;
+const MAX_UNSYNCED_BYTES: u64 = 16 << 20;
 
 /// The chunks of one transfer, in a file `transfer-<sequence, 20 digits>.bin`.
 ///
@@ -24,7 +24,7 @@ pub struct FetchedChunks<D> {
     disk: D,
     file: String,
     /// Where each chunk begins, and its length.
-    places: BTreeMap<Digest, (u64, u64)>,
+    index: BTreeMap<Digest, (u64, u64)>,
     end: u64,
     unsynced: u64,
 }
@@ -32,45 +32,45 @@ pub struct FetchedChunks<D> {
 impl<D: Disk> FetchedChunks<D> {
     /// Nothing is read or written before [`open`](Self::open).
     pub const fn new(disk: D) -> Self {
-        Self { disk, file: String::new(), places: BTreeMap::new(), end: 0, unsynced: 0 }
+        Self { disk, file: String::new(), index: BTreeMap::new(), end: 0, unsynced: 0 }
     }
 
     /// Begins to keep chunks of the state at this number, with what an earlier transfer has left.
     pub fn open(&mut self, sequence: u64) -> Result<(), DiskError> {
-        self.file = name(sequence);
-        (self.places, self.end, self.unsynced) = (BTreeMap::new(), 0, 0);
-        let mut left = self.disk.list()?.into_iter().filter(|file| sequence_of(file).is_some()).rev();
-        match left.next() {
+        self.file = file_name(sequence);
+        (self.index, self.end, self.unsynced) = (BTreeMap::new(), 0, 0);
+        let mut existing = self.disk.list()?.into_iter().filter(|file| sequence_of(file).is_some()).rev();
+        match existing.next() {
             Some(newest) if newest == self.file => {}
             Some(newest) => self.disk.rename(&newest, &self.file)?,
             None => self.disk.create(&self.file)?,
         }
-        for older in left {
+        for older in existing {
             self.disk.remove(&older)?;
         }
         self.disk.sync_directory()?;
-        self.find_places()
+        self.build_index()
     }
 
     /// The first entry that is damaged, or ends beyond the file, ends what counts.
-    fn find_places(&mut self) -> Result<(), DiskError> {
+    fn build_index(&mut self) -> Result<(), DiskError> {
         let size = self.disk.size(&self.file)?;
         loop {
             let header = self.disk.read_at(&self.file, self.end, ENTRY_HEADER)?;
-            let Some((digest, length)) = entry(&header) else { return Ok(()) };
+            let Some((digest, length)) = decode_header(&header) else { return Ok(()) };
             let start = self.end.saturating_add(ENTRY_HEADER);
             let end = start.saturating_add(length);
             if end > size {
                 return Ok(());
             }
-            self.places.insert(digest, (start, length));
+            self.index.insert(digest, (start, length));
             self.end = end;
         }
     }
 
     /// The digests of the chunks that are kept.
     pub fn digests(&self) -> impl Iterator<Item = &Digest> {
-        self.places.keys()
+        self.index.keys()
     }
 
     /// Keeps a chunk; one of the same digest is replaced. After an error [`open`](Self::open) it again, if the disk was full:
@@ -78,13 +78,13 @@ impl<D: Disk> FetchedChunks<D> {
     pub fn put(&mut self, digest: Digest, chunk: &[u8]) -> Result<(), DiskError> {
         let length = chunk.len() as u64;
         let mut entry = [digest.as_bytes().as_slice(), &length.to_le_bytes()].concat();
-        seal(&mut entry);
+        append_checksum(&mut entry);
         entry.extend_from_slice(chunk);
         self.disk.write_at(&self.file, self.end, &entry)?;
-        self.places.insert(digest, (self.end.saturating_add(ENTRY_HEADER), length));
+        self.index.insert(digest, (self.end.saturating_add(ENTRY_HEADER), length));
         self.end = self.end.saturating_add(entry.len() as u64);
         self.unsynced = self.unsynced.saturating_add(entry.len() as u64);
-        if self.unsynced >= UNSYNCED_BYTES {
+        if self.unsynced >= MAX_UNSYNCED_BYTES {
             self.disk.sync(&self.file)?;
             self.unsynced = 0;
         }
@@ -93,7 +93,7 @@ impl<D: Disk> FetchedChunks<D> {
 
     /// A chunk as it is on the disk, whole or not.
     pub fn get(&mut self, digest: &Digest) -> Result<Option<Vec<u8>>, DiskError> {
-        let Some((start, length)) = self.places.get(digest).copied() else { return Ok(None) };
+        let Some((start, length)) = self.index.get(digest).copied() else { return Ok(None) };
         self.disk.read_at(&self.file, start, length).map(Some)
     }
 
@@ -111,16 +111,16 @@ impl<D: Disk> FetchedChunks<D> {
     }
 }
 
-fn entry(header: &[u8]) -> Option<(Digest, u64)> {
-    let mut fields = Fields(unseal(header)?);
+fn decode_header(header: &[u8]) -> Option<(Digest, u64)> {
+    let mut fields = FieldReader(strip_checksum(header)?);
     Some((fields.digest()?, fields.u64()?))
 }
 
-fn name(sequence: u64) -> String {
+fn file_name(sequence: u64) -> String {
     format!("{PREFIX}{sequence:020}{SUFFIX}")
 }
 
 fn sequence_of(file: &str) -> Option<u64> {
     let sequence = file.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.parse().ok()?;
-    (name(sequence) == file).then_some(sequence)
+    (file_name(sequence) == file).then_some(sequence)
 }

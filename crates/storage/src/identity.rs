@@ -1,4 +1,4 @@
-use crate::fields::Fields;
+use crate::fields::FieldReader;
 use pbft_crypto::{Digest, PublicKey};
 use std::fmt;
 
@@ -18,7 +18,7 @@ impl Identity {
         out.extend_from_slice(self.owner.as_bytes());
     }
 
-    pub(crate) fn decode(fields: &mut Fields<'_>) -> Option<Self> {
+    pub(crate) fn decode(fields: &mut FieldReader<'_>) -> Option<Self> {
         Some(Self { cluster: fields.digest()?, owner: PublicKey::from_bytes(fields.array()?) })
     }
 }

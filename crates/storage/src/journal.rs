@@ -1,6 +1,6 @@
 //! The journal: what a replica promised, in the order it did, durable before anybody hears of it (R15).
 
-mod base;
+mod compaction;
 mod error;
 mod frame;
 mod recovery;
@@ -12,10 +12,10 @@ pub use error::{CreateError, JournalError, OpenError};
 pub use segment::is_segment;
 
 use crate::{Disk, DiskError, Identity};
-use base::Pending;
-use frame::{Chain, Marks};
+use compaction::PendingCompaction;
+use frame::{Chain, FrameKey};
 use pbft_crypto::Digest;
-use recovery::{Recovered, Walk};
+use recovery::{Recovered, Scan};
 use segment::Header;
 use std::ops::Range;
 
@@ -23,7 +23,7 @@ use std::ops::Range;
 pub const SEGMENT_SIZE: u64 = 16 << 20;
 
 /// Zeros are written in pieces of this many bytes.
-const PIECE: usize = 1 << 20;
+const ZERO_FILL_BYTES: usize = 1 << 20;
 
 /// Groups of opaque records, each group one frame made durable by one sync, in segments `journal-00000001.log` and so on.
 ///
@@ -44,15 +44,15 @@ pub struct Journal<D> {
     /// The segments before the base that are still to be removed. The base is at its end.
     obsolete: Range<u64>,
     end: u64,
-    marks: Marks,
+    key: FrameKey,
     chain: Chain,
-    bytes_since_base: u64,
+    bytes_since_compaction: u64,
     /// The base that was begun last.
-    pending: Option<Pending>,
+    pending: Option<PendingCompaction>,
     /// The last frame holds no promise that could be taken for a torn tail.
     sealed: bool,
     /// The length of the next segment's file, which is all zeros; 0 if there is none.
-    prepared: u64,
+    preallocated: u64,
     poisoned: bool,
 }
 
@@ -69,7 +69,7 @@ pub struct TornTail {
 
 /// Where a record stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place<'a> {
+pub struct Location<'a> {
     /// The segment.
     pub file: &'a str,
     /// Bytes from its beginning.
@@ -96,7 +96,7 @@ pub struct Summary {
 impl<D: Disk> Journal<D> {
     /// Reads anybody's journal, with all live records in order, and changes nothing on the disk. On an error, the records
     /// that were passed on are those before the damage.
-    pub fn read(mut disk: D, on_record: impl FnMut(Place<'_>, &[u8])) -> Result<Summary, OpenError> {
+    pub fn read(mut disk: D, on_record: impl FnMut(Location<'_>, &[u8])) -> Result<Summary, OpenError> {
         recovery::recover(&mut disk, None, on_record).map(Recovered::summary)
     }
 
@@ -114,8 +114,8 @@ impl<D: Disk> Journal<D> {
         let marker = marker.as_bytes().first_chunk().copied().unwrap_or_default();
         let sector = segment::SECTOR as u64;
         let size = segment_size.max(sector).checked_next_multiple_of(sector).unwrap_or(SEGMENT_SIZE);
-        let header = Header { base_frames: Some(0), number: 1, size, ordinary_size: size, chain, identity: *identity, marker };
-        prewrite(&mut disk, &segment::temporary_name(1), &mut 0, size)?;
+        let header = Header { compaction_frames: Some(0), number: 1, size, default_size: size, chain, identity: *identity, marker };
+        zero_fill(&mut disk, &segment::temporary_name(1), &mut 0, size)?;
         finish_segment(&mut disk, &header)?;
         Ok(Self {
             disk,
@@ -123,12 +123,12 @@ impl<D: Disk> Journal<D> {
             file: segment::name(1),
             obsolete: 1..1,
             end: segment::HEADER as u64,
-            marks: Marks::new(marker),
+            key: FrameKey::new(marker),
             chain,
-            bytes_since_base: 0,
+            bytes_since_compaction: 0,
             pending: None,
             sealed: true,
-            prepared: 0,
+            preallocated: 0,
             poisoned: false,
         })
     }
@@ -138,9 +138,10 @@ impl<D: Disk> Journal<D> {
     pub fn bind(mut disk: D, identity: &Identity) -> Result<(), DiskError> {
         let unbound = Identity { cluster: Digest::ZERO, ..*identity };
         let recovered = recovery::recover(&mut disk, Some(&unbound), |_, _| ());
-        let Ok(Recovered { oldest, newest, walk: Walk { chain, records: 0, .. }, .. }) = recovered else { return Ok(()) };
-        let header = Header { base_frames: Some(0), number: newest.number.saturating_add(1), chain, identity: *identity, ..newest };
-        prewrite(&mut disk, &segment::temporary_name(header.number), &mut 0, header.size)?;
+        let Ok(Recovered { oldest, newest, scan: Scan { chain, records: 0, .. }, .. }) = recovered else { return Ok(()) };
+        let header =
+            Header { compaction_frames: Some(0), number: newest.number.saturating_add(1), chain, identity: *identity, ..newest };
+        zero_fill(&mut disk, &segment::temporary_name(header.number), &mut 0, header.size)?;
         finish_segment(&mut disk, &header)?;
         (oldest..header.number).try_for_each(|number| disk.remove(&segment::name(number)))
     }
@@ -150,34 +151,46 @@ impl<D: Disk> Journal<D> {
     pub fn open(
         mut disk: D,
         identity: &Identity,
-        on_record: impl FnMut(Place<'_>, &[u8]),
+        on_record: impl FnMut(Location<'_>, &[u8]),
     ) -> Result<(Self, Option<TornTail>), OpenError> {
         let recovered = recovery::recover(&mut disk, Some(identity), on_record)?;
-        let Recovered { oldest, newest, walk, torn, leftovers } = recovered;
+        let Recovered { oldest, newest, scan, torn, leftovers } = recovered;
         if let Some(torn) = &torn {
             disk.write_at(&torn.file, torn.offset, &vec![0; torn.bytes as usize])?;
         }
         // A process that was killed before its sync leaves what can be read but is not durable yet. From here on it counts. After
         // a failed sync the system may take for clean what the disk does not have: so the last frame is written again.
         let file = segment::name(newest.number);
-        let last = (walk.last.start as u64, walk.last.len() as u64);
+        let last = (scan.last.start as u64, scan.last.len() as u64);
         let frame = disk.read_at(&file, last.0, last.1)?;
         disk.write_at(&file, last.0, &frame)?;
         disk.sync(&file)?;
         // So is the header that made the oldest segment one that stands alone, before what is older goes.
-        let base = segment::name(oldest);
-        let header = disk.read_at(&base, 0, segment::HEADER as u64)?;
-        disk.write_at(&base, 0, &header)?;
-        disk.sync(&base)?;
+        let first = segment::name(oldest);
+        let header = disk.read_at(&first, 0, segment::HEADER as u64)?;
+        disk.write_at(&first, 0, &header)?;
+        disk.sync(&first)?;
         disk.sync_directory()?;
         for leftover in leftovers {
             disk.remove(&leftover)?;
         }
-        let Walk { marks, chain, end, bytes_since_base, sealed, .. } = walk;
-        let (end, pending, prepared, poisoned) = (end as u64, None, 0, false);
+        let Scan { key, chain, end, bytes_since_compaction, sealed, .. } = scan;
+        let (end, pending, preallocated, poisoned) = (end as u64, None, 0, false);
         let (segment, obsolete) = (newest, oldest..oldest);
-        let journal =
-            Self { disk, segment, file, obsolete, end, marks, chain, bytes_since_base, pending, sealed, prepared, poisoned };
+        let journal = Self {
+            disk,
+            segment,
+            file,
+            obsolete,
+            end,
+            key,
+            chain,
+            bytes_since_compaction,
+            pending,
+            sealed,
+            preallocated,
+            poisoned,
+        };
         Ok((journal, torn))
     }
 
@@ -188,10 +201,10 @@ impl<D: Disk> Journal<D> {
             return Ok(());
         }
         self.unless_poisoned(|journal| {
-            let before = journal.bytes_since_base;
+            let before = journal.bytes_since_compaction;
             journal.write_frame(records)?;
-            journal.remove_in_step(before)?;
-            journal.prepare_ahead()
+            journal.remove_obsolete_if_due(before)?;
+            journal.preallocate_ahead()
         })
     }
 
@@ -209,7 +222,7 @@ impl<D: Disk> Journal<D> {
 
     /// Bytes written since the journal was created, or behind the base that was adopted last.
     pub fn bytes(&self) -> u64 {
-        self.bytes_since_base
+        self.bytes_since_compaction
     }
 
     /// The disk, for the snapshots beside the journal where one `Disk` serves both.
@@ -223,11 +236,11 @@ impl<D: Disk> Journal<D> {
     }
 
     /// R15: after a failed write or sync nothing is known about the disk, so nothing is tried again.
-    fn unless_poisoned(&mut self, act: impl FnOnce(&mut Self) -> Result<(), JournalError>) -> Result<(), JournalError> {
+    fn unless_poisoned(&mut self, operation: impl FnOnce(&mut Self) -> Result<(), JournalError>) -> Result<(), JournalError> {
         if self.poisoned {
             return Err(JournalError::Poisoned);
         }
-        let result = act(self);
+        let result = operation(self);
         self.poisoned = matches!(result, Err(JournalError::Disk(_)));
         result
     }
@@ -237,7 +250,7 @@ impl<D: Disk> Journal<D> {
         let length = frame.len() as u64;
         if self.end.saturating_add(length) > self.segment.size {
             let header = match self.begin_segment(length) {
-                Err(error @ JournalError::Full(_)) => return Err(self.give_room_back(error)),
+                Err(error @ JournalError::Full(_)) => return Err(self.discard_next_segment(error)),
                 begun => begun?,
             };
             self.enter_segment(header, segment::HEADER as u64)?;
@@ -246,60 +259,60 @@ impl<D: Disk> Journal<D> {
         self.disk.sync(&self.file)?;
         self.end = self.end.saturating_add(length);
         self.chain = chain;
-        self.bytes_since_base = self.bytes_since_base.saturating_add(length);
+        self.bytes_since_compaction = self.bytes_since_compaction.saturating_add(length);
         self.sealed = records.is_empty();
         Ok(())
     }
 
     fn encode(&self, chain: &Chain, records: &[impl AsRef<[u8]>]) -> Result<(Vec<u8>, Chain), JournalError> {
-        frame::encode(&self.marks, chain, records).ok_or_else(|| JournalError::TooLarge { bytes: frame::length(records) })
+        frame::encode(&self.key, chain, records).ok_or_else(|| JournalError::TooLarge { bytes: frame::length(records) })
     }
 
     /// The next segment, still under its temporary name, with room for so many bytes of frames.
     fn begin_segment(&mut self, frame_bytes: u64) -> Result<Header, JournalError> {
         let needed = frame_bytes.saturating_add(segment::HEADER as u64);
-        let size = self.segment.ordinary_size.max(needed).max(self.prepared);
-        self.prepare(size)?;
+        let size = self.segment.default_size.max(needed).max(self.preallocated);
+        self.preallocate(size)?;
         let number = self.segment.number.saturating_add(1);
-        Ok(Header { base_frames: None, number, size, chain: self.chain, ..self.segment.clone() })
+        Ok(Header { compaction_frames: None, number, size, chain: self.chain, ..self.segment.clone() })
     }
 
     /// Fills the next segment's file with zeros, as far as this one is filled beyond its half: so that no commit waits for
     /// all of it. Where there is no room, the commit that needs it will say so.
-    fn prepare_ahead(&mut self) -> Result<(), JournalError> {
+    fn preallocate_ahead(&mut self) -> Result<(), JournalError> {
         let ahead = self.end.saturating_mul(2).saturating_sub(self.segment.size);
-        let pieces = ahead.checked_next_multiple_of(PIECE as u64).unwrap_or(ahead);
-        match self.prepare(pieces.min(self.segment.ordinary_size)) {
+        let pieces = ahead.checked_next_multiple_of(ZERO_FILL_BYTES as u64).unwrap_or(ahead);
+        match self.preallocate(pieces.min(self.segment.default_size)) {
             Err(JournalError::Full(_)) => Ok(()),
             other => other,
         }
     }
 
     /// What there is of a segment that has no room is of no use: the snapshot that lets older ones go may need the room.
-    fn give_room_back(&mut self, full: JournalError) -> JournalError {
+    fn discard_next_segment(&mut self, full: JournalError) -> JournalError {
         let file = segment::temporary_name(self.segment.number.saturating_add(1));
         // There is none where not even an empty file has room.
         let exists = self.disk.list().map(|files| files.contains(&file));
         match exists.and_then(|exists| if exists { self.disk.remove(&file) } else { Ok(()) }) {
             Ok(()) => {
-                self.prepared = 0;
+                self.preallocated = 0;
                 full
             }
             Err(error) => error.into(),
         }
     }
 
-    fn prepare(&mut self, size: u64) -> Result<(), JournalError> {
-        if size <= self.prepared {
+    fn preallocate(&mut self, size: u64) -> Result<(), JournalError> {
+        if size <= self.preallocated {
             return Ok(());
         }
         let file = segment::temporary_name(self.segment.number.saturating_add(1));
-        match prewrite(&mut self.disk, &file, &mut self.prepared, size).map_err(JournalError::of_temporary) {
+        match zero_fill(&mut self.disk, &file, &mut self.preallocated, size).map_err(JournalError::from_temporary_file) {
             Err(JournalError::Full(_)) if !self.obsolete.is_empty() => {
                 self.remove_obsolete(1)?;
-                self.prepare(size)
+                self.preallocate(size)
             }
-            prepared => prepared,
+            preallocated => preallocated,
         }
     }
 
@@ -308,7 +321,7 @@ impl<D: Disk> Journal<D> {
         self.file = segment::name(header.number);
         self.segment = header;
         self.end = end;
-        self.prepared = 0;
+        self.preallocated = 0;
         self.sealed = true;
         Ok(())
     }
@@ -316,15 +329,15 @@ impl<D: Disk> Journal<D> {
 
 /// Lengthens a file by durable zeros, from `prepared` bytes, none if it does not exist, to `size`. Written and not merely
 /// reserved, so that later syncs need not update metadata.
-fn prewrite(disk: &mut impl Disk, file: &str, prepared: &mut u64, size: u64) -> Result<(), DiskError> {
-    if *prepared == 0 && size > 0 {
+fn zero_fill(disk: &mut impl Disk, file: &str, preallocated: &mut u64, size: u64) -> Result<(), DiskError> {
+    if *preallocated == 0 && size > 0 {
         disk.create(file)?;
     }
-    while *prepared < size {
-        let piece = size.saturating_sub(*prepared).min(PIECE as u64);
-        disk.write_at(file, *prepared, &vec![0; piece as usize])?;
+    while *preallocated < size {
+        let piece = size.saturating_sub(*preallocated).min(ZERO_FILL_BYTES as u64);
+        disk.write_at(file, *preallocated, &vec![0; piece as usize])?;
         disk.sync(file)?;
-        *prepared = prepared.saturating_add(piece);
+        *preallocated = preallocated.saturating_add(piece);
     }
     Ok(())
 }

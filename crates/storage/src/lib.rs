@@ -6,6 +6,7 @@
 //! What they store are opaque byte records and chunks. All integers on disk are little-endian and of fixed width. Nothing
 //! read from disk can panic, nor allocate more than the file's size.
 
+mod compat;
 mod damage;
 mod disk;
 mod fail_point;
@@ -15,10 +16,11 @@ mod identity;
 mod journal;
 mod snapshots;
 
+pub use compat::*;
 pub use damage::Damage;
 pub use disk::{Disk, DiskError, DiskWork, FileDisk, LockError, MemoryDisk, Unsynced};
 pub use fail_point::fail_point;
 pub use fetched::FetchedChunks;
 pub use identity::Identity;
-pub use journal::{CreateError, Journal, JournalError, OpenError, Place, SEGMENT_SIZE, Summary, TornTail, is_segment};
+pub use journal::{CreateError, Journal, JournalError, Location, OpenError, SEGMENT_SIZE, Summary, TornTail, is_segment};
 pub use snapshots::{Snapshot, SnapshotError, SnapshotReader, Snapshots, is_snapshot, write_snapshot};

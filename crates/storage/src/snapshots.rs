@@ -8,7 +8,7 @@ mod tests;
 pub use reader::SnapshotReader;
 
 use crate::{Damage, Disk, DiskError, Identity};
-use format::{Everything, Header};
+use format::{FileDigest, Header};
 
 /// Whether the file is a snapshot.
 pub fn is_snapshot(file: &str) -> bool {
@@ -16,9 +16,9 @@ pub fn is_snapshot(file: &str) -> bool {
 }
 
 /// Between two syncs of a snapshot that is being written.
-const UNSYNCED_BYTES: usize = 2 << 20;
+const MAX_UNSYNCED_BYTES: usize = 2 << 20;
 /// Small chunks are written together, from so many bytes on: there are thousands.
-const GATHERED_BYTES: usize = 8 << 10;
+const WRITE_BUFFER_BYTES: usize = 8 << 10;
 
 /// The snapshots of one replica: files `snapshot-<sequence, 20 digits>.bin`.
 ///
@@ -168,25 +168,25 @@ impl<D: Disk> Snapshots<D> {
 pub fn write_snapshot<D: Disk>(
     disk: &mut D,
     file: &str,
-    whose: (&Identity, u64),
+    origin: (&Identity, u64),
     header: &[u8],
     chunks: impl IntoIterator<Item = Result<Vec<u8>, SnapshotError>>,
 ) -> Result<(), SnapshotError> {
     let temporary = format::temporary_name(file);
-    match fill(disk, &temporary, whose, header, chunks) {
+    match write_contents(disk, &temporary, origin, header, chunks) {
         Err(SnapshotError::Disk(error)) if error.is_full() => {
             if disk.list()?.contains(&temporary) {
                 disk.remove(&temporary)?;
             }
             return Err(SnapshotError::Full(error));
         }
-        filled => filled?,
+        written => written?,
     }
     disk.rename(&temporary, file)?;
     Ok(disk.sync_directory()?)
 }
 
-fn fill<D: Disk>(
+fn write_contents<D: Disk>(
     disk: &mut D,
     file: &str,
     (identity, sequence): (&Identity, u64),
@@ -196,33 +196,33 @@ fn fill<D: Disk>(
     let too_large = || SnapshotError::TooLarge { sequence };
     disk.create(file)?;
     let mut end = format::HEADER as u64;
-    let mut everything = Everything::new();
+    let mut file_digest = FileDigest::new();
     let mut written = 0u32;
     let mut unsynced = 0_usize;
-    let mut gathered = Vec::new();
+    let mut buffer = Vec::new();
     let blob_and_chunks = std::iter::once(Ok(header.to_vec())).chain(chunks);
     for chunk in blob_and_chunks {
         let chunk = chunk?;
-        gathered.extend_from_slice(&format::chunk_header(&chunk).ok_or_else(too_large)?);
-        gathered.extend_from_slice(&chunk);
-        everything.add(&chunk);
+        buffer.extend_from_slice(&format::chunk_header(&chunk).ok_or_else(too_large)?);
+        buffer.extend_from_slice(&chunk);
+        file_digest.add(&chunk);
         written = written.checked_add(1).ok_or_else(too_large)?;
-        if gathered.len() < GATHERED_BYTES {
+        if buffer.len() < WRITE_BUFFER_BYTES {
             continue;
         }
-        disk.write_at(file, end, &gathered)?;
-        end = end.saturating_add(gathered.len() as u64);
-        unsynced = unsynced.saturating_add(gathered.len());
-        gathered.clear();
+        disk.write_at(file, end, &buffer)?;
+        end = end.saturating_add(buffer.len() as u64);
+        unsynced = unsynced.saturating_add(buffer.len());
+        buffer.clear();
         // One sync of it all would hold up the journal's.
-        if unsynced >= UNSYNCED_BYTES {
+        if unsynced >= MAX_UNSYNCED_BYTES {
             disk.sync(file)?;
             unsynced = 0;
         }
     }
     let header = Header { identity: *identity, sequence, chunks: written.saturating_sub(1) };
     disk.write_at(file, 0, &header.encode())?;
-    gathered.extend_from_slice(everything.finish(&header).as_bytes());
-    disk.write_at(file, end, &gathered)?;
+    buffer.extend_from_slice(file_digest.finish(&header).as_bytes());
+    disk.write_at(file, end, &buffer)?;
     Ok(disk.sync(file)?)
 }

@@ -47,7 +47,7 @@ impl Primary {
         Self { replica, authenticator, next: 1 }
     }
 
-    fn ask(&mut self, bytes: usize) {
+    fn submit(&mut self, bytes: usize) {
         let operations = Blobs::new(&[vec![7; bytes]]);
         let request = Request { client: ClientId(key(20).public()), timestamp: Timestamp(self.next), operations };
         self.next += 1;
@@ -101,14 +101,14 @@ fn what_waited_for_room_needs_ordinary_segments_and_is_written_once() {
     let mut writer = writer(&mut disk);
     writer.journal.disk_mut().set_capacity(Some(SEGMENT + SEGMENT / 2));
     for _ in 0..24 {
-        primary.ask(MIB);
+        primary.submit(MIB);
         writer.push(primary.effects());
         write_all(&mut writer);
     }
     assert!(writer.is_full(), "the backlog is told");
     writer.journal.disk_mut().set_capacity(None);
     let last = write_all(&mut writer);
-    primary.ask(1);
+    primary.submit(1);
     assert_eq!(last.map(|position| position.0 + 2), Some(primary.effects().position().0));
     assert!(writer.is_idle() && !writer.is_full() && writer.bytes == 0);
     let (bodies, sizes) = read_back(&mut disk);
@@ -121,7 +121,7 @@ fn effects_of_many_bytes_become_durable_piece_by_piece_over_a_full_disk() {
     let (mut disk, mut primary) = (MemoryDisk::default(), Primary::new());
     let mut writer = writer(&mut disk);
     writer.journal.disk_mut().set_capacity(Some(SEGMENT));
-    (0..10).for_each(|_| primary.ask(MIB));
+    (0..10).for_each(|_| primary.submit(MIB));
     writer.push(primary.effects());
     let waiting = writer.bytes;
     assert!(waiting > 10 * MIB);

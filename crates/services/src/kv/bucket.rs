@@ -1,5 +1,5 @@
 use super::Entry;
-use super::entries::{Entries, Stored};
+use super::entries::{Entries, StoredEntry};
 use pbft_crypto::Digest;
 use pbft_message::{Blob, codec};
 
@@ -18,24 +18,24 @@ pub(super) struct Bucket {
 }
 
 impl Bucket {
-    pub(super) fn get(&self, key: &[u8]) -> Option<&Stored> {
+    pub(super) fn get(&self, key: &[u8]) -> Option<&StoredEntry> {
         self.entries.get(key)
     }
 
     /// Whether its key is new.
-    pub(super) fn put(&mut self, entry: Stored) -> bool {
-        self.bytes = self.bytes.saturating_add(size_of(&entry));
+    pub(super) fn put(&mut self, entry: StoredEntry) -> bool {
+        self.bytes = self.bytes.saturating_add(framed_size(&entry));
         let replaced = self.entries.put(entry);
-        self.bytes = self.bytes.saturating_sub(replaced.as_ref().map_or(0, size_of));
+        self.bytes = self.bytes.saturating_sub(replaced.as_ref().map_or(0, framed_size));
         replaced.is_none()
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) {
         let removed = self.entries.remove(key);
-        self.bytes = self.bytes.saturating_sub(removed.as_ref().map_or(0, size_of));
+        self.bytes = self.bytes.saturating_sub(removed.as_ref().map_or(0, framed_size));
     }
 
-    pub(super) fn entries(&self) -> impl Iterator<Item = &Stored> {
+    pub(super) fn entries(&self) -> impl Iterator<Item = &StoredEntry> {
         self.entries.iter()
     }
 
@@ -68,7 +68,7 @@ impl Bucket {
             if entry.key <= last {
                 return Err("the keys do not ascend".to_owned());
             }
-            bucket.put(Stored::new(&entry));
+            bucket.put(StoredEntry::new(&entry));
             last = entry.key;
         }
         Ok(bucket)
@@ -76,7 +76,7 @@ impl Bucket {
 }
 
 /// What an entry takes in a bucket's encoding: its own, after its length.
-pub(super) fn size_of(entry: &Stored) -> u64 {
+pub(super) fn framed_size(entry: &StoredEntry) -> u64 {
     (entry.encoding().len() as u64).saturating_add(8)
 }
 
@@ -91,9 +91,9 @@ fn decode_entry(bytes: &[u8]) -> Result<(Entry, &[u8]), String> {
 }
 
 fn check_entry(entry: &Entry, (number, count): (u32, u32), revision: u64) -> Result<(), String> {
-    let right = bucket_of(&entry.key, count);
-    if right != number {
-        return Err(format!("a key belongs into bucket {right}, not {number}"));
+    let expected = bucket_of(&entry.key, count);
+    if expected != number {
+        return Err(format!("a key belongs into bucket {expected}, not {number}"));
     }
     let ordered = 0 < entry.create_revision && entry.create_revision <= entry.mod_revision && entry.mod_revision <= revision;
     if !ordered || entry.version == 0 {

@@ -1,4 +1,4 @@
-use super::entries::{Entries, Found, Stored};
+use super::entries::{Entries, EntryView, StoredEntry};
 use super::limits::{Limits, result_too_large};
 use super::result::{EMPTY_RANGE_BYTES, EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
 use super::table::Table;
@@ -26,17 +26,24 @@ pub(super) struct Draft<'a> {
     entries: &'a Table,
     limits: &'a Limits,
     /// The store's revision.
-    base: u64,
+    base_revision: u64,
     /// Seen by the steps after them, in front of `entries`. Every one of them is a real change.
     changes: Changes,
     max_result_bytes: usize,
     /// How much of it is left.
-    room: usize,
+    remaining: usize,
 }
 
 impl<'a> Draft<'a> {
     pub(super) fn new(entries: &'a Table, limits: &'a Limits, revision: u64, max_result_bytes: usize) -> Self {
-        Self { entries, limits, base: revision, changes: Changes::default(), max_result_bytes, room: max_result_bytes }
+        Self {
+            entries,
+            limits,
+            base_revision: revision,
+            changes: Changes::default(),
+            max_result_bytes,
+            remaining: max_result_bytes,
+        }
     }
 
     /// Works out an operation that keeps to the limits.
@@ -59,36 +66,36 @@ impl<'a> Draft<'a> {
 
     /// How many bytes of the result there are so far.
     pub(super) const fn used(&self) -> usize {
-        self.max_result_bytes.saturating_sub(self.room)
+        self.max_result_bytes.saturating_sub(self.remaining)
     }
 
     fn revision(&self) -> u64 {
-        if self.changes.is_empty() { self.base } else { self.base.saturating_add(1) }
+        if self.changes.is_empty() { self.base_revision } else { self.base_revision.saturating_add(1) }
     }
 
-    fn stored(&self, key: &[u8]) -> Option<&Stored> {
+    fn stored(&self, key: &[u8]) -> Option<&StoredEntry> {
         if self.changes.deleted.get(key).is_some() {
             return None;
         }
         self.changes.put.get(key).or_else(|| self.entries.get(key))
     }
 
-    fn find(&self, key: &[u8]) -> Option<Found<'_>> {
-        self.stored(key).map(Stored::found)
+    fn find(&self, key: &[u8]) -> Option<EntryView<'_>> {
+        self.stored(key).map(StoredEntry::view)
     }
 
     /// A copy of what stands at a key. What the result has no room for is not even copied.
     fn current(&self, key: &[u8]) -> Result<Option<Entry>, KvError> {
         let stored = self.stored(key);
-        if stored.is_some_and(|entry| entry.encoding().len() > self.room) {
+        if stored.is_some_and(|entry| entry.encoding().len() > self.remaining) {
             return Err(result_too_large(self.max_result_bytes));
         }
-        Ok(stored.and_then(Stored::entry))
+        Ok(stored.and_then(StoredEntry::entry))
     }
 
     /// Takes room for so many bytes of the result.
     fn reserve(&mut self, bytes: usize) -> Result<(), KvError> {
-        self.room = self.room.checked_sub(bytes).ok_or_else(|| result_too_large(self.max_result_bytes))?;
+        self.remaining = self.remaining.checked_sub(bytes).ok_or_else(|| result_too_large(self.max_result_bytes))?;
         Ok(())
     }
 
@@ -122,14 +129,14 @@ impl<'a> Draft<'a> {
     }
 
     fn put(&mut self, key: &Blob, value: &Blob) -> StepResult {
-        let revision = self.base.saturating_add(1);
+        let revision = self.base_revision.saturating_add(1);
         let (previous, create_revision, version) = match self.find(key) {
             Some(entry) => (Some(entry.mod_revision), entry.create_revision, entry.version.saturating_add(1)),
             None => (None, revision, 1),
         };
         let (key, value) = (key.clone(), value.clone());
         let entry = Entry { key, value, create_revision, mod_revision: revision, version, lease: 0 };
-        self.changes.put.put(Stored::new(&entry));
+        self.changes.put.put(StoredEntry::new(&entry));
         StepResult::Put { revision, previous }
     }
 
@@ -145,16 +152,16 @@ impl<'a> Draft<'a> {
     /// Stops at the end, at the limit, or where no more bytes fit. One that fits not even its first entry is an
     /// error: a client that goes on after the last entry would never get further.
     fn range(&self, start: &Blob, end: &RangeEnd, limit: usize) -> Result<StepResult, KvError> {
-        let mut room = self.room.saturating_sub(EMPTY_RANGE_BYTES);
+        let mut remaining = self.remaining.saturating_sub(EMPTY_RANGE_BYTES);
         let mut entries = Vec::new();
         let mut more = false;
         for entry in self.entries_from(start).take_while(|entry| end.includes(start, entry.key())) {
-            let left = room.checked_sub(entry.encoding().len());
+            let left = remaining.checked_sub(entry.encoding().len());
             let (Some(left), true) = (left, entries.len() < limit) else {
                 more = true;
                 break;
             };
-            room = left;
+            remaining = left;
             entries.extend(entry.entry());
         }
         if more && entries.is_empty() {
@@ -164,11 +171,11 @@ impl<'a> Draft<'a> {
     }
 
     /// The entries from a key on, as changed. None is copied: a transaction may have many ranges pass over many large ones.
-    fn entries_from(&self, start: &[u8]) -> impl Iterator<Item = &Stored> {
+    fn entries_from(&self, start: &[u8]) -> impl Iterator<Item = &StoredEntry> {
         let Changes { put, deleted } = &self.changes;
         let is_unchanged = |key: &&[u8]| put.get(key).is_none() && deleted.get(key).is_none();
         let mut unchanged = self.entries.keys_from(start).filter(is_unchanged).filter_map(|key| self.entries.get(key)).peekable();
-        let mut changed = put.from(start).peekable();
+        let mut changed = put.iter_from(start).peekable();
         std::iter::from_fn(move || match (unchanged.peek(), changed.peek()) {
             (Some(left), Some(right)) if right < left => changed.next(),
             (Some(_), _) => unchanged.next(),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 /// An entry, looked at where it is: a value may be large, and is seldom what matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Found<'a> {
+pub(super) struct EntryView<'a> {
     pub value: &'a [u8],
     pub create_revision: u64,
     pub mod_revision: u64,
@@ -17,14 +17,14 @@ pub(super) struct Found<'a> {
 
 /// Entries in the order of their keys. A map would hold each key a second time.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Entries(BTreeSet<Stored>);
+pub(super) struct Entries(BTreeSet<StoredEntry>);
 
 /// An entry as its encoding: one piece of memory, shared by the store and its frozen states. Compared by its
 /// key alone.
 #[derive(Clone, Debug)]
-pub(super) struct Stored(Arc<[u8]>);
+pub(super) struct StoredEntry(Arc<[u8]>);
 
-impl Stored {
+impl StoredEntry {
     pub(super) fn new(entry: &Entry) -> Self {
         Self(codec::encode(entry).into())
     }
@@ -35,15 +35,15 @@ impl Stored {
 
     /// The encoding begins with the key.
     pub(super) fn key(&self) -> &[u8] {
-        text(&self.0).0
+        split_length_prefixed(&self.0).0
     }
 
     /// Then come the value and four numbers of 8 bytes.
-    pub(super) fn found(&self) -> Found<'_> {
-        let (value, numbers) = text(text(&self.0).1);
+    pub(super) fn view(&self) -> EntryView<'_> {
+        let (value, numbers) = split_length_prefixed(split_length_prefixed(&self.0).1);
         let (numbers, _) = numbers.as_chunks();
         let number = |index: usize| numbers.get(index).map_or(0, |bytes| u64::from_le_bytes(*bytes));
-        Found { value, create_revision: number(0), mod_revision: number(1), version: number(2) }
+        EntryView { value, create_revision: number(0), mod_revision: number(1), version: number(2) }
     }
 
     /// A copy. Always one: what was encoded decodes.
@@ -53,33 +53,33 @@ impl Stored {
 }
 
 /// Bytes after their length in 8 bytes, and what follows them.
-fn text(encoding: &[u8]) -> (&[u8], &[u8]) {
+fn split_length_prefixed(encoding: &[u8]) -> (&[u8], &[u8]) {
     let (length, rest) = encoding.split_first_chunk().unwrap_or((&[0; 8], &[]));
     let length = usize::try_from(u64::from_le_bytes(*length)).unwrap_or(usize::MAX);
     rest.split_at_checked(length).unwrap_or_default()
 }
 
-impl Borrow<[u8]> for Stored {
+impl Borrow<[u8]> for StoredEntry {
     fn borrow(&self) -> &[u8] {
         self.key()
     }
 }
 
-impl Ord for Stored {
+impl Ord for StoredEntry {
     fn cmp(&self, other: &Self) -> Ordering {
         self.key().cmp(other.key())
     }
 }
 
-impl PartialOrd for Stored {
+impl PartialOrd for StoredEntry {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Eq for Stored {}
+impl Eq for StoredEntry {}
 
-impl PartialEq for Stored {
+impl PartialEq for StoredEntry {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
@@ -90,25 +90,25 @@ impl Entries {
         self.0.len()
     }
 
-    pub(super) fn get(&self, key: &[u8]) -> Option<&Stored> {
+    pub(super) fn get(&self, key: &[u8]) -> Option<&StoredEntry> {
         self.0.get(key)
     }
 
     /// In the place of the one that has the key, which it gives back.
-    pub(super) fn put(&mut self, entry: Stored) -> Option<Stored> {
+    pub(super) fn put(&mut self, entry: StoredEntry) -> Option<StoredEntry> {
         self.0.replace(entry)
     }
 
-    pub(super) fn remove(&mut self, key: &[u8]) -> Option<Stored> {
+    pub(super) fn remove(&mut self, key: &[u8]) -> Option<StoredEntry> {
         self.0.take(key)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Stored> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &StoredEntry> {
         self.0.iter()
     }
 
     /// Those from a key on.
-    pub(super) fn from(&self, key: &[u8]) -> impl Iterator<Item = &Stored> {
+    pub(super) fn iter_from(&self, key: &[u8]) -> impl Iterator<Item = &StoredEntry> {
         self.0.range::<[u8], _>((Bound::Included(key), Bound::Unbounded))
     }
 }
@@ -118,15 +118,15 @@ mod tests {
     use super::*;
     use pbft_message::Blob;
 
-    fn stored(key: &str, version: u64) -> Stored {
+    fn stored(key: &str, version: u64) -> StoredEntry {
         let (key, value) = (Blob::from(key.as_bytes()), Blob::from(&b"value"[..]));
-        Stored::new(&Entry { key, value, create_revision: 2, mod_revision: 3, version, lease: 0 })
+        StoredEntry::new(&Entry { key, value, create_revision: 2, mod_revision: 3, version, lease: 0 })
     }
 
     #[test]
     fn entries_are_found_by_their_keys_alone_and_in_their_order() {
         let entries = Entries(["b", "", "ab", "a"].map(|key| stored(key, 1)).into());
-        let keys = |from: &str| entries.from(from.as_bytes()).map(|entry| entry.key().to_vec()).collect::<Vec<_>>();
+        let keys = |from: &str| entries.iter_from(from.as_bytes()).map(|entry| entry.key().to_vec()).collect::<Vec<_>>();
         assert_eq!(keys(""), [&b""[..], b"a", b"ab", b"b"]);
         assert_eq!(keys("aa"), [&b"ab"[..], b"b"]);
         assert!(stored("a", 1) == stored("a", 2) && stored("a", 1) < stored("aa", 1));
@@ -135,8 +135,8 @@ mod tests {
     #[test]
     fn an_entry_is_looked_at_as_it_is() {
         let entries = Entries([stored("a", 7)].into());
-        let found = Found { value: b"value", create_revision: 2, mod_revision: 3, version: 7 };
-        assert_eq!(entries.get(b"a").map(Stored::found), Some(found));
+        let view = EntryView { value: b"value", create_revision: 2, mod_revision: 3, version: 7 };
+        assert_eq!(entries.get(b"a").map(StoredEntry::view), Some(view));
         assert!(entries.get(b"").is_none());
     }
 
@@ -144,7 +144,7 @@ mod tests {
     fn an_entry_takes_the_place_of_the_one_before() {
         let mut entries = Entries::default();
         (1..=2).for_each(|version| drop(entries.put(stored("a", version))));
-        assert_eq!((entries.len(), entries.get(b"a").map(|entry| entry.found().version)), (1, Some(2)));
+        assert_eq!((entries.len(), entries.get(b"a").map(|entry| entry.view().version)), (1, Some(2)));
         entries.remove(b"a");
         assert!(entries.len() == 0 && entries.get(b"a").is_none());
     }

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 pub const MAX_TRANSACTION_STEPS: usize = 1024;
 
 /// No bucket is smaller: the largest entry has room in it.
-const LEAST_BUCKET_BYTES: u64 = 16 << 20;
+const MIN_BUCKET_LIMIT: u64 = 16 << 20;
 /// What few buckets may hold together.
-const FEW_BUCKETS_BYTES: u64 = 4 << 30;
+const TOTAL_BUCKET_BYTES: u64 = 4 << 30;
 
 /// What is refused for its size, whatever else the store holds.
 #[derive(Clone, Debug)]
@@ -39,10 +39,10 @@ impl Limits {
             value_bytes: parameters.max_value_bytes,
             range_entries: parameters.max_range_entries,
             result_bytes: parameters.max_result_bytes,
-            bucket_bytes: FEW_BUCKETS_BYTES
+            bucket_bytes: TOTAL_BUCKET_BYTES
                 .checked_div(u64::from(parameters.buckets))
                 .unwrap_or_default()
-                .clamp(LEAST_BUCKET_BYTES, MAX_CHUNK_BYTES),
+                .clamp(MIN_BUCKET_LIMIT, MAX_CHUNK_BYTES),
         }
     }
 
@@ -52,7 +52,7 @@ impl Limits {
     }
 
     /// Whether a client that had so many bytes of results worked out in vain gets any more in the same batch.
-    pub(super) const fn may_waste(&self, bytes: usize) -> bool {
+    pub(super) const fn is_within_waste_budget(&self, bytes: usize) -> bool {
         bytes <= self.result_bytes
     }
 

@@ -12,13 +12,13 @@
 //! and the changes without touching the store; `store` takes over the changes. So what is refused has no effect.
 
 mod bucket;
+mod cow_buckets;
 mod draft;
 mod entries;
 mod limits;
 mod model;
 mod operation;
 mod result;
-mod shelves;
 mod snapshot;
 mod store;
 mod table;

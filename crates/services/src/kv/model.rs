@@ -60,10 +60,10 @@ impl Model {
             (_, None) => false,
         };
         if !swapped {
-            return self.fitting(KvResult::CompareAndSwap { revision: self.revision, swapped, current });
+            return self.if_fits(KvResult::CompareAndSwap { revision: self.revision, swapped, current });
         }
         let revision = self.revision.saturating_add(1);
-        let result = self.fitting(KvResult::CompareAndSwap { revision, swapped, current: None })?;
+        let result = self.if_fits(KvResult::CompareAndSwap { revision, swapped, current: None })?;
         self.change(&Step::Put { key: key.clone(), value: value.clone() }, revision);
         self.revision = revision;
         Some(result)
@@ -84,13 +84,13 @@ impl Model {
             after.change(step, revision);
             after.revision = revision;
         }
-        let result = self.fitting(KvResult::Transaction { revision: after.revision, succeeded, results })?;
+        let result = self.if_fits(KvResult::Transaction { revision: after.revision, succeeded, results })?;
         *self = after;
         Some(result)
     }
 
     /// A result that has a place in the encoded answer; None for any other.
-    fn fitting(&self, result: KvResult) -> Option<KvResult> {
+    fn if_fits(&self, result: KvResult) -> Option<KvResult> {
         (result.encode().len() <= self.parameters.max_result_bytes).then_some(result)
     }
 
@@ -111,7 +111,7 @@ impl Model {
             Step::Delete { key } => StepResult::Delete { revision, deleted: self.entries.contains_key(key).into() },
             Step::Range { start, end, limit } => return self.answer_range(start, end, *limit, revision, whole),
         };
-        self.fitting(whole(result.clone()))?;
+        self.if_fits(whole(result.clone()))?;
         Some(result)
     }
 
@@ -132,7 +132,7 @@ impl Model {
             StepResult::Range { revision, entries, more: count < found.len() }
         };
         let smallest = found.len().min(1);
-        let fits = |count: &usize| self.fitting(whole(result(*count))).is_some();
+        let fits = |count: &usize| self.if_fits(whole(result(*count))).is_some();
         (smallest..=found.len().min(limit)).rev().find(fits).map(result)
     }
 

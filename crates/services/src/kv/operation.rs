@@ -1,4 +1,4 @@
-use super::entries::Found;
+use super::entries::EntryView;
 use pbft_message::Blob;
 use pbft_message::codec::{self, DecodeError};
 use serde::{Deserialize, Serialize};
@@ -218,7 +218,7 @@ impl RangeEnd {
 }
 
 impl Expected {
-    pub(super) fn holds(&self, current: Option<Found<'_>>) -> bool {
+    pub(super) fn holds(&self, current: Option<EntryView<'_>>) -> bool {
         match self {
             Self::Absent => current.is_none(),
             Self::Value(value) => current.is_some_and(|entry| *entry.value == **value),
@@ -233,8 +233,8 @@ impl Compare {
         Self { key: key.as_ref().into(), relation, target }
     }
 
-    pub(super) fn holds(&self, current: Option<Found<'_>>) -> bool {
-        let number = |of: fn(Found<'_>) -> u64| current.map_or(0, of);
+    pub(super) fn holds(&self, current: Option<EntryView<'_>>) -> bool {
+        let number = |of: fn(EntryView<'_>) -> u64| current.map_or(0, of);
         let ordering = match &self.target {
             Target::Version(version) => number(|entry| entry.version).cmp(version),
             Target::CreateRevision(revision) => number(|entry| entry.create_revision).cmp(revision),

@@ -1,5 +1,5 @@
 use super::bucket::Bucket;
-use super::shelves::Shelves;
+use super::cow_buckets::CowBuckets;
 use pbft_message::codec;
 use pbft_protocol::service::Snapshot;
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,7 @@ pub(super) struct Header {
 /// The store as it was: its header, and the buckets it shares with the store until the store changes them.
 pub(super) struct FrozenStore {
     pub(super) header: Header,
-    pub(super) buckets: Shelves,
+    pub(super) buckets: CowBuckets,
 }
 
 impl Snapshot for FrozenStore {

@@ -1,8 +1,8 @@
-use super::bucket::{Bucket, size_of};
+use super::bucket::{Bucket, framed_size};
+use super::cow_buckets::CowBuckets;
 use super::draft::{Changes, Draft};
-use super::entries::{Entries, Stored};
+use super::entries::{Entries, StoredEntry};
 use super::limits::Limits;
-use super::shelves::Shelves;
 use super::snapshot::{FrozenStore, Header, chunk_of};
 use super::table::Table;
 use super::{KvError, KvResult, Operation};
@@ -37,7 +37,7 @@ impl KeyValueStore {
         Self {
             limits: Limits::new(limits),
             revision: FIRST_REVISION,
-            entries: Table::new(Shelves::empty(limits.buckets)),
+            entries: Table::new(CowBuckets::empty(limits.buckets)),
             changed: (0..=limits.buckets).collect(),
             running: None,
             wasted: 0,
@@ -63,23 +63,23 @@ impl KeyValueStore {
         self.wasted = wasted.saturating_add(draft.used());
         let (changes, revision) = draft.finish();
         let result = result?;
-        self.check_room(&changes.put)?;
-        self.take_over(&changes, revision);
+        self.check_bucket_limit(&changes.put)?;
+        self.apply_changes(&changes, revision);
         // It was not in vain.
         self.wasted = wasted;
         Ok(result)
     }
 
     /// No bucket may grow beyond its bound, counted as if all entries fell into it.
-    fn check_room(&self, put: &Entries) -> Result<(), KvError> {
-        let growth = |entry: &Stored| size_of(entry).saturating_sub(self.entries.get(entry.key()).map_or(0, size_of));
+    fn check_bucket_limit(&self, put: &Entries) -> Result<(), KvError> {
+        let growth = |entry: &StoredEntry| framed_size(entry).saturating_sub(self.entries.get(entry.key()).map_or(0, framed_size));
         let bytes = put.iter().map(growth).fold(0, u64::saturating_add);
         let mut buckets = put.iter().filter_map(|entry| self.entries.bucket(entry.key()));
-        let has_room = bytes == 0 || buckets.all(|bucket| bucket.bytes().saturating_add(bytes) <= self.limits.bucket_bytes);
-        if has_room { Ok(()) } else { Err(self.limits.bucket_too_large()) }
+        let fits = bytes == 0 || buckets.all(|bucket| bucket.bytes().saturating_add(bytes) <= self.limits.bucket_bytes);
+        if fits { Ok(()) } else { Err(self.limits.bucket_too_large()) }
     }
 
-    fn take_over(&mut self, changes: &Changes, revision: u64) {
+    fn apply_changes(&mut self, changes: &Changes, revision: u64) {
         if changes.is_empty() {
             return;
         }
@@ -99,7 +99,7 @@ impl KeyValueStore {
 }
 
 /// Results up to this size cost little, in bytes.
-const SMALL: usize = 256;
+const SMALL_RESULT_BYTES: usize = 256;
 
 impl Service for KeyValueStore {
     fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
@@ -109,9 +109,13 @@ impl Service for KeyValueStore {
         }
         // Or each of many operations in a request could take as much work as a full answer, and be refused at its end.
         // What answers with little, like a write, is served all the same.
-        let room = if self.limits.may_waste(self.wasted) { context.max_result_bytes } else { context.max_result_bytes.min(SMALL) };
+        let result_limit = if self.limits.is_within_waste_budget(self.wasted) {
+            context.max_result_bytes
+        } else {
+            context.max_result_bytes.min(SMALL_RESULT_BYTES)
+        };
         let result = match Operation::decode(operation) {
-            Ok(operation) => self.apply(&operation, room),
+            Ok(operation) => self.apply(&operation, result_limit),
             Err(_) => KvResult::Error(KvError::Malformed),
         };
         let bytes = result.encode();
@@ -146,7 +150,7 @@ impl Service for KeyValueStore {
 }
 
 /// Each chunk is dropped once it is decoded: not all of the state is in memory twice.
-fn decode_chunks(chunks: Vec<Vec<u8>>, count: u32) -> Result<(Header, Shelves), RestoreError> {
+fn decode_chunks(chunks: Vec<Vec<u8>>, count: u32) -> Result<(Header, CowBuckets), RestoreError> {
     let refuse = |chunk: u32, reason: String| RestoreError { chunk, reason };
     if chunks.len() != (count as usize).saturating_add(1) {
         return Err(refuse(0, format!("there are {} chunks; this store has a header and {count} buckets", chunks.len())));
@@ -161,5 +165,5 @@ fn decode_chunks(chunks: Vec<Vec<u8>>, count: u32) -> Result<(Header, Shelves), 
         let bucket = Bucket::decode(&bytes, (number, count), header.revision);
         bucket.map(Arc::new).map_err(|reason| refuse(chunk_of(number), reason))
     });
-    Ok((header, Shelves::of(&buckets.collect::<Result<Vec<_>, _>>()?)))
+    Ok((header, CowBuckets::of(&buckets.collect::<Result<Vec<_>, _>>()?)))
 }

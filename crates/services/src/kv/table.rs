@@ -1,6 +1,6 @@
 use super::bucket::{Bucket, bucket_of};
-use super::entries::Stored;
-use super::shelves::Shelves;
+use super::cow_buckets::CowBuckets;
+use super::entries::StoredEntry;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
@@ -8,18 +8,18 @@ use std::ops::Bound;
 /// processor's caches at every step.
 #[derive(Debug)]
 pub(super) struct Table {
-    buckets: Shelves,
+    buckets: CowBuckets,
     /// The keys of the buckets in order, for ranges.
     keys: BTreeSet<Box<[u8]>>,
 }
 
 impl Table {
-    pub(super) fn new(buckets: Shelves) -> Self {
+    pub(super) fn new(buckets: CowBuckets) -> Self {
         let keys = buckets.iter().flat_map(Bucket::entries).map(|entry| entry.key().into()).collect();
         Self { buckets, keys }
     }
 
-    pub(super) const fn buckets(&self) -> &Shelves {
+    pub(super) const fn buckets(&self) -> &CowBuckets {
         &self.buckets
     }
 
@@ -32,7 +32,7 @@ impl Table {
         self.buckets.get(bucket_of(key, self.buckets.count()))
     }
 
-    pub(super) fn get(&self, key: &[u8]) -> Option<&Stored> {
+    pub(super) fn get(&self, key: &[u8]) -> Option<&StoredEntry> {
         self.bucket(key)?.get(key)
     }
 
@@ -42,7 +42,7 @@ impl Table {
     }
 
     /// Returns the number of the bucket that changed.
-    pub(super) fn put(&mut self, entry: &Stored) -> u32 {
+    pub(super) fn put(&mut self, entry: &StoredEntry) -> u32 {
         let number = bucket_of(entry.key(), self.buckets.count());
         if self.buckets.get_mut(number).is_some_and(|bucket| bucket.put(entry.clone())) {
             self.keys.insert(entry.key().into());

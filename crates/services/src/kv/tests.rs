@@ -1,8 +1,8 @@
 //! The store's behaviour, and that it agrees with the model.
 
-mod agreement;
 mod behaviour;
 mod chunks;
+mod properties;
 
 use super::{KeyValueStore, KvResult, Operation};
 use pbft_crypto::SecretKey;

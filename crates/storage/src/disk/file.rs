@@ -1,5 +1,5 @@
 use super::{DIRECTORY, Disk, DiskError};
-use crate::fail_point::{fail_point, fault};
+use crate::fail_point::{fail_point, injected_error};
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, Read, Write};
@@ -11,12 +11,12 @@ const LOCK: &str = "LOCK";
 
 /// The most bytes of one call of the system. Linux caches a file in units as large as the writes that made it, and later looks
 /// through a whole unit for each small write into it, as the journal's are.
-const WRITE: usize = 64 << 10;
+const MAX_WRITE_BYTES: usize = 64 << 10;
 
 /// A real directory, locked against any other process for as long as this or a handle from `share` lives.
 #[derive(Debug)]
 pub struct FileDisk {
-    directory: Arc<Locked>,
+    directory: Arc<Directory>,
     /// Files in use. The next one that is opened takes the place of those that are synced: there may be thousands of them.
     handles: BTreeMap<String, Handle>,
     work: DiskWork,
@@ -35,11 +35,11 @@ pub struct DiskWork {
 struct Handle {
     file: File,
     /// Something was written since the last sync, which must be by this handle: it learns what failed meanwhile.
-    is_owed: bool,
+    needs_sync: bool,
 }
 
 #[derive(Debug)]
-struct Locked {
+struct Directory {
     path: PathBuf,
     handle: File,
     _lock: Option<File>,
@@ -71,20 +71,20 @@ impl FileDisk {
         let io_error = |source| LockError::Io { directory: directory.to_owned(), source };
         let handle = File::open(directory).map_err(io_error)?;
         let lock = OpenOptions::new().create(true).truncate(false).write(true).open(directory.join(LOCK)).map_err(io_error)?;
-        taken(lock.try_lock(), directory)?;
+        lock_result(lock.try_lock(), directory)?;
         // A user who has the directory by its group alone cannot change that, and goes on as before.
         let _ = handle.set_permissions(Permissions::from_mode(0o700));
         // For `holder` alone: a full disk must not keep a replica from starting.
         let _ = lock.set_len(0).and_then(|()| (&lock).write_all(std::process::id().to_string().as_bytes()));
-        let locked = Locked { path: directory.to_owned(), handle, _lock: Some(lock), writable: true };
-        Ok(Self::new(locked))
+        let opened = Directory { path: directory.to_owned(), handle, _lock: Some(lock), writable: true };
+        Ok(Self::new(opened))
     }
 
     /// The process that has a directory open to write; none if no process has. `Locked` if it is not known which.
     pub fn holder(directory: &Path) -> Result<Option<u32>, LockError> {
         let io_error = |source| LockError::Io { directory: directory.to_owned(), source };
         let mut lock = File::open(directory.join(LOCK)).map_err(io_error)?;
-        match taken(lock.try_lock_shared(), directory) {
+        match lock_result(lock.try_lock_shared(), directory) {
             Ok(()) => return Ok(None),
             Err(LockError::Locked { .. }) => {}
             Err(error) => return Err(error),
@@ -105,10 +105,10 @@ impl FileDisk {
             Err(error) => return Err(io_error(error)),
         };
         if let Some(lock) = &lock {
-            taken(lock.try_lock_shared(), directory)?;
+            lock_result(lock.try_lock_shared(), directory)?;
         }
-        let locked = Locked { path: directory.to_owned(), handle, _lock: lock, writable: false };
-        Ok(Self::new(locked))
+        let opened = Directory { path: directory.to_owned(), handle, _lock: lock, writable: false };
+        Ok(Self::new(opened))
     }
 
     /// Opens a directory that no replica writes to, such as where a backup is put. Nothing is locked.
@@ -124,7 +124,7 @@ impl FileDisk {
     fn unlocked(directory: &Path, writable: bool) -> Result<Self, LockError> {
         let io_error = |source| LockError::Io { directory: directory.to_owned(), source };
         let handle = File::open(directory).map_err(io_error)?;
-        Ok(Self::new(Locked { path: directory.to_owned(), handle, _lock: None, writable }))
+        Ok(Self::new(Directory { path: directory.to_owned(), handle, _lock: None, writable }))
     }
 
     /// A second handle on the same locked directory, for another thread that uses other files: one for the journal, one for
@@ -138,7 +138,7 @@ impl FileDisk {
         self.work
     }
 
-    fn new(directory: Locked) -> Self {
+    fn new(directory: Directory) -> Self {
         Self { directory: Arc::new(directory), handles: BTreeMap::new(), work: DiskWork::default() }
     }
 
@@ -155,8 +155,8 @@ impl FileDisk {
     }
 
     fn keep_open(&mut self, name: &str, file: File) {
-        self.handles.retain(|_, handle| handle.is_owed);
-        self.handles.insert(name.to_owned(), Handle { file, is_owed: false });
+        self.handles.retain(|_, handle| handle.needs_sync);
+        self.handles.insert(name.to_owned(), Handle { file, needs_sync: false });
     }
 
     fn list_names(&self) -> io::Result<Vec<String>> {
@@ -172,16 +172,16 @@ impl FileDisk {
         Ok(names)
     }
 
-    fn read_piece(&mut self, file: &str, offset: u64, length: u64) -> io::Result<Vec<u8>> {
+    fn read_range(&mut self, file: &str, offset: u64, length: u64) -> io::Result<Vec<u8>> {
         let handle = &self.handle(file)?.file;
-        let there = handle.metadata()?.len().saturating_sub(offset);
-        let mut bytes = vec![0; usize::try_from(length.min(there)).map_err(io::Error::other)?];
+        let available = handle.metadata()?.len().saturating_sub(offset);
+        let mut bytes = vec![0; usize::try_from(length.min(available)).map_err(io::Error::other)?];
         handle.read_exact_at(&mut bytes, offset)?;
         Ok(bytes)
     }
 }
 
-fn taken(lock: Result<(), TryLockError>, directory: &Path) -> Result<(), LockError> {
+fn lock_result(lock: Result<(), TryLockError>, directory: &Path) -> Result<(), LockError> {
     let directory = directory.to_owned();
     match lock {
         Ok(()) => Ok(()),
@@ -201,13 +201,13 @@ impl Disk for FileDisk {
     }
 
     fn read_at(&mut self, file: &str, offset: u64, length: u64) -> Result<Vec<u8>, DiskError> {
-        self.read_piece(file, offset, length).map_err(|source| DiskError::new("read", file, source))
+        self.read_range(file, offset, length).map_err(|source| DiskError::new("read", file, source))
     }
 
     fn create(&mut self, file: &str) -> Result<(), DiskError> {
         // What clients asked for is nobody else's business.
         let open = || OpenOptions::new().read(true).write(true).create(true).truncate(true).mode(0o600).open(self.path(file));
-        let created = fault("create", file).and_then(|()| open());
+        let created = injected_error("create", file).and_then(|()| open());
         self.keep_open(file, created.map_err(|source| DiskError::new("create", file, source))?);
         fail_point("create", file);
         Ok(())
@@ -215,10 +215,13 @@ impl Disk for FileDisk {
 
     fn write_at(&mut self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
         let write = |handle: &mut Handle| {
-            handle.is_owed = true;
-            bytes.chunks(WRITE).zip((offset..).step_by(WRITE)).try_for_each(|(part, at)| handle.file.write_all_at(part, at))
+            handle.needs_sync = true;
+            bytes
+                .chunks(MAX_WRITE_BYTES)
+                .zip((offset..).step_by(MAX_WRITE_BYTES))
+                .try_for_each(|(part, at)| handle.file.write_all_at(part, at))
         };
-        let written = fault("write", file).and_then(|()| write(self.handle(file)?));
+        let written = injected_error("write", file).and_then(|()| write(self.handle(file)?));
         written.map_err(|source| DiskError::new("write", file, source))?;
         self.work.written_bytes = self.work.written_bytes.saturating_add(bytes.len() as u64);
         fail_point("write", file);
@@ -228,10 +231,10 @@ impl Disk for FileDisk {
     fn sync(&mut self, file: &str) -> Result<(), DiskError> {
         let sync = |handle: &mut Handle| {
             handle.file.sync_data()?;
-            handle.is_owed = false;
+            handle.needs_sync = false;
             Ok(())
         };
-        let synced = fault("sync", file).and_then(|()| sync(self.handle(file)?));
+        let synced = injected_error("sync", file).and_then(|()| sync(self.handle(file)?));
         synced.map_err(|source| DiskError::new("sync", file, source))?;
         self.work.syncs = self.work.syncs.saturating_add(1);
         fail_point("sync", file);
@@ -239,7 +242,7 @@ impl Disk for FileDisk {
     }
 
     fn sync_directory(&mut self) -> Result<(), DiskError> {
-        let synced = fault("sync", "directory").and_then(|()| self.directory.handle.sync_all());
+        let synced = injected_error("sync", "directory").and_then(|()| self.directory.handle.sync_all());
         synced.map_err(|source| DiskError::new("sync", DIRECTORY, source))?;
         self.work.syncs = self.work.syncs.saturating_add(1);
         fail_point("sync", "directory");
@@ -247,7 +250,7 @@ impl Disk for FileDisk {
     }
 
     fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
-        let renamed = fault("rename", to).and_then(|()| fs::rename(self.path(from), self.path(to)));
+        let renamed = injected_error("rename", to).and_then(|()| fs::rename(self.path(from), self.path(to)));
         renamed.map_err(|source| DiskError::new("rename", from, source))?;
         fail_point("rename", to);
         self.handles.remove(to);
@@ -259,7 +262,7 @@ impl Disk for FileDisk {
 
     fn remove(&mut self, file: &str) -> Result<(), DiskError> {
         self.handles.remove(file);
-        let removed = fault("remove", file).and_then(|()| fs::remove_file(self.path(file)));
+        let removed = injected_error("remove", file).and_then(|()| fs::remove_file(self.path(file)));
         removed.map_err(|source| DiskError::new("remove", file, source))?;
         fail_point("remove", file);
         Ok(())

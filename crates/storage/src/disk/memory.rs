@@ -67,7 +67,7 @@ impl MemoryFile {
 /// The directory's entry `added` comes to stand for a file, or the entry `gone` goes; a rename does both.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct NameChange {
-    gone: Option<String>,
+    removed: Option<String>,
     added: Option<(String, u64)>,
 }
 
@@ -117,7 +117,7 @@ impl MemoryDisk {
     /// it survives: `|_| false` loses all.
     pub fn crash(&mut self, mut keep: impl FnMut(Unsynced<'_>) -> bool) {
         for change in std::mem::take(&mut self.unsynced_names) {
-            let file = change.added.as_ref().map(|(name, _)| name).or(change.gone.as_ref());
+            let file = change.added.as_ref().map(|(name, _)| name).or(change.removed.as_ref());
             if keep(Unsynced::Name { file: file.map_or("", String::as_str) }) {
                 change.apply(&mut self.durable_names);
             }
@@ -179,7 +179,7 @@ impl MemoryDisk {
 
 impl NameChange {
     fn apply(&self, names: &mut BTreeMap<String, u64>) {
-        if let Some(name) = &self.gone {
+        if let Some(name) = &self.removed {
             names.remove(name);
         }
         if let Some((name, id)) = &self.added {
@@ -191,8 +191,8 @@ impl NameChange {
 /// The parts of a write, cut at the boundaries of sectors.
 fn sectors(mut offset: u64, mut bytes: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
     std::iter::from_fn(move || {
-        let room = SECTOR.saturating_sub(offset.checked_rem(SECTOR)?) as usize;
-        let (part, rest) = bytes.split_at(room.min(bytes.len()));
+        let to_boundary = SECTOR.saturating_sub(offset.checked_rem(SECTOR)?) as usize;
+        let (part, rest) = bytes.split_at(to_boundary.min(bytes.len()));
         let start = offset;
         offset = offset.saturating_add(part.len() as u64);
         bytes = rest;
@@ -202,7 +202,7 @@ fn sectors(mut offset: u64, mut bytes: &[u8]) -> impl Iterator<Item = (u64, &[u8
 
 /// What of a write is from `start` on and before `end`.
 fn inside(offset: u64, bytes: &[u8], start: u64, end: u64) -> &[u8] {
-    let at = |place: u64| place.saturating_sub(offset).min(bytes.len() as u64) as usize;
+    let at = |target: u64| target.saturating_sub(offset).min(bytes.len() as u64) as usize;
     bytes.get(at(start)..at(end)).unwrap_or_default()
 }
 
@@ -221,8 +221,8 @@ fn overwrite(content: &mut Vec<u8>, offset: u64, bytes: &[u8]) {
     if content.len() < end && !bytes.is_empty() {
         content.resize(end, 0);
     }
-    if let Some(place) = content.get_mut(start..end) {
-        place.copy_from_slice(bytes);
+    if let Some(target) = content.get_mut(start..end) {
+        target.copy_from_slice(bytes);
     }
 }
 
@@ -246,13 +246,13 @@ impl Disk for MemoryDisk {
         let id = self.created;
         self.created = self.created.saturating_add(1);
         self.files.insert(id, MemoryFile::default());
-        self.change_name(NameChange { gone: None, added: Some((file.to_owned(), id)) });
+        self.change_name(NameChange { removed: None, added: Some((file.to_owned(), id)) });
         self.count("create", file)
     }
 
     fn write_at(&mut self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        let there = self.file("write", file)?.size();
-        let growth = offset.saturating_add(bytes.len() as u64).saturating_sub(there);
+        let size = self.file("write", file)?.size();
+        let growth = offset.saturating_add(bytes.len() as u64).saturating_sub(size);
         if growth > 0 && self.capacity.is_some_and(|capacity| self.used().saturating_add(growth) > capacity) {
             return Err(DiskError::new("write", file, io::ErrorKind::StorageFull.into()));
         }
@@ -280,13 +280,13 @@ impl Disk for MemoryDisk {
     fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
         let not_found = || DiskError::new("rename", from, io::ErrorKind::NotFound.into());
         let id = *self.names.get(from).ok_or_else(not_found)?;
-        self.change_name(NameChange { gone: Some(from.to_owned()), added: Some((to.to_owned(), id)) });
+        self.change_name(NameChange { removed: Some(from.to_owned()), added: Some((to.to_owned(), id)) });
         self.count("rename", from)
     }
 
     fn remove(&mut self, file: &str) -> Result<(), DiskError> {
         self.file("remove", file)?;
-        self.change_name(NameChange { gone: Some(file.to_owned()), added: None });
+        self.change_name(NameChange { removed: Some(file.to_owned()), added: None });
         self.count("remove", file)
     }
 }

@@ -27,7 +27,7 @@ fn with_chunks(numbers: std::ops::Range<u64>) -> FetchedChunks<MemoryDisk> {
 fn r14_chunks_come_back_after_a_restart_for_a_newer_target() {
     let fetched = with_chunks(0..5);
     let mut again = opened(fetched.disk, 9);
-    assert_eq!(again.disk.list().unwrap(), [name(9)]);
+    assert_eq!(again.disk.list().unwrap(), [file_name(9)]);
     assert_eq!(again.digests().count(), 5);
     for number in 0..5 {
         assert_eq!(again.get(&digest(number)).unwrap(), Some(chunk(number)), "{number}");
@@ -42,13 +42,13 @@ fn r14_wherever_the_file_is_cut_the_chunks_before_the_cut_are_there() {
     let whole = with_chunks(1..5);
     for length in 0..whole.end {
         let mut disk = whole.disk.clone();
-        disk.damage(&name(7), |bytes| bytes.truncate(length as usize));
+        disk.damage(&file_name(7), |bytes| bytes.truncate(length as usize));
         let mut cut = opened(disk, 7);
-        let there = (1..5).filter(|number| whole.places[&digest(*number)].0 + 100 * number <= length).count();
-        assert_eq!(cut.digests().count(), there, "{length}");
+        let intact = (1..5).filter(|number| whole.index[&digest(*number)].0 + 100 * number <= length).count();
+        assert_eq!(cut.digests().count(), intact, "{length}");
         cut.put(digest(9), &chunk(9)).unwrap();
         let mut again = opened(cut.disk, 7);
-        assert_eq!((again.digests().count(), again.get(&digest(9)).unwrap()), (there + 1, Some(chunk(9))), "{length}");
+        assert_eq!((again.digests().count(), again.get(&digest(9)).unwrap()), (intact + 1, Some(chunk(9))), "{length}");
     }
 }
 
@@ -57,19 +57,19 @@ fn r14_a_flipped_bit_costs_one_chunk_or_those_after_it_and_never_more_memory() {
     let whole = with_chunks(1..5);
     for bit in 0..whole.end * 8 {
         let mut disk = whole.disk.clone();
-        disk.damage(&name(7), |bytes| bytes[(bit / 8) as usize] ^= 1 << (bit % 8));
+        disk.damage(&file_name(7), |bytes| bytes[(bit / 8) as usize] ^= 1 << (bit % 8));
         let mut damaged = opened(disk, 7);
-        let right = (1..5).filter(|number| damaged.get(&digest(*number)).unwrap() == Some(chunk(*number)));
-        let before = (1..5).filter(|number| whole.places[&digest(*number)].0 + 100 * number <= bit / 8);
-        assert!(right.count() >= before.count(), "{bit}");
-        assert!(damaged.digests().all(|known| whole.places.contains_key(known)), "{bit}");
+        let intact = (1..5).filter(|number| damaged.get(&digest(*number)).unwrap() == Some(chunk(*number)));
+        let before = (1..5).filter(|number| whole.index[&digest(*number)].0 + 100 * number <= bit / 8);
+        assert!(intact.count() >= before.count(), "{bit}");
+        assert!(damaged.digests().all(|known| whole.index.contains_key(known)), "{bit}");
     }
 }
 
 #[test]
 fn r14_what_was_synced_survives_a_crash() {
     let mut fetched = opened(MemoryDisk::default(), 7);
-    let large = vec![1; (UNSYNCED_BYTES / 2) as usize];
+    let large = vec![1; (MAX_UNSYNCED_BYTES / 2) as usize];
     for number in 0..3 {
         fetched.put(digest(number), &large).unwrap();
     }
@@ -83,7 +83,7 @@ fn r14_what_was_synced_survives_a_crash() {
 fn r14_chunks_are_forgotten_up_to_their_number() {
     let mut fetched = with_chunks(0..5);
     fetched.forget(6).unwrap();
-    assert_eq!(fetched.disk.list().unwrap(), [name(7)]);
+    assert_eq!(fetched.disk.list().unwrap(), [file_name(7)]);
     fetched.forget(7).unwrap();
     assert_eq!(fetched.disk.list().unwrap(), Vec::<String>::new());
     fetched.open(8).unwrap();

@@ -36,7 +36,7 @@ pub enum JournalError {
 
 impl JournalError {
     /// Of an error that touched only a file which does not count yet.
-    pub(super) fn of_temporary(error: DiskError) -> Self {
+    pub(super) fn from_temporary_file(error: DiskError) -> Self {
         if error.is_full() { Self::Full(error) } else { Self::Disk(error) }
     }
 }

@@ -11,7 +11,7 @@
 //! zeros there, as those are on which no frame was written yet, whatever bytes clients put into records.
 
 use super::segment::SECTOR;
-use crate::fields::{Fields, seal, unseal};
+use crate::fields::{FieldReader, append_checksum, strip_checksum};
 use pbft_crypto::Digest;
 
 pub const HEADER: usize = 72;
@@ -22,12 +22,12 @@ pub type Marker = [u8; 16];
 
 /// The marker and the pad that follows from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Marks {
+pub struct FrameKey {
     marker: Marker,
     pad: Vec<u8>,
 }
 
-impl Marks {
+impl FrameKey {
     pub fn new(marker: Marker) -> Self {
         let piece = |number: u8| *Digest::of("pbft journal pad", &[&marker, &[number]]).as_bytes();
         let pad = (0..=u8::MAX).flat_map(piece).take(SECTOR).collect();
@@ -73,7 +73,7 @@ pub fn length(records: &[impl AsRef<[u8]>]) -> usize {
 }
 
 /// The bytes of a frame and the chain after it; `None` if the payload's length does not fit into 32 bits.
-pub fn encode(marks: &Marks, chain: &Chain, records: &[impl AsRef<[u8]>]) -> Option<(Vec<u8>, Chain)> {
+pub fn encode(key: &FrameKey, chain: &Chain, records: &[impl AsRef<[u8]>]) -> Option<(Vec<u8>, Chain)> {
     let end = content_length(records);
     let payload_length = u32::try_from(end.saturating_sub(HEADER)).ok()?;
     let mut frame = Vec::with_capacity(whole_sectors(end));
@@ -85,17 +85,17 @@ pub fn encode(marks: &Marks, chain: &Chain, records: &[impl AsRef<[u8]>]) -> Opt
     }
     let next = chain.after(frame.get(HEADER..)?);
     frame.resize(whole_sectors(end), 0);
-    let (header, behind) = frame.split_at_mut_checked(HEADER)?;
+    let (header, rest) = frame.split_at_mut_checked(HEADER)?;
     let mut fields = Vec::with_capacity(HEADER);
-    fields.extend_from_slice(&marks.marker);
+    fields.extend_from_slice(&key.marker);
     fields.extend_from_slice(&chain.counter.to_le_bytes());
     fields.extend_from_slice(&payload_length.to_le_bytes());
     fields.extend_from_slice(&u32::try_from(records.len()).ok()?.to_le_bytes());
     fields.extend_from_slice(next.digest.as_bytes());
-    fields.extend_from_slice(&crc32c::crc32c(behind).to_le_bytes());
-    seal(&mut fields);
+    fields.extend_from_slice(&crc32c::crc32c(rest).to_le_bytes());
+    append_checksum(&mut fields);
     header.copy_from_slice(&fields);
-    marks.whiten(&mut frame);
+    key.whiten(&mut frame);
     Some((frame, next))
 }
 
@@ -109,11 +109,11 @@ struct Header {
 }
 
 impl Header {
-    fn decode(sector: &[u8], marks: &Marks) -> Option<Self> {
+    fn decode(sector: &[u8], key: &FrameKey) -> Option<Self> {
         let mut bytes = sector.get(..HEADER)?.to_vec();
-        marks.whiten(&mut bytes);
-        let mut fields = Fields(unseal(&bytes)?);
-        if fields.array()? != marks.marker {
+        key.whiten(&mut bytes);
+        let mut fields = FieldReader(strip_checksum(&bytes)?);
+        if fields.array()? != key.marker {
             return None;
         }
         let (counter, payload_length) = (fields.u64()?, usize::try_from(fields.u32()?).ok()?);
@@ -134,10 +134,10 @@ pub struct Frame {
 
 impl Frame {
     /// The frame at the beginning of the bytes, if there is a valid one.
-    pub fn decode(bytes: &[u8], marks: &Marks) -> Option<Self> {
-        let header = Header::decode(bytes, marks)?;
+    pub fn decode(bytes: &[u8], key: &FrameKey) -> Option<Self> {
+        let header = Header::decode(bytes, key)?;
         let mut content = bytes.get(..header.length())?.to_vec();
-        marks.whiten(&mut content);
+        key.whiten(&mut content);
         let valid = crc32c::crc32c(content.get(HEADER..)?) == header.checksum;
         valid.then_some(Self { header, content })
     }
@@ -147,8 +147,8 @@ impl Frame {
     }
 
     fn payload(&self) -> &[u8] {
-        let behind = self.content.get(HEADER..).unwrap_or_default();
-        behind.get(..self.header.payload_length).unwrap_or_default()
+        let rest = self.content.get(HEADER..).unwrap_or_default();
+        rest.get(..self.header.payload_length).unwrap_or_default()
     }
 
     /// The chain after this frame, if the frame continues `chain`.
@@ -164,7 +164,7 @@ impl Frame {
 
     /// Passes on the records in order, each with its place in the frame; `None` unless they fill the payload exactly.
     pub fn for_each_record(&self, mut on_record: impl FnMut(usize, &[u8])) -> Option<()> {
-        let mut fields = Fields(self.payload());
+        let mut fields = FieldReader(self.payload());
         for _ in 0..self.header.records {
             let length = fields.u32()?;
             let at = HEADER.saturating_add(self.header.payload_length).saturating_sub(fields.0.len());
@@ -178,19 +178,19 @@ impl Frame {
 /// cut short: some of its sectors are still zeros, and nothing else was written.
 ///
 /// Whatever was acknowledged has no such sector, unless one rotted to zeros: see `Journal::seal`.
-pub fn is_torn(bytes: &[u8], marks: &Marks, counter: u64) -> bool {
+pub fn is_torn(bytes: &[u8], key: &FrameKey, counter: u64) -> bool {
     let mut sectors = bytes.chunks(SECTOR);
     let first = sectors.next().unwrap_or_default();
     // The next frame is begun only once this one is durable.
-    if sectors.any(|sector| Header::decode(sector, marks).is_some()) {
+    if sectors.any(|sector| Header::decode(sector, key).is_some()) {
         return false;
     }
     if is_zero(first) {
         return true;
     }
-    let Some(header) = Header::decode(first, marks).filter(|header| header.counter == counter) else { return false };
-    let Some((frame, behind)) = bytes.split_at_checked(header.length()) else { return false };
-    frame.chunks(SECTOR).any(is_zero) && is_zero(behind)
+    let Some(header) = Header::decode(first, key).filter(|header| header.counter == counter) else { return false };
+    let Some((frame, rest)) = bytes.split_at_checked(header.length()) else { return false };
+    frame.chunks(SECTOR).any(is_zero) && is_zero(rest)
 }
 
 /// Without an early end the compiler takes many bytes at once: most of a segment may be zeros.

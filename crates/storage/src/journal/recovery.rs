@@ -6,9 +6,9 @@
 //! has. All else is damage to what was acknowledged, and refused. Recovery only reads; `Journal::open` then cuts the tail and
 //! removes the leftovers.
 
-use super::frame::{self, Chain, Frame, Marks};
-use super::segment::{self, Header, Unreadable};
-use super::{OpenError, Place, Summary, TornTail};
+use super::frame::{self, Chain, Frame, FrameKey};
+use super::segment::{self, Header, HeaderError};
+use super::{Location, OpenError, Summary, TornTail};
 use crate::{Damage, Disk, Identity};
 use std::ops::Range;
 
@@ -16,7 +16,7 @@ use std::ops::Range;
 pub struct Recovered {
     pub oldest: u64,
     pub newest: Header,
-    pub walk: Walk,
+    pub scan: Scan,
     pub torn: Option<TornTail>,
     pub leftovers: Vec<String>,
 }
@@ -24,7 +24,7 @@ pub struct Recovered {
 impl Recovered {
     pub fn summary(self) -> Summary {
         let segments = self.newest.number.saturating_sub(self.oldest).saturating_add(1);
-        let Walk { frames, records, bytes, .. } = self.walk;
+        let Scan { frames, records, bytes, .. } = self.scan;
         Summary { identity: self.newest.identity, segments, frames, records, bytes, torn: self.torn }
     }
 }
@@ -34,7 +34,7 @@ impl Recovered {
 pub fn recover(
     disk: &mut impl Disk,
     identity: Option<&Identity>,
-    mut on_record: impl FnMut(Place<'_>, &[u8]),
+    mut on_record: impl FnMut(Location<'_>, &[u8]),
 ) -> Result<Recovered, OpenError> {
     let files = disk.list()?;
     let live = live_segments(disk, identity, &files)?;
@@ -43,21 +43,21 @@ pub fn recover(
     if let Some(other) = live.iter().find(|header| header.marker != first.marker) {
         return Err(OpenError::BrokenChain { file: segment::name(other.number), offset: 0 });
     }
-    let mut walk = Walk::new(first);
+    let mut scan = Scan::new(first);
     let mut torn = None;
     let mut rest = live.iter();
     while let Some(header) = rest.next() {
         let bytes = read_segment(disk, header)?;
-        walk.enter(header)?;
-        walk.read_frames(header, &bytes, &mut on_record)?;
+        scan.enter(header)?;
+        scan.read_frames(header, &bytes, &mut on_record)?;
         match rest.as_slice().first() {
-            Some(next) => walk.check_complete(header, &bytes, next)?,
-            None => torn = walk.torn_tail(header, &bytes)?,
+            Some(next) => scan.check_complete(header, &bytes, next)?,
+            None => torn = scan.torn_tail(header, &bytes)?,
         }
     }
     let is_leftover = |file: &&String| segment::is_temporary(file) || segment::number(file).is_some_and(|number| number < oldest);
     let leftovers = files.iter().filter(is_leftover).cloned().collect();
-    Ok(Recovered { oldest, newest, walk, torn, leftovers })
+    Ok(Recovered { oldest, newest, scan, torn, leftovers })
 }
 
 /// The headers from the newest segment that stands alone to the newest of all, in ascending order. Older ones are leftovers.
@@ -73,9 +73,9 @@ fn live_segments(disk: &mut impl Disk, identity: Option<&Identity>, files: &[Str
         }
         let owner = identity.or(live.first().map(|newest| &newest.identity));
         let header = read_header(disk, owner, number)?;
-        let stands_alone = header.base_frames.is_some();
+        let is_compaction_point = header.compaction_frames.is_some();
         live.push(header);
-        if stands_alone {
+        if is_compaction_point {
             live.reverse();
             return Ok(live);
         }
@@ -89,8 +89,8 @@ fn read_header(disk: &mut impl Disk, identity: Option<&Identity>, number: u64) -
     let bytes = disk.read_at(&file, 0, segment::HEADER as u64)?;
     let header = match Header::decode(&bytes) {
         Ok(header) => header,
-        Err(Unreadable::Format(found)) => return Err(OpenError::Format { file, found, supported: segment::FORMAT }),
-        Err(Unreadable::Damaged) => return Err(OpenError::Damaged { file, offset: 0, damage: Damage::Header }),
+        Err(HeaderError::Format(found)) => return Err(OpenError::Format { file, found, supported: segment::FORMAT }),
+        Err(HeaderError::Damaged) => return Err(OpenError::Damaged { file, offset: 0, damage: Damage::Header }),
     };
     if identity.is_some_and(|identity| header.identity != *identity) {
         return Err(OpenError::Foreign { file, found: header.identity });
@@ -112,8 +112,8 @@ fn read_segment(disk: &mut impl Disk, header: &Header) -> Result<Vec<u8>, OpenEr
 }
 
 /// How far reading has come.
-pub struct Walk {
-    pub marks: Marks,
+pub struct Scan {
+    pub key: FrameKey,
     pub chain: Chain,
     /// Offset of the next frame in the segment that is being read.
     pub end: usize,
@@ -122,28 +122,28 @@ pub struct Walk {
     pub frames: u64,
     pub records: u64,
     pub bytes: u64,
-    pub bytes_since_base: u64,
+    pub bytes_since_compaction: u64,
     /// Damage to the last frame cannot be taken for a torn tail that held records.
     pub sealed: bool,
 }
 
-impl Walk {
+impl Scan {
     fn new(oldest: &Header) -> Self {
         Self {
-            marks: Marks::new(oldest.marker),
+            key: FrameKey::new(oldest.marker),
             chain: oldest.chain,
             end: segment::HEADER,
             last: 0..0,
             frames: 0,
             records: 0,
             bytes: 0,
-            bytes_since_base: 0,
+            bytes_since_compaction: 0,
             sealed: true,
         }
     }
 
     fn enter(&mut self, header: &Header) -> Result<(), OpenError> {
-        if header.base_frames.is_some() {
+        if header.compaction_frames.is_some() {
             self.chain = header.chain;
         }
         if header.chain != self.chain {
@@ -160,19 +160,19 @@ impl Walk {
         &mut self,
         header: &Header,
         bytes: &[u8],
-        on_record: &mut impl FnMut(Place<'_>, &[u8]),
+        on_record: &mut impl FnMut(Location<'_>, &[u8]),
     ) -> Result<(), OpenError> {
         let file = segment::name(header.number);
-        let base_frames = header.base_frames.unwrap_or(0);
+        let compaction_frames = header.compaction_frames.unwrap_or(0);
         let mut frames = 0u32;
-        while let Some(frame) = bytes.get(self.end..).and_then(|rest| Frame::decode(rest, &self.marks)) {
+        while let Some(frame) = bytes.get(self.end..).and_then(|rest| Frame::decode(rest, &self.key)) {
             let Some(chain) = frame.continues(&self.chain) else {
                 return Err(OpenError::BrokenChain { file, offset: self.end as u64 });
             };
             let begin = self.end as u64;
-            let place = |at: usize| Place { file: &file, offset: begin.saturating_add(at as u64) };
+            let location = |at: usize| Location { file: &file, offset: begin.saturating_add(at as u64) };
             frame
-                .for_each_record(|at, record| on_record(place(at), record))
+                .for_each_record(|at, record| on_record(location(at), record))
                 .ok_or_else(|| self.damaged(header, Damage::Records))?;
             let length = frame.length() as u64;
             self.chain = chain;
@@ -183,12 +183,12 @@ impl Walk {
             self.records = self.records.saturating_add(u64::from(frame.records()));
             self.bytes = self.bytes.saturating_add(length);
             frames = frames.saturating_add(1);
-            if frames > base_frames {
-                self.bytes_since_base = self.bytes_since_base.saturating_add(length);
+            if frames > compaction_frames {
+                self.bytes_since_compaction = self.bytes_since_compaction.saturating_add(length);
                 self.sealed = frame.records() == 0;
             }
         }
-        if frames < base_frames {
+        if frames < compaction_frames {
             return Err(self.damaged(header, Damage::Frame));
         }
         Ok(())
@@ -210,7 +210,7 @@ impl Walk {
             return Ok(None);
         }
         let last = tail.iter().rposition(|byte| *byte != 0).unwrap_or(0);
-        if !frame::is_torn(tail, &self.marks, self.chain.counter) {
+        if !frame::is_torn(tail, &self.key, self.chain.counter) {
             return Err(self.damaged(header, Damage::Frame));
         }
         let (file, offset) = (segment::name(header.number), self.end as u64);

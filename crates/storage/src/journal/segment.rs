@@ -11,7 +11,7 @@
 
 use super::frame::{Chain, Marker};
 use crate::Identity;
-use crate::fields::{Fields, seal, unseal};
+use crate::fields::{FieldReader, append_checksum, strip_checksum};
 
 /// What a disk writes whole or not at all, in bytes. Frames begin at multiples of it.
 pub const SECTOR: usize = 512;
@@ -20,19 +20,19 @@ const FIELDS: usize = 168;
 /// 1 had frames at any byte and could take some damage for a torn tail.
 pub const FORMAT: u32 = 2;
 const MAGIC: &[u8; 8] = b"PBFTJRNL";
-const STANDS_ALONE: u32 = 1;
+const COMPACTION_POINT_FLAG: u32 = 1;
 
 /// What the first bytes of a segment say.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {
     /// If the segment needs no earlier one: how many of its first frames are its base, written before it got its name.
-    pub base_frames: Option<u32>,
+    pub compaction_frames: Option<u32>,
     /// Counted from 1; the file's name follows from it.
     pub number: u64,
     /// The file's length in bytes.
     pub size: u64,
     /// The length in bytes of segments whose content does not need more.
-    pub ordinary_size: u64,
+    pub default_size: u64,
     /// What its first frame continues.
     pub chain: Chain,
     pub identity: Identity,
@@ -40,7 +40,7 @@ pub struct Header {
 }
 
 /// Why a header was not read.
-pub enum Unreadable {
+pub enum HeaderError {
     Damaged,
     Format(u32),
 }
@@ -50,45 +50,45 @@ impl Header {
         let mut out = Vec::with_capacity(HEADER);
         out.extend_from_slice(MAGIC);
         out.extend_from_slice(&FORMAT.to_le_bytes());
-        let flags = if self.base_frames.is_some() { STANDS_ALONE } else { 0 };
+        let flags = if self.compaction_frames.is_some() { COMPACTION_POINT_FLAG } else { 0 };
         out.extend_from_slice(&flags.to_le_bytes());
-        out.extend_from_slice(&self.base_frames.unwrap_or(0).to_le_bytes());
-        for field in [self.number, self.size, self.ordinary_size, self.chain.counter] {
+        out.extend_from_slice(&self.compaction_frames.unwrap_or(0).to_le_bytes());
+        for field in [self.number, self.size, self.default_size, self.chain.counter] {
             out.extend_from_slice(&field.to_le_bytes());
         }
         out.extend_from_slice(self.chain.digest.as_bytes());
         self.identity.encode(&mut out);
         out.extend_from_slice(&self.marker);
-        seal(&mut out);
+        append_checksum(&mut out);
         out.resize(HEADER, 0);
         out
     }
 
-    pub fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
-        let (fields, behind) = bytes.split_at_checked(FIELDS).ok_or(Unreadable::Damaged)?;
-        let mut start = Fields(fields);
+    pub fn decode(bytes: &[u8]) -> Result<Self, HeaderError> {
+        let (fields, rest) = bytes.split_at_checked(FIELDS).ok_or(HeaderError::Damaged)?;
+        let mut start = FieldReader(fields);
         if start.array().as_ref() != Some(MAGIC) {
-            return Err(Unreadable::Damaged);
+            return Err(HeaderError::Damaged);
         }
         // Another version is named before its checksum is looked at: that may be made in another way.
         match start.u32() {
-            Some(FORMAT) if behind.iter().any(|byte| *byte != 0) => Err(Unreadable::Damaged),
+            Some(FORMAT) if rest.iter().any(|byte| *byte != 0) => Err(HeaderError::Damaged),
             Some(FORMAT) => {
-                unseal(fields).ok_or(Unreadable::Damaged)?;
-                Self::decode_fields(&mut start).ok_or(Unreadable::Damaged)
+                strip_checksum(fields).ok_or(HeaderError::Damaged)?;
+                Self::decode_fields(&mut start).ok_or(HeaderError::Damaged)
             }
-            Some(other) => Err(Unreadable::Format(other)),
-            None => Err(Unreadable::Damaged),
+            Some(other) => Err(HeaderError::Format(other)),
+            None => Err(HeaderError::Damaged),
         }
     }
 
-    fn decode_fields(fields: &mut Fields<'_>) -> Option<Self> {
-        let (flags, base_frames) = (fields.u32()?, fields.u32()?);
+    fn decode_fields(fields: &mut FieldReader<'_>) -> Option<Self> {
+        let (flags, compaction_frames) = (fields.u32()?, fields.u32()?);
         Some(Self {
-            base_frames: (flags == STANDS_ALONE).then_some(base_frames),
+            compaction_frames: (flags == COMPACTION_POINT_FLAG).then_some(compaction_frames),
             number: fields.u64()?,
             size: fields.u64()?,
-            ordinary_size: fields.u64()?,
+            default_size: fields.u64()?,
             chain: Chain { counter: fields.u64()?, digest: fields.digest()? },
             identity: Identity::decode(fields)?,
             marker: fields.array()?,

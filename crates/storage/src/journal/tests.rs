@@ -5,7 +5,7 @@ mod full;
 mod obsolete;
 mod torn;
 
-use super::base::{BASE_FRAME, base_groups};
+use super::compaction::{COMPACTION_FRAME_BYTES, frame_groups};
 use super::segment::SECTOR;
 use super::*;
 use crate::{Damage, FileDisk, MemoryDisk, Unsynced};
@@ -24,9 +24,9 @@ fn identity(owner: u8) -> Identity {
 
 impl<D: Disk> Journal<D> {
     /// Begins anew at once.
-    fn rebase(&mut self, live: &[impl AsRef<[u8]>]) -> Result<(), JournalError> {
-        self.begin_base(live)?;
-        self.adopt_base()?;
+    fn compact(&mut self, live: &[impl AsRef<[u8]>]) -> Result<(), JournalError> {
+        self.begin_compaction(live)?;
+        self.finish_compaction()?;
         self.remove_obsolete(usize::MAX)
     }
 }
@@ -65,7 +65,7 @@ fn after_crash(mut disk: MemoryDisk, keep: impl FnMut(Unsynced<'_>) -> bool) -> 
 }
 
 /// Keeps all names, and so many sectors that were written.
-fn prefix(mut sectors: usize) -> impl FnMut(Unsynced<'_>) -> bool {
+fn keep_first_sectors(mut sectors: usize) -> impl FnMut(Unsynced<'_>) -> bool {
     move |unsynced| match unsynced {
         Unsynced::Name { .. } => true,
         Unsynced::Write { .. } if sectors == 0 => false,
@@ -124,8 +124,8 @@ fn a_real_directory_holds_the_same_bytes_as_memory() {
         real.commit(&group(commit)).unwrap();
         memory.commit(&group(commit)).unwrap();
     }
-    real.rebase(&groups(3..7)).unwrap();
-    memory.rebase(&groups(3..7)).unwrap();
+    real.compact(&groups(3..7)).unwrap();
+    memory.compact(&groups(3..7)).unwrap();
     real.commit(&group(11)).unwrap();
     memory.commit(&group(11)).unwrap();
     let (real, memory) = (&mut real.into_disk(), &mut memory.into_disk());
@@ -157,7 +157,7 @@ fn bytes_counts_what_was_written_since_the_base_and_survives_a_restart() {
     let mut journal = committed(8);
     let one = frame::length(&group(1)) as u64;
     assert_eq!(journal.bytes(), 8 * one);
-    journal.rebase(&groups(1..9)).unwrap();
+    journal.compact(&groups(1..9)).unwrap();
     assert_eq!(journal.bytes(), 0);
     (0..5).for_each(|commit| journal.commit(&group(commit)).unwrap());
     assert_eq!(open(journal.into_disk()).unwrap().0.bytes(), 5 * one);
@@ -186,7 +186,7 @@ fn r16_an_interrupted_create_leaves_an_empty_directory_or_an_empty_journal() {
             let mut disk = MemoryDisk::default();
             disk.fail_at(operation);
             assert!(matches!(Journal::create(&mut disk, &identity(2), &SECRET, SEGMENT), Err(CreateError::Disk(_))));
-            disk.crash(prefix(kept));
+            disk.crash(keep_first_sectors(kept));
             match open(&mut disk) {
                 Ok((_, records, torn)) => assert_eq!((records, torn), (Records::new(), None)),
                 Err(error) => {
@@ -201,24 +201,24 @@ fn r16_an_interrupted_create_leaves_an_empty_directory_or_an_empty_journal() {
 #[test]
 fn reading_tells_each_record_with_its_place_and_changes_nothing() {
     let mut journal = committed(12);
-    journal.rebase(&groups(1..9)).unwrap();
+    journal.compact(&groups(1..9)).unwrap();
     (9..20).for_each(|commit| journal.commit(&group(commit)).unwrap());
     fail_after(&mut journal, 1);
     assert!(journal.commit(&[vec![8; 900]]).is_err());
     let (file, offset, first, newest) = (journal.file.clone(), journal.end, journal.obsolete.start, journal.segment.number);
-    let marks = journal.marks.clone();
+    let key = journal.key.clone();
     let mut disk = journal.into_disk();
-    disk.crash(prefix(1));
+    disk.crash(keep_first_sectors(1));
     let before = disk.clone();
     let mut records = Records::new();
     let mut content = BTreeMap::new();
-    let summary = Journal::read(&mut disk, |place, record| {
-        let bytes = content.entry(place.file.to_owned()).or_insert_with(|| {
-            let mut bytes = before.clone().read_at(place.file, 0, u64::MAX).unwrap();
-            marks.whiten(&mut bytes);
+    let summary = Journal::read(&mut disk, |location, record| {
+        let bytes = content.entry(location.file.to_owned()).or_insert_with(|| {
+            let mut bytes = before.clone().read_at(location.file, 0, u64::MAX).unwrap();
+            key.whiten(&mut bytes);
             bytes
         });
-        let at = place.offset as usize;
+        let at = location.offset as usize;
         assert_eq!(bytes[at..at + record.len()], *record);
         records.push(record.to_vec());
     });
@@ -246,7 +246,7 @@ fn a_seal_is_an_empty_frame_and_is_written_only_where_the_last_one_holds_somethi
     journal.commit(&group(2)).unwrap();
     let (mut journal, _, _) = open(journal.into_disk()).unwrap();
     assert_eq!(seal(&mut journal), SECTOR as u64);
-    journal.rebase(&groups(1..3)).unwrap();
+    journal.compact(&groups(1..3)).unwrap();
     assert_eq!(seal(&mut journal), 0, "a base is never torn");
     assert_eq!(after_crash(journal.into_disk(), |_| false).unwrap(), (groups(1..3), None));
 }
@@ -255,14 +255,14 @@ fn a_seal_is_an_empty_frame_and_is_written_only_where_the_last_one_holds_somethi
 fn the_next_segment_is_prepared_while_the_second_half_of_this_one_fills() {
     let size = 8 << 20;
     let mut journal = Journal::create(MemoryDisk::default(), &identity(2), &SECRET, size).unwrap();
-    let mut most = 0;
+    let mut max_growth = 0;
     while journal.segment.number < 3 {
         let before = journal.disk.used();
         journal.commit(&[vec![1; 300_000]]).unwrap();
-        most = most.max(journal.disk.used() - before);
-        assert!(journal.end > size / 2 || journal.prepared == 0);
+        max_growth = max_growth.max(journal.disk.used() - before);
+        assert!(journal.end > size / 2 || journal.preallocated == 0);
     }
-    assert_eq!(most, PIECE as u64, "no commit writes more zeros than this");
+    assert_eq!(max_growth, ZERO_FILL_BYTES as u64, "no commit writes more zeros than this");
 }
 
 #[test]
@@ -275,7 +275,7 @@ fn r15_after_a_failed_write_or_sync_nothing_is_tried_again() {
                 let operations = journal.disk.operations();
                 assert!(matches!(failed, Err(JournalError::Disk(_))));
                 assert!(matches!(journal.commit(&group(5)), Err(JournalError::Poisoned)));
-                assert!(matches!(journal.rebase(&group(5)), Err(JournalError::Poisoned)));
+                assert!(matches!(journal.compact(&group(5)), Err(JournalError::Poisoned)));
                 assert_eq!(journal.disk.operations(), operations, "the disk is left alone");
             })
         },
@@ -294,7 +294,7 @@ fn r15_a_crash_at_any_operation_of_a_commit_loses_nothing_that_was_acknowledged(
             |outcome, disk| {
                 assert!(outcome.is_err());
                 for kept in [0, 1, 2, usize::MAX] {
-                    let (records, _) = after_crash(disk.clone(), prefix(kept)).unwrap();
+                    let (records, _) = after_crash(disk.clone(), keep_first_sectors(kept)).unwrap();
                     assert!(records == groups(1..before + 1) || records == groups(1..before + 2));
                 }
             },
@@ -305,7 +305,7 @@ fn r15_a_crash_at_any_operation_of_a_commit_loses_nothing_that_was_acknowledged(
 }
 
 /// Keeps or loses each name by a bit of `survivors`, and loses all writes.
-fn some_names(survivors: u32) -> impl FnMut(Unsynced<'_>) -> bool {
+fn keep_names(survivors: u32) -> impl FnMut(Unsynced<'_>) -> bool {
     let mut asked = 0;
     move |unsynced| {
         if matches!(unsynced, Unsynced::Write { .. }) {
@@ -322,7 +322,7 @@ fn r15_what_open_has_passed_on_is_durable_even_if_the_process_died_before_its_sy
     let check = |disk: MemoryDisk| {
         let (mut journal, records, _) = open(disk).unwrap();
         for survivors in 0..32 {
-            let again = after_crash(journal.disk.clone(), some_names(survivors)).unwrap();
+            let again = after_crash(journal.disk.clone(), keep_names(survivors)).unwrap();
             assert_eq!(again, (records.clone(), None));
         }
         journal.commit(&group(50)).unwrap();
@@ -332,17 +332,17 @@ fn r15_what_open_has_passed_on_is_durable_even_if_the_process_died_before_its_sy
     for before in 1..9 {
         fail_each(&committed(before), |journal| journal.commit(&group(before + 1)), |_, disk| check(disk));
     }
-    fail_each(&committed(8), |journal| journal.rebase(&groups(4..7)), |_, disk| check(disk));
+    fail_each(&committed(8), |journal| journal.compact(&groups(4..7)), |_, disk| check(disk));
 }
 
 #[test]
 fn a_rebase_replaces_all_records_and_removes_the_older_segments() {
     let mut journal = committed(12);
-    journal.rebase(&groups(5..8)).unwrap();
+    journal.compact(&groups(5..8)).unwrap();
     let number = journal.segment.number;
     assert_eq!(journal.disk_mut().list().unwrap(), [segment::name(number)]);
     journal.commit(&group(20)).unwrap();
-    (0..3).for_each(|_| journal.rebase(&[groups(5..8), group(20)].concat()).unwrap());
+    (0..3).for_each(|_| journal.compact(&[groups(5..8), group(20)].concat()).unwrap());
     journal.commit(&group(21)).unwrap();
     let expected = [groups(5..8), group(20), group(21)].concat();
     assert_eq!(after_crash(journal.into_disk(), |_| false).unwrap(), (expected, None));
@@ -351,11 +351,12 @@ fn a_rebase_replaces_all_records_and_removes_the_older_segments() {
 #[test]
 fn a_rebase_onto_nothing_and_one_of_several_frames_come_back() {
     let mut journal = committed(5);
-    journal.rebase(&Records::new()).unwrap();
+    journal.compact(&Records::new()).unwrap();
     assert_eq!(after_crash(journal.disk.clone(), |_| false).unwrap(), (Records::new(), None));
-    let large: Records = (1..8).map(|byte| vec![byte; BASE_FRAME / 3]).chain([vec![9; BASE_FRAME + 1]]).collect();
-    assert_eq!(base_groups(&large).iter().map(|group| group.len()).collect::<Vec<_>>(), [2, 2, 2, 1, 1]);
-    journal.rebase(&large).unwrap();
+    let large: Records =
+        (1..8).map(|byte| vec![byte; COMPACTION_FRAME_BYTES / 3]).chain([vec![9; COMPACTION_FRAME_BYTES + 1]]).collect();
+    assert_eq!(frame_groups(&large).iter().map(|group| group.len()).collect::<Vec<_>>(), [2, 2, 2, 1, 1]);
+    journal.compact(&large).unwrap();
     journal.commit(&group(1)).unwrap();
     let expected = [large, group(1)].concat();
     assert!(after_crash(journal.into_disk(), |_| false).unwrap() == (expected, None));
@@ -368,19 +369,19 @@ fn r15_a_crash_at_any_operation_of_a_rebase_leaves_the_old_records_or_the_new_ba
     let mut found = [false; 3];
     let operations = fail_each(
         &committed(8),
-        |journal| journal.rebase(&groups(4..7)),
+        |journal| journal.compact(&groups(4..7)),
         |outcome, disk| {
             assert!(outcome.is_err());
             for kept in [0, 1, 2, 3, 4, 5, usize::MAX] {
                 let mut crashed = disk.clone();
-                crashed.crash(prefix(kept));
+                crashed.crash(keep_first_sectors(kept));
                 let (mut journal, records, torn) = open(crashed).unwrap();
                 let which = [&old, &both, &new].iter().position(|expected| **expected == records);
                 found[which.unwrap_or_else(|| panic!("{records:?}"))] = true;
                 assert_eq!(torn, None);
                 let files = journal.disk_mut().list().unwrap();
                 assert_eq!(files, (journal.obsolete.start..=journal.segment.number).map(segment::name).collect::<Vec<_>>());
-                journal.rebase(&new).unwrap();
+                journal.compact(&new).unwrap();
                 journal.commit(&group(9)).unwrap();
                 assert_eq!(after_crash(journal.into_disk(), |_| false).unwrap().0, [new.clone(), group(9)].concat());
             }
@@ -393,7 +394,7 @@ fn r15_a_crash_at_any_operation_of_a_rebase_leaves_the_old_records_or_the_new_ba
 #[test]
 fn what_is_written_between_a_base_and_its_adoption_is_kept_however_much_it_is() {
     let mut journal = committed(7);
-    journal.begin_base(&groups(5..8)).unwrap();
+    journal.begin_compaction(&groups(5..8)).unwrap();
     let since: Vec<u8> = (20..40).collect();
     since.iter().for_each(|commit| journal.commit(&group(*commit)).unwrap());
     let later = groups(20..40);
@@ -401,8 +402,8 @@ fn what_is_written_between_a_base_and_its_adoption_is_kept_however_much_it_is() 
     assert_eq!(after_crash(journal.disk.clone(), |_| false).unwrap(), (all, None));
     let (oldest, newest) = (journal.pending.clone().unwrap().header.number, journal.segment.number);
     assert!(newest > oldest + 3);
-    journal.adopt_base().unwrap();
-    journal.adopt_base().unwrap();
+    journal.finish_compaction().unwrap();
+    journal.finish_compaction().unwrap();
     journal.remove_obsolete(usize::MAX).unwrap();
     let mut segments = journal.disk.list().unwrap();
     segments.retain(|file| segment::number(file).is_some());
@@ -417,24 +418,24 @@ fn what_is_written_between_a_base_and_its_adoption_is_kept_however_much_it_is() 
 #[test]
 fn a_base_that_is_not_adopted_gives_way_to_the_next_and_to_a_restart() {
     let mut journal = committed(7);
-    journal.begin_base(&groups(5..8)).unwrap();
+    journal.begin_compaction(&groups(5..8)).unwrap();
     journal.commit(&group(8)).unwrap();
-    journal.begin_base(&groups(6..9)).unwrap();
+    journal.begin_compaction(&groups(6..9)).unwrap();
     journal.commit(&group(9)).unwrap();
     let (mut again, _, _) = open(journal.disk.clone()).unwrap();
     let before = again.disk.list().unwrap();
-    again.adopt_base().unwrap();
+    again.finish_compaction().unwrap();
     assert_eq!(again.disk.list().unwrap(), before, "whoever restarts does not know which snapshot it was for");
-    journal.adopt_base().unwrap();
+    journal.finish_compaction().unwrap();
     assert_eq!(after_crash(journal.into_disk(), |_| false).unwrap().0, groups(6..10));
 }
 
 #[test]
 fn r15_any_subset_of_the_removals_of_a_rebase_may_survive_a_crash() {
     let mut journal = committed(12);
-    journal.rebase(&groups(4..7)).unwrap();
+    journal.compact(&groups(4..7)).unwrap();
     for survivors in 0..32u32 {
-        assert_eq!(after_crash(journal.disk.clone(), some_names(survivors)).unwrap(), (groups(4..7), None));
+        assert_eq!(after_crash(journal.disk.clone(), keep_names(survivors)).unwrap(), (groups(4..7), None));
     }
 }
 

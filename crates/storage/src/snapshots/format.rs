@@ -9,7 +9,7 @@
 //! In every format version the magic and the version stand first and the checksum over the rest ends these 92 bytes.
 
 use crate::Identity;
-use crate::fields::{Fields, seal, unseal};
+use crate::fields::{FieldReader, append_checksum, strip_checksum};
 use pbft_crypto::Digest;
 
 pub const HEADER: usize = 92;
@@ -26,7 +26,7 @@ pub struct Header {
 }
 
 /// Why a header was not read.
-pub enum Unreadable {
+pub enum HeaderError {
     Damaged,
     Format(u32),
 }
@@ -39,23 +39,23 @@ impl Header {
         self.identity.encode(&mut out);
         out.extend_from_slice(&self.sequence.to_le_bytes());
         out.extend_from_slice(&self.chunks.to_le_bytes());
-        seal(&mut out);
+        append_checksum(&mut out);
         out
     }
 
-    pub fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
-        let mut fields = Fields(unseal(bytes).ok_or(Unreadable::Damaged)?);
+    pub fn decode(bytes: &[u8]) -> Result<Self, HeaderError> {
+        let mut fields = FieldReader(strip_checksum(bytes).ok_or(HeaderError::Damaged)?);
         if fields.array().as_ref() != Some(MAGIC) {
-            return Err(Unreadable::Damaged);
+            return Err(HeaderError::Damaged);
         }
         match fields.u32() {
-            Some(FORMAT) => Self::decode_fields(&mut fields).ok_or(Unreadable::Damaged),
-            Some(other) => Err(Unreadable::Format(other)),
-            None => Err(Unreadable::Damaged),
+            Some(FORMAT) => Self::decode_fields(&mut fields).ok_or(HeaderError::Damaged),
+            Some(other) => Err(HeaderError::Format(other)),
+            None => Err(HeaderError::Damaged),
         }
     }
 
-    fn decode_fields(fields: &mut Fields<'_>) -> Option<Self> {
+    fn decode_fields(fields: &mut FieldReader<'_>) -> Option<Self> {
         Some(Self { identity: Identity::decode(fields)?, sequence: fields.u64()?, chunks: fields.u32()? })
     }
 }
@@ -69,14 +69,14 @@ pub fn chunk_header(chunk: &[u8]) -> Option<[u8; CHUNK_HEADER]> {
 
 /// The length of a chunk, from the bytes before it.
 pub fn chunk_length(header: &[u8]) -> Option<u64> {
-    Fields(header).u32().map(u64::from)
+    FieldReader(header).u32().map(u64::from)
 }
 
 /// The digest over everything, grown chunk by chunk so that no one holds the whole state.
 #[derive(Debug)]
-pub struct Everything(Digest);
+pub struct FileDigest(Digest);
 
-impl Everything {
+impl FileDigest {
     pub fn new() -> Self {
         Self(Digest::of("pbft snapshot", &[]))
     }

@@ -1,5 +1,5 @@
 use super::SnapshotError;
-use super::format::{self, Everything, Header, Unreadable};
+use super::format::{self, FileDigest, Header, HeaderError};
 use crate::{Damage, Disk, Identity};
 
 /// A snapshot that is read chunk by chunk, in whatever file and whoever's it is.
@@ -10,10 +10,10 @@ pub struct SnapshotReader<D> {
     identity: Identity,
     sequence: u64,
     chunks: u32,
-    left: u32,
+    remaining: u32,
     end: u64,
     /// None once the file was read to its end.
-    everything: Option<Everything>,
+    file_digest: Option<FileDigest>,
     header: Vec<u8>,
 }
 
@@ -21,10 +21,10 @@ impl<D: Disk> SnapshotReader<D> {
     /// Opens the file and reads its header.
     pub fn open(mut disk: D, file: &str) -> Result<Self, SnapshotError> {
         let Header { identity, sequence, chunks } = read_header(&mut disk, file)?;
-        let everything = Some(Everything::new());
+        let file_digest = Some(FileDigest::new());
         let end = format::HEADER as u64;
         let file = file.to_owned();
-        let mut reader = Self { disk, file, identity, sequence, chunks, left: chunks, end, everything, header: Vec::new() };
+        let mut reader = Self { disk, file, identity, sequence, chunks, remaining: chunks, end, file_digest, header: Vec::new() };
         reader.header = reader.read_chunk()?;
         Ok(reader)
     }
@@ -51,14 +51,14 @@ impl<D: Disk> SnapshotReader<D> {
 
     /// The next chunk. `None` after the last, and then the file was what was written.
     pub fn next_chunk(&mut self) -> Result<Option<Vec<u8>>, SnapshotError> {
-        if let Some(left) = self.left.checked_sub(1) {
-            self.left = left;
+        if let Some(remaining) = self.remaining.checked_sub(1) {
+            self.remaining = remaining;
             return self.read_chunk().map(Some);
         }
-        let Some(everything) = self.everything.take() else { return Ok(None) };
+        let Some(file_digest) = self.file_digest.take() else { return Ok(None) };
         let header = Header { identity: self.identity, sequence: self.sequence, chunks: self.chunks };
         let rest = self.disk.read_at(&self.file, self.end, (format::DIGEST as u64).saturating_add(1))?;
-        if rest != everything.finish(&header).as_bytes() {
+        if rest != file_digest.finish(&header).as_bytes() {
             return Err(self.damaged(Damage::Digest));
         }
         Ok(None)
@@ -78,8 +78,8 @@ impl<D: Disk> SnapshotReader<D> {
             return Err(self.damaged(Damage::Chunk));
         }
         self.end = self.end.saturating_add(header_length).saturating_add(length);
-        if let Some(everything) = &mut self.everything {
-            everything.add(&chunk);
+        if let Some(file_digest) = &mut self.file_digest {
+            file_digest.add(&chunk);
         }
         Ok(chunk)
     }
@@ -92,8 +92,8 @@ impl<D: Disk> SnapshotReader<D> {
 fn read_header<D: Disk>(disk: &mut D, file: &str) -> Result<Header, SnapshotError> {
     let bytes = disk.read_at(file, 0, format::HEADER as u64)?;
     let file = file.to_owned();
-    Header::decode(&bytes).map_err(|unreadable| match unreadable {
-        Unreadable::Format(found) => SnapshotError::Format { file, found, supported: format::FORMAT },
-        Unreadable::Damaged => SnapshotError::Damaged { file, offset: 0, damage: Damage::Header },
+    Header::decode(&bytes).map_err(|error| match error {
+        HeaderError::Format(found) => SnapshotError::Format { file, found, supported: format::FORMAT },
+        HeaderError::Damaged => SnapshotError::Damaged { file, offset: 0, damage: Damage::Header },
     })
 }

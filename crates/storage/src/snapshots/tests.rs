@@ -117,7 +117,7 @@ fn another_format_version_is_refused_by_number() {
     disk.damage(&format::name(7), |bytes| {
         let mut header = bytes[..format::HEADER - 4].to_vec();
         header[8..12].copy_from_slice(&2u32.to_le_bytes());
-        crate::fields::seal(&mut header);
+        crate::fields::append_checksum(&mut header);
         bytes[..format::HEADER].copy_from_slice(&header);
     });
     assert!(matches!(open(disk).load(7), Err(SnapshotError::Format { found: 2, supported: 1, .. })));
@@ -163,11 +163,11 @@ fn every_flipped_byte_and_every_cut_of_a_snapshot_is_found_where_it_is() {
 fn a_snapshot_that_does_not_fit_leaves_the_others_and_no_rest() {
     let mut disk = saved(&[7]);
     let used = disk.used();
-    for room in 0..1100 {
-        disk.set_capacity(Some(used + room));
+    for free_bytes in 0..1100 {
+        disk.set_capacity(Some(used + free_bytes));
         match save(&mut open(&mut disk), &snapshot(8)) {
             Err(SnapshotError::Full(error)) => assert!(error.is_full()),
-            Ok(()) => return assert!(room > 700),
+            Ok(()) => return assert!(free_bytes > 700),
             Err(other) => panic!("{other}"),
         }
         assert_eq!((disk.list().unwrap(), disk.used()), (vec![format::name(7)], used));

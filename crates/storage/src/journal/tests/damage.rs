@@ -68,7 +68,7 @@ fn r15_a_frame_moved_or_repeated_breaks_the_chain() {
 #[test]
 fn r15_damage_to_the_last_frame_of_a_base_is_refused() {
     let mut journal = committed(4);
-    journal.rebase(&group(4)).unwrap();
+    journal.compact(&group(4)).unwrap();
     let (file, end) = (journal.file.clone(), journal.end);
     for at in segment::HEADER as u64..end {
         let mut disk = journal.disk.clone();
@@ -85,7 +85,7 @@ fn another_format_version_is_refused_by_number() {
         disk.damage("journal-00000001.log", |bytes| {
             let mut header = bytes[..164].to_vec();
             header[8..12].copy_from_slice(&version.to_le_bytes());
-            crate::fields::seal(&mut header);
+            crate::fields::append_checksum(&mut header);
             bytes[..168].copy_from_slice(&header);
         });
         match open(disk).map(|_| ()) {
@@ -108,10 +108,10 @@ fn r16_a_journal_of_another_replica_or_cluster_is_refused() {
 }
 
 /// xorshift64*: the same numbers from the same seed.
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
-    fn below(&mut self, bound: usize) -> usize {
+impl Rng {
+    fn index(&mut self, bound: usize) -> usize {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
         self.0 ^= self.0 >> 27;
@@ -140,26 +140,26 @@ fn other_journal(owner: u8, secret: u8) -> MemoryDisk {
 }
 
 /// Damages one file, or two, at places that the dice choose.
-fn damage(disk: &mut MemoryDisk, kind: &str, dice: &mut Dice) {
+fn damage(disk: &mut MemoryDisk, kind: &str, rng: &mut Rng) {
     let mut files = disk.list().unwrap();
     files.retain(|file| segment::number(file).is_some());
-    let file = &files[dice.below(files.len())];
-    let other = files[dice.below(files.len())].clone();
+    let file = &files[rng.index(files.len())];
+    let other = files[rng.index(files.len())].clone();
     let content = disk.read_at(&other, 0, u64::MAX).unwrap();
     let own = disk.read_at(file, 0, u64::MAX).unwrap();
-    let (sector, from) = (dice.below(9) * SECTOR, dice.below(9) * SECTOR);
+    let (sector, from) = (rng.index(9) * SECTOR, rng.index(9) * SECTOR);
     disk.damage(file, |bytes| match kind {
-        "truncated" => bytes.truncate(dice.below(bytes.len())),
-        "flipped" => bytes[dice.below(9 * SECTOR)] ^= 1 << dice.below(8),
+        "truncated" => bytes.truncate(rng.index(bytes.len())),
+        "flipped" => bytes[rng.index(9 * SECTOR)] ^= 1 << rng.index(8),
         "zeroed" => bytes[sector..sector + SECTOR].fill(0),
-        "junk" => bytes[sector..sector + SECTOR].iter_mut().for_each(|byte| *byte = dice.below(256) as u8),
+        "junk" => bytes[sector..sector + SECTOR].iter_mut().for_each(|byte| *byte = rng.index(256) as u8),
         "frame over frame" => bytes[sector..sector + SECTOR].copy_from_slice(&content[from..from + SECTOR]),
         "frames swapped" => (0..SECTOR).for_each(|at| bytes.swap(sector + at, from + at)),
         "segments swapped" => bytes.clone_from(&content),
         "another run's" if files.len() > 1 => *bytes = other_journal(2, 1).read_at(file, 0, u64::MAX).unwrap_or_default(),
         "another replica's" => *bytes = other_journal(3, 1).read_at(file, 0, u64::MAX).unwrap_or_default(),
         "empty" => bytes.clear(),
-        _ => bytes.extend(vec![dice.below(256) as u8; 1 + dice.below(2000)]),
+        _ => bytes.extend(vec![rng.index(256) as u8; 1 + rng.index(2000)]),
     });
     if kind == "segments swapped" {
         disk.damage(&other, |bytes| *bytes = own);
@@ -172,15 +172,15 @@ fn damage(disk: &mut MemoryDisk, kind: &str, dice: &mut Dice) {
 fn r15_random_damage_is_refused_with_its_place_or_costs_nothing() {
     let mut outcomes = BTreeMap::new();
     for seed in 1..3000u64 {
-        let mut dice = Dice(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15));
-        let mut journal = committed(dice.below(3) as u8 * 7);
-        let rebased = dice.below(2) == 0;
-        if rebased {
-            journal.rebase(&groups(40..42)).unwrap();
+        let mut rng = Rng(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15));
+        let mut journal = committed(rng.index(3) as u8 * 7);
+        let compacted = rng.index(2) == 0;
+        if compacted {
+            journal.compact(&groups(40..42)).unwrap();
         }
-        let count = dice.below(10) as u8;
+        let count = rng.index(10) as u8;
         (50..50 + count).for_each(|commit| journal.commit(&group(commit)).unwrap());
-        let sealed = dice.below(3) > 0;
+        let sealed = rng.index(3) > 0;
         if sealed {
             journal.seal().unwrap();
         }
@@ -189,8 +189,8 @@ fn r15_random_damage_is_refused_with_its_place_or_costs_nothing() {
         let mut expected = Records::new();
         Journal::open(intact.clone(), &identity(2), |_, record| expected.push(record.to_vec())).unwrap();
         let mut disk = intact.clone();
-        let kind = KINDS[dice.below(KINDS.len())];
-        damage(&mut disk, kind, &mut dice);
+        let kind = KINDS[rng.index(KINDS.len())];
+        damage(&mut disk, kind, &mut rng);
         let changed: Vec<String> = disk
             .list()
             .unwrap()

@@ -12,15 +12,15 @@ fn is_full(result: Result<(), JournalError>) -> bool {
 
 #[test]
 fn r15_a_commit_that_finds_no_room_for_a_segment_changes_nothing_and_succeeds_once_there_is() {
-    for room in 0..=SEGMENT {
+    for free_bytes in 0..=SEGMENT {
         let mut journal = committed(1);
         let used = journal.disk.used();
-        journal.disk.set_capacity(Some(used + room));
+        journal.disk.set_capacity(Some(used + free_bytes));
         let mut commit = 2;
         while !is_full(journal.commit(&group(commit))) {
             commit += 1;
         }
-        let fits = if room == SEGMENT { 9 } else { 5 };
+        let fits = if free_bytes == SEGMENT { 9 } else { 5 };
         assert_eq!(commit, fits, "until the segments are full");
         assert!(is_full(journal.commit(&group(commit))), "as long as there is no room");
         assert!(journal.disk.list().unwrap().iter().all(|file| segment::number(file).is_some()), "a part of a segment stays");
@@ -37,12 +37,12 @@ fn r15_a_rebase_that_finds_no_room_keeps_the_old_records_and_succeeds_once_there
     let used = journal.disk.used();
     journal.disk.set_capacity(Some(used));
     let large: Records = (1..10).map(|byte| vec![byte; 3000]).collect();
-    assert!(is_full(journal.rebase(&large)));
+    assert!(is_full(journal.compact(&large)));
     journal.commit(&group(8)).unwrap();
-    assert!(is_full(journal.rebase(&large)));
+    assert!(is_full(journal.compact(&large)));
     assert_eq!(after_crash(journal.disk.clone(), |_| true).unwrap(), (groups(1..9), None));
     journal.disk.set_capacity(None);
-    journal.rebase(&large).unwrap();
+    journal.compact(&large).unwrap();
     assert_eq!(after_crash(journal.into_disk(), |_| false).unwrap(), (large, None));
 }
 

@@ -98,7 +98,7 @@ fn r15_only_one_frame_can_be_torn() {
 #[test]
 fn r15_no_sector_of_a_frame_is_zeros_on_disk_whatever_is_in_the_records() {
     let journal = committed(0);
-    let frame = frame::encode(&journal.marks, &journal.chain, &[vec![0; 5000]]).unwrap().0;
+    let frame = frame::encode(&journal.key, &journal.chain, &[vec![0; 5000]]).unwrap().0;
     assert_eq!(frame.len() % SECTOR, 0);
     assert!(frame.chunks(SECTOR).all(|sector| sector.iter().any(|byte| *byte != 0)));
 }
@@ -118,9 +118,9 @@ fn r15_a_torn_frame_that_carries_a_forged_frame_is_still_a_torn_tail() {
             Unsynced::Name { .. } => true,
         })
     };
-    let own = Marks::new(committed(1).segment.marker);
-    let forge = |marks: &Marks| frame::encode(marks, &Chain { counter: 9, digest: Digest::ZERO }, &group(1)).unwrap().0;
-    for forged in [forge(&Marks::new([7; 16])), forge(&own)] {
+    let own = FrameKey::new(committed(1).segment.marker);
+    let forge = |key: &FrameKey| frame::encode(key, &Chain { counter: 9, digest: Digest::ZERO }, &group(1)).unwrap().0;
+    for forged in [forge(&FrameKey::new([7; 16])), forge(&own)] {
         let (records, torn) = torn_around(forged).unwrap();
         assert_eq!((records, torn.unwrap().offset), (group(1), 3 * SECTOR as u64));
     }

@@ -20,7 +20,7 @@ pub struct Node {
     writer: JournalWriter<SharedDisk>,
     execution: Execution<Chunks, SharedDisk>,
     snapshots: Snapshots<SharedDisk>,
-    orders: VecDeque<Order>,
+    commands: VecDeque<ExecutorCommand>,
     now: Duration,
     recovered: Digest,
     saved: bool,
@@ -55,7 +55,7 @@ impl Node {
             writer: JournalWriter::new(recovered.journal),
             execution: Execution::new(recovered.executor, others, recovered.fetched, 32 << 20),
             snapshots: recovered.snapshots,
-            orders: VecDeque::new(),
+            commands: VecDeque::new(),
             now: now.monotonic,
             recovered: state,
             saved: false,
@@ -68,16 +68,16 @@ impl Node {
         };
         // Replay: nobody else is asked yet.
         node.settle(None)?;
-        node.hear_witnesses(source);
+        node.receive_recovery_responses(source);
         node.settle(None)?;
         Ok(node)
     }
 
     /// The others hold nothing that it has forgotten (R16).
-    fn hear_witnesses(&mut self, source: &Source) {
+    fn receive_recovery_responses(&mut self, source: &Source) {
         let asked = self.replica.status().asks.unwrap();
         for from in 0..3 {
-            self.hear(source, from, Message::Witness(Box::new(Witness { asked, votes: Votes::default() })));
+            self.receive(source, from, Message::Witness(Box::new(Witness { asked, votes: Votes::default() })));
         }
     }
 
@@ -98,7 +98,7 @@ impl Node {
     /// Executes what comes before it is away.
     pub fn execute_before(&mut self, source: &Source) -> Result<(), Died> {
         for number in 1..=BEFORE.0 {
-            self.hear(source, 0, source.committed(SequenceNumber(number)));
+            self.receive(source, 0, source.committed(SequenceNumber(number)));
             self.settle(None)?;
         }
         Ok(())
@@ -109,7 +109,7 @@ impl Node {
         if self.executed() == TARGET {
             return self.settle(Some(source));
         }
-        self.hear(source, 0, Message::Stable((*source.stable).clone()));
+        self.receive(source, 0, Message::Stable((*source.stable).clone()));
         for from in [0, 1] {
             let status = Status {
                 view: View(0),
@@ -122,7 +122,7 @@ impl Node {
                 asks: None,
                 votes: true,
             };
-            self.hear(source, from, Message::Status(status));
+            self.receive(source, from, Message::Status(status));
         }
         for _ in 0..1000 {
             self.settle(Some(source))?;
@@ -132,13 +132,13 @@ impl Node {
             self.now = self.replica.poll_timeout().into_iter().chain(self.execution.poll_timeout()).min().unwrap().max(self.now);
             self.replica.handle_timeout(self.time());
             let effects = self.execution.handle_timeout(self.now).map_err(|_| Died)?;
-            if let (true, Some(disk)) = (self.execution.waits_for_room(), &self.full_disk) {
+            if let (true, Some(disk)) = (self.execution.waits_for_space(), &self.full_disk) {
                 self.waits += 1;
                 if self.waits == 5 {
-                    disk.leave_room(None);
+                    disk.set_free_space(None);
                 }
             }
-            self.carry_out(effects, Some(source))?;
+            self.apply_effects(effects, Some(source))?;
         }
         panic!("the state is not fetched");
     }
@@ -150,19 +150,19 @@ impl Node {
     }
 
     /// How many answers there are for a client that asks so often at once for one that it had.
-    pub fn answers_again(&mut self, client: ClientId, times: usize) -> usize {
-        let answered = |order| match self.execution.handle(self.now, order).unwrap().as_slice() {
+    pub fn resent_replies(&mut self, client: ClientId, times: usize) -> usize {
+        let answered = |command| match self.execution.handle(self.now, command).unwrap().as_slice() {
             [ExecutionEffect::Reply(replies)] => replies.len(),
             other => panic!("{other:?}"),
         };
-        (0..times).map(|_| Order::Answer { client, timestamp: Timestamp(1), view: View(0) }).map(answered).sum()
+        (0..times).map(|_| ExecutorCommand::Answer { client, timestamp: Timestamp(1), view: View(0) }).map(answered).sum()
     }
 
     fn time(&self) -> Now {
         Now { monotonic: self.now, wall: 1 }
     }
 
-    fn hear(&mut self, source: &Source, from: u32, message: Message) {
+    fn receive(&mut self, source: &Source, from: u32, message: Message) {
         let verified = source.authenticator.verify_message(ReplicaId(from), message).unwrap();
         // After a restart it may know this already.
         let _ = self.replica.handle_message(self.time(), ReplicaId(from), verified);
@@ -171,11 +171,11 @@ impl Node {
     fn settle(&mut self, mut source: Option<&mut Source>) -> Result<(), Died> {
         loop {
             let effects = self.replica.poll_effects();
-            if effects.is_empty() && self.orders.is_empty() {
+            if effects.is_empty() && self.commands.is_empty() {
                 return Ok(());
             }
-            let (at_once, rest) = effects.split();
-            self.orders.extend(at_once.iter().filter_map(|action| order_of(action, View(0))));
+            let (immediate, rest) = effects.split();
+            self.commands.extend(immediate.iter().filter_map(|action| executor_command(action, View(0))));
             if !rest.is_empty() {
                 self.writer.push(rest);
                 while let Some(group) = self.writer.next_group() {
@@ -183,31 +183,31 @@ impl Node {
                     self.replica.handle_durable(self.time(), position);
                 }
             }
-            if let Some(order) = self.orders.pop_front() {
-                let effects = self.execution.handle(self.now, order).map_err(|_| Died)?;
-                self.carry_out(effects, source.as_deref_mut())?;
+            if let Some(command) = self.commands.pop_front() {
+                let effects = self.execution.handle(self.now, command).map_err(|_| Died)?;
+                self.apply_effects(effects, source.as_deref_mut())?;
             }
         }
     }
 
-    fn carry_out(&mut self, effects: Vec<ExecutionEffect>, mut source: Option<&mut Source>) -> Result<(), Died> {
+    fn apply_effects(&mut self, effects: Vec<ExecutionEffect>, mut source: Option<&mut Source>) -> Result<(), Died> {
         let time = self.time();
         for effect in effects {
             match effect {
-                ExecutionEffect::Tell(told) => told.tell(&mut self.replica, time),
+                ExecutionEffect::Tell(event) => event.tell(&mut self.replica, time),
                 ExecutionEffect::Send(from, Message::FetchState(question)) => {
                     let Some(source) = source.as_deref_mut() else { continue };
                     let reply = source.executor.serve(&question);
                     if let StateReply::Chunks { pieces, .. } = &reply {
                         self.chunks_fetched += pieces.len();
                     }
-                    if self.dies_after_chunks.is_some_and(|most| self.chunks_fetched > most) {
+                    if self.dies_after_chunks.is_some_and(|limit| self.chunks_fetched > limit) {
                         self.chunks_fetched -= if let StateReply::Chunks { pieces, .. } = &reply { pieces.len() } else { 0 };
                         return Err(Died);
                     }
-                    let order = Order::State { from, reply: Box::new(reply) };
-                    let effects = self.execution.handle(self.now, order).map_err(|_| Died)?;
-                    self.carry_out(effects, Some(source))?;
+                    let command = ExecutorCommand::State { from, reply: Box::new(reply) };
+                    let effects = self.execution.handle(self.now, command).map_err(|_| Died)?;
+                    self.apply_effects(effects, Some(source))?;
                 }
                 ExecutionEffect::Save { state, certificate, installed } => {
                     if self.dies_before_saving {
@@ -220,7 +220,7 @@ impl Node {
                     self.settle(source.as_deref_mut())?;
                     save_snapshot(&mut self.snapshots, &state, &certificate).map_err(|_| Died)?;
                     FromExecutor::Snapshot(certificate.sequence).tell(&mut self.replica, time);
-                    self.orders.push_back(Order::Saved(certificate.sequence));
+                    self.commands.push_back(ExecutorCommand::Saved(certificate.sequence));
                     self.saved = true;
                     self.settle(source.as_deref_mut())?;
                 }

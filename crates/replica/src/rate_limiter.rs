@@ -2,12 +2,12 @@ use std::time::Duration;
 
 /// Spreads what is served over time: so many bytes a second, whoever asks.
 #[derive(Debug)]
-pub struct Pace {
+pub struct RateLimiter {
     bytes_per_second: u64,
     free_at: Duration,
 }
 
-impl Pace {
+impl RateLimiter {
     /// Free from the start.
     pub const fn new(bytes_per_second: u64) -> Self {
         Self { bytes_per_second, free_at: Duration::ZERO }
@@ -31,13 +31,13 @@ mod tests {
 
     #[test]
     fn r14_what_is_spent_must_be_earned_and_idle_time_earns_nothing() {
-        let mut pace = Pace::new(1000);
+        let mut rate_limiter = RateLimiter::new(1000);
         let at = Duration::from_secs;
-        pace.spend(at(5), 2000);
-        assert_eq!(pace.free_at(), at(7));
-        pace.spend(at(6), 1000);
-        assert_eq!(pace.free_at(), at(8));
-        pace.spend(at(60), 500);
-        assert_eq!(pace.free_at(), Duration::from_millis(60_500));
+        rate_limiter.spend(at(5), 2000);
+        assert_eq!(rate_limiter.free_at(), at(7));
+        rate_limiter.spend(at(6), 1000);
+        assert_eq!(rate_limiter.free_at(), at(8));
+        rate_limiter.spend(at(60), 500);
+        assert_eq!(rate_limiter.free_at(), Duration::from_millis(60_500));
     }
 }

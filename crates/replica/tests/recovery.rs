@@ -75,7 +75,7 @@ fn executed(salt: u8) -> (Execution<Salted, MemoryDisk>, Digest, Vec<ExecutionEf
     let mut execution = execution(salt);
     let (mut digest, mut last) = (Digest::ZERO, Vec::new());
     for sequence in (1..=4).map(SequenceNumber) {
-        last = execution.handle(Duration::ZERO, Order::Execute(Ordered { view: View(0), sequence, body: None })).unwrap();
+        last = execution.handle(Duration::ZERO, ExecutorCommand::Execute(Ordered { view: View(0), sequence, body: None })).unwrap();
         for effect in &last {
             if let ExecutionEffect::Tell(FromExecutor::Executed { checkpoint: Some(state), .. }) = effect {
                 digest = *state;
@@ -85,9 +85,9 @@ fn executed(salt: u8) -> (Execution<Salted, MemoryDisk>, Digest, Vec<ExecutionEf
     (execution, digest, last)
 }
 
-fn is_told(effects: &[ExecutionEffect]) -> bool {
-    let told = |effect: &ExecutionEffect| matches!(effect, ExecutionEffect::Tell(FromExecutor::Diverged(SequenceNumber(4))));
-    effects.iter().any(told)
+fn reports_divergence(effects: &[ExecutionEffect]) -> bool {
+    let event = |effect: &ExecutionEffect| matches!(effect, ExecutionEffect::Tell(FromExecutor::Diverged(SequenceNumber(4))));
+    effects.iter().any(event)
 }
 
 fn diverged(effects: Vec<ExecutionEffect>) -> Option<ExecutionEffect> {
@@ -99,8 +99,8 @@ fn r09_a_state_that_differs_from_the_certified_one_is_kept_once() {
     let (_, others, _) = executed(7);
     let (mut execution, own, _) = executed(8);
     assert_ne!(own, others);
-    let effects = execution.handle(Duration::ZERO, Order::Stable(certified(SequenceNumber(4), others))).unwrap();
-    assert!(is_told(&effects), "the core halts, wherever h is");
+    let effects = execution.handle(Duration::ZERO, ExecutorCommand::Stable(certified(SequenceNumber(4), others))).unwrap();
+    assert!(reports_divergence(&effects), "the core halts, wherever h is");
     let Some(ExecutionEffect::Diverged { state, certificate }) = diverged(effects) else { panic!("it differs") };
     assert_eq!((state.state.digest(), certificate.digest), (own, others));
 
@@ -119,19 +119,19 @@ fn r09_a_state_that_differs_from_the_certified_one_is_kept_once() {
 fn r09_a_state_that_differs_is_seen_also_when_its_certificate_came_first() {
     let (_, others, _) = executed(7);
     let mut execution = execution(8);
-    execution.handle(Duration::ZERO, Order::Stable(certified(SequenceNumber(4), others))).unwrap();
-    let execute = |sequence| Order::Execute(Ordered { view: View(0), sequence, body: None });
+    execution.handle(Duration::ZERO, ExecutorCommand::Stable(certified(SequenceNumber(4), others))).unwrap();
+    let execute = |sequence| ExecutorCommand::Execute(Ordered { view: View(0), sequence, body: None });
     let effects: Vec<_> =
         (1..=4).flat_map(|sequence| execution.handle(Duration::ZERO, execute(SequenceNumber(sequence))).unwrap()).collect();
-    assert!(is_told(&effects) && diverged(effects).is_some());
+    assert!(reports_divergence(&effects) && diverged(effects).is_some());
 }
 
 #[test]
 fn r09_a_state_can_be_saved_also_when_its_certificate_came_first() {
     let (_, own, _) = executed(7);
     let mut execution = execution(7);
-    execution.handle(Duration::ZERO, Order::Stable(certified(SequenceNumber(4), own))).unwrap();
-    let execute = |sequence| Order::Execute(Ordered { view: View(0), sequence, body: None });
+    execution.handle(Duration::ZERO, ExecutorCommand::Stable(certified(SequenceNumber(4), own))).unwrap();
+    let execute = |sequence| ExecutorCommand::Execute(Ordered { view: View(0), sequence, body: None });
     let effects = (1..=4).flat_map(|sequence| execution.handle(Duration::ZERO, execute(SequenceNumber(sequence))).unwrap());
     let saved = |effect| matches!(effect, ExecutionEffect::Save { certificate, installed: false, .. } if certificate.digest == own);
     assert_eq!(effects.filter_map(|effect| saved(effect).then_some(())).count(), 1);
@@ -141,7 +141,7 @@ fn r09_a_state_can_be_saved_also_when_its_certificate_came_first() {
 fn r09_the_certified_state_is_no_divergence() {
     let (mut execution, own, effects) = executed(7);
     assert!(diverged(effects).is_none());
-    let effects = execution.handle(Duration::ZERO, Order::Stable(certified(SequenceNumber(4), own))).unwrap();
+    let effects = execution.handle(Duration::ZERO, ExecutorCommand::Stable(certified(SequenceNumber(4), own))).unwrap();
     assert!(diverged(effects).is_none());
 }
 
@@ -170,18 +170,21 @@ fn try_start(disk: &MemoryDisk) -> Result<Replica, RecoveryError> {
 
 #[test]
 fn r15_a_record_that_does_not_decode_or_verify_is_named_by_file_and_offset() {
-    let place = |disk: &MemoryDisk, number: usize| {
+    let location = |disk: &MemoryDisk, number: usize| {
         let mut places = Vec::new();
-        Journal::read(disk.clone(), |place, _| places.push(format!("{}, offset {}: ", place.file, place.offset))).unwrap();
+        Journal::read(disk.clone(), |location, _| places.push(format!("{}, offset {}: ", location.file, location.offset))).unwrap();
         places.remove(number)
     };
-    let mut alien = Journal::create(MemoryDisk::default(), &identity(), &[1; 32], SEGMENT).unwrap();
-    alien.commit(&[codec::encode(&Record::Opened(View(1)))]).unwrap();
-    alien.commit(&[codec::encode(&Record::Learner), vec![0xff; 7], codec::encode(&Record::Learner)]).unwrap();
-    let alien = alien.into_disk();
-    let error = try_start(&alien).err().unwrap();
-    assert!(matches!(error, RecoveryError::Undecodable { .. }) && error.to_string().starts_with(&place(&alien, 2)), "{error}");
-    assert_eq!(try_start(&alien).err().unwrap().to_string(), error.to_string(), "nothing was changed");
+    let mut undecodable = Journal::create(MemoryDisk::default(), &identity(), &[1; 32], SEGMENT).unwrap();
+    undecodable.commit(&[codec::encode(&Record::Opened(View(1)))]).unwrap();
+    undecodable.commit(&[codec::encode(&Record::Learner), vec![0xff; 7], codec::encode(&Record::Learner)]).unwrap();
+    let undecodable = undecodable.into_disk();
+    let error = try_start(&undecodable).err().unwrap();
+    assert!(
+        matches!(error, RecoveryError::Undecodable { .. }) && error.to_string().starts_with(&location(&undecodable, 2)),
+        "{error}"
+    );
+    assert_eq!(try_start(&undecodable).err().unwrap().to_string(), error.to_string(), "nothing was changed");
 
     let domain = Authenticator::new(genesis()).domain().to_owned();
     let forged = Signer::new(ReplicaId(0), domain, key(1)).sign(Checkpoint {
@@ -191,7 +194,7 @@ fn r15_a_record_that_does_not_decode_or_verify_is_named_by_file_and_offset() {
     });
     let forged = journal(&[Record::Opened(View(1)), Record::Checkpoint(forged.into_inner())]);
     let error = try_start(&forged).err().unwrap();
-    assert!(matches!(error, RecoveryError::Unverified { .. }) && error.to_string().starts_with(&place(&forged, 1)), "{error}");
+    assert!(matches!(error, RecoveryError::Unverified { .. }) && error.to_string().starts_with(&location(&forged, 1)), "{error}");
 }
 
 #[test]

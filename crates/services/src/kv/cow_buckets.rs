@@ -3,16 +3,16 @@ use std::sync::Arc;
 
 /// How many buckets share a shelf. A copy of all counts one up for each shelf, a change after it for each bucket beside
 /// the changed one: with some thousand buckets, and some dozens changed between checkpoints, this many make both cheap.
-const SHELF: usize = 16;
+const GROUP_SIZE: usize = 16;
 
 /// A store's buckets, by number. A copy shares them until they change.
 #[derive(Clone, Debug)]
-pub(super) struct Shelves {
+pub(super) struct CowBuckets {
     count: u32,
-    shelves: Vec<Arc<[Arc<Bucket>]>>,
+    groups: Vec<Arc<[Arc<Bucket>]>>,
 }
 
-impl Shelves {
+impl CowBuckets {
     /// So many empty buckets.
     pub(super) fn empty(count: u32) -> Self {
         let empty = Arc::new(Bucket::default());
@@ -22,7 +22,7 @@ impl Shelves {
     /// These buckets.
     pub(super) fn of(buckets: &[Arc<Bucket>]) -> Self {
         let count = u32::try_from(buckets.len()).unwrap_or(u32::MAX);
-        Self { count, shelves: buckets.chunks(SHELF).map(Arc::from).collect() }
+        Self { count, groups: buckets.chunks(GROUP_SIZE).map(Arc::from).collect() }
     }
 
     /// How many buckets there are.
@@ -32,35 +32,35 @@ impl Shelves {
 
     /// The bucket of this number.
     pub(super) fn get(&self, number: u32) -> Option<&Bucket> {
-        let (shelf, place) = place(number);
-        self.shelves.get(shelf)?.get(place).map(|bucket| &**bucket)
+        let (group, index) = position(number);
+        self.groups.get(group)?.get(index).map(|bucket| &**bucket)
     }
 
     /// The bucket of this number, to change it.
     pub(super) fn get_mut(&mut self, number: u32) -> Option<&mut Bucket> {
-        let (shelf, place) = place(number);
-        Arc::make_mut(self.shelves.get_mut(shelf)?).get_mut(place).map(Arc::make_mut)
+        let (group, index) = position(number);
+        Arc::make_mut(self.groups.get_mut(group)?).get_mut(index).map(Arc::make_mut)
     }
 
     /// All of them, in order.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Bucket> {
-        self.shelves.iter().flat_map(|shelf| shelf.iter()).map(|bucket| &**bucket)
+        self.groups.iter().flat_map(|group| group.iter()).map(|bucket| &**bucket)
     }
 }
 
-const fn place(number: u32) -> (usize, usize) {
-    (number as usize / SHELF, number as usize % SHELF)
+const fn position(number: u32) -> (usize, usize) {
+    (number as usize / GROUP_SIZE, number as usize % GROUP_SIZE)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::kv::Entry;
-    use crate::kv::entries::Stored;
+    use crate::kv::entries::StoredEntry;
     use pbft_message::Blob;
 
-    fn stored(key: u32) -> Stored {
-        Stored::new(&Entry {
+    fn stored(key: u32) -> StoredEntry {
+        StoredEntry::new(&Entry {
             key: key.to_le_bytes()[..].into(),
             value: Blob::default(),
             create_revision: 2,
@@ -73,18 +73,18 @@ mod tests {
     #[test]
     fn a_copy_keeps_what_it_was_and_each_number_is_a_bucket_of_its_own() {
         for count in [1, 15, 16, 17, 100] {
-            let mut shelves = Shelves::empty(count);
-            let copy = shelves.clone();
+            let mut buckets = CowBuckets::empty(count);
+            let copy = buckets.clone();
             for number in 0..count {
-                shelves.get_mut(number).unwrap().put(stored(number));
+                buckets.get_mut(number).unwrap().put(stored(number));
             }
-            assert_eq!((shelves.count(), shelves.iter().count()), (count, count as usize));
-            for (number, bucket) in (0..).zip(shelves.iter()) {
-                assert_eq!(bucket.encode(), shelves.get(number).unwrap().encode());
-                assert!(bucket.entries().map(Stored::encoding).eq([stored(number).encoding()]));
+            assert_eq!((buckets.count(), buckets.iter().count()), (count, count as usize));
+            for (number, bucket) in (0..).zip(buckets.iter()) {
+                assert_eq!(bucket.encode(), buckets.get(number).unwrap().encode());
+                assert!(bucket.entries().map(StoredEntry::encoding).eq([stored(number).encoding()]));
             }
             assert!(copy.iter().all(|bucket| bucket.entries().next().is_none()));
-            assert!(shelves.get(count).is_none() && shelves.get_mut(count).is_none());
+            assert!(buckets.get(count).is_none() && buckets.get_mut(count).is_none());
         }
     }
 }

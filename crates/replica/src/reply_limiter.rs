@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// What an answer costs, and each KiB of its results; and what may be asked for at once: more than a client has in flight.
-const ANSWER: Duration = Duration::from_micros(500);
-const KIB: Duration = Duration::from_micros(10);
+const COST_PER_REPLY: Duration = Duration::from_micros(500);
+const COST_PER_KIB: Duration = Duration::from_micros(10);
 const BURST: Duration = Duration::from_secs(1);
 
 /// Bounds what each client is answered again (R19): a hundred bytes can ask for megabytes, as often as they are sent.
 #[derive(Debug)]
-pub struct Answers(BTreeMap<ClientId, Bucket>);
+pub struct ReplyLimiter(BTreeMap<ClientId, Bucket>);
 
-impl Answers {
+impl ReplyLimiter {
     pub const fn new() -> Self {
         Self(BTreeMap::new())
     }
@@ -28,13 +28,13 @@ impl Answers {
     }
 
     /// Forgets who has not asked lately.
-    pub fn forget_old(&mut self, now: Duration) {
+    pub fn prune(&mut self, now: Duration) {
         self.0.retain(|_, bucket| !bucket.is_full(now));
     }
 }
 
 fn cost(reply: &Reply) -> Duration {
-    let Outcome::Executed(results) = &reply.outcome else { return ANSWER };
+    let Outcome::Executed(results) = &reply.outcome else { return COST_PER_REPLY };
     let bytes: usize = results.each().map(<[u8]>::len).sum();
-    ANSWER.saturating_add(KIB.saturating_mul(u32::try_from(bytes >> 10).unwrap_or(u32::MAX)))
+    COST_PER_REPLY.saturating_add(COST_PER_KIB.saturating_mul(u32::try_from(bytes >> 10).unwrap_or(u32::MAX)))
 }

@@ -12,7 +12,7 @@ use disk::SharedDisk;
 use node::{Died, Node};
 use pbft_message::{ReplicaId, SequenceNumber, codec};
 use pbft_protocol::agreement::Record;
-use pbft_replica::{BackupError, Execution, Order, RestoredInto, restore_snapshot, save_snapshot};
+use pbft_replica::{BackupError, Execution, ExecutorCommand, RestoredInto, restore_snapshot, save_snapshot};
 use pbft_storage::{Disk, FetchedChunks, Journal, SnapshotReader, Snapshots};
 use source::{BEFORE, Source, TARGET, newcomer};
 use std::time::Duration;
@@ -29,7 +29,7 @@ enum Crash {
 impl Crash {
     const ALL: [Self; 3] = [Self::Nothing, Self::All, Self::Parts];
 
-    fn strike(self, disk: &SharedDisk) {
+    fn apply(self, disk: &SharedDisk) {
         let mut number = 0;
         disk.crash(|_| {
             number += 1;
@@ -43,7 +43,7 @@ impl Crash {
 }
 
 /// A disk on which a replica has executed a little, and then was away.
-fn away(source: &Source) -> SharedDisk {
+fn lagging_disk(source: &Source) -> SharedDisk {
     let disk = source::new_disk();
     let mut node = Node::start(source, &disk);
     node.execute_before(source).unwrap();
@@ -54,17 +54,17 @@ fn away(source: &Source) -> SharedDisk {
 #[test]
 fn r19_a_client_that_asks_again_and_again_for_an_old_answer_is_answered_some_of_the_time() {
     let source = &Source::new();
-    let mut node = Node::start(source, &away(source));
+    let mut node = Node::start(source, &lagging_disk(source));
     let [client, other] = [source::genesis().clients[0].signing_key, newcomer()];
-    assert_eq!(node.answers_again(client, 1000), 1000, "what was in flight when a connection broke");
-    assert!(node.answers_again(client, 10_000) < 5000);
-    assert_eq!(node.answers_again(other, 1), 0, "of a stranger there is nothing");
+    assert_eq!(node.resent_replies(client, 1000), 1000, "what was in flight when a connection broke");
+    assert!(node.resent_replies(client, 10_000) < 5000);
+    assert_eq!(node.resent_replies(other, 1), 0, "of a stranger there is nothing");
 }
 
 #[test]
 fn r14_a_crash_at_any_operation_leaves_the_old_state_or_the_new_one_and_the_new_one_is_reached() {
     let source = &mut Source::new();
-    let before = away(source);
+    let before = lagging_disk(source);
     let whole = before.copy();
     let begun = whole.operations();
     Node::start(source, &whole).catch_up(source).unwrap();
@@ -76,7 +76,7 @@ fn r14_a_crash_at_any_operation_leaves_the_old_state_or_the_new_one_and_the_new_
             let disk = before.copy();
             disk.fail_after(operation);
             assert_eq!(Node::try_start(source, &disk).and_then(|mut node| node.catch_up(source)), Err(Died), "{operation}");
-            crash.strike(&disk);
+            crash.apply(&disk);
             let mut again = Node::start(source, &disk);
             match again.executed() {
                 BEFORE => old += 1,
@@ -95,12 +95,12 @@ fn r14_a_crash_at_any_operation_leaves_the_old_state_or_the_new_one_and_the_new_
 #[test]
 fn r14_a_replica_that_dies_before_its_snapshot_is_saved_fetches_no_chunk_again() {
     let source = &mut Source::new();
-    let disk = away(source);
+    let disk = lagging_disk(source);
     let mut node = Node::start(source, &disk);
     node.dies_before_saving = true;
     assert_eq!(node.catch_up(source), Err(Died));
     assert!(node.chunks_fetched > 0);
-    Crash::All.strike(&disk);
+    Crash::All.apply(&disk);
     let mut again = Node::start(source, &disk);
     assert_eq!((again.executed(), disk.transfers().len()), (BEFORE, 1));
     again.catch_up(source).unwrap();
@@ -110,15 +110,15 @@ fn r14_a_replica_that_dies_before_its_snapshot_is_saved_fetches_no_chunk_again()
 #[test]
 fn r14_what_was_fetched_before_a_break_is_not_fetched_again() {
     let source = &mut Source::new();
-    let disk = away(source);
+    let disk = lagging_disk(source);
     let mut node = Node::start(source, &disk);
     node.dies_after_chunks = Some(7);
     assert_eq!(node.catch_up(source), Err(Died));
     let before = node.chunks_fetched;
-    Crash::All.strike(&disk);
+    Crash::All.apply(&disk);
     let mut again = Node::start(source, &disk);
     again.catch_up(source).unwrap();
-    let whole = Node::start(source, &away(source)).chunks_to_fetch(source);
+    let whole = Node::start(source, &lagging_disk(source)).chunks_to_fetch(source);
     assert_eq!(before + again.chunks_fetched, whole);
     assert!(before >= 3 && again.chunks_fetched > 0, "{before} of {whole}");
 }
@@ -126,21 +126,21 @@ fn r14_what_was_fetched_before_a_break_is_not_fetched_again() {
 #[test]
 fn r14_a_transfer_waits_on_a_full_disk_and_goes_on_where_it_was_once_there_is_room() {
     let source = &mut Source::new();
-    let whole = Node::start(source, &away(source)).chunks_to_fetch(source);
-    let mut rooms = 0;
-    for room in [0, 1, 300, 1000, 2000] {
-        let disk = away(source);
+    let whole = Node::start(source, &lagging_disk(source)).chunks_to_fetch(source);
+    let mut full_cases = 0;
+    for free_bytes in [0, 1, 300, 1000, 2000] {
+        let disk = lagging_disk(source);
         let mut node = Node::start(source, &disk);
-        disk.leave_room(Some(room));
+        disk.set_free_space(Some(free_bytes));
         node.full_disk = Some(disk.clone());
         node.catch_up(source).unwrap();
-        assert_eq!((node.executed(), node.state_digest()), (TARGET, source.digest_at(TARGET)), "{room}");
-        rooms += u32::from(node.waits >= 5);
+        assert_eq!((node.executed(), node.state_digest()), (TARGET, source.digest_at(TARGET)), "{free_bytes}");
+        full_cases += u32::from(node.waits >= 5);
         // What came while there was no room is fetched again, what was kept is not.
-        assert!(node.chunks_fetched >= whole, "{room}");
+        assert!(node.chunks_fetched >= whole, "{free_bytes}");
         assert_eq!(disk.transfers(), Vec::<String>::new());
     }
-    assert!(rooms >= 3, "the disk was full in {rooms} of the cases");
+    assert!(full_cases >= 3, "the disk was full in {full_cases} of the cases");
 }
 
 #[test]
@@ -149,19 +149,19 @@ fn r14_a_durable_snapshot_takes_nothing_of_what_is_fetched_for_a_newer_state() {
     let (disk, newer) = (SharedDisk::default(), SequenceNumber(TARGET.0 + 4));
     let (_, certificate) = source.later(newer);
     let mut execution = Execution::new(source.executor, vec![ReplicaId(0)], FetchedChunks::new(disk.clone()), 1000);
-    execution.handle(Duration::ZERO, Order::Transfer(certificate)).unwrap();
+    execution.handle(Duration::ZERO, ExecutorCommand::Transfer(certificate)).unwrap();
     let fetched = [format!("transfer-{:020}.bin", newer.0)];
     assert_eq!(disk.transfers(), fetched);
-    execution.handle(Duration::ZERO, Order::Saved(TARGET)).unwrap();
+    execution.handle(Duration::ZERO, ExecutorCommand::Saved(TARGET)).unwrap();
     assert_eq!(disk.transfers(), fetched);
-    execution.handle(Duration::ZERO, Order::Saved(newer)).unwrap();
+    execution.handle(Duration::ZERO, ExecutorCommand::Saved(newer)).unwrap();
     assert_eq!(disk.transfers(), Vec::<String>::new());
 }
 
 #[test]
 fn r08_a_fetched_state_brings_its_clients_to_agreement_and_connections_also_after_a_restart() {
     let source = &mut Source::new();
-    let disk = away(source);
+    let disk = lagging_disk(source);
     let mut node = Node::start(source, &disk);
     assert!(!node.clients().contains(&newcomer()));
     node.catch_up(source).unwrap();

@@ -26,7 +26,7 @@ impl SharedDisk {
     }
 
     /// Only so many bytes more fit; any number with `None`.
-    pub fn leave_room(&self, bytes: Option<u64>) {
+    pub fn set_free_space(&self, bytes: Option<u64>) {
         let mut disk = self.0.borrow_mut();
         let used = disk.used();
         disk.set_capacity(bytes.map(|bytes| used + bytes));

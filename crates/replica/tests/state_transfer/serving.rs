@@ -4,7 +4,7 @@ use crate::disk::SharedDisk;
 use crate::source::{Chunks, Source, TARGET};
 use pbft_message::*;
 use pbft_protocol::execution::Ordered;
-use pbft_replica::{Execution, ExecutionEffect, Order};
+use pbft_replica::{Execution, ExecutionEffect, ExecutorCommand};
 use pbft_storage::FetchedChunks;
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ fn serving(source: Source) -> Execution<Chunks, SharedDisk> {
 }
 
 fn ask(execution: &mut Execution<Chunks, SharedDisk>, now: Duration, from: u32, question: FetchState) -> Vec<u32> {
-    answered(&execution.handle(now, Order::Fetch { from: ReplicaId(from), question }).unwrap())
+    answered(&execution.handle(now, ExecutorCommand::Fetch { from: ReplicaId(from), question }).unwrap())
 }
 
 /// Whom answers go to.
@@ -56,7 +56,7 @@ fn r14_a_state_that_is_being_fetched_stays_servable_until_its_fetcher_is_silent(
     let mut execution = serving(source);
     ask(&mut execution, NOW, 0, OUTLINE);
     let gone = |execution: &mut Execution<Chunks, SharedDisk>, now| {
-        let mut effects = execution.handle(now, Order::Fetch { from: ReplicaId(1), question: OUTLINE }).unwrap();
+        let mut effects = execution.handle(now, ExecutorCommand::Fetch { from: ReplicaId(1), question: OUTLINE }).unwrap();
         effects.extend(execution.poll_timeout().into_iter().flat_map(|at| execution.handle_timeout(at).unwrap()));
         let mut replies = effects.into_iter().filter_map(|effect| match effect {
             ExecutionEffect::Send(_, Message::State(reply)) => Some(matches!(reply, StateReply::Gone { .. })),
@@ -68,9 +68,9 @@ fn r14_a_state_that_is_being_fetched_stays_servable_until_its_fetcher_is_silent(
     for (batches, certificate) in newer {
         time += Duration::from_secs(12);
         for batch in batches {
-            execution.handle(time, Order::Execute(Ordered { view: View(0), ..batch })).unwrap();
+            execution.handle(time, ExecutorCommand::Execute(Ordered { view: View(0), ..batch })).unwrap();
         }
-        execution.handle(time, Order::Stable(certificate)).unwrap();
+        execution.handle(time, ExecutorCommand::Stable(certificate)).unwrap();
         if time == NOW + Duration::from_secs(12) {
             ask(&mut execution, time, 0, OUTLINE);
         }
@@ -78,6 +78,6 @@ fn r14_a_state_that_is_being_fetched_stays_servable_until_its_fetcher_is_silent(
     assert_eq!(gone(&mut execution, time), Some(false), "its fetcher asked 24 s ago, and before");
     let late = time + Duration::from_secs(200);
     let (_, certificate) = Source::new().later(SequenceNumber(24));
-    execution.handle(late, Order::Stable(certificate)).unwrap();
+    execution.handle(late, ExecutorCommand::Stable(certificate)).unwrap();
     assert_eq!(gone(&mut execution, late), Some(true));
 }

@@ -1,0 +1,28 @@
+//! Deprecated names of renamed public items.
+
+use crate::{Execution, ExecutorCommand, RecordLocation, executor_command};
+use pbft_message::View;
+use pbft_protocol::agreement::Action;
+use pbft_protocol::service::Service;
+use pbft_storage::Disk;
+
+#[deprecated(note = "renamed to `ExecutorCommand`")]
+pub use crate::ExecutorCommand as Order;
+
+/// Former name of [`RecordLocation`].
+#[deprecated(note = "renamed to `RecordLocation`")]
+pub type RecordPlace = RecordLocation;
+
+/// Former name of [`executor_command`].
+#[deprecated(note = "renamed to `executor_command`")]
+pub fn order_of(action: &Action, view: View) -> Option<ExecutorCommand> {
+    executor_command(action, view)
+}
+
+impl<S: Service, D: Disk> Execution<S, D> {
+    /// Former name of [`waits_for_space`](Self::waits_for_space).
+    #[deprecated(note = "renamed to `waits_for_space`")]
+    pub const fn waits_for_room(&self) -> bool {
+        self.waits_for_space()
+    }
+}
