@@ -1,4 +1,4 @@
-//! The journal: groups of records, each made durable by one fsync in the temporary folder.
+//! Benchmark of journal commits in a temporary directory, with one fsync per group of records.
 
 #![allow(missing_docs, clippy::unwrap_used, clippy::arithmetic_side_effects)]
 
@@ -7,7 +7,7 @@ use pbft_crypto::{Digest, SecretKey};
 use pbft_storage::{FileDisk, Identity, Journal, SEGMENT_SIZE};
 use std::time::{Duration, Instant};
 
-/// When the journal begins anew, in bytes.
+/// The journal is compacted when it exceeds this many bytes.
 const COMPACTION_THRESHOLD: u64 = 64 << 20;
 
 fn journal(criterion: &mut Criterion) {

@@ -1,4 +1,4 @@
-//! The one seam between storage logic and the world: a flat directory of named files.
+//! The [`Disk`] trait, through which this crate does all its I/O.
 
 mod file;
 mod memory;
@@ -8,38 +8,40 @@ pub use memory::{MemoryDisk, Unsynced};
 
 use std::io;
 
-/// A flat directory of named files. What is written is durable after `sync` of the file; what is created, renamed or
-/// removed, after `sync_directory`. After an error nothing is known about either: stop using the directory (R15).
+/// A flat directory of named files.
+///
+/// A write is durable after `sync` of its file. A creation, rename or removal is durable after `sync_directory`. After an error
+/// the state on disk is unknown, and the caller must stop using the directory (R15).
 pub trait Disk {
     /// The names of all files, in ascending order.
     fn list(&mut self) -> Result<Vec<String>, DiskError>;
     /// A file's length in bytes.
     fn size(&mut self, file: &str) -> Result<u64, DiskError>;
-    /// Up to `length` bytes from `offset`: fewer, or none, where the file ends before.
+    /// Reads up to `length` bytes at `offset`. Returns fewer, or none, if the file ends first.
     fn read_at(&mut self, file: &str, offset: u64, length: u64) -> Result<Vec<u8>, DiskError>;
-    /// Creates an empty file. It replaces a file of that name.
+    /// Creates an empty file, replacing any file of that name.
     fn create(&mut self, file: &str) -> Result<(), DiskError>;
-    /// Writes bytes from `offset` on; the file grows where they end beyond it.
+    /// Writes `bytes` at `offset`, extending the file if necessary.
     fn write_at(&mut self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError>;
     /// Makes the file's content durable (fdatasync).
     fn sync(&mut self, file: &str) -> Result<(), DiskError>;
-    /// Makes the names durable.
+    /// Makes all creations, renames and removals durable.
     fn sync_directory(&mut self) -> Result<(), DiskError>;
-    /// Gives a file another name, replacing a file of that name, atomically.
+    /// Renames a file atomically, replacing any file named `to`.
     fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError>;
     /// Removes a file.
     fn remove(&mut self, file: &str) -> Result<(), DiskError>;
 }
 
-/// An operation of the disk failed.
+/// A failed disk operation.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {operation} {file}: {source}")]
 pub struct DiskError {
-    /// What was tried: "read", "write", ...
+    /// The operation that failed, such as "read" or "write".
     pub operation: &'static str,
     /// The file's name, or "the directory".
     pub file: String,
-    /// What the system said.
+    /// The operating system's error.
     pub source: io::Error,
 }
 
@@ -48,13 +50,13 @@ impl DiskError {
         Self { operation, file: file.to_owned(), source }
     }
 
-    /// There is no room: for the disk, or for this user.
+    /// Whether the disk is full or the user's quota is exceeded.
     pub fn is_full(&self) -> bool {
         matches!(self.source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
     }
 }
 
-/// The name under which the directory itself stands in errors.
+/// The file name in errors that concern the directory itself.
 const DIRECTORY: &str = "the directory";
 
 impl<D: Disk> Disk for &mut D {

@@ -1,10 +1,9 @@
-//! Places where a process that was built with `--cfg pbft_fail_points` kills itself, or has its disk fail, so that tests see
-//! what a restart makes of it (R15). Any other build holds none of this.
+//! Fail points for crash recovery tests (R15). They exist only in builds with `--cfg pbft_fail_points`.
 //!
-//! `PBFT_FAIL_POINT` is "OPERATION SUBJECT VISIT" or "OPERATION SUBJECT VISIT error": the beginning of the subject, and the
-//! number of the visit, counted from 1.
+//! `PBFT_FAIL_POINT="OPERATION SUBJECT VISIT"` aborts the process after an operation. With a trailing `error`, the operation
+//! fails with an I/O error instead. `SUBJECT` is matched as a prefix, and `VISIT` selects the nth match, counting from 1.
 
-/// The process ends here, as if killed, if it is due after this operation.
+/// Aborts the process if `PBFT_FAIL_POINT` selects this operation. Call it after the operation.
 #[cfg(pbft_fail_points)]
 pub fn fail_point(operation: &str, subject: &str) {
     if trigger::fires(operation, subject, false) {
@@ -12,18 +11,18 @@ pub fn fail_point(operation: &str, subject: &str) {
     }
 }
 
-/// An error, as of a broken disk, if this operation is to fail: then it is not to be done.
+/// Returns an I/O error if `PBFT_FAIL_POINT` selects this operation. The caller must then skip the operation.
 #[cfg(pbft_fail_points)]
 pub fn injected_error(operation: &str, subject: &str) -> std::io::Result<()> {
     const EIO: i32 = 5;
     if trigger::fires(operation, subject, true) { Err(std::io::Error::from_raw_os_error(EIO)) } else { Ok(()) }
 }
 
-/// Nothing, in a build without `--cfg pbft_fail_points`.
+/// Does nothing in a build without `--cfg pbft_fail_points`.
 #[cfg(not(pbft_fail_points))]
 pub const fn fail_point(_operation: &str, _subject: &str) {}
 
-/// Nothing, in a build without `--cfg pbft_fail_points`.
+/// Always succeeds in a build without `--cfg pbft_fail_points`.
 #[cfg(not(pbft_fail_points))]
 pub const fn injected_error(_operation: &str, _subject: &str) -> std::io::Result<()> {
     Ok(())

@@ -1,4 +1,4 @@
-//! Chunks of a state that is being fetched, kept so that a restart need not fetch them again (R14).
+//! On-disk store for the chunks of a state transfer, so that the transfer can resume after a restart (R14).
 
 #[cfg(test)]
 mod tests;
@@ -10,32 +10,32 @@ use std::collections::BTreeMap;
 
 const PREFIX: &str = "transfer-";
 const SUFFIX: &str = ".bin";
-/// Before each chunk: its digest, its length as u64, the crc32c of both.
+/// Size of the header before each chunk: its digest, its length as a u64, and the crc32c of both.
 const ENTRY_HEADER: u64 = 44;
-/// Between two syncs.
+/// The file is synced after this many bytes.
 const MAX_UNSYNCED_BYTES: u64 = 16 << 20;
 
-/// The chunks of one transfer, in a file `transfer-<sequence, 20 digits>.bin`.
+/// The chunks of one state transfer, appended to the file `transfer-<sequence, 20 digits>.bin`.
 ///
-/// Chunks are opaque here, each under the digest that its owner checks when it comes back: what was torn or has rotted is
-/// found then, and fetched again. The file is to be forgotten once a snapshot of the state is durable.
+/// Chunks are stored by digest and are not verified here. The caller checks each chunk when reading it back, and fetches a torn
+/// or corrupt one again. Call [`forget`](Self::forget) once a snapshot of the state is durable.
 #[derive(Clone, Debug)]
 pub struct FetchedChunks<D> {
     disk: D,
     file: String,
-    /// Where each chunk begins, and its length.
+    /// Offset and length of each chunk.
     index: BTreeMap<Digest, (u64, u64)>,
     end: u64,
     unsynced: u64,
 }
 
 impl<D: Disk> FetchedChunks<D> {
-    /// Nothing is read or written before [`open`](Self::open).
+    /// Creates the store without touching the disk. Call [`open`](Self::open) before storing chunks.
     pub const fn new(disk: D) -> Self {
         Self { disk, file: String::new(), index: BTreeMap::new(), end: 0, unsynced: 0 }
     }
 
-    /// Begins to keep chunks of the state at this number, with what an earlier transfer has left.
+    /// Opens the file for the state at `sequence`, reusing the chunks left by an earlier transfer.
     pub fn open(&mut self, sequence: u64) -> Result<(), DiskError> {
         self.file = file_name(sequence);
         (self.index, self.end, self.unsynced) = (BTreeMap::new(), 0, 0);
@@ -52,7 +52,7 @@ impl<D: Disk> FetchedChunks<D> {
         self.build_index()
     }
 
-    /// The first entry that is damaged, or ends beyond the file, ends what counts.
+    /// Indexes the entries up to the first one that has a corrupt header or is truncated.
     fn build_index(&mut self) -> Result<(), DiskError> {
         let size = self.disk.size(&self.file)?;
         loop {
@@ -68,13 +68,13 @@ impl<D: Disk> FetchedChunks<D> {
         }
     }
 
-    /// The digests of the chunks that are kept.
+    /// The digests of the stored chunks.
     pub fn digests(&self) -> impl Iterator<Item = &Digest> {
         self.index.keys()
     }
 
-    /// Keeps a chunk; one of the same digest is replaced. After an error [`open`](Self::open) it again, if the disk was full:
-    /// what was kept before is there.
+    /// Stores a chunk, replacing any with the same digest. After a full-disk error, call [`open`](Self::open) again; the chunks
+    /// stored earlier are kept.
     pub fn put(&mut self, digest: Digest, chunk: &[u8]) -> Result<(), DiskError> {
         let length = chunk.len() as u64;
         let mut entry = [digest.as_bytes().as_slice(), &length.to_le_bytes()].concat();
@@ -91,14 +91,14 @@ impl<D: Disk> FetchedChunks<D> {
         Ok(())
     }
 
-    /// A chunk as it is on the disk, whole or not.
+    /// Reads a chunk without verifying it.
     pub fn get(&mut self, digest: &Digest) -> Result<Option<Vec<u8>>, DiskError> {
         let Some((start, length)) = self.index.get(digest).copied() else { return Ok(None) };
         self.disk.read_at(&self.file, start, length).map(Some)
     }
 
-    /// Removes what was fetched for the state at this number or below: a snapshot has it. Where a full disk has no room even
-    /// for that, it is left to the next time: nothing rests on it.
+    /// Removes the files of transfers up to `sequence`, which a snapshot now covers. If the removal fails because the disk is
+    /// full, it is left to the next call; correctness does not depend on it.
     pub fn forget(&mut self, sequence: u64) -> Result<(), DiskError> {
         let files = self.disk.list()?.into_iter().filter(|file| sequence_of(file).is_some_and(|target| target <= sequence));
         for file in files {

@@ -1,6 +1,14 @@
+//! Field parsing and checksums shared by the file formats.
+
 use pbft_crypto::Digest;
 
-/// Takes little-endian fields off the front of bytes that may be damaged; `None` where the bytes end too early.
+/// An error decoding the header of a segment or snapshot.
+pub(crate) enum HeaderError {
+    Damaged,
+    Format(u32),
+}
+
+/// A cursor that reads little-endian fields from untrusted bytes. Each method returns `None` if too few bytes remain.
 pub(crate) struct FieldReader<'a>(pub &'a [u8]);
 
 impl<'a> FieldReader<'a> {
@@ -29,13 +37,13 @@ impl<'a> FieldReader<'a> {
     }
 }
 
-/// Appends the crc32c of all that `out` holds.
+/// Appends the crc32c of the contents of `out`.
 pub(crate) fn append_checksum(out: &mut Vec<u8>) {
     let checksum = crc32c::crc32c(out);
     out.extend_from_slice(&checksum.to_le_bytes());
 }
 
-/// The bytes without the crc32c that ends them, if it is right.
+/// Verifies the trailing crc32c and returns the bytes before it, or `None` on a mismatch.
 pub(crate) fn strip_checksum(bytes: &[u8]) -> Option<&[u8]> {
     let (content, checksum) = bytes.split_last_chunk::<4>()?;
     (crc32c::crc32c(content) == u32::from_le_bytes(*checksum)).then_some(content)

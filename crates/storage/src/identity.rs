@@ -1,8 +1,10 @@
+//! The owner recorded in every journal segment and snapshot.
+
 use crate::fields::FieldReader;
 use pbft_crypto::{Digest, PublicKey};
 use std::fmt;
 
-/// Whose promises a file holds. A journal or snapshot of another cluster or replica is never read (R16).
+/// The cluster and replica that a file belongs to. A replica refuses to start from files with another identity (R16).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The cluster id: the digest of the genesis.
@@ -12,7 +14,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Cluster id and key, 32 bytes each.
+    /// Appends the cluster id and the key, 32 bytes each.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(self.cluster.as_bytes());
         out.extend_from_slice(self.owner.as_bytes());

@@ -1,4 +1,4 @@
-//! The journal: what a replica promised, in the order it did, durable before anybody hears of it (R15).
+//! The write-ahead journal. A replica's votes are made durable here, in order, before they are sent (R15).
 
 mod compaction;
 mod error;
@@ -19,91 +19,96 @@ use recovery::{Recovered, Scan};
 use segment::Header;
 use std::ops::Range;
 
-/// The ordinary length of a segment in bytes: 16 MiB.
+/// The default length of a segment in bytes: 16 MiB.
 pub const SEGMENT_SIZE: u64 = 16 << 20;
 
-/// Zeros are written in pieces of this many bytes.
+/// Preallocation writes and syncs this many zeros at a time.
 const ZERO_FILL_BYTES: usize = 1 << 20;
 
-/// Groups of opaque records, each group one frame made durable by one sync, in segments `journal-00000001.log` and so on.
+/// An append-only log of opaque records, stored in the segment files `journal-00000001.log` and so on.
 ///
-/// `create` once, together with the replica's key; `open` at every start, which passes on the live records. Then `commit` each
-/// group, and say what rests on it only after it returns. Now and then, when `bytes` has grown, `begin_base` writes the records
-/// that are still needed, and `adopt_base` gives up what is older. After an error of the disk the process must end, but for `Full`.
+/// Call [`create`](Self::create) once, when the replica's key is generated, and [`open`](Self::open) at every start.
+/// [`commit`](Self::commit) writes a group of records as one frame with one sync; send messages that depend on the records only
+/// after it returns. When [`bytes`](Self::bytes) has grown, [`begin_compaction`](Self::begin_compaction) and
+/// [`finish_compaction`](Self::finish_compaction) discard old records. After any disk error except [`JournalError::Full`], the
+/// process must exit.
 ///
-/// A sector is assumed to be written whole or not at all, as disks promise. Then a frame that a crash has torn is told from one
-/// that was acknowledged and damaged later, wherever the damage is, with one exception: where sectors of the very last frame
-/// rotted to zeros, it looks torn, and where all from some frame on did, as if it had never been written. So `seal` when nothing
-/// else is to be written: it makes the last frame one without promises.
+/// The disk is assumed to write each sector atomically. Recovery can then distinguish a frame torn by a crash from an
+/// acknowledged frame that was corrupted later, unless the corruption consists of zeros at the end of the journal. A last frame
+/// with zeroed sectors looks torn, and trailing frames that are all zeros look as if they were never written. Call
+/// [`seal`](Self::seal) when idle, so that the last frame holds no records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Journal<D> {
     disk: D,
-    /// The newest segment.
+    /// The header of the newest segment.
     segment: Header,
     file: String,
-    /// The segments before the base that are still to be removed. The base is at its end.
+    /// The numbers of the obsolete segments still to be removed. The range ends at the compaction point.
     obsolete: Range<u64>,
+    /// The offset of the next frame in the newest segment.
     end: u64,
     key: FrameKey,
     chain: Chain,
     bytes_since_compaction: u64,
-    /// The base that was begun last.
+    /// The compaction in progress.
     pending: Option<PendingCompaction>,
-    /// The last frame holds no promise that could be taken for a torn tail.
+    /// The last frame is empty or was written by a compaction, so corruption of records cannot be mistaken for a torn tail.
     sealed: bool,
-    /// The length of the next segment's file, which is all zeros; 0 if there is none.
+    /// The number of zeros written to the next segment's file so far; 0 if there is no such file.
     preallocated: u64,
+    /// A disk operation has failed, and all further writes are refused.
     poisoned: bool,
 }
 
-/// The end of a journal that was torn by a crash, never acknowledged, and cut when it was opened.
+/// A partly written last frame, left by a crash. It was never acknowledged, and opening the journal discards it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TornTail {
-    /// The segment.
+    /// The segment's file name.
     pub file: String,
-    /// Where the cut was made, in bytes from the beginning.
+    /// The offset of the torn frame in the file.
     pub offset: u64,
-    /// How many bytes were cut.
+    /// The number of bytes discarded.
     pub bytes: u64,
 }
 
-/// Where a record stands.
+/// The location of a record in the journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Location<'a> {
-    /// The segment.
+    /// The segment's file name.
     pub file: &'a str,
-    /// Bytes from its beginning.
+    /// The record's byte offset in the file.
     pub offset: u64,
 }
 
-/// What a journal holds.
+/// A summary of a journal's contents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
-    /// Whose promises they are.
+    /// The journal's owner.
     pub identity: Identity,
-    /// The segments that count.
+    /// The number of segments from the compaction point on.
     pub segments: u64,
-    /// Groups that were made durable together.
+    /// The number of frames. A frame is a group of records made durable together.
     pub frames: u64,
-    /// The records in them.
+    /// The number of records.
     pub records: u64,
-    /// The frames' bytes.
+    /// The total size of the frames in bytes.
     pub bytes: u64,
-    /// What `open` would cut.
+    /// The torn tail that [`Journal::open`] would discard.
     pub torn: Option<TornTail>,
 }
 
 impl<D: Disk> Journal<D> {
-    /// Reads anybody's journal, with all live records in order, and changes nothing on the disk. On an error, the records
-    /// that were passed on are those before the damage.
+    /// Reads any replica's journal without modifying it, and calls `on_record` for each live record in order. On an error,
+    /// `on_record` has seen the records before the damage.
     pub fn read(mut disk: D, on_record: impl FnMut(Location<'_>, &[u8])) -> Result<Summary, OpenError> {
         recovery::recover(&mut disk, None, on_record).map(Recovered::summary)
     }
 
-    /// Creates the journal of a new replica, durably. Refuses where one exists.
+    /// Durably creates the journal of a new replica. Fails if a journal exists.
     ///
-    /// `secret` is random, and need not be kept: it yields the bytes that mark this journal's frames, so that none who does not
-    /// know them can send a request that looks like a frame. Segments are `segment_size` bytes, or what a large frame needs.
+    /// `secret` must be random and need not be kept. The marker that identifies this journal's frames is derived from it, so that
+    /// a client cannot craft a request that looks like a frame. Segments are `segment_size` bytes long, or longer if a frame
+    /// needs it.
     pub fn create(mut disk: D, identity: &Identity, secret: &[u8; 32], segment_size: u64) -> Result<Self, CreateError> {
         if let Some(file) = disk.list()?.into_iter().find(|file| segment::number(file).is_some()) {
             return Err(CreateError::Exists { file });
@@ -133,8 +138,8 @@ impl<D: Disk> Journal<D> {
         })
     }
 
-    /// Gives a journal that was created before there was a cluster (`Digest::ZERO`), and holds no record, to the cluster of
-    /// `identity`, durably and for good. Any other is left as it is: `open` tells whether it is the right one.
+    /// Permanently binds an empty journal that was created without a cluster (`Digest::ZERO`) to the cluster of `identity`. Any
+    /// other journal is left unchanged; [`open`](Self::open) checks its identity.
     pub fn bind(mut disk: D, identity: &Identity) -> Result<(), DiskError> {
         let unbound = Identity { cluster: Digest::ZERO, ..*identity };
         let recovered = recovery::recover(&mut disk, Some(&unbound), |_, _| ());
@@ -146,8 +151,10 @@ impl<D: Disk> Journal<D> {
         (oldest..header.number).try_for_each(|number| disk.remove(&segment::name(number)))
     }
 
-    /// Opens the journal and passes on all live records in order. If that fails, the records passed on count for nothing and
-    /// the disk is unchanged. A torn tail is cut and told; leftovers of what was interrupted are removed.
+    /// Opens the journal and calls `on_record` for each live record in order.
+    ///
+    /// A torn tail is discarded and returned, and files left by interrupted operations are removed. If the journal is refused,
+    /// the disk is unchanged and the caller must discard the records that it has seen.
     pub fn open(
         mut disk: D,
         identity: &Identity,
@@ -158,14 +165,14 @@ impl<D: Disk> Journal<D> {
         if let Some(torn) = &torn {
             disk.write_at(&torn.file, torn.offset, &vec![0; torn.bytes as usize])?;
         }
-        // A process that was killed before its sync leaves what can be read but is not durable yet. From here on it counts. After
-        // a failed sync the system may take for clean what the disk does not have: so the last frame is written again.
+        // A process killed before its sync leaves a frame that is readable but not durable, and the replica is about to rely on
+        // it. After a failed sync the kernel may even consider the pages clean, so rewrite the last frame before syncing.
         let file = segment::name(newest.number);
         let last = (scan.last.start as u64, scan.last.len() as u64);
         let frame = disk.read_at(&file, last.0, last.1)?;
         disk.write_at(&file, last.0, &frame)?;
         disk.sync(&file)?;
-        // So is the header that made the oldest segment one that stands alone, before what is older goes.
+        // Do the same for the header that marks the compaction point, before older segments are removed.
         let first = segment::name(oldest);
         let header = disk.read_at(&first, 0, segment::HEADER as u64)?;
         disk.write_at(&first, 0, &header)?;
@@ -194,8 +201,8 @@ impl<D: Disk> Journal<D> {
         Ok((journal, torn))
     }
 
-    /// Writes the records as one frame and makes it durable. No records, no effect. After `Full` neither, and it may be tried
-    /// again.
+    /// Writes the records as one frame and syncs it. Does nothing if `records` is empty. After [`JournalError::Full`] nothing was
+    /// written, and the call may be retried.
     pub fn commit(&mut self, records: &[impl AsRef<[u8]>]) -> Result<(), JournalError> {
         if records.is_empty() {
             return Ok(());
@@ -208,8 +215,8 @@ impl<D: Disk> Journal<D> {
         })
     }
 
-    /// Appends an empty frame, unless the last one is of no use to whoever would take damage for a torn tail. As nobody
-    /// waits, one obsolete segment goes too.
+    /// Appends an empty frame if the last frame holds committed records, so that later corruption of those records cannot be
+    /// mistaken for a torn tail. Meant for idle periods, so it also removes one obsolete segment.
     pub fn seal(&mut self) -> Result<(), JournalError> {
         if !self.obsolete.is_empty() {
             self.unless_poisoned(|journal| journal.remove_obsolete(1))?;
@@ -220,22 +227,23 @@ impl<D: Disk> Journal<D> {
         self.unless_poisoned(|journal| journal.write_frame::<&[u8]>(&[]))
     }
 
-    /// Bytes written since the journal was created, or behind the base that was adopted last.
+    /// The bytes written after the compaction point's records, or since creation if the journal was never compacted.
     pub fn bytes(&self) -> u64 {
         self.bytes_since_compaction
     }
 
-    /// The disk, for the snapshots beside the journal where one `Disk` serves both.
+    /// The underlying disk, for callers that store snapshots on the same [`Disk`].
     pub fn disk_mut(&mut self) -> &mut D {
         &mut self.disk
     }
 
-    /// Gives the disk back, as a crash leaves it.
+    /// Drops the journal without any further write, as a crash would, and returns the disk.
     pub fn into_disk(self) -> D {
         self.disk
     }
 
-    /// R15: after a failed write or sync nothing is known about the disk, so nothing is tried again.
+    /// Runs `operation` unless an earlier one failed. After a failed write or sync the disk's state is unknown, so nothing is
+    /// retried (R15).
     fn unless_poisoned(&mut self, operation: impl FnOnce(&mut Self) -> Result<(), JournalError>) -> Result<(), JournalError> {
         if self.poisoned {
             return Err(JournalError::Poisoned);
@@ -268,7 +276,7 @@ impl<D: Disk> Journal<D> {
         frame::encode(&self.key, chain, records).ok_or_else(|| JournalError::TooLarge { bytes: frame::length(records) })
     }
 
-    /// The next segment, still under its temporary name, with room for so many bytes of frames.
+    /// Preallocates the next segment under its temporary name, with space for `frame_bytes`, and returns its header.
     fn begin_segment(&mut self, frame_bytes: u64) -> Result<Header, JournalError> {
         let needed = frame_bytes.saturating_add(segment::HEADER as u64);
         let size = self.segment.default_size.max(needed).max(self.preallocated);
@@ -277,8 +285,8 @@ impl<D: Disk> Journal<D> {
         Ok(Header { compaction_frames: None, number, size, chain: self.chain, ..self.segment.clone() })
     }
 
-    /// Fills the next segment's file with zeros, as far as this one is filled beyond its half: so that no commit waits for
-    /// all of it. Where there is no room, the commit that needs it will say so.
+    /// Preallocates the next segment gradually while the second half of this one fills, so that no commit waits for all of it. A
+    /// full disk is ignored here and reported by the commit that needs the segment.
     fn preallocate_ahead(&mut self) -> Result<(), JournalError> {
         let ahead = self.end.saturating_mul(2).saturating_sub(self.segment.size);
         let pieces = ahead.checked_next_multiple_of(ZERO_FILL_BYTES as u64).unwrap_or(ahead);
@@ -288,10 +296,11 @@ impl<D: Disk> Journal<D> {
         }
     }
 
-    /// What there is of a segment that has no room is of no use: the snapshot that lets older ones go may need the room.
+    /// Removes the partly preallocated next segment when the disk is full, and returns the error to report. The snapshot that
+    /// allows the next compaction may need the space.
     fn discard_next_segment(&mut self, full: JournalError) -> JournalError {
         let file = segment::temporary_name(self.segment.number.saturating_add(1));
-        // There is none where not even an empty file has room.
+        // The file does not exist if the disk was too full to create it.
         let exists = self.disk.list().map(|files| files.contains(&file));
         match exists.and_then(|exists| if exists { self.disk.remove(&file) } else { Ok(()) }) {
             Ok(()) => {
@@ -327,8 +336,8 @@ impl<D: Disk> Journal<D> {
     }
 }
 
-/// Lengthens a file by durable zeros, from `prepared` bytes, none if it does not exist, to `size`. Written and not merely
-/// reserved, so that later syncs need not update metadata.
+/// Extends `file` with durable zeros from `preallocated` bytes to `size`, creating it if `preallocated` is 0. The zeros are
+/// written rather than reserved, so that later syncs need not update metadata.
 fn zero_fill(disk: &mut impl Disk, file: &str, preallocated: &mut u64, size: u64) -> Result<(), DiskError> {
     if *preallocated == 0 && size > 0 {
         disk.create(file)?;
@@ -342,7 +351,7 @@ fn zero_fill(disk: &mut impl Disk, file: &str, preallocated: &mut u64, size: u64
     Ok(())
 }
 
-/// Makes a new segment durable, then gives it its name: from then on it counts.
+/// Writes and syncs a new segment's header, then renames the file. The rename makes it part of the journal.
 fn finish_segment(disk: &mut impl Disk, header: &Header) -> Result<(), DiskError> {
     let temporary = segment::temporary_name(header.number);
     disk.write_at(&temporary, 0, &header.encode())?;

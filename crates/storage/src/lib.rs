@@ -1,10 +1,10 @@
-//! What a replica must not forget: the journal and the snapshots, over a flat directory of named files.
+//! Durable storage for a replica: the write-ahead journal, snapshots, and the chunks of a state transfer in progress.
 //!
-//! `Journal` and `Snapshots` are pure logic over the trait `Disk`; only `FileDisk` touches files. `MemoryDisk` remembers
-//! what was synced, so that a deterministic simulator can crash it at any operation and tear what was not.
+//! [`Journal`] and [`Snapshots`] do all I/O through the [`Disk`] trait. [`FileDisk`] implements it with real files.
+//! [`MemoryDisk`] tracks which writes were synced, so that the simulator can crash it at any operation and tear the rest.
 //!
-//! What they store are opaque byte records and chunks. All integers on disk are little-endian and of fixed width. Nothing
-//! read from disk can panic, nor allocate more than the file's size.
+//! Records and chunks are opaque bytes to this crate. Integers on disk are little-endian and of fixed width. No file content can
+//! cause a panic or an allocation larger than the file.
 
 mod compat;
 mod damage;

@@ -1,4 +1,4 @@
-//! Snapshots of the state at a sequence number, each a file of its own (R9).
+//! Saving, loading and pruning of snapshot files. Each holds the state at one sequence number (R9).
 
 mod format;
 mod reader;
@@ -10,48 +10,48 @@ pub use reader::SnapshotReader;
 use crate::{Damage, Disk, DiskError, Identity};
 use format::{FileDigest, Header};
 
-/// Whether the file is a snapshot.
+/// Whether `file` is the name of a complete snapshot.
 pub fn is_snapshot(file: &str) -> bool {
     format::sequence(file).is_some()
 }
 
-/// Between two syncs of a snapshot that is being written.
+/// A snapshot being written is synced after this many bytes.
 const MAX_UNSYNCED_BYTES: usize = 2 << 20;
-/// Small chunks are written together, from so many bytes on: there are thousands.
+/// Chunks are buffered up to this size before a write, because a state has thousands of small ones.
 const WRITE_BUFFER_BYTES: usize = 8 << 10;
 
 /// The snapshots of one replica: files `snapshot-<sequence, 20 digits>.bin`.
 ///
-/// A snapshot is whole and durable before it has its name; a crash leaves none or all of it.
+/// A snapshot gets its final name only once it is complete and durable, so a crash leaves all of it or none.
 #[derive(Clone, Debug)]
 pub struct Snapshots<D> {
     disk: D,
     identity: Identity,
 }
 
-/// A snapshot as it was saved.
+/// The contents of a snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Snapshot {
-    /// The sequence number whose execution it holds.
+    /// The last sequence number executed in this state.
     pub sequence: u64,
-    /// The caller's bytes beside the state: its certificate and the like.
+    /// Opaque metadata from the caller, such as the checkpoint certificate.
     pub header: Vec<u8>,
     /// The state, in chunks.
     pub chunks: Vec<Vec<u8>>,
 }
 
-/// Why a snapshot was not saved or loaded.
+/// An error saving or loading a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    /// The snapshot is another replica's or of another cluster.
+    /// The snapshot belongs to another replica or cluster.
     #[error("{file} belongs to {found}, not to this replica: use the data directory that was made with this key and genesis")]
     Foreign {
         /// The file.
         file: String,
-        /// Whose it is.
+        /// The owner recorded in the file.
         found: Identity,
     },
-    /// Another version of the format.
+    /// The snapshot has an unsupported format version.
     #[error(
         "{file} has snapshot format {found}, this program reads format {supported}: use the version of the program that wrote it"
     )]
@@ -63,23 +63,23 @@ pub enum SnapshotError {
         /// The version that this program reads and writes.
         supported: u32,
     },
-    /// The file is not what was saved.
+    /// The file is corrupt.
     #[error("{file}, offset {offset}: {damage}")]
     Damaged {
         /// The file.
         file: String,
-        /// Bytes from its beginning.
+        /// The byte offset in the file.
         offset: u64,
-        /// What is wrong.
+        /// The kind of corruption.
         damage: Damage,
     },
-    /// The header or a chunk is too long, or there are too many chunks, for 32 bits.
-    #[error("the snapshot at {sequence} has a chunk, or a number of chunks, beyond 32 bits: cut the state differently")]
+    /// The length of the header or of a chunk, or the number of chunks, does not fit into 32 bits.
+    #[error("the snapshot at {sequence} has a chunk length or chunk count that exceeds 32 bits; split the state differently")]
     TooLarge {
         /// The sequence number of the snapshot that was to be saved.
         sequence: u64,
     },
-    /// There is no room for it. What was written of it is removed; the others are as they were.
+    /// The disk is full. The partial file was removed, and the other snapshots are unchanged.
     #[error("the disk is full, no snapshot was saved: {0}")]
     Full(DiskError),
     /// The disk failed.
@@ -88,17 +88,17 @@ pub enum SnapshotError {
 }
 
 impl<D: Disk> Snapshots<D> {
-    /// Opens the snapshots of this replica and removes what an interrupted `save` has left.
+    /// Opens this replica's snapshots and removes the temporary files of interrupted saves.
     pub fn open(mut disk: D, identity: &Identity) -> Result<Self, SnapshotError> {
         for file in disk.list()?.into_iter().filter(|file| format::is_temporary(file)) {
             disk.remove(&file)?;
         }
-        // A process that was killed before its sync leaves names that can be read but are not durable yet.
+        // A process killed before its sync leaves directory entries that are visible but not yet durable.
         disk.sync_directory()?;
         Ok(Self { disk, identity: *identity })
     }
 
-    /// The snapshots of a replica, to be read only: nothing is removed.
+    /// Opens a replica's snapshots for reading. Unlike [`open`](Self::open), it removes nothing.
     pub const fn of(disk: D, identity: &Identity) -> Self {
         Self { disk, identity: *identity }
     }
@@ -109,8 +109,8 @@ impl<D: Disk> Snapshots<D> {
         write_snapshot(&mut self.disk, &format::name(sequence), (&self.identity, sequence), header, chunks)
     }
 
-    /// Takes over a snapshot of any replica of the same cluster, as this replica's own. It replaces one at the same sequence
-    /// number.
+    /// Copies a snapshot from any replica of the same cluster and saves it under this replica's identity. It replaces one at the
+    /// same sequence number.
     pub fn adopt<F: Disk>(&mut self, mut other: SnapshotReader<F>) -> Result<(), SnapshotError> {
         if other.identity().cluster != self.identity.cluster {
             return Err(other.foreign());
@@ -120,18 +120,18 @@ impl<D: Disk> Snapshots<D> {
         write_snapshot(&mut self.disk, &format::name(sequence), (&self.identity, sequence), &header, chunks)
     }
 
-    /// The sequence numbers of all snapshots, ascending. Their content is not looked at.
+    /// The sequence numbers of all snapshots, in ascending order. The contents are not checked.
     pub fn list(&mut self) -> Result<Vec<u64>, SnapshotError> {
         Ok(self.disk.list()?.iter().filter_map(|file| format::sequence(file)).collect())
     }
 
-    /// The newest snapshot, `None` if there is none. If it is damaged, an older one is the caller's decision.
+    /// Loads the newest snapshot, if any. If it is corrupt, this fails and the caller may load an older one.
     pub fn load_newest(&mut self) -> Result<Option<Snapshot>, SnapshotError> {
         let Some(newest) = self.list()?.last().copied() else { return Ok(None) };
         self.load(newest).map(Some)
     }
 
-    /// The snapshot at this sequence number.
+    /// Loads and checks the snapshot at this sequence number.
     pub fn load(&mut self, sequence: u64) -> Result<Snapshot, SnapshotError> {
         let file = format::name(sequence);
         let mut reader = SnapshotReader::open(&mut self.disk, &file)?;
@@ -145,7 +145,7 @@ impl<D: Disk> Snapshots<D> {
         Ok(Snapshot { sequence, header: reader.into_header(), chunks })
     }
 
-    /// Removes the snapshots above this sequence number: they are damaged, and would be counted among the newest.
+    /// Removes the snapshots above `sequence`. Recovery uses it on corrupt snapshots, which would otherwise count as the newest.
     pub fn remove_above(&mut self, sequence: u64) -> Result<(), SnapshotError> {
         for above in self.list()?.into_iter().filter(|above| *above > sequence) {
             self.disk.remove(&format::name(above))?;
@@ -153,8 +153,8 @@ impl<D: Disk> Snapshots<D> {
         Ok(())
     }
 
-    /// Removes all but the newest `count` snapshots of those up to this sequence number. What claims to be newer was not saved
-    /// here, and must not cost the one that was.
+    /// Of the snapshots up to sequence number `up_to`, removes all but the newest `count`. Files with higher numbers are not
+    /// counted: this replica did not save them, and they must not displace a snapshot that it did save.
     pub fn keep_newest(&mut self, count: usize, up_to: u64) -> Result<(), SnapshotError> {
         for sequence in self.list()?.iter().rev().filter(|sequence| **sequence <= up_to).skip(count) {
             self.disk.remove(&format::name(*sequence))?;
@@ -163,8 +163,8 @@ impl<D: Disk> Snapshots<D> {
     }
 }
 
-/// Writes a snapshot under a name of the caller's choice, durably, one chunk in memory at a time. `whose` and of which
-/// sequence number it is, stands in it. A file of that name is replaced at once or, at any error, not at all.
+/// Durably writes a snapshot to `file`, one chunk in memory at a time. `origin` is the owner and sequence number to record in it.
+/// An existing file is replaced atomically.
 pub fn write_snapshot<D: Disk>(
     disk: &mut D,
     file: &str,
@@ -214,7 +214,7 @@ fn write_contents<D: Disk>(
         end = end.saturating_add(buffer.len() as u64);
         unsynced = unsynced.saturating_add(buffer.len());
         buffer.clear();
-        // One sync of it all would hold up the journal's.
+        // Sync in steps, because one large sync would delay the journal's syncs.
         if unsynced >= MAX_UNSYNCED_BYTES {
             disk.sync(file)?;
             unsynced = 0;

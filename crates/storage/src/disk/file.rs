@@ -1,3 +1,5 @@
+//! [`FileDisk`]: the [`Disk`] backed by a real directory, with a lock against other processes.
+
 use super::{DIRECTORY, Disk, DiskError};
 use crate::fail_point::{fail_point, injected_error};
 use std::collections::BTreeMap;
@@ -9,23 +11,24 @@ use std::sync::Arc;
 
 const LOCK: &str = "LOCK";
 
-/// The most bytes of one call of the system. Linux caches a file in units as large as the writes that made it, and later looks
-/// through a whole unit for each small write into it, as the journal's are.
+/// Maximum size of one write system call. Linux caches a file in units as large as the writes that created it. Each later small
+/// write, such as a journal frame, scans a whole unit, so large units are slow.
 const MAX_WRITE_BYTES: usize = 64 << 10;
 
-/// A real directory, locked against any other process for as long as this or a handle from `share` lives.
+/// A real directory. If opened with a lock, it stays locked until this value and all handles from [`share`](Self::share) are
+/// dropped.
 #[derive(Debug)]
 pub struct FileDisk {
     directory: Arc<Directory>,
-    /// Files in use. The next one that is opened takes the place of those that are synced: there may be thousands of them.
+    /// Open files. Opening a file closes all those without unsynced writes, because a directory may hold thousands.
     handles: BTreeMap<String, Handle>,
     work: DiskWork,
 }
 
-/// What a handle has had done since it was made.
+/// I/O counters of one [`FileDisk`] handle.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskWork {
-    /// Files and directories made durable.
+    /// Number of file and directory syncs.
     pub syncs: u64,
     /// Bytes written.
     pub written_bytes: u64,
@@ -34,7 +37,7 @@ pub struct DiskWork {
 #[derive(Debug)]
 struct Handle {
     file: File,
-    /// Something was written since the last sync, which must be by this handle: it learns what failed meanwhile.
+    /// The file has unsynced writes. The handle must stay open, because only a sync through it reports their errors.
     needs_sync: bool,
 }
 
@@ -46,41 +49,44 @@ struct Directory {
     writable: bool,
 }
 
-/// Why a directory was not opened.
+/// An error opening or locking a directory.
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
-    /// Another process has it open. Two replicas with one key would contradict each other.
-    #[error("{directory} is in use by another process: stop that one first, two must never write one journal")]
+    /// Another process holds the lock. Two replicas with one key would sign conflicting messages.
+    #[error(
+        "{directory} is in use by another process; stop that process first, because two processes must never write one journal"
+    )]
     Locked {
         /// The directory.
         directory: PathBuf,
     },
     /// The directory or its lock file is missing or not accessible.
-    #[error("cannot open and lock {directory}: {source}; it must belong to the user that this runs as")]
+    #[error("cannot open and lock {directory}: {source}; it must belong to the user that runs this program")]
     Io {
         /// The directory.
         directory: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
 }
 
 impl FileDisk {
-    /// Opens an existing directory and locks it. From then on only its owner may look into it.
+    /// Opens an existing directory, locks it exclusively and restricts its permissions to the owner.
     pub fn open(directory: &Path) -> Result<Self, LockError> {
         let io_error = |source| LockError::Io { directory: directory.to_owned(), source };
         let handle = File::open(directory).map_err(io_error)?;
         let lock = OpenOptions::new().create(true).truncate(false).write(true).open(directory.join(LOCK)).map_err(io_error)?;
         lock_result(lock.try_lock(), directory)?;
-        // A user who has the directory by its group alone cannot change that, and goes on as before.
+        // This fails for a user who has access only through the group. The permissions then stay as they are.
         let _ = handle.set_permissions(Permissions::from_mode(0o700));
-        // For `holder` alone: a full disk must not keep a replica from starting.
+        // Only `holder` reads the process id. Errors are ignored so that a full disk does not prevent a start.
         let _ = lock.set_len(0).and_then(|()| (&lock).write_all(std::process::id().to_string().as_bytes()));
         let opened = Directory { path: directory.to_owned(), handle, _lock: Some(lock), writable: true };
         Ok(Self::new(opened))
     }
 
-    /// The process that has a directory open to write; none if no process has. `Locked` if it is not known which.
+    /// The id of the process that holds the exclusive lock, if any. Fails with `Locked` if the lock is held but the id is
+    /// unknown.
     pub fn holder(directory: &Path) -> Result<Option<u32>, LockError> {
         let io_error = |source| LockError::Io { directory: directory.to_owned(), source };
         let mut lock = File::open(directory.join(LOCK)).map_err(io_error)?;
@@ -94,8 +100,7 @@ impl FileDisk {
         process.parse().map(Some).map_err(|_| LockError::Locked { directory: directory.to_owned() })
     }
 
-    /// Opens an existing directory to read what is in it; writing fails. Changes nothing, and keeps others from writing
-    /// meanwhile.
+    /// Opens an existing directory read-only. Changes nothing on disk, and takes a shared lock that keeps writers out.
     pub fn open_to_read(directory: &Path) -> Result<Self, LockError> {
         let io_error = |source| LockError::Io { directory: directory.to_owned(), source };
         let handle = File::open(directory).map_err(io_error)?;
@@ -111,12 +116,12 @@ impl FileDisk {
         Ok(Self::new(opened))
     }
 
-    /// Opens a directory that no replica writes to, such as where a backup is put. Nothing is locked.
+    /// Opens a directory without locking it. Use it for directories that no replica writes to, such as a backup destination.
     pub fn open_unlocked(directory: &Path) -> Result<Self, LockError> {
         Self::unlocked(directory, true)
     }
 
-    /// Opens a directory for files in it that never change once they have their name; writing fails. Nothing is locked.
+    /// Opens a directory read-only without locking it. Use it only for files that never change once they have their final name.
     pub fn open_unlocked_to_read(directory: &Path) -> Result<Self, LockError> {
         Self::unlocked(directory, false)
     }
@@ -127,13 +132,13 @@ impl FileDisk {
         Ok(Self::new(Directory { path: directory.to_owned(), handle, _lock: None, writable }))
     }
 
-    /// A second handle on the same locked directory, for another thread that uses other files: one for the journal, one for
-    /// the snapshots.
+    /// Returns another handle to the directory that shares its lock. Handles must work on different files, for example one thread
+    /// on the journal and another on the snapshots.
     pub fn share(&self) -> Self {
         Self { directory: Arc::clone(&self.directory), handles: BTreeMap::new(), work: DiskWork::default() }
     }
 
-    /// What was done through this handle.
+    /// The I/O counters of this handle.
     pub const fn work(&self) -> DiskWork {
         self.work
     }
@@ -205,7 +210,7 @@ impl Disk for FileDisk {
     }
 
     fn create(&mut self, file: &str) -> Result<(), DiskError> {
-        // What clients asked for is nobody else's business.
+        // The files contain client requests, so only the owner may read them.
         let open = || OpenOptions::new().read(true).write(true).create(true).truncate(true).mode(0o600).open(self.path(file));
         let created = injected_error("create", file).and_then(|()| open());
         self.keep_open(file, created.map_err(|source| DiskError::new("create", file, source))?);
@@ -274,7 +279,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_locked_directory_is_refused_by_name_and_free_again_once_all_handles_are_gone() {
+    fn a_directory_stays_locked_until_all_handles_are_dropped() {
         let folder = tempfile::tempdir().unwrap();
         let disk = FileDisk::open(folder.path()).unwrap();
         let shared = disk.share();
@@ -287,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_owner_may_look_into_a_directory_and_its_files() {
+    fn only_the_owner_can_access_the_directory_and_its_files() {
         let folder = tempfile::tempdir().unwrap();
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
         fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).unwrap();
@@ -297,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_is_only_read_is_not_changed_and_one_in_use_is_refused() {
+    fn read_only_access_changes_nothing_and_excludes_writers() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("a"), "content").unwrap();
         let mut disk = FileDisk::open_to_read(folder.path()).unwrap();
@@ -315,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_files_only_those_stay_open_that_a_sync_is_owed_to() {
+    fn only_unsynced_files_and_the_latest_file_stay_open() {
         let folder = tempfile::tempdir().unwrap();
         let mut disk = FileDisk::open(folder.path()).unwrap();
         let names = ["a", "b", "c", "d"];
@@ -338,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn files_keep_what_was_written_and_the_lock_is_not_listed() {
+    fn file_operations_work_and_the_lock_file_is_not_listed() {
         let folder = tempfile::tempdir().unwrap();
         let mut disk = FileDisk::open(folder.path()).unwrap();
         let size = 5;

@@ -1,14 +1,16 @@
+//! [`MemoryDisk`]: an in-memory [`Disk`] that simulates crashes, I/O errors, corruption and a full disk.
+
 use super::{DIRECTORY, Disk, DiskError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-/// Unsynced writes are torn in units of this many bytes, each written whole or not at all.
+/// Sector size in bytes. A crash keeps or loses each unsynced sector as a whole.
 const SECTOR: u64 = 512;
 
-/// A directory in memory that remembers what was synced: for tests and the simulator. A clone is a disk of its own.
+/// An in-memory directory that tracks which changes were synced, for tests and the simulator. Clones are independent.
 ///
-/// Each operation that changes or syncs something is counted, and one of them can be made to fail. `crash` then decides,
-/// piece by piece, what of the unsynced survives.
+/// Every operation that changes or syncs something is counted, and [`fail_at`](Self::fail_at) makes one of them fail.
+/// [`crash`](Self::crash) lets the caller choose which unsynced changes survive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemoryDisk {
     files: BTreeMap<u64, MemoryFile>,
@@ -25,12 +27,13 @@ pub struct MemoryDisk {
 struct MemoryFile {
     durable: Vec<u8>,
     unsynced: Vec<(u64, Vec<u8>)>,
-    /// Of a sync that failed: it can be read, and no later sync makes it durable, as where a system takes such pages for clean.
+    /// Writes whose sync failed. They stay readable, but no later sync makes them durable. This models a kernel that marks the
+    /// pages clean after a failed sync.
     stranded: Vec<(u64, Vec<u8>)>,
 }
 
 impl MemoryFile {
-    /// The writes that a reader sees over what is durable, oldest first.
+    /// The writes that are visible to readers but not durable, oldest first.
     fn volatile(&self) -> impl Iterator<Item = &(u64, Vec<u8>)> {
         self.stranded.iter().chain(&self.unsynced).filter(|(_, bytes)| !bytes.is_empty())
     }
@@ -53,7 +56,7 @@ impl MemoryFile {
         self.stranded.append(&mut self.unsynced);
     }
 
-    /// What is written over is gone for good.
+    /// Makes the unsynced writes durable, and discards the parts of stranded writes that they overwrite.
     fn sync(&mut self) {
         for (offset, bytes) in std::mem::take(&mut self.unsynced) {
             overwrite(&mut self.durable, offset, &bytes);
@@ -64,14 +67,14 @@ impl MemoryFile {
     }
 }
 
-/// The directory's entry `added` comes to stand for a file, or the entry `gone` goes; a rename does both.
+/// A change to the directory: an entry is removed, added, or both for a rename.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct NameChange {
     removed: Option<String>,
     added: Option<(String, u64)>,
 }
 
-/// Something that was not synced before a crash.
+/// A change that was not yet synced at the time of a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unsynced<'a> {
     /// A file was created, renamed to, or removed.
@@ -79,42 +82,42 @@ pub enum Unsynced<'a> {
         /// The file's name.
         file: &'a str,
     },
-    /// A part of one write, within one sector.
+    /// The part of a write that falls within one sector.
     Write {
         /// The file's name.
         file: &'a str,
-        /// Where the part begins in the file.
+        /// The offset of the part in the file.
         offset: u64,
-        /// Its bytes.
+        /// The bytes written.
         bytes: &'a [u8],
     },
 }
 
 impl MemoryDisk {
-    /// How many operations changed or synced something so far.
+    /// The number of operations so far that changed or synced something.
     pub fn operations(&self) -> u64 {
         self.operations
     }
 
-    /// Makes one operation fail: the one before which `operations()` is this number. As with a real disk, it may or may not
-    /// have taken effect: what it did is unsynced, and `crash` decides.
+    /// Makes the operation fail that starts when `operations()` equals `operation`. As on a real disk, a failed operation may
+    /// still take effect: its change stays unsynced, and `crash` decides whether it survives.
     pub fn fail_at(&mut self, operation: u64) {
         self.fail_at = Some(operation);
     }
 
-    /// So many bytes fit, of all files together; any number with `None`. What does not fit is not written.
+    /// Limits the total size of all files; `None` removes the limit. A write that does not fit fails and writes nothing.
     pub fn set_capacity(&mut self, bytes: Option<u64>) {
         self.capacity = bytes;
     }
 
-    /// Bytes in all files.
+    /// The total size of all files in bytes.
     pub fn used(&self) -> u64 {
         let files = self.names.values().filter_map(|id| self.files.get(id));
         files.fold(0, |sum, file| sum.saturating_add(file.size()))
     }
 
-    /// The power goes. `keep` is asked for every unsynced thing, in the order of the operations, names first, and tells whether
-    /// it survives: `|_| false` loses all.
+    /// Simulates a power loss. `keep` returns whether an unsynced change survives, so `|_| false` loses them all. It is called
+    /// for the directory changes in order, then for each file's writes in order.
     pub fn crash(&mut self, mut keep: impl FnMut(Unsynced<'_>) -> bool) {
         for change in std::mem::take(&mut self.unsynced_names) {
             let file = change.added.as_ref().map(|(name, _)| name).or(change.removed.as_ref());
@@ -138,7 +141,8 @@ impl MemoryDisk {
         self.fail_at = None;
     }
 
-    /// Changes a file behind its owner's back, durably: rot, a cut, a forgery. Nothing happens if it does not exist.
+    /// Durably modifies a file's contents to simulate corruption, truncation or tampering. Does nothing if the file does not
+    /// exist.
     pub fn damage(&mut self, file: &str, change: impl FnOnce(&mut Vec<u8>)) {
         let Some(file) = self.names.get(file).and_then(|id| self.files.get_mut(id)) else { return };
         *file = MemoryFile { durable: file.read(0, u64::MAX), ..MemoryFile::default() };
@@ -160,7 +164,7 @@ impl MemoryDisk {
         self.unsynced_names.push(change);
     }
 
-    /// Counts an operation; fails if it is the one that was chosen to.
+    /// Counts an operation, and fails if `fail_at` selected it.
     fn count(&mut self, operation: &'static str, file: &str) -> Result<(), DiskError> {
         let fails = self.fail_at == Some(self.operations);
         self.operations = self.operations.saturating_add(1);
@@ -188,7 +192,7 @@ impl NameChange {
     }
 }
 
-/// The parts of a write, cut at the boundaries of sectors.
+/// Splits a write at sector boundaries.
 fn sectors(mut offset: u64, mut bytes: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
     std::iter::from_fn(move || {
         let to_boundary = SECTOR.saturating_sub(offset.checked_rem(SECTOR)?) as usize;
@@ -200,13 +204,13 @@ fn sectors(mut offset: u64, mut bytes: &[u8]) -> impl Iterator<Item = (u64, &[u8
     })
 }
 
-/// What of a write is from `start` on and before `end`.
+/// The part of a write that lies within `start..end`.
 fn inside(offset: u64, bytes: &[u8], start: u64, end: u64) -> &[u8] {
     let at = |target: u64| target.saturating_sub(offset).min(bytes.len() as u64) as usize;
     bytes.get(at(start)..at(end)).unwrap_or_default()
 }
 
-/// What of a write is before `start`, and what from `end` on.
+/// The parts of a write that lie outside `start..end`.
 fn outside((offset, bytes): &(u64, Vec<u8>), start: u64, end: u64) -> impl Iterator<Item = (u64, Vec<u8>)> {
     let parts = [(0, start), (end, u64::MAX)].map(|(start, end)| (start.max(*offset), inside(*offset, bytes, start, end).to_vec()));
     parts.into_iter().filter(|(_, part)| !part.is_empty())
@@ -305,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_loses_what_was_not_synced() {
+    fn a_crash_loses_unsynced_changes() {
         let mut disk = disk_with("a", b"old");
         disk.write_at("a", 0, b"newer").unwrap();
         disk.create("b").unwrap();
@@ -318,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn every_part_of_a_file_reads_as_it_was_written_before_it_is_synced() {
+    fn reads_see_unsynced_writes() {
         let mut disk = disk_with("a", b"old");
         for (offset, bytes) in [(1, "ne"), (6, "far"), (2, "XY"), (20, "")] {
             disk.write_at("a", offset, bytes.as_bytes()).unwrap();
@@ -354,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_failed_sync_left_does_not_come_over_what_was_written_since() {
+    fn writes_from_a_failed_sync_do_not_override_later_writes() {
         for survives in [false, true] {
             let mut disk = disk_with("a", &[0; 6]);
             disk.write_at("a", 1, &[1; 4]).unwrap();
@@ -372,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_not_written_and_what_is_there_can_be_overwritten() {
+    fn a_full_disk_rejects_growth_but_allows_overwrites() {
         let mut disk = disk_with("a", b"old");
         disk.set_capacity(Some(4));
         let error = disk.write_at("a", 3, b"er").unwrap_err();
@@ -401,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_sync_failed_on_is_durable_only_after_it_is_written_again() {
+    fn writes_from_a_failed_sync_become_durable_only_when_rewritten() {
         let mut disk = disk_with("a", b"old");
         disk.write_at("a", 0, b"new").unwrap();
         disk.fail_at(disk.operations());

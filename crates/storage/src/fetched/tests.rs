@@ -1,3 +1,5 @@
+//! Tests that fetched chunks survive restarts, truncation and corruption.
+
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used, reason = "tests")]
 
 use super::*;
@@ -24,7 +26,7 @@ fn with_chunks(numbers: std::ops::Range<u64>) -> FetchedChunks<MemoryDisk> {
 }
 
 #[test]
-fn r14_chunks_come_back_after_a_restart_for_a_newer_target() {
+fn r14_chunks_are_reused_for_a_newer_target_after_a_restart() {
     let fetched = with_chunks(0..5);
     let mut again = opened(fetched.disk, 9);
     assert_eq!(again.disk.list().unwrap(), [file_name(9)]);
@@ -38,7 +40,7 @@ fn r14_chunks_come_back_after_a_restart_for_a_newer_target() {
 }
 
 #[test]
-fn r14_wherever_the_file_is_cut_the_chunks_before_the_cut_are_there() {
+fn r14_truncation_keeps_the_chunks_before_the_cut() {
     let whole = with_chunks(1..5);
     for length in 0..whole.end {
         let mut disk = whole.disk.clone();
@@ -53,7 +55,7 @@ fn r14_wherever_the_file_is_cut_the_chunks_before_the_cut_are_there() {
 }
 
 #[test]
-fn r14_a_flipped_bit_costs_one_chunk_or_those_after_it_and_never_more_memory() {
+fn r14_a_flipped_bit_keeps_earlier_chunks_and_adds_no_unknown_ones() {
     let whole = with_chunks(1..5);
     for bit in 0..whole.end * 8 {
         let mut disk = whole.disk.clone();
@@ -67,7 +69,7 @@ fn r14_a_flipped_bit_costs_one_chunk_or_those_after_it_and_never_more_memory() {
 }
 
 #[test]
-fn r14_what_was_synced_survives_a_crash() {
+fn r14_synced_chunks_survive_a_crash() {
     let mut fetched = opened(MemoryDisk::default(), 7);
     let large = vec![1; (MAX_UNSYNCED_BYTES / 2) as usize];
     for number in 0..3 {
@@ -80,7 +82,7 @@ fn r14_what_was_synced_survives_a_crash() {
 }
 
 #[test]
-fn r14_chunks_are_forgotten_up_to_their_number() {
+fn r14_forget_removes_transfers_up_to_the_sequence_number() {
     let mut fetched = with_chunks(0..5);
     fetched.forget(6).unwrap();
     assert_eq!(fetched.disk.list().unwrap(), [file_name(7)]);

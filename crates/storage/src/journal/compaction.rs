@@ -1,38 +1,44 @@
-//! Beginning anew: a segment starts with the records that stand for all before it, its base. It is written when a snapshot is
-//! begun, and adopted once that is durable: only then do the older segments go. So what is written meanwhile need not be copied.
+//! Journal compaction, and the gradual removal of the segments that it makes obsolete.
+//!
+//! When a snapshot is started, the records that are still needed are copied to the start of a new segment. Once the snapshot is
+//! durable, that segment becomes the *compaction point*: recovery starts there, and older segments are removed. Records committed
+//! between the two steps already follow the copy, so they need not be copied.
 
 use super::segment::{self, Header};
 use super::{Journal, JournalError, frame};
 use crate::Disk;
 
-/// A base is written in frames of about this many bytes.
+/// Approximate size in bytes of the frames that hold the copied records.
 pub(super) const COMPACTION_FRAME_BYTES: usize = 4 << 20;
 
-/// So many obsolete segments are removed while one is written.
+/// The number of obsolete segments removed while one segment is filled.
 const REMOVALS_PER_SEGMENT: u64 = 4;
-/// And one after so many frames, however small they are.
+/// One obsolete segment is also removed every this many frames, however small they are.
 const FRAMES_PER_REMOVAL: u64 = 256;
 
-/// A base that is not adopted yet.
+/// A compaction that has begun but not finished.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PendingCompaction {
-    /// As it is once it is adopted.
+    /// The header that will mark the segment as the compaction point.
     pub header: Header,
-    /// What `bytes` counted when it was complete.
+    /// The value of [`Journal::bytes`] just after the records were copied.
     bytes: u64,
 }
 
 impl<D: Disk> Journal<D> {
-    /// Writes the records that stand for all so far, at the beginning of a new segment. Nothing is removed yet: whoever reads the
-    /// journal finds all older records, and these behind them. One that was begun before is no base any more. After `Full`
-    /// nothing has changed.
+    /// Starts a compaction by writing `live`, the records that replace all earlier ones, at the start of a new segment.
+    ///
+    /// Nothing is removed yet: a reader sees all older records, followed by these. An unfinished earlier compaction is abandoned.
+    /// After [`JournalError::Full`] the journal is unchanged.
     pub fn begin_compaction(&mut self, live: &[impl AsRef<[u8]>]) -> Result<(), JournalError> {
         self.unless_poisoned(|journal| journal.write_compaction_point(live))
     }
 
-    /// From now on the journal begins with the newest base: what is older is obsolete. One such segment is removed at once, the others
-    /// as writing goes on. No base, no effect. A crash at any moment leaves all the records, or those from the base on. It takes
-    /// no room.
+    /// Makes the journal start at the records written by the last [`begin_compaction`](Self::begin_compaction). Does nothing if
+    /// no compaction is pending.
+    ///
+    /// Older segments become obsolete. One is removed now and the rest during later writes. A crash at any moment leaves either
+    /// all records or those from the compaction point on. This step needs no free space.
     pub fn finish_compaction(&mut self) -> Result<(), JournalError> {
         self.unless_poisoned(Self::activate_compaction_point)
     }
@@ -42,7 +48,7 @@ impl<D: Disk> Journal<D> {
         let length = groups.iter().fold(0, |sum: usize, group| sum.saturating_add(frame::length(group))) as u64;
         let header = self.begin_segment(length)?;
         let file = segment::temporary_name(header.number);
-        // From here on it holds more than zeros.
+        // The file is about to hold more than zeros, so it no longer counts as preallocated.
         self.preallocated = 0;
         let mut end = segment::HEADER as u64;
         let mut chain = self.chain;
@@ -61,28 +67,31 @@ impl<D: Disk> Journal<D> {
         Ok(())
     }
 
-    /// The header is one sector: it is written whole or not at all.
+    /// Rewrites the segment's header. This is atomic, because the header is one sector.
     fn activate_compaction_point(&mut self) -> Result<(), JournalError> {
         let Some(PendingCompaction { header, bytes }) = self.pending.take() else { return Ok(()) };
         let file = segment::name(header.number);
         self.disk.write_at(&file, 0, &header.encode())?;
         self.disk.sync(&file)?;
         self.bytes_since_compaction = self.bytes_since_compaction.saturating_sub(bytes);
-        // With all that the base before has left, or they could pile up.
+        // Also remove all segments left from the previous compaction, so that they cannot pile up.
         let left = self.obsolete.clone().count();
         self.obsolete.end = header.number;
         self.remove_obsolete(left.saturating_add(1))
     }
 
-    /// A removal may take as long as a hundred syncs, and votes wait behind it: all at once could outlast the time-out (R10).
-    /// `before`: what `bytes` counted before the last frame.
+    /// Removes at most one obsolete segment. `before` is the value of [`Journal::bytes`] before the last frame.
+    ///
+    /// A removal can take as long as a hundred syncs, and votes wait behind it. Removing all segments at once could exceed the
+    /// view change timeout (R10).
     pub(super) fn remove_obsolete_if_due(&mut self, before: u64) -> Result<(), JournalError> {
         let step = self.segment.default_size / REMOVALS_PER_SEGMENT;
         let is_due = before.checked_div(step) != self.bytes_since_compaction.checked_div(step);
         self.remove_obsolete(usize::from(is_due || self.chain.counter.is_multiple_of(FRAMES_PER_REMOVAL)))
     }
 
-    /// Whether these removals are durable does not matter: `open` ignores and removes what is older than the newest base.
+    /// Removes up to `limit` obsolete segments. The removals need not be durable: `open` ignores and removes segments older than
+    /// the compaction point.
     pub(super) fn remove_obsolete(&mut self, limit: usize) -> Result<(), JournalError> {
         for number in self.obsolete.by_ref().take(limit) {
             self.disk.remove(&segment::name(number))?;
@@ -91,7 +100,7 @@ impl<D: Disk> Journal<D> {
     }
 }
 
-/// The records in groups of about `BASE_FRAME` bytes, one frame each.
+/// Splits the records into groups of about `COMPACTION_FRAME_BYTES`, one per frame.
 pub(super) fn frame_groups<R: AsRef<[u8]>>(live: &[R]) -> Vec<&[R]> {
     let mut groups = Vec::new();
     let mut rest = live;

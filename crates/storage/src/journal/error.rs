@@ -1,12 +1,14 @@
+//! Errors from creating, opening and writing a journal.
+
 use crate::{Damage, DiskError, Identity};
 
-/// Why no journal was created.
+/// An error creating a journal.
 #[derive(Debug, thiserror::Error)]
 pub enum CreateError {
-    /// A journal is there. It is never replaced: what it promised binds its owner (R16).
-    #[error("{file} exists: a journal is created once, together with its key, and never again (R16)")]
+    /// A journal already exists. It is never replaced, because the replica is bound by the votes in it (R16).
+    #[error("{file} exists: a journal is created once, together with its key, and never again")]
     Exists {
-        /// A segment that was found.
+        /// The name of an existing segment.
         file: String,
     },
     /// The disk failed.
@@ -14,83 +16,83 @@ pub enum CreateError {
     Disk(#[from] DiskError),
 }
 
-/// Why nothing was, or can be, made durable.
+/// An error writing to a journal.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
-    /// The disk failed. What it holds is unknown now: end the process; a restart finds out (R15).
-    #[error("the journal failed: {0}; the process must end, a restart recovers what is durable (R15)")]
+    /// The disk failed and its contents are unknown. The process must exit; a restart recovers the durable records (R15).
+    #[error("the journal failed: {0}; the process must exit, and a restart recovers the durable records")]
     Disk(#[from] DiskError),
-    /// There is no room for the next segment. Nothing has changed: what was to be written may be tried again.
-    #[error("the disk is full, the journal waits for room: {0}")]
+    /// There is no free space for the next segment. Nothing was written, and the call may be retried.
+    #[error("the disk is full, the journal is waiting for free space: {0}")]
     Full(DiskError),
-    /// The disk failed before. Nothing is tried again.
-    #[error("the journal failed before and takes nothing more; the process must end (R15)")]
+    /// An earlier disk operation failed, so the journal refuses all writes (R15).
+    #[error("the journal failed earlier and accepts no more writes; the process must exit")]
     Poisoned,
     /// The records of one commit do not fit into a frame. Nothing was written.
-    #[error("{bytes} bytes are more than one frame of the journal holds; commit fewer records at once")]
+    #[error("{bytes} bytes do not fit into one journal frame; commit fewer records at once")]
     TooLarge {
-        /// Bytes of the frame that was asked for.
+        /// The size that the frame would have.
         bytes: usize,
     },
 }
 
 impl JournalError {
-    /// Of an error that touched only a file which does not count yet.
+    /// Classifies an error on a temporary file. The file is not yet part of the journal, so a full disk is recoverable.
     pub(super) fn from_temporary_file(error: DiskError) -> Self {
         if error.is_full() { Self::Full(error) } else { Self::Disk(error) }
     }
 }
 
-/// Why a journal was not opened. Nothing was changed on the disk (`Disk` aside).
+/// An error opening a journal. Except after `Disk`, the files are unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// There is no journal at all.
+    /// The directory holds no journal.
     #[error(
-        "the data directory is empty: it holds no journal. A key without its journal must not vote (R16); is this the right directory?"
+        "the data directory is empty: it holds no journal. A key without its journal must not vote; is this the right directory?"
     )]
     Empty,
-    /// The journal is another replica's or of another cluster.
+    /// The journal belongs to another replica or cluster.
     #[error("{file} belongs to {found}, not to this replica: use the data directory that was made with this key and genesis")]
     Foreign {
-        /// The segment.
+        /// The segment's file name.
         file: String,
-        /// Whose it is.
+        /// The owner recorded in the segment.
         found: Identity,
     },
-    /// Another version of the format.
+    /// The journal has an unsupported format version.
     #[error(
         "{file} has journal format {found}, this program reads format {supported}: use the version of the program that wrote it"
     )]
     Format {
-        /// The segment.
+        /// The segment's file name.
         file: String,
         /// The version in the file.
         found: u32,
         /// The version that this program reads and writes.
         supported: u32,
     },
-    /// A segment that the others need is not there.
-    #[error("{file} is missing: what it promised is lost. {ADVICE}")]
+    /// A required segment is missing.
+    #[error("{file} is missing: the votes recorded in it are lost. {ADVICE}")]
     MissingSegment {
-        /// The name it would have.
+        /// The missing segment's file name.
         file: String,
     },
-    /// A valid frame or segment that does not continue what is before it.
-    #[error("{file}, offset {offset}: does not continue the chain of what is before it. {ADVICE}")]
+    /// A frame or segment is valid in itself but does not continue the hash chain.
+    #[error("{file}, offset {offset}: the data does not continue the journal's hash chain. {ADVICE}")]
     BrokenChain {
-        /// The segment.
+        /// The segment's file name.
         file: String,
-        /// Bytes from its beginning.
+        /// The byte offset in the file.
         offset: u64,
     },
-    /// Something that was acknowledged as durable is damaged.
+    /// Data that was acknowledged as durable is corrupt.
     #[error("{file}, offset {offset}: {damage}. {ADVICE}")]
     Damaged {
-        /// The segment.
+        /// The segment's file name.
         file: String,
-        /// Bytes from its beginning.
+        /// The byte offset in the file.
         offset: u64,
-        /// What is wrong.
+        /// The kind of corruption.
         damage: Damage,
     },
     /// The disk failed.
@@ -98,5 +100,5 @@ pub enum OpenError {
     Disk(#[from] DiskError),
 }
 
-const ADVICE: &str = "Keep the directory as it is for examination, check the disk, and restore no older copy: \
-    a replica that forgot its promises must not vote again under its key (R16)";
+const ADVICE: &str = "Keep the directory as it is for examination, check the disk, and do not restore an older copy: \
+    a replica that has lost the record of its votes must not vote again with the same key";

@@ -1,14 +1,16 @@
-//! A frame: a group of records that is written and made durable together. It begins where a sector begins and fills whole
-//! sectors, so that writing it rewrites no sector of another one.
+//! The format of journal frames, and the detection of torn ones.
+//!
+//! A frame is a group of records that is written and synced together. It starts at a sector boundary and fills whole sectors, so
+//! writing it never touches another frame's sector.
 //!
 //! ```text
-//! marker 16 | counter u64 | payload length u32 | records u32 | chain 32 | crc32c of all behind the header u32
+//! marker 16 | counter u64 | payload length u32 | records u32 | chain 32 | crc32c of everything after the header u32
 //! | crc32c of these 68 bytes u32 | payload | zeros to the end of the sector
 //! payload = for each record: length u32, bytes
 //! ```
 //!
-//! On disk all of it is *whitened*: each sector is XORed with a pad that nobody outside knows. So no sector of a frame is all
-//! zeros there, as those are on which no frame was written yet, whatever bytes clients put into records.
+//! On disk the frame is *whitened*: each sector is XORed with a secret pad. Whatever bytes clients put into records, no sector of
+//! a frame is then all zeros, so a written sector always differs from an unwritten one.
 
 use super::segment::SECTOR;
 use crate::fields::{FieldReader, append_checksum, strip_checksum};
@@ -17,10 +19,10 @@ use pbft_crypto::Digest;
 pub const HEADER: usize = 72;
 const LENGTH_PREFIX: usize = 4;
 
-/// What makes a journal's frames its own. A segment's header holds it; it is not known outside.
+/// A secret value that identifies one journal's frames. It is stored in the segment headers.
 pub type Marker = [u8; 16];
 
-/// The marker and the pad that follows from it.
+/// A journal's marker and the whitening pad derived from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FrameKey {
     marker: Marker,
@@ -34,7 +36,7 @@ impl FrameKey {
         Self { marker, pad }
     }
 
-    /// Whitens sectors, or undoes it.
+    /// XORs each sector with the pad. Applying it twice restores the bytes.
     pub fn whiten(&self, bytes: &mut [u8]) {
         for sector in bytes.chunks_mut(SECTOR) {
             sector.iter_mut().zip(&self.pad).for_each(|(byte, pad)| *byte ^= pad);
@@ -42,7 +44,7 @@ impl FrameKey {
     }
 }
 
-/// Where the hash chain stands: what the next frame continues.
+/// The state of the hash chain that links the frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Chain {
     /// The next frame's counter.
@@ -58,7 +60,7 @@ impl Chain {
     }
 }
 
-/// The length in bytes of a frame of these records, without what fills its last sector.
+/// The length in bytes of a frame of these records, without the padding of its last sector.
 fn content_length(records: &[impl AsRef<[u8]>]) -> usize {
     records.iter().fold(HEADER, |sum, record| sum.saturating_add(LENGTH_PREFIX).saturating_add(record.as_ref().len()))
 }
@@ -72,7 +74,7 @@ pub fn length(records: &[impl AsRef<[u8]>]) -> usize {
     whole_sectors(content_length(records))
 }
 
-/// The bytes of a frame and the chain after it; `None` if the payload's length does not fit into 32 bits.
+/// Encodes a frame and returns it with the new chain state; `None` if the payload's length does not fit into 32 bits.
 pub fn encode(key: &FrameKey, chain: &Chain, records: &[impl AsRef<[u8]>]) -> Option<(Vec<u8>, Chain)> {
     let end = content_length(records);
     let payload_length = u32::try_from(end.saturating_sub(HEADER)).ok()?;
@@ -99,7 +101,7 @@ pub fn encode(key: &FrameKey, chain: &Chain, records: &[impl AsRef<[u8]>]) -> Op
     Some((frame, next))
 }
 
-/// The header of a frame, sound in itself.
+/// A frame header with a valid checksum and marker.
 struct Header {
     counter: u64,
     payload_length: usize,
@@ -126,14 +128,14 @@ impl Header {
     }
 }
 
-/// A frame whose checksums are right. Whether it continues the chain is still to be asked.
+/// A frame with valid checksums. [`continues`](Self::continues) checks its position in the hash chain.
 pub struct Frame {
     header: Header,
     content: Vec<u8>,
 }
 
 impl Frame {
-    /// The frame at the beginning of the bytes, if there is a valid one.
+    /// Decodes the frame at the start of `bytes`, if there is a valid one.
     pub fn decode(bytes: &[u8], key: &FrameKey) -> Option<Self> {
         let header = Header::decode(bytes, key)?;
         let mut content = bytes.get(..header.length())?.to_vec();
@@ -157,12 +159,13 @@ impl Frame {
         (self.header.counter == chain.counter && self.header.digest == next.digest).then_some(next)
     }
 
-    /// How many records it holds.
+    /// The number of records in the frame.
     pub const fn records(&self) -> u32 {
         self.header.records
     }
 
-    /// Passes on the records in order, each with its place in the frame; `None` unless they fill the payload exactly.
+    /// Calls `on_record` with each record and its offset in the frame. Returns `None` unless the records fill the payload
+    /// exactly.
     pub fn for_each_record(&self, mut on_record: impl FnMut(usize, &[u8])) -> Option<()> {
         let mut fields = FieldReader(self.payload());
         for _ in 0..self.header.records {
@@ -174,14 +177,14 @@ impl Frame {
     }
 }
 
-/// Whether these bytes, which begin with no valid frame, are what a write of the frame with this counter left when it was
-/// cut short: some of its sectors are still zeros, and nothing else was written.
+/// Whether `bytes`, which do not start with a valid frame, are an interrupted write of the frame with this counter: some of its
+/// sectors are still zeros, and nothing follows it.
 ///
-/// Whatever was acknowledged has no such sector, unless one rotted to zeros: see `Journal::seal`.
+/// An acknowledged frame has no sector of zeros, unless corruption produced one: see `Journal::seal`.
 pub fn is_torn(bytes: &[u8], key: &FrameKey, counter: u64) -> bool {
     let mut sectors = bytes.chunks(SECTOR);
     let first = sectors.next().unwrap_or_default();
-    // The next frame is begun only once this one is durable.
+    // A frame is written only after the previous one is durable, so a later header proves that this one was complete.
     if sectors.any(|sector| Header::decode(sector, key).is_some()) {
         return false;
     }
@@ -193,7 +196,7 @@ pub fn is_torn(bytes: &[u8], key: &FrameKey, counter: u64) -> bool {
     frame.chunks(SECTOR).any(is_zero) && is_zero(rest)
 }
 
-/// Without an early end the compiler takes many bytes at once: most of a segment may be zeros.
+/// Whether all bytes are zero. There is no early exit, so that the loop is vectorised: most of a segment may be zeros.
 pub fn is_zero(bytes: &[u8]) -> bool {
     bytes.iter().fold(0, |all, byte| all | byte) == 0
 }

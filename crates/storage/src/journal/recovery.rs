@@ -1,18 +1,20 @@
-//! Reading a journal back: which segments count, which frames they hold, and where damage differs from a torn tail (R15).
+//! Journal recovery: finds the live segments, reads their frames, and distinguishes corruption from a torn tail (R15).
 //!
-//! Frame i + 1 is written only after frame i was synced, and a segment gets its name only after all before it was synced. So an
-//! invalid frame can be a torn one, never acknowledged, only at the very end: in the newest segment, beyond its base, with no
-//! frame begun behind it. And a frame is written onto zeros: a torn one still has a sector of zeros, which a complete one never
-//! has. All else is damage to what was acknowledged, and refused. Recovery only reads; `Journal::open` then cuts the tail and
-//! removes the leftovers.
+//! Frame i + 1 is written only after frame i was synced, and a segment gets its final name only after all earlier data was
+//! synced. So only the very last frame can be torn: it is in the newest segment, after any compaction frames, and no frame
+//! follows it. Frames are written over zeros, so a torn frame still has a sector of zeros, which a complete frame never has. Any
+//! other invalid frame is corruption of acknowledged data, and the journal is refused.
+//!
+//! This module only reads. `Journal::open` discards the torn tail and removes leftover files.
 
 use super::frame::{self, Chain, Frame, FrameKey};
-use super::segment::{self, Header, HeaderError};
+use super::segment::{self, Header};
 use super::{Location, OpenError, Summary, TornTail};
+use crate::fields::HeaderError;
 use crate::{Damage, Disk, Identity};
 use std::ops::Range;
 
-/// Where a journal ends and what is to be cleaned away.
+/// The result of reading a journal: its live segments, its end, and the files to remove.
 pub struct Recovered {
     pub oldest: u64,
     pub newest: Header,
@@ -29,8 +31,8 @@ impl Recovered {
     }
 }
 
-/// Reads all live records in order. On an error, those that were passed on count for nothing. Without an `identity` the
-/// journal may be anyone's, but only one's.
+/// Calls `on_record` for each live record in order. On an error, the records seen are incomplete. If `identity` is `None`, any
+/// owner is accepted, but all segments must have the same one.
 pub fn recover(
     disk: &mut impl Disk,
     identity: Option<&Identity>,
@@ -60,7 +62,7 @@ pub fn recover(
     Ok(Recovered { oldest, newest, scan, torn, leftovers })
 }
 
-/// The headers from the newest segment that stands alone to the newest of all, in ascending order. Older ones are leftovers.
+/// The headers from the newest compaction point to the newest segment, in ascending order. Older segments are leftovers.
 fn live_segments(disk: &mut impl Disk, identity: Option<&Identity>, files: &[String]) -> Result<Vec<Header>, OpenError> {
     let mut numbers: Vec<u64> = files.iter().filter_map(|file| segment::number(file)).collect();
     numbers.sort_unstable();
@@ -111,19 +113,19 @@ fn read_segment(disk: &mut impl Disk, header: &Header) -> Result<Vec<u8>, OpenEr
     Ok(disk.read_at(&file, 0, found)?)
 }
 
-/// How far reading has come.
+/// The position and running totals of a scan through the journal.
 pub struct Scan {
     pub key: FrameKey,
     pub chain: Chain,
     /// Offset of the next frame in the segment that is being read.
     pub end: usize,
-    /// Where the last frame of that segment stands; empty if it has none.
+    /// The byte range of that segment's last frame; empty if it has none.
     pub last: Range<usize>,
     pub frames: u64,
     pub records: u64,
     pub bytes: u64,
     pub bytes_since_compaction: u64,
-    /// Damage to the last frame cannot be taken for a torn tail that held records.
+    /// The last frame is empty or was written by a compaction, so corruption of records cannot be mistaken for a torn tail.
     pub sealed: bool,
 }
 
@@ -155,7 +157,7 @@ impl Scan {
         Ok(())
     }
 
-    /// Passes on the records up to the first bytes that are no valid frame; these must be behind the base.
+    /// Reads a segment's records up to the first invalid frame. All compaction frames must be valid.
     fn read_frames(
         &mut self,
         header: &Header,
@@ -194,7 +196,7 @@ impl Scan {
         Ok(())
     }
 
-    /// A segment that another one continues was synced to its end.
+    /// Checks that a segment with a successor is complete. It was fully synced before the successor got its name.
     fn check_complete(&self, header: &Header, bytes: &[u8], next: &Header) -> Result<(), OpenError> {
         let frames_missing = next.chain.counter > self.chain.counter;
         if frames_missing || self.tail(bytes).iter().any(|byte| *byte != 0) {
@@ -203,7 +205,7 @@ impl Scan {
         Ok(())
     }
 
-    /// What is behind the last frame of the newest segment: zeros, or a frame that was never acknowledged.
+    /// Checks the bytes after the newest segment's last valid frame. They must be zeros or a torn frame.
     fn torn_tail(&self, header: &Header, bytes: &[u8]) -> Result<Option<TornTail>, OpenError> {
         let tail = self.tail(bytes);
         if frame::is_zero(tail) {

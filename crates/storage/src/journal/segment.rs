@@ -1,48 +1,46 @@
-//! A segment: a file of fixed size, filled with zeros before its first frame. Its first sector is its header.
+//! The header format and file names of journal segments.
+//!
+//! A segment is a file of fixed size, filled with zeros before its first frame is written. Its first sector is the header:
 //!
 //! ```text
-//! magic 8 | format version u32 | flags u32 | base frames u32 | number u64 | size u64 | ordinary size u64 | counter u64 | chain 32
-//! | cluster id 32 | owner's public key 32 | marker 16 | crc32c u32 | zeros to the end of the sector
+//! magic 8 | format version u32 | flags u32 | compaction frames u32 | number u64 | size u64 | default size u64 | counter u64
+//! | chain 32 | cluster id 32 | owner's public key 32 | marker 16 | crc32c u32 | zeros to the end of the sector
 //! ```
 //!
-//! In every format version the magic and the version stand first and the checksum over the rest ends the first 168 bytes.
-//! A segment gets its name only after its header, and its base if it has one, are durable; later its header is written once more,
-//! when it is to stand alone. It is one sector: a torn header cannot occur.
+//! In every format version the magic and the version come first, and the first 168 bytes end with their checksum.
+//!
+//! A segment gets its final name only after its header and any compaction frames are durable. The header is rewritten once if the
+//! segment becomes the compaction point. It fills one sector, so it cannot be torn.
 
 use super::frame::{Chain, Marker};
 use crate::Identity;
-use crate::fields::{FieldReader, append_checksum, strip_checksum};
+use crate::fields::{FieldReader, HeaderError, append_checksum, strip_checksum};
 
-/// What a disk writes whole or not at all, in bytes. Frames begin at multiples of it.
+/// The unit that a disk writes atomically, in bytes. Frames start at multiples of it.
 pub const SECTOR: usize = 512;
 pub const HEADER: usize = SECTOR;
 const FIELDS: usize = 168;
-/// 1 had frames at any byte and could take some damage for a torn tail.
+/// The format version. Version 1 is unsupported: its frames were unaligned, so some corruption looked like a torn tail.
 pub const FORMAT: u32 = 2;
 const MAGIC: &[u8; 8] = b"PBFTJRNL";
 const COMPACTION_POINT_FLAG: u32 = 1;
 
-/// What the first bytes of a segment say.
+/// The header of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// If the segment needs no earlier one: how many of its first frames are its base, written before it got its name.
+    /// `Some` if the segment is a compaction point and so needs no earlier segment. The value is the number of leading frames
+    /// that were written before the file got its final name.
     pub compaction_frames: Option<u32>,
-    /// Counted from 1; the file's name follows from it.
+    /// The segment's number, starting at 1. It determines the file name.
     pub number: u64,
     /// The file's length in bytes.
     pub size: u64,
-    /// The length in bytes of segments whose content does not need more.
+    /// The length in bytes of new segments, unless their content needs more.
     pub default_size: u64,
-    /// What its first frame continues.
+    /// The state of the hash chain before the segment's first frame.
     pub chain: Chain,
     pub identity: Identity,
     pub marker: Marker,
-}
-
-/// Why a header was not read.
-pub enum HeaderError {
-    Damaged,
-    Format(u32),
 }
 
 impl Header {
@@ -70,7 +68,7 @@ impl Header {
         if start.array().as_ref() != Some(MAGIC) {
             return Err(HeaderError::Damaged);
         }
-        // Another version is named before its checksum is looked at: that may be made in another way.
+        // Check the version before the checksum, because another version may compute the checksum differently.
         match start.u32() {
             Some(FORMAT) if rest.iter().any(|byte| *byte != 0) => Err(HeaderError::Damaged),
             Some(FORMAT) => {
@@ -100,12 +98,12 @@ const PREFIX: &str = "journal-";
 const SUFFIX: &str = ".log";
 const TEMPORARY_SUFFIX: &str = ".tmp";
 
-/// The file of the segment with this number.
+/// The file name of the segment with this number.
 pub fn name(number: u64) -> String {
     format!("{PREFIX}{number:08}{SUFFIX}")
 }
 
-/// What the file is called until it is complete.
+/// The file name of the segment until it is complete.
 pub fn temporary_name(number: u64) -> String {
     format!("{PREFIX}{number:08}{TEMPORARY_SUFFIX}")
 }
@@ -116,12 +114,12 @@ pub fn number(file: &str) -> Option<u64> {
     (name(number) == file).then_some(number)
 }
 
-/// Whether a file's name is that of a complete segment of a journal.
+/// Whether `file` is the name of a complete journal segment.
 pub fn is_segment(file: &str) -> bool {
     number(file).is_some()
 }
 
-/// Whether the file is a segment that never became complete.
+/// Whether `file` is the name of an incomplete segment.
 pub fn is_temporary(file: &str) -> bool {
     file.starts_with(PREFIX) && file.ends_with(TEMPORARY_SUFFIX)
 }

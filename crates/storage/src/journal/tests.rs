@@ -1,3 +1,5 @@
+//! Journal tests: commits, compaction and recovery after a crash at each disk operation. Also holds the shared helpers.
+
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::panic, clippy::unwrap_used, reason = "tests")]
 
 mod damage;
@@ -12,7 +14,7 @@ use crate::{Damage, FileDisk, MemoryDisk, Unsynced};
 use pbft_crypto::PublicKey;
 use std::collections::BTreeMap;
 
-/// Room for 4 of the groups below.
+/// A segment size that fits the header and 4 frames of [`group`].
 const SEGMENT: u64 = 9 * SECTOR as u64;
 const SECRET: [u8; 32] = [9; 32];
 
@@ -23,7 +25,7 @@ fn identity(owner: u8) -> Identity {
 }
 
 impl<D: Disk> Journal<D> {
-    /// Begins anew at once.
+    /// Runs both steps of a compaction and removes all obsolete segments.
     fn compact(&mut self, live: &[impl AsRef<[u8]>]) -> Result<(), JournalError> {
         self.begin_compaction(live)?;
         self.finish_compaction()?;
@@ -41,7 +43,7 @@ fn open<D: Disk>(disk: D) -> Result<(Journal<D>, Records, Option<TornTail>), Ope
     Ok((journal, records, torn))
 }
 
-/// Two records that belong to commit number `commit`, neither zero nor equal to those of others: two sectors.
+/// Two non-zero records that are unique to this commit. Their frame takes two sectors.
 fn group(commit: u8) -> Records {
     vec![vec![commit; 600], vec![commit, 1, 1]]
 }
@@ -50,12 +52,10 @@ fn groups(commits: std::ops::Range<u8>) -> Records {
     commits.flat_map(group).collect()
 }
 
-/// A journal with commits 1..=count; 8 of them take several segments.
+/// A journal with the commits `1..=count`, four to a segment.
 fn committed(count: u8) -> Journal<MemoryDisk> {
     let mut journal = create(MemoryDisk::default());
-    for commit in 1..=count {
-        journal.commit(&group(commit)).unwrap();
-    }
+    (1..=count).for_each(|commit| journal.commit(&group(commit)).unwrap());
     journal
 }
 
@@ -64,7 +64,7 @@ fn after_crash(mut disk: MemoryDisk, keep: impl FnMut(Unsynced<'_>) -> bool) -> 
     open(disk).map(|(_, records, torn)| (records, torn))
 }
 
-/// Keeps all names, and so many sectors that were written.
+/// A crash filter that keeps all directory changes and the first `sectors` unsynced sectors.
 fn keep_first_sectors(mut sectors: usize) -> impl FnMut(Unsynced<'_>) -> bool {
     move |unsynced| match unsynced {
         Unsynced::Name { .. } => true,
@@ -76,14 +76,15 @@ fn keep_first_sectors(mut sectors: usize) -> impl FnMut(Unsynced<'_>) -> bool {
     }
 }
 
-/// Lets so many operations of the disk succeed, then one fail: a commit writes and syncs, in a new segment after 4 others,
-/// or 7 if the segment was not prepared.
+/// Lets `operations` disk operations succeed and fails the next. A commit is a write and a sync. Starting a new segment adds 4
+/// operations before those, or 7 if the segment was not preallocated.
 fn fail_after(journal: &mut Journal<MemoryDisk>, operations: u64) {
     let disk = journal.disk_mut();
     disk.fail_at(disk.operations() + operations);
 }
 
-/// Runs `act` with each of its disk operations failing in turn and passes what is left to `check`; returns how many there were.
+/// Runs `act` once per disk operation, with that operation failing, and passes the result and the disk to `check`. Returns the
+/// number of operations.
 fn fail_each<T>(
     before: &Journal<MemoryDisk>,
     act: impl Fn(&mut Journal<MemoryDisk>) -> T,
@@ -103,7 +104,7 @@ fn fail_each<T>(
 }
 
 #[test]
-fn r15_what_was_committed_over_many_segments_comes_back_in_order_after_a_crash() {
+fn r15_records_in_many_segments_are_recovered_in_order_after_a_crash() {
     let mut disk = committed(20).into_disk();
     assert!(disk.list().unwrap().len() > 3);
     disk.crash(|_| false);
@@ -153,7 +154,7 @@ fn a_frame_larger_than_a_segment_gets_a_segment_of_its_own_size() {
 }
 
 #[test]
-fn bytes_counts_what_was_written_since_the_base_and_survives_a_restart() {
+fn bytes_counts_from_the_compaction_point_and_survives_a_restart() {
     let mut journal = committed(8);
     let one = frame::length(&group(1)) as u64;
     assert_eq!(journal.bytes(), 8 * one);
@@ -164,7 +165,7 @@ fn bytes_counts_what_was_written_since_the_base_and_survives_a_restart() {
 }
 
 #[test]
-fn no_records_write_nothing() {
+fn an_empty_commit_writes_nothing() {
     let mut journal = committed(1);
     let before = journal.clone();
     journal.commit(&Records::new()).unwrap();
@@ -199,7 +200,7 @@ fn r16_an_interrupted_create_leaves_an_empty_directory_or_an_empty_journal() {
 }
 
 #[test]
-fn reading_tells_each_record_with_its_place_and_changes_nothing() {
+fn read_reports_each_record_with_its_location_and_changes_nothing() {
     let mut journal = committed(12);
     journal.compact(&groups(1..9)).unwrap();
     (9..20).for_each(|commit| journal.commit(&group(commit)).unwrap());
@@ -231,14 +232,14 @@ fn reading_tells_each_record_with_its_place_and_changes_nothing() {
 }
 
 #[test]
-fn a_seal_is_an_empty_frame_and_is_written_only_where_the_last_one_holds_something() {
+fn seal_writes_an_empty_frame_only_after_a_frame_with_records() {
     let mut journal = committed(0);
     let seal = |journal: &mut Journal<MemoryDisk>| {
         let before = journal.end;
         journal.seal().unwrap();
         journal.end - before
     };
-    assert_eq!(seal(&mut journal), 0, "nothing is promised yet");
+    assert_eq!(seal(&mut journal), 0, "a new journal needs no seal");
     journal.commit(&group(1)).unwrap();
     assert_eq!((seal(&mut journal), seal(&mut journal)), (SECTOR as u64, 0));
     let (mut journal, records, _) = open(journal.into_disk()).unwrap();
@@ -247,12 +248,12 @@ fn a_seal_is_an_empty_frame_and_is_written_only_where_the_last_one_holds_somethi
     let (mut journal, _, _) = open(journal.into_disk()).unwrap();
     assert_eq!(seal(&mut journal), SECTOR as u64);
     journal.compact(&groups(1..3)).unwrap();
-    assert_eq!(seal(&mut journal), 0, "a base is never torn");
+    assert_eq!(seal(&mut journal), 0, "compaction frames cannot be torn");
     assert_eq!(after_crash(journal.into_disk(), |_| false).unwrap(), (groups(1..3), None));
 }
 
 #[test]
-fn the_next_segment_is_prepared_while_the_second_half_of_this_one_fills() {
+fn the_next_segment_is_preallocated_while_the_second_half_of_this_one_fills() {
     let size = 8 << 20;
     let mut journal = Journal::create(MemoryDisk::default(), &identity(2), &SECRET, size).unwrap();
     let mut max_growth = 0;
@@ -266,7 +267,7 @@ fn the_next_segment_is_prepared_while_the_second_half_of_this_one_fills() {
 }
 
 #[test]
-fn r15_after_a_failed_write_or_sync_nothing_is_tried_again() {
+fn r15_a_failed_write_or_sync_poisons_the_journal() {
     let operations = fail_each(
         &committed(1),
         |journal| {
@@ -304,7 +305,7 @@ fn r15_a_crash_at_any_operation_of_a_commit_loses_nothing_that_was_acknowledged(
     assert!(rotations >= 2);
 }
 
-/// Keeps or loses each name by a bit of `survivors`, and loses all writes.
+/// A crash filter that keeps the nth directory change if bit n of `survivors` is set, and loses all unsynced writes.
 fn keep_names(survivors: u32) -> impl FnMut(Unsynced<'_>) -> bool {
     let mut asked = 0;
     move |unsynced| {
@@ -316,9 +317,9 @@ fn keep_names(survivors: u32) -> impl FnMut(Unsynced<'_>) -> bool {
     }
 }
 
-/// kill -9 leaves in the page cache what is not durable yet; what was read back at the restart must not vanish later.
+/// `kill -9` leaves unsynced data in the page cache. Records that a restart has read must survive a later power loss.
 #[test]
-fn r15_what_open_has_passed_on_is_durable_even_if_the_process_died_before_its_sync() {
+fn r15_records_read_by_open_are_durable_even_if_the_process_died_before_its_sync() {
     let check = |disk: MemoryDisk| {
         let (mut journal, records, _) = open(disk).unwrap();
         for survivors in 0..32 {
@@ -336,7 +337,7 @@ fn r15_what_open_has_passed_on_is_durable_even_if_the_process_died_before_its_sy
 }
 
 #[test]
-fn a_rebase_replaces_all_records_and_removes_the_older_segments() {
+fn compaction_replaces_all_records_and_removes_the_older_segments() {
     let mut journal = committed(12);
     journal.compact(&groups(5..8)).unwrap();
     let number = journal.segment.number;
@@ -349,7 +350,7 @@ fn a_rebase_replaces_all_records_and_removes_the_older_segments() {
 }
 
 #[test]
-fn a_rebase_onto_nothing_and_one_of_several_frames_come_back() {
+fn empty_and_multi_frame_compactions_are_recovered() {
     let mut journal = committed(5);
     journal.compact(&Records::new()).unwrap();
     assert_eq!(after_crash(journal.disk.clone(), |_| false).unwrap(), (Records::new(), None));
@@ -363,7 +364,7 @@ fn a_rebase_onto_nothing_and_one_of_several_frames_come_back() {
 }
 
 #[test]
-fn r15_a_crash_at_any_operation_of_a_rebase_leaves_the_old_records_or_the_new_base() {
+fn r15_a_crash_at_any_operation_of_a_compaction_leaves_the_old_or_the_compacted_records() {
     let (old, new) = (groups(1..9), groups(4..7));
     let both = [old.clone(), new.clone()].concat();
     let mut found = [false; 3];
@@ -387,16 +388,15 @@ fn r15_a_crash_at_any_operation_of_a_rebase_leaves_the_old_records_or_the_new_ba
             }
         },
     );
-    assert!(operations >= 9, "base, header, sync, rename, sync, header, sync, and a removal for each old segment");
+    assert!(operations >= 9, "frames, header, sync, rename, sync, header, sync, and a removal for each old segment");
     assert_eq!(found, [true; 3]);
 }
 
 #[test]
-fn what_is_written_between_a_base_and_its_adoption_is_kept_however_much_it_is() {
+fn records_committed_during_a_compaction_are_kept() {
     let mut journal = committed(7);
     journal.begin_compaction(&groups(5..8)).unwrap();
-    let since: Vec<u8> = (20..40).collect();
-    since.iter().for_each(|commit| journal.commit(&group(*commit)).unwrap());
+    (20..40).for_each(|commit| journal.commit(&group(commit)).unwrap());
     let later = groups(20..40);
     let all = [groups(1..8), groups(5..8), later.clone()].concat();
     assert_eq!(after_crash(journal.disk.clone(), |_| false).unwrap(), (all, None));
@@ -416,7 +416,7 @@ fn what_is_written_between_a_base_and_its_adoption_is_kept_however_much_it_is() 
 }
 
 #[test]
-fn a_base_that_is_not_adopted_gives_way_to_the_next_and_to_a_restart() {
+fn an_unfinished_compaction_is_abandoned_by_the_next_one_and_by_a_restart() {
     let mut journal = committed(7);
     journal.begin_compaction(&groups(5..8)).unwrap();
     journal.commit(&group(8)).unwrap();
@@ -425,13 +425,13 @@ fn a_base_that_is_not_adopted_gives_way_to_the_next_and_to_a_restart() {
     let (mut again, _, _) = open(journal.disk.clone()).unwrap();
     let before = again.disk.list().unwrap();
     again.finish_compaction().unwrap();
-    assert_eq!(again.disk.list().unwrap(), before, "whoever restarts does not know which snapshot it was for");
+    assert_eq!(again.disk.list().unwrap(), before, "a restart forgets the pending compaction");
     journal.finish_compaction().unwrap();
     assert_eq!(after_crash(journal.into_disk(), |_| false).unwrap().0, groups(6..10));
 }
 
 #[test]
-fn r15_any_subset_of_the_removals_of_a_rebase_may_survive_a_crash() {
+fn r15_any_subset_of_the_removals_of_a_compaction_may_survive_a_crash() {
     let mut journal = committed(12);
     journal.compact(&groups(4..7)).unwrap();
     for survivors in 0..32u32 {
@@ -440,12 +440,12 @@ fn r15_any_subset_of_the_removals_of_a_rebase_may_survive_a_crash() {
 }
 
 #[test]
-fn r15_what_a_failed_sync_left_is_written_again_before_it_counts() {
+fn r15_open_rewrites_a_frame_whose_sync_failed() {
     let mut journal = committed(2);
     let after_write = journal.disk.operations() + 1;
     journal.disk.fail_at(after_write);
     assert!(matches!(journal.commit(&group(3)), Err(JournalError::Disk(_))));
-    // The process ends; the system still has what the disk does not.
+    // The process exits, but the page cache still holds the frame that never reached the disk.
     let (journal, records, torn) = open(journal.into_disk()).unwrap();
     assert_eq!((records, torn), (groups(1..4), None));
     assert_eq!(after_crash(journal.into_disk(), |_| false).unwrap(), (groups(1..4), None));

@@ -1,15 +1,15 @@
-//! A snapshot's file:
+//! The format and names of snapshot files.
 //!
 //! ```text
 //! magic 8 | format version u32 | cluster id 32 | owner's public key 32 | sequence u64 | chunks u32 | crc32c u32
-//! | header blob as a chunk | chunks | digest over everything 32
+//! | header blob as a chunk | chunks | whole-file digest 32
 //! chunk = length u32, crc32c u32, bytes
 //! ```
 //!
-//! In every format version the magic and the version stand first and the checksum over the rest ends these 92 bytes.
+//! In every format version the magic and the version come first, and the first 92 bytes end with their checksum.
 
 use crate::Identity;
-use crate::fields::{FieldReader, append_checksum, strip_checksum};
+use crate::fields::{FieldReader, HeaderError, append_checksum, strip_checksum};
 use pbft_crypto::Digest;
 
 pub const HEADER: usize = 92;
@@ -18,17 +18,11 @@ pub const DIGEST: usize = 32;
 pub const FORMAT: u32 = 1;
 const MAGIC: &[u8; 8] = b"PBFTSNAP";
 
-/// What the first bytes say.
+/// The fixed-size header of a snapshot file.
 pub struct Header {
     pub identity: Identity,
     pub sequence: u64,
     pub chunks: u32,
-}
-
-/// Why a header was not read.
-pub enum HeaderError {
-    Damaged,
-    Format(u32),
 }
 
 impl Header {
@@ -67,12 +61,12 @@ pub fn chunk_header(chunk: &[u8]) -> Option<[u8; CHUNK_HEADER]> {
     Some((length | checksum << 32).to_le_bytes())
 }
 
-/// The length of a chunk, from the bytes before it.
+/// The chunk length recorded in a chunk header.
 pub fn chunk_length(header: &[u8]) -> Option<u64> {
     FieldReader(header).u32().map(u64::from)
 }
 
-/// The digest over everything, grown chunk by chunk so that no one holds the whole state.
+/// The whole-file digest, computed chunk by chunk so that the state need not be in memory at once.
 #[derive(Debug)]
 pub struct FileDigest(Digest);
 
@@ -94,12 +88,12 @@ const PREFIX: &str = "snapshot-";
 const SUFFIX: &str = ".bin";
 const TEMPORARY_SUFFIX: &str = ".tmp";
 
-/// The file of the snapshot at this sequence number.
+/// The file name of the snapshot at this sequence number.
 pub fn name(sequence: u64) -> String {
     format!("{PREFIX}{sequence:020}{SUFFIX}")
 }
 
-/// What a file is called until it is complete.
+/// The name of `file` until it is complete.
 pub fn temporary_name(file: &str) -> String {
     format!("{file}{TEMPORARY_SUFFIX}")
 }
@@ -110,7 +104,7 @@ pub fn sequence(file: &str) -> Option<u64> {
     (name(sequence) == file).then_some(sequence)
 }
 
-/// Whether the file is a snapshot that never became complete.
+/// Whether `file` is the name of an incomplete snapshot.
 pub fn is_temporary(file: &str) -> bool {
     let whole = file.strip_suffix(TEMPORARY_SUFFIX);
     whole.is_some_and(|whole| whole.ends_with(SUFFIX))

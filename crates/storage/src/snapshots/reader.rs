@@ -1,8 +1,11 @@
+//! Streaming reader for snapshot files.
+
 use super::SnapshotError;
-use super::format::{self, FileDigest, Header, HeaderError};
+use super::format::{self, FileDigest, Header};
+use crate::fields::HeaderError;
 use crate::{Damage, Disk, Identity};
 
-/// A snapshot that is read chunk by chunk, in whatever file and whoever's it is.
+/// Reads and checks a snapshot chunk by chunk. It accepts any file name and any owner.
 #[derive(Debug)]
 pub struct SnapshotReader<D> {
     disk: D,
@@ -12,7 +15,7 @@ pub struct SnapshotReader<D> {
     chunks: u32,
     remaining: u32,
     end: u64,
-    /// None once the file was read to its end.
+    /// The running digest; `None` once the whole file has been read.
     file_digest: Option<FileDigest>,
     header: Vec<u8>,
 }
@@ -29,27 +32,27 @@ impl<D: Disk> SnapshotReader<D> {
         Ok(reader)
     }
 
-    /// The replica and the cluster that it is of.
+    /// The replica and cluster that the snapshot belongs to.
     pub const fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    /// The sequence number whose execution it holds.
+    /// The last sequence number executed in this state.
     pub const fn sequence(&self) -> u64 {
         self.sequence
     }
 
-    /// The bytes beside the state: its certificate and the like.
+    /// The opaque metadata saved with the state, such as the checkpoint certificate.
     pub fn header(&self) -> &[u8] {
         &self.header
     }
 
-    /// The same, when the reader is of no more use.
+    /// Consumes the reader and returns its [`header`](Self::header).
     pub fn into_header(self) -> Vec<u8> {
         self.header
     }
 
-    /// The next chunk. `None` after the last, and then the file was what was written.
+    /// Reads the next chunk. Returns `None` after the last one, once the whole-file digest has been verified.
     pub fn next_chunk(&mut self) -> Result<Option<Vec<u8>>, SnapshotError> {
         if let Some(remaining) = self.remaining.checked_sub(1) {
             self.remaining = remaining;
@@ -64,7 +67,7 @@ impl<D: Disk> SnapshotReader<D> {
         Ok(None)
     }
 
-    /// That it is not the caller's.
+    /// The error to report if the snapshot belongs to an unexpected replica or cluster.
     pub fn foreign(&self) -> SnapshotError {
         SnapshotError::Foreign { file: self.file.clone(), found: self.identity }
     }

@@ -1,8 +1,11 @@
+//! Snapshot tests: round trips, pruning, crashes while saving, corruption and a full disk.
+
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::panic, clippy::unwrap_used, reason = "tests")]
 
 use super::*;
 use crate::{FileDisk, MemoryDisk, Unsynced};
 use pbft_crypto::{Digest, PublicKey};
+use pbft_random::Rng;
 use proptest::prelude::*;
 
 fn identity(owner: u8) -> Identity {
@@ -30,13 +33,13 @@ fn saved(sequences: &[u64]) -> MemoryDisk {
 }
 
 #[test]
-fn snapshots_come_back_newest_first_and_old_ones_go() {
+fn snapshots_are_listed_loaded_and_pruned() {
     let mut snapshots = open(saved(&[128, 9, 256]));
     assert_eq!(snapshots.list().unwrap(), [9, 128, 256]);
     assert_eq!(snapshots.load_newest().unwrap(), Some(snapshot(256)));
     assert_eq!(snapshots.load(9).unwrap(), snapshot(9));
     snapshots.keep_newest(1, 128).unwrap();
-    assert_eq!(snapshots.list().unwrap(), [128, 256], "what claims to be newer costs nothing");
+    assert_eq!(snapshots.list().unwrap(), [128, 256], "snapshots above the bound are not counted");
     save(&mut snapshots, &snapshot(9)).unwrap();
     snapshots.keep_newest(2, 256).unwrap();
     assert_eq!(snapshots.list().unwrap(), [128, 256]);
@@ -63,7 +66,7 @@ fn a_real_directory_serves_journal_and_snapshots_through_shared_handles() {
 
 #[test]
 fn r15_a_crash_at_any_operation_of_a_save_leaves_all_or_nothing_of_it() {
-    // Of several writes.
+    // Large enough to need several writes.
     let large = Snapshot { chunks: [5000, 5000, 0, 9000, 3].map(|size| vec![8; size]).into(), ..snapshot(8) };
     let before = saved(&[7]);
     let mut whole = before.clone();
@@ -86,7 +89,8 @@ fn r15_a_crash_at_any_operation_of_a_save_leaves_all_or_nothing_of_it() {
     }
 }
 
-/// kill -9 between the rename and its sync: what can be read must not vanish later, least of all once older ones are gone.
+/// After `kill -9` between the rename and its sync, a snapshot that a restart has read must survive a power loss, because older
+/// ones may have been removed by then.
 #[test]
 fn r15_a_snapshot_found_at_a_restart_is_durable() {
     let mut disk = saved(&[7]);
@@ -112,7 +116,7 @@ fn r16_a_snapshot_of_another_replica_is_refused() {
 }
 
 #[test]
-fn another_format_version_is_refused_by_number() {
+fn an_unsupported_format_version_is_refused() {
     let mut disk = saved(&[7]);
     disk.damage(&format::name(7), |bytes| {
         let mut header = bytes[..format::HEADER - 4].to_vec();
@@ -131,7 +135,7 @@ fn a_snapshot_under_another_name_is_refused() {
 }
 
 #[test]
-fn every_flipped_byte_and_every_cut_of_a_snapshot_is_found_where_it_is() {
+fn every_flipped_byte_and_truncation_is_reported_at_its_offset() {
     let whole = saved(&[7]);
     let content = whole.clone().read_at(&format::name(7), 0, u64::MAX).unwrap();
     let mut begins = vec![(0, Damage::Header)];
@@ -160,7 +164,7 @@ fn every_flipped_byte_and_every_cut_of_a_snapshot_is_found_where_it_is() {
 }
 
 #[test]
-fn a_snapshot_that_does_not_fit_leaves_the_others_and_no_rest() {
+fn a_snapshot_that_does_not_fit_keeps_the_others_and_leaves_no_temporary_file() {
     let mut disk = saved(&[7]);
     let used = disk.used();
     for free_bytes in 0..1100 {
@@ -176,14 +180,14 @@ fn a_snapshot_that_does_not_fit_leaves_the_others_and_no_rest() {
 }
 
 #[test]
-fn what_stands_above_a_number_is_removed_and_nothing_else() {
+fn remove_above_removes_only_newer_snapshots() {
     let mut disk = saved(&[7, 8, 9]);
     open(&mut disk).remove_above(7).unwrap();
     assert_eq!(disk.list().unwrap(), [format::name(7)]);
 }
 
 #[test]
-fn what_an_interrupted_writing_of_any_such_file_left_is_removed() {
+fn open_removes_temporary_snapshot_and_forensics_files() {
     let mut disk = saved(&[7]);
     for file in ["snapshot-00000000000000000008.bin.tmp", "diverged-00000000000000000008.bin.tmp"] {
         disk.create(file).unwrap();
@@ -192,19 +196,15 @@ fn what_an_interrupted_writing_of_any_such_file_left_is_removed() {
     assert_eq!(disk.list().unwrap(), [format::name(7)]);
 }
 
-/// No panic and no silence: what is loaded is what was saved, or the error names the file.
+/// Loading either returns exactly the saved snapshot or fails with an error that names the file.
 #[test]
-fn random_damage_to_snapshots_is_refused_by_file_or_costs_nothing() {
-    let mut number = 1u64;
-    let mut below = |bound: usize| {
-        number = number.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (number >> 33) as usize % bound
-    };
+fn random_damage_is_refused_with_the_file_name_or_changes_nothing() {
+    let mut rng = Rng::new(1);
     let mut refused = 0;
     for round in 0..2000 {
         let mut disk = saved(&[7, 8]);
         let contents = [7, 8].map(|sequence| disk.read_at(&format::name(sequence), 0, u64::MAX).unwrap());
-        let (place, from) = (below(800), below(800));
+        let (place, from) = (rng.index(800), rng.index(800));
         disk.damage(&format::name(8), |bytes| match round % 5 {
             0 => bytes[place..(place + 512).min(800)].fill(0),
             1 => bytes[place..].rotate_left(1 + from % 7),
@@ -227,7 +227,7 @@ fn random_damage_to_snapshots_is_refused_by_file_or_costs_nothing() {
 
 proptest! {
     #[test]
-    fn any_snapshot_comes_back(sequence: u64, header: Vec<u8>, chunks: Vec<Vec<u8>>) {
+    fn any_snapshot_round_trips(sequence: u64, header: Vec<u8>, chunks: Vec<Vec<u8>>) {
         let snapshot = Snapshot { sequence, header, chunks };
         let mut snapshots = open(MemoryDisk::default());
         save(&mut snapshots, &snapshot).unwrap();
@@ -245,7 +245,7 @@ proptest! {
 }
 
 #[test]
-fn a_snapshot_of_another_replica_is_taken_over_whole_or_not_at_all() {
+fn a_snapshot_of_another_replica_is_adopted_completely_or_not_at_all() {
     let theirs = saved(&[7]);
     let file = format::name(7);
     let mut disk = MemoryDisk::default();

@@ -1,10 +1,11 @@
-//! Damage to what was acknowledged: refused with file and offset (R15, R16).
+//! Tests that corruption of acknowledged data is refused with its file and offset (R15, R16).
 
 use super::*;
+use pbft_random::Rng;
 use proptest::prelude::*;
 
 #[test]
-fn r15_frames_wiped_at_the_end_of_a_segment_that_another_continues_are_refused() {
+fn r15_zeroed_frames_at_the_end_of_an_older_segment_are_refused() {
     let mut disk = committed(12).into_disk();
     let length = frame::length(&group(1));
     disk.damage(&segment::name(2), |bytes| bytes[segment::HEADER + length..].fill(0));
@@ -25,7 +26,7 @@ fn r15_a_missing_segment_is_refused_by_name() {
 }
 
 #[test]
-fn r15_a_segment_cut_or_grown_is_refused_with_file_and_offset() {
+fn r15_a_truncated_or_extended_segment_is_refused_with_file_and_offset() {
     let journal = committed(12);
     for number in 1..=journal.segment.number {
         for length in [0, 100, 600, SEGMENT as usize - 1, SEGMENT as usize + 1] {
@@ -53,10 +54,8 @@ fn r15_a_segment_of_another_run_of_the_same_replica_breaks_the_chain() {
 
 #[test]
 fn r15_a_frame_moved_or_repeated_breaks_the_chain() {
-    let mut disk = create(MemoryDisk::default());
-    (1..3).for_each(|commit| disk.commit(&group(commit)).unwrap());
+    let mut disk = committed(2).into_disk();
     let length = frame::length(&group(1));
-    let mut disk = disk.into_disk();
     disk.damage("journal-00000001.log", |bytes| {
         bytes.copy_within(segment::HEADER..segment::HEADER + length, segment::HEADER + length)
     });
@@ -64,9 +63,9 @@ fn r15_a_frame_moved_or_repeated_breaks_the_chain() {
     assert_eq!(offset as usize, segment::HEADER + length);
 }
 
-/// A base was synced before it got its name: even its last frame is never a torn tail.
+/// Compaction frames are synced before their segment gets its name, so even the last one cannot be torn.
 #[test]
-fn r15_damage_to_the_last_frame_of_a_base_is_refused() {
+fn r15_damage_to_the_last_compaction_frame_is_refused() {
     let mut journal = committed(4);
     journal.compact(&group(4)).unwrap();
     let (file, end) = (journal.file.clone(), journal.end);
@@ -79,7 +78,7 @@ fn r15_damage_to_the_last_frame_of_a_base_is_refused() {
 }
 
 #[test]
-fn another_format_version_is_refused_by_number() {
+fn an_unsupported_format_version_is_refused() {
     for version in [0u32, 1, 3, u32::MAX] {
         let mut disk = committed(1).into_disk();
         disk.damage("journal-00000001.log", |bytes| {
@@ -107,18 +106,6 @@ fn r16_a_journal_of_another_replica_or_cluster_is_refused() {
     }
 }
 
-/// xorshift64*: the same numbers from the same seed.
-struct Rng(u64);
-
-impl Rng {
-    fn index(&mut self, bound: usize) -> usize {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        (self.0.wrapping_mul(0x2545_F491_4F6C_DD1D) >> 33) as usize % bound
-    }
-}
-
 const KINDS: [&str; 11] = [
     "truncated",
     "flipped",
@@ -139,7 +126,7 @@ fn other_journal(owner: u8, secret: u8) -> MemoryDisk {
     journal.into_disk()
 }
 
-/// Damages one file, or two, at places that the dice choose.
+/// Applies the given kind of damage to a random segment, or to two for a swap.
 fn damage(disk: &mut MemoryDisk, kind: &str, rng: &mut Rng) {
     let mut files = disk.list().unwrap();
     files.retain(|file| segment::number(file).is_some());
@@ -166,13 +153,13 @@ fn damage(disk: &mut MemoryDisk, kind: &str, rng: &mut Rng) {
     }
 }
 
-/// Never a panic, never a lost promise, and never silence: either all that was acknowledged is there, or an error says where the
-/// damage is. Without a seal the last frame may be taken for a torn one where a whole sector of it is zeros.
+/// Either all acknowledged records are recovered, or the error locates the damage. The one exception: an unsealed last frame with
+/// a zeroed sector is taken for a torn tail.
 #[test]
-fn r15_random_damage_is_refused_with_its_place_or_costs_nothing() {
+fn r15_random_damage_is_refused_with_its_location_or_loses_nothing() {
     let mut outcomes = BTreeMap::new();
     for seed in 1..3000u64 {
-        let mut rng = Rng(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15));
+        let mut rng = Rng::new(seed);
         let mut journal = committed(rng.index(3) as u8 * 7);
         let compacted = rng.index(2) == 0;
         if compacted {
@@ -191,20 +178,16 @@ fn r15_random_damage_is_refused_with_its_place_or_costs_nothing() {
         let mut disk = intact.clone();
         let kind = KINDS[rng.index(KINDS.len())];
         damage(&mut disk, kind, &mut rng);
-        let changed: Vec<String> = disk
-            .list()
-            .unwrap()
-            .into_iter()
-            .filter(|file| read(&mut disk.clone(), file) != read(&mut intact.clone(), file))
-            .collect();
+        let mut changed = disk.list().unwrap();
+        changed.retain(|file| read(&mut disk, file) != read(&mut intact.clone(), file));
         let before = disk.clone();
         let outcome = match open(&mut disk) {
             Ok((_, records, torn)) => {
                 let zeroed =
                     changed.iter().all(|file| is_zeroed(&read(&mut before.clone(), file), &read(&mut intact.clone(), file)));
                 let lost_last = unsealed && zeroed && records == expected[..expected.len().saturating_sub(2)];
-                assert!(records == expected || lost_last, "seed {seed}: {kind} loses a promise");
-                assert!(zeroed || torn.is_some_and(|torn| torn.file == last), "seed {seed}: {kind} is not told");
+                assert!(records == expected || lost_last, "seed {seed}: {kind} loses an acknowledged record");
+                assert!(zeroed || torn.is_some_and(|torn| torn.file == last), "seed {seed}: {kind} is not reported");
                 "costs nothing"
             }
             Err(error) => {
@@ -213,10 +196,9 @@ fn r15_random_damage_is_refused_with_its_place_or_costs_nothing() {
                     changed.iter().any(|file| text.starts_with(file)) || kind == "another run's",
                     "seed {seed}: {kind} of {changed:?}: {text}"
                 );
-                assert!(
-                    text.contains("offset") || matches!(error, OpenError::Foreign { .. } | OpenError::MissingSegment { .. }),
-                    "seed {seed}: {text}"
-                );
+                let concerns_whole_file =
+                    matches!(error, OpenError::Foreign { .. } | OpenError::MissingSegment { .. } | OpenError::Format { .. });
+                assert!(text.contains("offset") || concerns_whole_file, "seed {seed}: {text}");
                 assert_eq!(disk, before, "seed {seed}: a refused journal is left alone");
                 "refused"
             }
@@ -233,7 +215,7 @@ fn read(disk: &mut MemoryDisk, file: &str) -> Vec<u8> {
     disk.read_at(file, 0, u64::MAX).unwrap()
 }
 
-/// Whether nothing but zeros was written over what is intact.
+/// Whether `damaged` differs from `intact` only by bytes that were set to zero.
 fn is_zeroed(damaged: &[u8], intact: &[u8]) -> bool {
     damaged.len() == intact.len() && damaged.iter().zip(intact).all(|(one, other)| *one == 0 || one == other)
 }

@@ -1,4 +1,4 @@
-//! A full disk loses nothing and is survived (R15).
+//! Tests that the journal loses nothing on a full disk and resumes once space is freed (R15).
 
 use super::*;
 
@@ -11,7 +11,7 @@ fn is_full(result: Result<(), JournalError>) -> bool {
 }
 
 #[test]
-fn r15_a_commit_that_finds_no_room_for_a_segment_changes_nothing_and_succeeds_once_there_is() {
+fn r15_a_commit_on_a_full_disk_changes_nothing_and_succeeds_once_space_is_freed() {
     for free_bytes in 0..=SEGMENT {
         let mut journal = committed(1);
         let used = journal.disk.used();
@@ -21,9 +21,9 @@ fn r15_a_commit_that_finds_no_room_for_a_segment_changes_nothing_and_succeeds_on
             commit += 1;
         }
         let fits = if free_bytes == SEGMENT { 9 } else { 5 };
-        assert_eq!(commit, fits, "until the segments are full");
-        assert!(is_full(journal.commit(&group(commit))), "as long as there is no room");
-        assert!(journal.disk.list().unwrap().iter().all(|file| segment::number(file).is_some()), "a part of a segment stays");
+        assert_eq!(commit, fits, "commits succeed until the segments are full");
+        assert!(is_full(journal.commit(&group(commit))), "commits fail while the disk is full");
+        assert!(journal.disk.list().unwrap().iter().all(|file| segment::number(file).is_some()), "a partial segment was left");
         assert_eq!(after_crash(journal.disk.clone(), |_| false).unwrap(), (groups(1..commit), None));
         journal.disk.set_capacity(None);
         journal.commit(&group(commit)).unwrap();
@@ -32,7 +32,7 @@ fn r15_a_commit_that_finds_no_room_for_a_segment_changes_nothing_and_succeeds_on
 }
 
 #[test]
-fn r15_a_rebase_that_finds_no_room_keeps_the_old_records_and_succeeds_once_there_is() {
+fn r15_a_compaction_on_a_full_disk_keeps_the_old_records_and_succeeds_once_space_is_freed() {
     let mut journal = committed(7);
     let used = journal.disk.used();
     journal.disk.set_capacity(Some(used));
@@ -46,7 +46,7 @@ fn r15_a_rebase_that_finds_no_room_keeps_the_old_records_and_succeeds_once_there
     assert_eq!(after_crash(journal.into_disk(), |_| false).unwrap(), (large, None));
 }
 
-/// A small file system of its own, if this process may mount one.
+/// A small tmpfs in a temporary directory. Mounting it needs Linux and privileges.
 struct Tmpfs(tempfile::TempDir);
 
 impl Tmpfs {
@@ -65,7 +65,8 @@ impl Drop for Tmpfs {
 }
 
 #[test]
-fn r15_a_full_file_system_is_told_from_a_broken_one_and_survived() {
+#[cfg_attr(not(target_os = "linux"), ignore = "tmpfs needs Linux")]
+fn r15_a_full_file_system_is_reported_as_full_and_survived() {
     let Some(folder) = Tmpfs::mount(1 << 20) else {
         eprintln!("SKIPPED: mounting a small file system needs privileges");
         return;
@@ -75,7 +76,7 @@ fn r15_a_full_file_system_is_told_from_a_broken_one_and_survived() {
     let mut journal = Journal::create(FileDisk::open(path).unwrap(), &identity, &SECRET, 256 << 10).unwrap();
     let mut snapshots = crate::Snapshots::open(journal.disk.share(), &identity).unwrap();
     let filler = path.join("filler");
-    // Room for two segments and the lock.
+    // Leave space for two segments and the lock file.
     std::fs::write(&filler, vec![1; 500 << 10]).unwrap();
     let group = vec![vec![7; 20_000]];
     let mut commits = 0;

@@ -1,8 +1,8 @@
-//! Segments before the base go one at a time, so that no vote waits for all of them.
+//! Tests that obsolete segments are removed one at a time, so that no vote waits for all the removals.
 
 use super::*;
 
-/// Segments 1 to 6 have just become obsolete.
+/// A journal whose segments 1 to 6 have just become obsolete.
 fn just_compacted() -> Journal<MemoryDisk> {
     let mut journal = committed(24);
     journal.begin_compaction(&group(24)).unwrap();
@@ -27,7 +27,7 @@ fn no_commit_waits_for_more_than_one_removal_and_no_crash_brings_old_records_bac
 }
 
 #[test]
-fn an_idle_journal_removes_them_too() {
+fn an_idle_journal_removes_obsolete_segments() {
     let mut journal = just_compacted();
     for expected in [3, 4, 5, 6, 7, 7] {
         journal.seal().unwrap();
@@ -36,7 +36,7 @@ fn an_idle_journal_removes_them_too() {
 }
 
 #[test]
-fn a_trickle_of_small_commits_removes_them_too() {
+fn small_commits_remove_obsolete_segments() {
     let mut journal = Journal::create(MemoryDisk::default(), &identity(2), &SECRET, 1 << 20).unwrap();
     (0..3).for_each(|_| journal.begin_compaction(&group(1)).unwrap());
     journal.finish_compaction().unwrap();
@@ -45,7 +45,7 @@ fn a_trickle_of_small_commits_removes_them_too() {
 }
 
 #[test]
-fn none_outlives_the_next_base() {
+fn the_next_compaction_removes_all_remaining_obsolete_segments() {
     let mut journal = just_compacted();
     journal.begin_compaction(&group(24)).unwrap();
     journal.finish_compaction().unwrap();
@@ -53,7 +53,7 @@ fn none_outlives_the_next_base() {
 }
 
 #[test]
-fn r15_they_make_way_before_the_disk_counts_as_full() {
+fn r15_obsolete_segments_are_removed_before_a_full_disk_is_reported() {
     let mut journal = just_compacted();
     journal.disk.set_capacity(Some(journal.disk.used()));
     journal.commit(&groups(25..35)).unwrap();

@@ -1,9 +1,9 @@
-//! What a crash leaves of the last write, and what cannot come from one (R15).
+//! Tests that recovery discards a torn last frame but refuses corruption that a crash cannot cause (R15).
 
 use super::*;
 
 #[test]
-fn r15_a_torn_tail_is_cut_whichever_of_its_sectors_were_written_and_what_was_acknowledged_survives() {
+fn r15_a_torn_tail_is_discarded_whichever_sectors_were_written_and_acknowledged_records_survive() {
     let mut journal = committed(2);
     let (file, offset) = (journal.file.clone(), journal.end);
     fail_after(&mut journal, 1);
@@ -34,7 +34,8 @@ fn r15_a_torn_tail_is_cut_whichever_of_its_sectors_were_written_and_what_was_ack
     }
 }
 
-/// Whether a journal whose last frame is changed like this is refused, there, or opened without that frame.
+/// Applies `change` to the last frame with records. Returns true if `open` reports damage at that frame, and false if it discards
+/// the frame as torn.
 fn is_refused(sealed: bool, change: impl Fn(&mut [u8])) -> bool {
     let mut journal = committed(2);
     let (file, begin) = (journal.file.clone(), journal.end);
@@ -59,7 +60,7 @@ fn is_refused(sealed: bool, change: impl Fn(&mut [u8])) -> bool {
 }
 
 #[test]
-fn r15_a_flipped_bit_anywhere_in_the_last_frame_is_damage_and_no_torn_tail() {
+fn r15_a_flipped_bit_anywhere_in_the_last_frame_is_damage_and_not_a_torn_tail() {
     for at in 0..4 * SECTOR {
         assert!(is_refused(false, |frame| frame[at] ^= 0x40), "byte {at}");
     }
@@ -67,7 +68,7 @@ fn r15_a_flipped_bit_anywhere_in_the_last_frame_is_damage_and_no_torn_tail() {
     assert!(is_refused(false, |frame| frame.copy_within(SECTOR..2 * SECTOR, 2 * SECTOR)), "a sector twice");
 }
 
-/// Zeros are also what a torn write leaves. Only the seal tells, which is written once nothing else is to be.
+/// A torn write also leaves zeros. Only a seal after the frame distinguishes the two cases.
 #[test]
 fn r15_a_sector_of_zeros_in_the_last_frame_is_damage_once_the_journal_is_sealed() {
     for sector in 0..4 {
@@ -91,19 +92,19 @@ fn r15_only_one_frame_can_be_torn() {
     two(|bytes, begin| bytes[begin..begin + SECTOR].fill(0));
     two(|bytes, begin| bytes[begin..begin + 2 * SECTOR].fill(0));
     two(|bytes, begin| bytes[begin + SECTOR..begin + 2 * SECTOR].fill(0));
-    // The second frame's header is gone too, but not its rest, which is beyond what the first one can have written.
+    // The second frame's header is zeroed too, but its other sector remains, beyond the end of the first frame.
     two(|bytes, begin| bytes[begin + SECTOR..begin + 3 * SECTOR].fill(0));
 }
 
 #[test]
-fn r15_no_sector_of_a_frame_is_zeros_on_disk_whatever_is_in_the_records() {
+fn r15_no_sector_of_a_frame_is_all_zeros_on_disk() {
     let journal = committed(0);
     let frame = frame::encode(&journal.key, &journal.chain, &[vec![0; 5000]]).unwrap().0;
     assert_eq!(frame.len() % SECTOR, 0);
     assert!(frame.chunks(SECTOR).all(|sector| sector.iter().any(|byte| *byte != 0)));
 }
 
-/// A client may put any bytes into a request. A frame made with another journal's secret does not pass for one of ours.
+/// A client can put any bytes into a request. A frame embedded in a record must not be taken for a real frame.
 #[test]
 fn r15_a_torn_frame_that_carries_a_forged_frame_is_still_a_torn_tail() {
     let torn_around = |forged: Vec<u8>| {
@@ -126,7 +127,7 @@ fn r15_a_torn_frame_that_carries_a_forged_frame_is_still_a_torn_tail() {
     }
 }
 
-/// A write that went to another place shows by its header, wherever that is.
+/// A misdirected write is detected by its frame header, wherever it lands.
 #[test]
 fn r15_a_frame_written_elsewhere_is_refused() {
     let mut journal = committed(1);
