@@ -1,30 +1,32 @@
+//! Offline audit that compares journals to find Byzantine replicas (R17).
+
 use pbft_message::{
     Authenticator, Evidence, Invalid, Lie, Place, ReplicaId, SequenceNumber, Statement, StatementKind, Verified, View,
 };
 use pbft_protocol::agreement::Record;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Compares what the journals of several replicas hold: own votes, and the signatures of others in certificates,
-/// view-changes and new-views. Names those who contradict themselves, with the proof (R17).
+/// Finds replicas that signed conflicting statements, and produces the evidence.
 ///
-/// Whose journal a record is from does not matter, nor whether its keeper is honest: a signature counts once it is checked,
-/// and it is checked before anybody is named. Holds one statement for each signer, kind, view and number.
+/// It compares the votes in several journals, including the signatures inside certificates, view changes and new views. The
+/// journals need not be trusted, because signatures are verified before any replica is accused. Memory holds one statement per
+/// signer, kind, view and sequence number.
 #[derive(Debug)]
 pub struct Audit {
     authenticator: Authenticator,
-    /// The first at each place. Its signature is checked only when another one contradicts it.
+    /// The first statement seen for each key. Its signature is verified only when a different statement has the same key.
     statements: BTreeMap<Place, Statement>,
     lies: BTreeMap<Lie, Verified<Evidence>>,
     diverged: BTreeSet<(ReplicaId, SequenceNumber)>,
 }
 
 impl Audit {
-    /// An audit that has seen nothing.
+    /// Creates an empty audit.
     pub fn new(authenticator: Authenticator) -> Self {
         Self { authenticator, statements: BTreeMap::new(), lies: BTreeMap::new(), diverged: BTreeSet::new() }
     }
 
-    /// Takes in a record of anyone's journal.
+    /// Adds a record from any replica's journal.
     pub fn read(&mut self, record: Record) {
         let genesis = self.authenticator.genesis().clone();
         match record {
@@ -50,17 +52,17 @@ impl Audit {
         }
     }
 
-    /// Who lied, how and in which view, each with its proof.
+    /// The verified evidence, one item per replica, kind of fault and view.
     pub fn lies(&self) -> impl Iterator<Item = &Evidence> {
         self.lies.values().map(|evidence| &**evidence)
     }
 
-    /// Who signed two states for one checkpoint: no lie, but a state that another replica does not have.
+    /// The replicas that signed two different states for one checkpoint. This shows divergence, not Byzantine behaviour.
     pub fn diverged(&self) -> impl Iterator<Item = (ReplicaId, SequenceNumber)> {
         self.diverged.iter().copied()
     }
 
-    /// How many different statements were compared.
+    /// The number of distinct statements compared.
     pub fn statements(&self) -> usize {
         self.statements.len()
     }
@@ -83,8 +85,8 @@ impl Audit {
         self.statements.insert(place, statement);
     }
 
-    /// Whether a statement is to stand where one stands that is not the same: if that one turns out to be forged. If both
-    /// are signed and differ, their signer lied, or its state diverged.
+    /// Whether `statement` should replace `known`, which is the case if `known` is forged. If both are authentic and conflict,
+    /// records the evidence or the divergence.
     fn replaces(&mut self, known: &Statement, statement: &Statement) -> bool {
         if self.check(known).is_err() {
             return true;
@@ -103,7 +105,7 @@ impl Audit {
         self.authenticator.verify_statement(statement)
     }
 
-    /// R17 (b), in either order.
+    /// Looks for a view change that omits a batch for which its sender had sent a commit. Either may be read first (R17 b).
     fn find_hidden_prepared(&mut self, statement: &Statement) {
         let hidden: Vec<Evidence> = match statement {
             Statement::Commit(commit) => {
@@ -120,14 +122,14 @@ impl Audit {
         hidden.into_iter().for_each(|evidence| self.accuse(evidence));
     }
 
-    /// What a replica said of one kind in these views.
+    /// The statements of one signer and kind in the views `from..=to`.
     fn statements_by(&self, signer: ReplicaId, kind: StatementKind, from: View, to: View) -> impl Iterator<Item = &Statement> {
         let place = |view, sequence| Place { signer, kind, view, sequence };
         let range = place(from, SequenceNumber::GENESIS)..=place(to.max(from), SequenceNumber(u64::MAX));
         self.statements.range(range).map(|(_, statement)| statement)
     }
 
-    /// Nobody is named without a proof that stands by itself.
+    /// Records the evidence if it verifies on its own.
     fn accuse(&mut self, evidence: Evidence) {
         let lie = evidence.lie();
         if self.lies.contains_key(&lie) {
@@ -199,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn r17_two_commits_are_named_though_one_stands_in_a_certificate_and_forged_ones_come_first() {
+    fn r17_conflicting_commits_are_found_inside_certificates_and_after_forgeries() {
         let [forged, first, second] = [commit(1, 0, "forged"), commit(3, 0, "a"), commit(3, 0, "b")];
         let certified = Record::Committed(CommitCertificate {
             view: View(0),
@@ -213,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn r17_what_a_replica_did_not_sign_itself_accuses_it_of_nothing() {
+    fn r17_forged_or_consistent_statements_accuse_nobody() {
         let honest = || commit(3, 0, "a");
         let same_again = Record::Commit(honest());
         let in_its_name = Record::Commit(commit(1, 0, "b"));
@@ -231,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn r17_a_hidden_commit_is_named_in_either_order_and_if_a_forged_one_came_before() {
+    fn r17_a_hidden_commit_is_found_in_either_order_and_after_a_forgery() {
         for records in [
             vec![Record::Commit(commit(3, 1, "a")), hiding_view_change()],
             vec![hiding_view_change(), Record::Commit(commit(3, 1, "a"))],
@@ -239,11 +241,15 @@ mod tests {
         ] {
             assert_eq!(kinds(&audited(records)), [EvidenceKind::HiddenPrepared]);
         }
-        assert_eq!(kinds(&audited([hiding_view_change(), Record::Commit(commit(3, 2, "a"))])), [], "of the same view");
+        assert_eq!(
+            kinds(&audited([hiding_view_change(), Record::Commit(commit(3, 2, "a"))])),
+            [],
+            "a commit in the same view is not hidden"
+        );
     }
 
     #[test]
-    fn r17_two_checkpoints_are_a_divergence_and_no_lie() {
+    fn r17_conflicting_checkpoints_are_a_divergence_and_not_evidence() {
         let audit = audited([checkpoint(3, "a"), checkpoint(3, "b")]);
         assert_eq!(kinds(&audit), []);
         assert_eq!(audit.diverged().collect::<Vec<_>>(), [(ReplicaId(3), SequenceNumber(64))]);

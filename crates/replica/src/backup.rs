@@ -1,4 +1,5 @@
-//! Backup: the newest stable state out of a replica's data, checked with the genesis alone, and back into another's.
+//! Backup and restore: extracts a replica's newest stable state, verifies a snapshot against the genesis alone, and restores it
+//! into a data directory.
 
 use crate::snapshots::{choose_snapshot, commits_all};
 use pbft_crypto::Digest;
@@ -13,30 +14,30 @@ use pbft_protocol::service::Service;
 use pbft_storage::{Disk, Identity, Journal, JournalError, OpenError, SnapshotError, SnapshotReader, Snapshots};
 use std::collections::BTreeMap;
 
-/// Why there is no backup, or why it was not restored.
+/// An error creating, verifying or restoring a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// The journal did not read.
+    /// The journal could not be read.
     #[error(transparent)]
     Journal(#[from] OpenError),
     /// A record does not decode.
     #[error("{file}, offset {offset}: the record does not decode; it was written by another version, or altered")]
     Record {
-        /// The segment of the journal.
+        /// The journal segment's file name.
         file: String,
-        /// Bytes from its beginning.
+        /// The record's byte offset in the file.
         offset: u64,
     },
-    /// A snapshot did not read or was not written.
+    /// A snapshot could not be read or written.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    /// A snapshot is not the state that its certificate names.
+    /// A snapshot does not match its certificate.
     #[error(transparent)]
     SavedState(#[from] SavedStateError),
-    /// A snapshot is not of this service.
+    /// A snapshot belongs to another service.
     #[error(transparent)]
     Install(#[from] InstallError),
-    /// The journal's batches do not follow each other.
+    /// The journal's batches are not consecutive.
     #[error(transparent)]
     OutOfOrder(#[from] OutOfOrder),
     /// No checkpoint is stable yet.
@@ -45,24 +46,28 @@ pub enum BackupError {
     /// The journal could not be written.
     #[error(transparent)]
     Write(#[from] JournalError),
-    /// The home has this state, or a later one.
+    /// The replica already has this state or a later one.
     #[error("this home has the stable checkpoint {here} already, the snapshot is of {offered}: nothing was changed")]
     NotNewer {
-        /// The home's.
+        /// The replica's stable checkpoint.
         here: SequenceNumber,
-        /// The snapshot's.
+        /// The snapshot's checkpoint.
         offered: SequenceNumber,
     },
-    /// The replica stopped voting: what it holds is for forensics.
-    #[error("this replica stopped voting ({0}): its data are kept as they are, and a snapshot does not mend it")]
+    /// The replica has halted, and its data is kept for investigation.
+    #[error("this replica stopped voting ({0}): its data is kept unchanged, and restoring a snapshot cannot repair it")]
     Halted(Alarm),
-    /// The replica signed another state.
-    #[error("this replica signed another state at {0} than the certified one: it diverged, and a snapshot does not mend it")]
+    /// The replica signed a different state at the snapshot's checkpoint.
+    #[error(
+        "this replica diverged: the state it signed at {0} is not the certified one, and restoring a snapshot cannot repair it"
+    )]
     Diverged(SequenceNumber),
 }
 
-/// The newest stable state of a data directory: its newest snapshot that is whole, and what its journal executes on top of
-/// it, as far as a certificate reaches. Only reads. `service` is in its own first state. Two handles on the same disk.
+/// Computes the newest stable state of a data directory without modifying it.
+///
+/// Loads the newest intact snapshot and replays the journal on top of it, then returns the last state that has a certificate.
+/// `service` must be in its initial state. The two disks are handles to the same directory.
 pub fn newest_stable_state<D: Disk, S: Service>(
     (journal_disk, snapshot_disk): (D, D),
     service: S,
@@ -121,7 +126,7 @@ fn read_records<D: Disk>(disk: D) -> Result<(Identity, Vec<Record>), BackupError
     }
 }
 
-/// Checks all of a snapshot, chunk by chunk: that the file is whole, its certificate is of this cluster, and its chunks give
+/// Checks, chunk by chunk, that a snapshot is intact, that its certificate is valid in this cluster, and that its chunks match
 /// the certified state.
 pub fn verify_snapshot<D: Disk>(
     snapshot: SnapshotReader<D>,
@@ -130,7 +135,7 @@ pub fn verify_snapshot<D: Disk>(
     check_chunks(snapshot, authenticator, |_, _| {})
 }
 
-/// The chunks of the service's certified state, out of a snapshot that [`verify_snapshot`] finds in order.
+/// Checks a snapshot as [`verify_snapshot`] does, and returns the chunks of the service's state.
 pub fn read_service_state<D: Disk>(
     snapshot: SnapshotReader<D>,
     authenticator: &Authenticator,
@@ -157,26 +162,26 @@ fn check_chunks<D: Disk>(
         each(check.add(&chunk)?, chunk);
     }
     let (certificate, state) = check.finish()?;
-    // Nothing signs the number that the file names; a higher one would be taken for the newest at every start.
+    // The sequence number in the file header is unsigned. A forged higher one would make this the newest snapshot at every start.
     if snapshot.sequence() != certificate.sequence.0 {
         return Err(SavedStateError::WrongState.into());
     }
     Ok((certificate, state))
 }
 
-/// Where a snapshot was restored to.
+/// The kind of data directory that a snapshot was restored into.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestoredInto {
-    /// A replica with its own journal, which was behind: it goes on voting, and forgets no promise.
+    /// A lagging replica that still has its journal. It keeps its recorded votes and continues to vote.
     Journal,
-    /// A home without a journal: it may come back as a learner only (R16).
+    /// A home without a journal. The replica can rejoin only as a learner (R16).
     NoJournal,
 }
 
-/// Puts a snapshot that [`verify_snapshot`] found in order into a replica's data: `certificate` is what that gave.
+/// Restores a snapshot into a replica's data directory. `certificate` must be the result of [`verify_snapshot`] for it.
 ///
-/// The snapshot is durable before the journal hears of its certificate, as after a state transfer (R14): a crash leaves the
-/// replica as it was, or restored. Two handles on the same disk.
+/// As in a state transfer, the snapshot is durable before its certificate is journalled, so a crash leaves the replica either
+/// unchanged or restored (R14). The two disks are handles to the same directory.
 pub fn restore_snapshot<D: Disk, F: Disk>(
     (mut journal_disk, snapshot_disk): (D, D),
     identity: &Identity,

@@ -1,3 +1,7 @@
+//! The execution stage: runs committed batches, and fetches, installs and serves state transfers (R14).
+//!
+//! [`Execution`] takes [`ExecutorCommand`]s and returns [`ExecutionEffect`]s for its caller to carry out.
+
 use crate::reply_limiter::ReplyLimiter;
 use crate::state_server::StateServer;
 use pbft_crypto::{Digest, PublicKey};
@@ -13,76 +17,76 @@ use pbft_storage::{Disk, DiskError, FetchedChunks};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Between two tries to keep on a full disk what is fetched.
+/// The delay before retrying a state transfer that stopped on a full disk.
 const FULL_DISK_RETRY: Duration = Duration::from_secs(1);
 
-/// What others want of the executor.
+/// An input to [`Execution`].
 #[derive(Debug)]
 pub enum ExecutorCommand {
-    /// The next batch.
+    /// Execute the next batch.
     Execute(Ordered),
     /// A checkpoint is stable.
     Stable(Verified<StableCertificate>),
     /// Fetch the state of this checkpoint (R14).
     Transfer(Verified<StableCertificate>),
-    /// Answer an executed request again.
+    /// Resend the reply to an executed request.
     Answer {
         /// The request's client.
         client: ClientId,
         /// The request's timestamp.
         timestamp: Timestamp,
-        /// The view to be named.
+        /// The view to put in the reply.
         view: View,
     },
-    /// A replica asks for state.
+    /// A peer requests state.
     Fetch {
-        /// Who asks.
+        /// The requesting peer.
         from: ReplicaId,
-        /// For what.
+        /// The requested part of the state.
         question: FetchState,
     },
-    /// A replica sends state.
+    /// A peer replies to a state request.
     State {
-        /// Who sends.
+        /// The replying peer.
         from: ReplicaId,
-        /// What.
+        /// The reply.
         reply: Box<StateReply>,
     },
-    /// A snapshot of the state at this number is durable: what was fetched for it may go.
+    /// The snapshot at this sequence number is durable, so the chunks fetched for it can be removed.
     Saved(SequenceNumber),
 }
 
-/// What the executor tells the core.
+/// A notification from the executor to the agreement core.
 #[derive(Debug)]
 pub enum FromExecutor {
-    /// A batch is executed; at a checkpoint with the state's digest.
+    /// A batch was executed.
     Executed {
-        /// Its number.
+        /// The batch's sequence number.
         sequence: SequenceNumber,
-        /// The digest for a CHECKPOINT.
+        /// The state digest, if the sequence number is a checkpoint.
         checkpoint: Option<Digest>,
     },
-    /// An operator may have changed who is authorised.
+    /// An operator's request may have changed the set of authorised clients.
     Clients {
-        /// With which number.
+        /// The sequence number of the batch with that request.
         sequence: SequenceNumber,
-        /// The authorised clients, and what is marked as executed.
+        /// The authorised clients, each with its window of executed requests.
         windows: BTreeMap<ClientId, RequestWindow>,
     },
-    /// A fetched state is installed.
+    /// A fetched state was installed.
     Installed {
-        /// Its number.
+        /// The state's sequence number.
         sequence: SequenceNumber,
-        /// What it marks as executed.
+        /// The state's clients, each with its window of executed requests.
         windows: BTreeMap<ClientId, RequestWindow>,
-        /// Bytes of chunks that were fetched for it since the start.
+        /// The bytes of chunks that this process fetched for the transfer.
         fetched_bytes: u64,
     },
     /// The state at a stable checkpoint is not the certified one.
     Diverged(SequenceNumber),
-    /// A fetched state was of no use.
+    /// A fetched state was not installed, because it is not newer than the local state.
     TransferFailed,
-    /// Nobody serves the state that is being fetched.
+    /// The peers no longer serve the state being fetched.
     TransferStalled,
     /// A snapshot is being written.
     SnapshotStarted(SequenceNumber),
@@ -91,7 +95,7 @@ pub enum FromExecutor {
 }
 
 impl FromExecutor {
-    /// Tells the core.
+    /// Passes the notification to the matching handler of `replica`.
     pub fn tell(self, replica: &mut Replica, now: Now) {
         match self {
             Self::Executed { sequence, checkpoint } => replica.handle_executed(now, sequence, checkpoint),
@@ -106,7 +110,7 @@ impl FromExecutor {
     }
 }
 
-/// The core's action as the executor's order, if it is for the executor. `view` is the core's.
+/// Converts an action of the core into a command, or returns `None` if it is not for the executor. `view` is the core's view.
 pub fn executor_command(action: &Action, view: View) -> Option<ExecutorCommand> {
     match action {
         Action::Execute(ordered) => Some(ExecutorCommand::Execute(ordered.clone())),
@@ -117,64 +121,65 @@ pub fn executor_command(action: &Action, view: View) -> Option<ExecutorCommand> 
     }
 }
 
-/// What the executor wants done, in order.
+/// An output of [`Execution`]. The caller must carry out effects in order.
 #[derive(Debug)]
 pub enum ExecutionEffect {
-    /// To the clients.
+    /// Send these replies to their clients.
     Reply(Vec<Reply>),
-    /// To a replica.
+    /// Send a message to a peer.
     Send(ReplicaId, Message),
-    /// To the core.
+    /// Notify the agreement core.
     Tell(FromExecutor),
-    /// From now on these clients may connect, and nobody else but replicas.
+    /// Replace the set of clients that may connect.
     Authorise(BTreeMap<ClientId, PublicKey>),
-    /// A stable state that may be saved; one that was just installed must be, because replay cannot reach it.
+    /// A stable state that may be saved as a snapshot. An installed state must be saved, because journal replay cannot rebuild
+    /// it.
     Save {
         /// The state.
         state: FrozenState,
-        /// Its proof.
+        /// The state's checkpoint certificate.
         certificate: StableCertificate,
-        /// It was fetched.
+        /// Whether the state came from a state transfer.
         installed: bool,
     },
-    /// The own state is not the certified one: to be kept for whoever looks for the cause (R9).
+    /// The local state differs from the certified one and should be saved for investigation (R9).
     Diverged {
-        /// The own state.
+        /// The local state.
         state: FrozenState,
-        /// What it differs from.
+        /// The certificate that it contradicts.
         certificate: StableCertificate,
     },
-    /// A replica sent false state.
+    /// A peer sent invalid state data.
     Poisoned {
-        /// The replica.
+        /// The peer.
         peer: ReplicaId,
-        /// What was wrong.
+        /// The defect in the data.
         what: Poison,
     },
 }
 
-/// Why the executor cannot go on.
+/// A fatal execution error.
 #[derive(Debug, thiserror::Error)]
 pub enum ExecutionError {
-    /// The core handed out batches out of order: a defect of this program.
+    /// The core delivered batches out of order, which is a bug in this program.
     #[error(transparent)]
     OutOfOrder(#[from] OutOfOrder),
     /// A certified state could not be installed.
     #[error("cannot install the fetched state: {0}")]
     Install(InstallError),
-    /// What was fetched could not be kept.
-    #[error("cannot keep the state that is being fetched: {0}")]
+    /// The fetched chunks could not be stored or read.
+    #[error("cannot store the state that is being fetched: {0}")]
     Disk(#[from] DiskError),
 }
 
-/// The executor, and the transfer of states into it and out of it (R14).
+/// The executor, together with the fetching and serving sides of state transfer (R14).
 pub struct Execution<S, D> {
     executor: Executor<S>,
     others: Vec<ReplicaId>,
     transfer: Option<Transfer>,
-    /// What is to be fetched once the disk may have room again, and when it is tried.
+    /// The target of a transfer that stopped on a full disk, and the time of the next attempt.
     postponed: Option<(Verified<StableCertificate>, Duration)>,
-    /// What was fetched last found no room.
+    /// The last attempt to store fetched chunks failed on a full disk.
     is_full: bool,
     fetched: FetchedChunks<D>,
     fetched_bytes: u64,
@@ -183,8 +188,8 @@ pub struct Execution<S, D> {
 }
 
 impl<S: Service, D: Disk> Execution<S, D> {
-    /// Around an executor. `others` may be asked for state, and ask; they get so many bytes a second of it, together.
-    /// What is fetched is kept in `fetched` until it is installed.
+    /// Wraps an executor. `others` are the peers to fetch state from, and `fetched` stores the chunks received.
+    /// `bytes_per_second` limits the state served to all peers together.
     pub const fn new(executor: Executor<S>, others: Vec<ReplicaId>, fetched: FetchedChunks<D>, bytes_per_second: u64) -> Self {
         let state_server = StateServer::new(bytes_per_second);
         let reply_limiter = ReplyLimiter::new();
@@ -201,7 +206,7 @@ impl<S: Service, D: Disk> Execution<S, D> {
         }
     }
 
-    /// Does one thing, at this time on the monotonic clock. After an error the replica is over.
+    /// Handles one command at monotonic time `now`. After an error the replica must stop.
     pub fn handle(&mut self, now: Duration, command: ExecutorCommand) -> Result<Vec<ExecutionEffect>, ExecutionError> {
         let mut effects = match command {
             ExecutorCommand::Execute(ordered) => {
@@ -209,7 +214,7 @@ impl<S: Service, D: Disk> Execution<S, D> {
                 let event = FromExecutor::Executed { sequence: executed.sequence, checkpoint: executed.checkpoint };
                 let certified = executed.checkpoint.map(|_| self.checkpoint_effects(executed.sequence));
                 let clients = self.executor.clients_changed().then(|| self.client_effects(executed.sequence));
-                // Whoever is answered that a client is authorised, finds it so.
+                // Authorise first, so that a client can connect as soon as the operator sees the reply.
                 let effects = [ExecutionEffect::Reply(executed.replies), ExecutionEffect::Tell(event)];
                 let effects = clients.into_iter().flatten().chain(effects);
                 effects.chain(certified.into_iter().flatten()).collect()
@@ -230,7 +235,7 @@ impl<S: Service, D: Disk> Execution<S, D> {
                 vec![ExecutionEffect::Reply(reply.into_iter().filter(|reply| self.reply_limiter.admit(reply, now)).collect())]
             }
             ExecutorCommand::Fetch { from, question } => {
-                self.state_server.ask(now, from, question, &mut self.executor);
+                self.state_server.enqueue(now, from, question, &mut self.executor);
                 Vec::new()
             }
             ExecutorCommand::State { from, reply } => self.handle_state_reply(now, from, *reply)?,
@@ -243,14 +248,14 @@ impl<S: Service, D: Disk> Execution<S, D> {
         Ok(effects)
     }
 
-    /// What is due at this time: to be called when that of [`poll_timeout`](Self::poll_timeout) has come. After an error the
-    /// replica is over.
+    /// Does the work that is due at `now`. Call it at the time given by [`poll_timeout`](Self::poll_timeout). After an error the
+    /// replica must stop.
     pub fn handle_timeout(&mut self, now: Duration) -> Result<Vec<ExecutionEffect>, ExecutionError> {
         let mut effects = Vec::new();
         if let Some((target, _)) = self.postponed.take_if(|(_, due)| *due <= now) {
             self.begin_transfer(now, target)?;
         }
-        while let Some((peer, reply)) = self.state_server.next_answer(now, &mut self.executor) {
+        while let Some((peer, reply)) = self.state_server.next_reply(now, &mut self.executor) {
             effects.push(ExecutionEffect::Send(peer, Message::State(reply)));
         }
         let Some(transfer) = &mut self.transfer else { return Ok(effects) };
@@ -262,30 +267,30 @@ impl<S: Service, D: Disk> Execution<S, D> {
         Ok(effects)
     }
 
-    /// Nobody serves the state that is being fetched, and that is new, or there is a newer one.
+    /// Reports a transfer that peers do not serve, but only if `is_new`: it has just stalled, or a newer checkpoint is stable.
     fn stall_effect(&self, is_new: bool) -> Option<ExecutionEffect> {
         let stalled = is_new && self.transfer.as_ref().is_some_and(|transfer| !transfer.is_served());
         stalled.then_some(ExecutionEffect::Tell(FromExecutor::TransferStalled))
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is to be called next.
+    /// The time at which to call [`handle_timeout`](Self::handle_timeout) next.
     pub fn poll_timeout(&self) -> Option<Duration> {
         let fetches = self.transfer.as_ref().and_then(Transfer::poll_timeout);
         let postponed = self.postponed.as_ref().map(|(_, due)| *due);
         fetches.into_iter().chain(postponed).chain(self.state_server.poll_timeout()).min()
     }
 
-    /// Whether a state is to be fetched and the disk has no room for it: it is tried again and again.
+    /// Whether a state transfer is waiting for free disk space. It is retried until it succeeds.
     pub const fn waits_for_space(&self) -> bool {
         self.is_full
     }
 
-    /// What is known of a request here.
+    /// The execution state of a request on this replica.
     pub fn request_state(&self, client: ClientId, timestamp: Timestamp) -> RequestState {
         self.executor.request_state(client, timestamp)
     }
 
-    /// The last executed number.
+    /// The last executed sequence number.
     pub const fn executed(&self) -> SequenceNumber {
         self.executor.executed()
     }
@@ -295,12 +300,12 @@ impl<S: Service, D: Disk> Execution<S, D> {
         [ExecutionEffect::Authorise(self.executor.authorised()), ExecutionEffect::Tell(event)]
     }
 
-    /// What is executed of each authorised client.
+    /// The window of executed requests of each authorised client.
     pub fn windows(&self) -> BTreeMap<ClientId, RequestWindow> {
         self.executor.windows()
     }
 
-    /// Who is authorised, each with what authenticates its connections.
+    /// The authorised clients and their transport keys.
     pub fn authorised(&self) -> BTreeMap<ClientId, PublicKey> {
         self.executor.authorised()
     }
@@ -331,7 +336,7 @@ impl<S: Service, D: Disk> Execution<S, D> {
         Ok(())
     }
 
-    /// A full disk is no broken one: what is kept by now is not fetched again, the rest once there is room.
+    /// Pauses the transfer on a full disk. The chunks already stored are kept, and the rest are fetched once there is space.
     fn postpone(&mut self, now: Duration, target: Verified<StableCertificate>) {
         self.is_full = true;
         self.transfer = None;
@@ -343,7 +348,8 @@ impl<S: Service, D: Disk> Execution<S, D> {
         Some(ExecutionEffect::Save { state, certificate, installed })
     }
 
-    /// What comes of a state that is here and certified, whichever came first: it may be saved, unless it is another one (R9).
+    /// The effects once a checkpoint is both executed and certified, in either order: save the state if it matches the
+    /// certificate, or else report the divergence (R9).
     fn checkpoint_effects(&self, sequence: SequenceNumber) -> Vec<ExecutionEffect> {
         if let Some(save) = self.save_effect(sequence, false) {
             return vec![save];
@@ -383,8 +389,8 @@ impl<S: Service, D: Disk> Execution<S, D> {
         Ok(effects)
     }
 
-    /// Installs the state that was fetched. It is in memory only: a crash before its snapshot is durable comes back to
-    /// the state before, and finds the chunks again.
+    /// Installs the fetched state in memory. After a crash before its snapshot is durable, the replica restarts from the previous
+    /// state and reuses the stored chunks.
     fn install(&mut self) -> Result<Vec<ExecutionEffect>, ExecutionError> {
         let Some(transfer) = &mut self.transfer else { return Ok(Vec::new()) };
         let Some(installed) = transfer.finish(|digest| self.fetched.get(digest))? else { return Ok(Vec::new()) };

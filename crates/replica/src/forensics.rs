@@ -1,13 +1,14 @@
+//! Saves a diverged state for later investigation (R9).
+
 use pbft_message::StableCertificate;
 use pbft_protocol::execution::FrozenState;
 use pbft_storage::{Disk, Identity, SnapshotError, write_snapshot};
 
-/// What every such file's name begins with.
+/// The file name prefix of a diverged state.
 const PREFIX: &str = "diverged-";
 
-/// Keeps a state that differs from the certified one, for whoever looks for the cause (R9): `diverged-<number>.bin`, a file
-/// like a snapshot, whole or not there at all, with the certificate that its chunks contradict. Only the first one is kept.
-/// Gives the file's name, if it is new.
+/// Atomically saves a state that differs from the certified one as `diverged-<sequence>.bin`, in the snapshot format and with the
+/// certificate that it contradicts. Returns the file name, or `None` if such a file exists: only the first is kept.
 pub fn keep_for_forensics<D: Disk>(
     disk: &mut D,
     owner: &Identity,

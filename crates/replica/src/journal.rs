@@ -1,3 +1,5 @@
+//! Group commit: batches the core's records into journal writes, and releases their actions once the records are durable.
+
 #[cfg(test)]
 mod tests;
 
@@ -6,47 +8,47 @@ use pbft_protocol::agreement::{Durable, Persist, Record, Unpersisted};
 use pbft_storage::{Disk, Journal, JournalError};
 use std::collections::VecDeque;
 
-/// How many bytes of records one fsync serves, roughly: with less than that, all that waits shares one. More would need
-/// larger segments than the ordinary ones, and a disk that was full must find room for one again.
+/// The approximate maximum of record bytes per fsync. Larger groups would need segments above the default size, which a disk that
+/// has just been full may have no space for.
 pub const GROUP_BYTES: usize = 4 << 20;
 
-/// Makes records durable, and only then lets go what waits for them (R15).
+/// A queue of the core's effects. It makes their records durable before it releases the actions that depend on them (R15).
 #[derive(Debug)]
 pub struct JournalWriter<D> {
     journal: Journal<D>,
     waiting: VecDeque<Unpersisted>,
-    /// Of what waits.
+    /// The total size of `waiting`.
     bytes: usize,
 }
 
 impl<D: Disk> JournalWriter<D> {
-    /// A writer that goes on with this journal.
+    /// Creates a writer that appends to `journal`.
     pub const fn new(journal: Journal<D>) -> Self {
         Self { journal, waiting: VecDeque::new(), bytes: 0 }
     }
 
-    /// Adds what the replica wants next.
+    /// Queues the core's next effects.
     pub fn push(&mut self, effects: Unpersisted) {
         self.bytes = self.bytes.saturating_add(effects.size());
         self.waiting.push_back(effects);
     }
 
-    /// Nothing waits.
+    /// Whether the queue is empty.
     pub fn is_idle(&self) -> bool {
         self.waiting.is_empty()
     }
 
-    /// Somebody waits for some of it to be durable.
+    /// Whether the queue holds a vote, an action or a compaction step that is waiting for a sync.
     pub fn is_awaited(&self) -> bool {
         self.waiting.iter().any(Unpersisted::is_awaited)
     }
 
-    /// What waits makes a group: it is to be written before more is added.
+    /// Whether the queue holds a full group, which should be written before more is pushed.
     pub const fn is_full(&self) -> bool {
         self.bytes >= GROUP_BYTES
     }
 
-    /// What waits, as far as one fsync is to serve it.
+    /// Takes as many queued effects as one fsync should cover.
     pub fn next_group(&mut self) -> Option<Unpersisted> {
         let mut group = self.waiting.pop_front()?;
         let mut bytes = group.size();
@@ -63,8 +65,10 @@ impl<D: Disk> JournalWriter<D> {
         Some(group)
     }
 
-    /// Makes a group durable. Gives the actions that waited for it, and the position that is durable now. After `Full` what is
-    /// left of the group waits on, before all others, for the next try. Any other error is final: the process must end.
+    /// Makes a group durable, and returns the actions that waited for it and the new durable position.
+    ///
+    /// After [`JournalError::Full`], the unwritten part returns to the front of the queue for a retry. Any other error is fatal:
+    /// the process must exit.
     pub fn write(&mut self, group: Unpersisted) -> Result<Durable, JournalError> {
         group.persist(&mut Writer(&mut self.journal)).map_err(|(group, error)| {
             if matches!(error, JournalError::Full(_)) {
@@ -75,29 +79,30 @@ impl<D: Disk> JournalWriter<D> {
         })
     }
 
-    /// Call it when nothing has come for a while, and at the end: later damage to the last group is then found out. On a
-    /// full disk it is left to the next time.
+    /// Seals the journal, so that later corruption of the last group is detected. Call it when idle and at shutdown. On a full
+    /// disk the seal is left to the next call.
     pub fn seal(&mut self) -> Result<(), JournalError> {
         ignore_full(self.journal.seal())
     }
 
-    /// The disk.
+    /// The underlying disk.
     pub fn disk(&mut self) -> &mut D {
         self.journal.disk_mut()
     }
 
-    /// Bytes written since the journal was created or last began anew.
+    /// The bytes written since the journal was created or last compacted.
     pub fn bytes(&self) -> u64 {
         self.journal.bytes()
     }
 }
 
+/// Adapts the storage journal to the core's [`Persist`] trait.
 struct Writer<'a, D>(&'a mut Journal<D>);
 
 impl<D: Disk> Persist for Writer<'_, D> {
     type Error = JournalError;
 
-    /// One frame of at most `GROUP_BYTES`, or of one record that is larger.
+    /// Writes one frame of at most `GROUP_BYTES`, or of a single larger record. Returns the number of records written.
     fn append(&mut self, records: &[Record]) -> Result<usize, JournalError> {
         let (mut frame, mut bytes) = (Vec::new(), 0_usize);
         for record in records {
@@ -121,7 +126,7 @@ impl<D: Disk> Persist for Writer<'_, D> {
     }
 }
 
-/// What has no room is left to the next snapshot: it holds up no vote that has.
+/// Treats a full disk as success. Compaction and sealing can wait, and must not delay votes that still fit.
 fn ignore_full(done: Result<(), JournalError>) -> Result<(), JournalError> {
     match done {
         Err(JournalError::Full(_)) => Ok(()),

@@ -1,11 +1,13 @@
-//! One replica without threads, sockets or clocks: recovery, the journal's groups, execution with state transfer, and
-//! snapshots, each as steps. The daemon runs them on threads; the simulator runs the very same, one by one.
+//! The parts of a replica around the agreement core: recovery, journal writing, execution, state transfer and snapshots.
+//!
+//! Nothing here uses threads, sockets or clocks. The daemon drives these parts from its threads, and the simulator drives the
+//! same code one step at a time.
 //!
 //! ```text
 //! message -> Throttle -> Authenticator -> Replica -> Unpersisted -> JournalWriter -> actions, position -> Replica
-//!                                            | Order                                                      ^
+//!                                            | ExecutorCommand                                            ^
 //!                                            v                                                            |
-//!                                         Execution -> ExecutionEffect (replies, questions, FromExecutor) +
+//!                                         Execution -> ExecutionEffect (replies, messages, FromExecutor) -+
 //!                                            | Save
 //!                                            v
 //!                                         SnapshotPolicy, save_snapshot

@@ -1,14 +1,14 @@
-//! What an operator does to a replica's journal while it does not run (R9, R16).
+//! Operator actions on the journal of a stopped replica: rejoining as a learner (R16) and requesting a repair (R9).
 
 use crate::recovery::{OpenJournal, RecoveryError, read_journal};
 use pbft_message::codec;
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_storage::{CreateError, Disk, Identity, Journal, JournalError};
 
-/// Why no learner's journal was made.
+/// An error creating a learner's journal.
 #[derive(Debug, thiserror::Error)]
 pub enum RejoinError {
-    /// There is a journal, or none can be made.
+    /// A journal already exists, or none could be created.
     #[error(transparent)]
     Create(#[from] CreateError),
     /// The disk failed.
@@ -16,8 +16,8 @@ pub enum RejoinError {
     Journal(#[from] JournalError),
 }
 
-/// Makes the journal of a replica that lost its own: it says above all that this key never votes again (R16). Not atomic:
-/// it counts only once this has returned.
+/// Creates a new journal for a replica that lost its own. The first record marks the replica as a learner, which never votes
+/// again with this key (R16). This is not atomic: the journal may be used only after a successful return.
 pub fn create_learner<D: Disk>(
     disk: D,
     identity: &Identity,
@@ -29,19 +29,19 @@ pub fn create_learner<D: Disk>(
     Ok(journal)
 }
 
-/// Why a replica is not repaired.
+/// The reason that a repair request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RepairError {
     /// The journal is not readable.
     #[error(transparent)]
     OpenJournal(#[from] RecoveryError),
-    /// It is not halted.
-    #[error("nothing to repair: this replica did not stop voting over its state")]
+    /// The replica has not halted.
+    #[error("nothing to repair: this replica has not stopped voting because of its state")]
     Healthy,
-    /// The operator gave the word before.
+    /// A repair has already been requested.
     #[error("the repair is under way already: start the replica, and it fetches the certified state")]
     UnderWay,
-    /// A certified state does not heal this.
+    /// The replica halted for a reason that replacing its state cannot fix.
     #[error("a certified state does not heal this: {0}")]
     NotOfItsState(Alarm),
     /// The disk failed.
@@ -49,7 +49,8 @@ pub enum RepairError {
     Journal(#[from] JournalError),
 }
 
-/// The operator's word that the state of a halted replica is to be replaced by a certified one (R9). Gives what halted it.
+/// Records the operator's request to replace a halted replica's state with a certified one (R9). Returns the alarm that halted
+/// the replica.
 pub fn repair<D: Disk>(disk: D, identity: &Identity) -> Result<Alarm, RepairError> {
     let OpenJournal { mut journal, records, .. } = read_journal(disk, identity)?;
     let (mut halted, mut is_requested) = (None, false);

@@ -1,6 +1,8 @@
+//! The bandwidth limit for serving state transfers.
+
 use std::time::Duration;
 
-/// Spreads what is served over time: so many bytes a second, whoever asks.
+/// Limits output to a fixed number of bytes per second, shared by all peers. Idle time earns no burst allowance.
 #[derive(Debug)]
 pub struct RateLimiter {
     bytes_per_second: u64,
@@ -8,17 +10,17 @@ pub struct RateLimiter {
 }
 
 impl RateLimiter {
-    /// Free from the start.
+    /// Creates a limiter that allows the first send immediately.
     pub const fn new(bytes_per_second: u64) -> Self {
         Self { bytes_per_second, free_at: Duration::ZERO }
     }
 
-    /// When the next may be served.
+    /// The earliest time for the next send.
     pub const fn free_at(&self) -> Duration {
         self.free_at
     }
 
-    /// So many bytes were served at this time.
+    /// Records that `bytes` were sent at `now`.
     pub fn spend(&mut self, now: Duration, bytes: u64) {
         let micros = bytes.saturating_mul(1_000_000).checked_div(self.bytes_per_second).unwrap_or(u64::MAX);
         self.free_at = self.free_at.max(now).saturating_add(Duration::from_micros(micros));
@@ -30,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn r14_what_is_spent_must_be_earned_and_idle_time_earns_nothing() {
+    fn r14_each_send_delays_the_next_and_idle_time_earns_no_credit() {
         let mut rate_limiter = RateLimiter::new(1000);
         let at = Duration::from_secs;
         rate_limiter.spend(at(5), 2000);

@@ -1,3 +1,5 @@
+//! Startup: rebuilds a replica from its journal and its newest snapshot.
+
 use crate::snapshots::choose_snapshot;
 use pbft_message::{Signer, codec};
 use pbft_protocol::Now;
@@ -8,59 +10,59 @@ use pbft_storage::{Disk, DiskError, FetchedChunks, Identity, Journal, OpenError,
 use std::fmt;
 use std::sync::Arc;
 
-/// Why a replica cannot go on from its disk.
+/// The reason that a replica cannot start from its data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
-    /// The journal did not open.
+    /// The journal could not be opened.
     #[error(transparent)]
     Journal(#[from] OpenError),
     /// A record does not decode.
     #[error("{at}: the record does not decode; it was written by another version of the program, or altered")]
     Undecodable {
-        /// The record's place.
+        /// The record's location.
         at: RecordLocation,
     },
     /// A record's signatures do not verify, or its batch is invalid.
     #[error("{at}: {source}; the journal was written under another genesis, or altered")]
     Unverified {
-        /// The record's place.
+        /// The record's location.
         at: RecordLocation,
-        /// What is wrong with it.
+        /// The verification error.
         source: RecoverError,
     },
     /// A snapshot is not usable.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    /// What was fetched of a state is not accessible.
+    /// The file of an unfinished state transfer is not accessible.
     #[error(transparent)]
     Fetched(#[from] DiskError),
-    /// A snapshot is not what it says.
+    /// A snapshot does not match its certificate, or the certificate is invalid.
     #[error(
-        "snapshot-{sequence:020}.bin: {source}; it was made under another genesis, or altered. Move it away: the replica then goes on \
-         from an older state, or from what the others have"
+        "snapshot-{sequence:020}.bin: {source}; it was made under another genesis, or altered. Move it away: the replica then \
+         recovers from an older snapshot or from its peers"
     )]
     SavedState {
         /// The snapshot's sequence number.
         sequence: u64,
-        /// What is wrong with it.
+        /// The verification error.
         source: SavedStateError,
     },
-    /// A snapshot is not of this service.
-    #[error("snapshot-{sequence:020}.bin: {source}; it is of another service")]
+    /// A snapshot belongs to another service.
+    #[error("snapshot-{sequence:020}.bin: {source}; it belongs to another service")]
     Install {
         /// The snapshot's sequence number.
         sequence: u64,
-        /// What is wrong with it.
+        /// The installation error.
         source: InstallError,
     },
 }
 
-/// Where a record of the journal stands.
+/// The location of a record in the journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordLocation {
-    /// The segment.
+    /// The segment's file name.
     pub file: Arc<str>,
-    /// Bytes from its beginning.
+    /// The record's byte offset in the file.
     pub offset: u64,
 }
 
@@ -70,28 +72,28 @@ impl fmt::Display for RecordLocation {
     }
 }
 
-/// A replica as its disk has it.
+/// The parts of a replica, as recovered from disk.
 pub struct Recovered<D, S> {
-    /// The journal, to be written on.
+    /// The journal, open for appending.
     pub journal: Journal<D>,
-    /// The snapshots beside it.
+    /// The snapshot store.
     pub snapshots: Snapshots<D>,
-    /// What was fetched of a state that was not installed before the end.
+    /// The chunks of an unfinished state transfer.
     pub fetched: FetchedChunks<D>,
     /// The executor, at the newest snapshot.
     pub executor: Executor<S>,
-    /// The core. It has the executor replay what is committed above the snapshot.
+    /// The agreement core. It will make the executor replay the batches committed after the snapshot.
     pub replica: Replica,
-    /// What was cut from the journal's end.
+    /// The torn tail that was discarded from the journal.
     pub torn: Option<TornTail>,
-    /// The newest snapshot is damaged; execution goes on from before it, by the journal or by a state of the others.
+    /// The error of a corrupt snapshot that was skipped. Journal replay or a state transfer makes up for it.
     pub damaged: Option<SnapshotError>,
 }
 
-/// Journal, newest snapshot, executor and core as they were. In the place of a damaged snapshot an older one is taken, or none.
-/// `service` is in its own first state. Three handles on the
-/// same disk: for the journal, for the snapshots, and for what is fetched. `verify` checks the records again, most of the work
-/// where the journal is long.
+/// Recovers a replica from its data directory. If the newest snapshot is corrupt, an older one or the initial state is used.
+///
+/// The three disks are handles to the same directory. `service` must be in its initial state. `verify` checks the records'
+/// signatures again, which is most of the work for a long journal.
 pub fn recover<D: Disk, S: Service>(
     (journal_disk, snapshot_disk, fetched_disk): (D, D, D),
     identity: &Identity,
@@ -113,7 +115,7 @@ pub fn recover<D: Disk, S: Service>(
             let executor =
                 Executor::restore(genesis, service, saved).map_err(|source| RecoveryError::Install { sequence, source })?;
             snapshots.remove_above(sequence)?;
-            // A crash may have brought back an older one, whose removal was not durable.
+            // A crash may have undone the removal of an older snapshot.
             snapshots.keep_newest(2, sequence)?;
             executor
         }
@@ -122,21 +124,21 @@ pub fn recover<D: Disk, S: Service>(
     let mut fetched = FetchedChunks::new(fetched_disk);
     fetched.forget(executor.executed().0)?;
     let records = verify(records).map_err(|error| unverified_record(&locations, error))?;
-    // An empty journal may be an old copy too: nobody votes before the others have been asked (R16).
+    // Even an empty journal may be a stale copy, so the replica asks its peers about its earlier votes before it votes (R16).
     let replica = Replica::recover(config, signer, now, (executor.executed(), executor.windows()), records);
     Ok(Recovered { journal, snapshots, fetched, executor, replica, torn, damaged })
 }
 
-/// An open journal and what it holds.
+/// An open journal and its decoded records.
 pub struct OpenJournal<D> {
     pub journal: Journal<D>,
     pub records: Vec<Record>,
-    /// Where each record stands.
+    /// The location of each record.
     locations: Vec<RecordLocation>,
     torn: Option<TornTail>,
 }
 
-/// Opens a journal and decodes what it holds.
+/// Opens a journal and decodes its records.
 pub fn read_journal<D: Disk>(disk: D, identity: &Identity) -> Result<OpenJournal<D>, RecoveryError> {
     let (mut records, mut locations, mut undecodable) = (Vec::new(), Vec::<RecordLocation>::new(), None);
     let (journal, torn) = Journal::open(disk, identity, |location, bytes| {

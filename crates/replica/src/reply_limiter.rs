@@ -1,14 +1,18 @@
+//! Per-client rate limit on resending the replies to executed requests (R19).
+
 use crate::Bucket;
 use pbft_message::{ClientId, Outcome, Reply};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What an answer costs, and each KiB of its results; and what may be asked for at once: more than a client has in flight.
+/// The token cost of one reply.
 const COST_PER_REPLY: Duration = Duration::from_micros(500);
+/// The additional cost of each KiB of results.
 const COST_PER_KIB: Duration = Duration::from_micros(10);
+/// The bucket's capacity. It covers more replies than a client has requests in flight.
 const BURST: Duration = Duration::from_secs(1);
 
-/// Bounds what each client is answered again (R19): a hundred bytes can ask for megabytes, as often as they are sent.
+/// A token bucket per client. Without it, a hundred-byte request sent repeatedly could trigger megabytes of replies each time.
 #[derive(Debug)]
 pub struct ReplyLimiter(BTreeMap<ClientId, Bucket>);
 
@@ -17,7 +21,7 @@ impl ReplyLimiter {
         Self(BTreeMap::new())
     }
 
-    /// Whether a reply may be sent again. One that may is paid for afterwards: none is too large.
+    /// Whether `reply` may be resent. Its cost is charged after admission, so that no reply is too large to pass.
     pub fn admit(&mut self, reply: &Reply, now: Duration) -> bool {
         let bucket = self.0.entry(reply.client).or_default();
         let admitted = bucket.take(Duration::ZERO, BURST, now).is_ok();
@@ -27,7 +31,7 @@ impl ReplyLimiter {
         admitted
     }
 
-    /// Forgets who has not asked lately.
+    /// Drops the buckets that have refilled, to bound memory.
     pub fn prune(&mut self, now: Duration) {
         self.0.retain(|_, bucket| !bucket.is_full(now));
     }

@@ -1,35 +1,41 @@
+//! Snapshot policy: when to save a snapshot, which ones to keep, and which one to recover from (R9).
+
 use pbft_message::{ReplicaId, StableCertificate};
 use pbft_protocol::agreement::Record;
 use pbft_protocol::execution::FrozenState;
 use pbft_storage::{Disk, Snapshot, SnapshotError, Snapshots};
 use std::collections::BTreeSet;
 
-/// When a snapshot is due: when the journal has grown by as much as the last snapshot was large, and, but for the first,
-/// by the configured bytes. So the disk is bounded, and each byte is written about twice.
+/// Decides when a snapshot is due.
+///
+/// A snapshot is due once the journal has grown by the size of the last snapshot, and at least by the configured minimum. This
+/// bounds disk use and writes each byte about twice. The first snapshot may come earlier.
 #[derive(Clone, Copy, Debug)]
 pub struct SnapshotPolicy {
-    /// The least bytes of journal between two snapshots.
+    /// The minimum journal growth between two snapshots, in bytes.
     journal_bytes: u64,
-    /// The bytes before the first one since the start.
+    /// The journal size at which the first snapshot is due.
     first_bytes: u64,
 }
 
 impl SnapshotPolicy {
-    /// For one of so many replicas. Their journals grow alike, so each saves its first snapshot at another point: then their disks
-    /// are seldom busy at once.
+    /// The policy for `replica` in a cluster of `replicas`. All journals grow at the same rate, so the first snapshot is
+    /// staggered by replica id to keep the disks from being busy at the same time.
     pub fn new(journal_bytes: u64, replica: ReplicaId, replicas: usize) -> Self {
         let earlier = journal_bytes.checked_div(replicas as u64).unwrap_or(0).saturating_mul(replica.0.into());
         Self { journal_bytes, first_bytes: journal_bytes.saturating_sub(earlier) }
     }
 
-    /// Whether to save a stable state now; `last_size` in bytes, 0 for none.
+    /// Whether to save a stable state now. `last_size` is the size of the last snapshot in bytes, or 0 if there is none.
     pub fn is_due(&self, journal_bytes: u64, last_size: u64) -> bool {
         journal_bytes >= if last_size == 0 { self.first_bytes } else { self.journal_bytes.max(last_size) }
     }
 }
 
-/// The newest snapshot that is whole; with the error of the newest of all, if that is damaged. No promise stands in a snapshot:
-/// what execution does from the older one on is in the journal, or is fetched from the others as a certified state (R14).
+/// Loads the newest intact snapshot, and also returns the error of the newest corrupt one that was skipped.
+///
+/// Falling back is safe, because snapshots hold no votes. The missing batches are replayed from the journal, or a certified state
+/// is fetched from peers (R14).
 pub fn choose_snapshot<D: Disk>(snapshots: &mut Snapshots<D>) -> Result<(Option<Snapshot>, Option<SnapshotError>), SnapshotError> {
     let mut damaged = None;
     for sequence in snapshots.list()?.into_iter().rev() {
@@ -42,7 +48,7 @@ pub fn choose_snapshot<D: Disk>(snapshots: &mut Snapshots<D>) -> Result<(Option<
     Ok((None, damaged))
 }
 
-/// Whether the journal executes all numbers after one up to another.
+/// Whether `records` hold a commit certificate for every sequence number in `after + 1..=through`.
 pub fn commits_all(records: &[Record], after: u64, through: u64) -> bool {
     let committed: BTreeSet<u64> = records.iter().filter_map(committed_at).collect();
     (after.saturating_add(1)..=through).all(|sequence| committed.contains(&sequence))
@@ -55,8 +61,8 @@ const fn committed_at(record: &Record) -> Option<u64> {
     }
 }
 
-/// Writes one snapshot and removes all but the two newest; where there is no room beside two, the older one first. Returns its size
-/// in bytes, headers aside.
+/// Saves a snapshot and removes all but the two newest. If a third snapshot does not fit on the disk, the oldest is removed
+/// first. Returns the total size of the chunks in bytes.
 pub fn save_snapshot<D: Disk>(
     snapshots: &mut Snapshots<D>,
     state: &FrozenState,
@@ -107,7 +113,7 @@ mod tests {
         format!("snapshot-{sequence:020}.bin")
     }
 
-    /// The sequence number to go on from, and the file that is told as damaged.
+    /// The sequence number of the chosen snapshot, and the file reported as corrupt.
     fn chosen(disk: &MemoryDisk) -> (Option<u64>, Option<String>) {
         let mut snapshots = Snapshots::open(disk.clone(), &identity()).unwrap();
         let (snapshot, damaged) = choose_snapshot(&mut snapshots).unwrap();
@@ -119,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_snapshot_is_taken_whatever_the_older_ones_look_like() {
+    fn the_newest_snapshot_is_chosen_even_if_an_older_one_is_corrupt() {
         let mut disk = saved(&[8, 16]);
         corrupt(&mut disk, 8);
         assert_eq!(chosen(&disk), (Some(16), None));
@@ -127,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_snapshot_is_told_and_an_older_one_or_none_taken_in_its_place() {
+    fn a_corrupt_snapshot_is_reported_and_skipped() {
         let mut disk = saved(&[8, 16]);
         corrupt(&mut disk, 16);
         assert_eq!(chosen(&disk), (Some(8), Some(file(16))));
@@ -136,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn r09_a_snapshot_is_due_when_the_journal_has_grown_by_the_last_one_and_by_the_least() {
+    fn r09_a_snapshot_is_due_when_the_journal_has_grown_by_the_last_size_and_the_minimum() {
         let policy = SnapshotPolicy::new(64, ReplicaId(0), 4);
         assert_eq!([63, 64].map(|journal| policy.is_due(journal, 0)), [false, true]);
         assert_eq!([63, 64].map(|journal| policy.is_due(journal, 10)), [false, true]);
@@ -144,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_save_their_snapshots_in_turn() {
+    fn first_snapshots_are_staggered_across_replicas() {
         let due_at = |last_size| {
             let policies = [0, 1, 2, 3].map(|id| SnapshotPolicy::new(64, ReplicaId(id), 4));
             policies.map(|policy| (0..99).find(|journal| policy.is_due(*journal, last_size)).unwrap())
@@ -153,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn where_three_snapshots_have_no_room_the_older_one_makes_way() {
+    fn the_oldest_snapshot_is_removed_first_if_three_do_not_fit() {
         let (sequence, time, root) = (SequenceNumber(8), 0, Digest::ZERO);
         let epoch = pbft_message::Epoch(0);
         let state = CheckpointState { sequence, epoch, configuration: root, service_root: root, clients_root: root, time };
@@ -174,12 +180,12 @@ mod tests {
         let mut only = saved(&[]);
         only.set_capacity(Some(one * 3 / 2));
         assert_eq!(save(&mut only, 8).unwrap(), [8]);
-        assert!(matches!(save(&mut only, 16), Err(SnapshotError::Full(_))), "the last one stays");
+        assert!(matches!(save(&mut only, 16), Err(SnapshotError::Full(_))), "the only snapshot is kept");
         assert_eq!(Snapshots::open(&mut only, &identity()).unwrap().list().unwrap(), [8]);
     }
 
     #[test]
-    fn a_journal_reaches_as_far_as_it_has_no_gap() {
+    fn commits_all_detects_gaps() {
         let record = |sequence| {
             let (digest, commits) = (Digest::ZERO, Vec::new());
             Record::Committed(CommitCertificate { view: View(0), sequence: SequenceNumber(sequence), digest, commits })

@@ -1,3 +1,5 @@
+//! The serving side of state transfer: queues peers' requests and answers them at a limited rate (R14).
+
 use crate::rate_limiter::RateLimiter;
 use pbft_message::{FetchState, ReplicaId, SequenceNumber, StateReply};
 use pbft_protocol::execution::Executor;
@@ -5,22 +7,23 @@ use pbft_protocol::service::Service;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// So long after its last question a replica's state stays servable.
+/// A state stays pinned for this long after a peer's last request for it.
 const PIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// So many bytes of a chunk are made in the time in which one is to be sent.
+/// Serialising this many bytes of a chunk counts as much as sending one byte.
 const SERIALISE_COST_DIVISOR: u64 = 8;
 
-/// Serves states to others (R14): one answer after the other, at a bounded rate. A state that a replica asks for stays
-/// servable until it asks for another or falls silent, so that a long transfer need not run after the newest: one more
-/// state a replica at most.
+/// Answers state requests in order of arrival.
+///
+/// The state that a peer is fetching stays pinned until the peer requests another or times out, so that a long transfer need not
+/// restart at each new checkpoint. Each peer pins at most one state.
 #[derive(Debug)]
 pub struct StateServer {
     rate_limiter: RateLimiter,
-    /// Questions that wait for their turn, one a replica, with the order in which they came.
+    /// The pending request of each peer, with its arrival number.
     waiting: BTreeMap<ReplicaId, (u64, FetchState)>,
     arrivals: u64,
-    /// The state that each replica last asked for, and when.
+    /// The sequence number that each peer last requested, and the time of that request.
     fetching: BTreeMap<ReplicaId, (SequenceNumber, Duration)>,
 }
 
@@ -29,41 +32,41 @@ impl StateServer {
         Self { rate_limiter: RateLimiter::new(bytes_per_second), waiting: BTreeMap::new(), arrivals: 0, fetching: BTreeMap::new() }
     }
 
-    /// A question came. A newer one takes the place of one that waits.
-    pub fn ask<S: Service>(&mut self, now: Duration, from: ReplicaId, request: FetchState, executor: &mut Executor<S>) {
+    /// Queues a request, replacing the peer's pending one.
+    pub fn enqueue<S: Service>(&mut self, now: Duration, from: ReplicaId, request: FetchState, executor: &mut Executor<S>) {
         self.fetching.insert(from, (request.sequence(), now));
         self.prune(now, executor);
         self.arrivals = self.arrivals.saturating_add(1);
         self.waiting.insert(from, (self.arrivals, request));
     }
 
-    /// Lets go of states that nobody asks for any longer.
+    /// Unpins the states that no peer has requested recently.
     pub fn prune<S: Service>(&mut self, now: Duration, executor: &mut Executor<S>) {
         self.fetching.retain(|_, (_, at)| now.saturating_sub(*at) < PIN_TIMEOUT);
         executor.pin(self.fetching.values().map(|(sequence, _)| *sequence).collect());
     }
 
-    /// The next answer, if its time has come.
-    pub fn next_answer<S: Service>(&mut self, now: Duration, executor: &mut Executor<S>) -> Option<(ReplicaId, StateReply)> {
+    /// The next reply and its recipient, if the rate limit allows one now.
+    pub fn next_reply<S: Service>(&mut self, now: Duration, executor: &mut Executor<S>) -> Option<(ReplicaId, StateReply)> {
         let first = self.waiting.iter().min_by_key(|(_, (arrival, _))| *arrival).map(|(from, _)| *from)?;
         if self.rate_limiter.free_at() > now {
             return None;
         }
         let (_, request) = self.waiting.remove(&first)?;
         let reply = executor.serve(&request);
-        // A chunk costs something also if little of it is sent.
+        // Serialising a chunk has a cost even if only a small part of it is sent.
         let serialise_cost = executor.made_bytes() as u64 / SERIALISE_COST_DIVISOR;
         self.rate_limiter.spend(now, approximate_size(&reply).max(serialise_cost));
         Some((first, reply))
     }
 
-    /// When the next answer is due.
+    /// The time at which the next reply is due.
     pub fn poll_timeout(&self) -> Option<Duration> {
         (!self.waiting.is_empty()).then(|| self.rate_limiter.free_at())
     }
 }
 
-/// About as many bytes as its encoding has.
+/// The approximate encoded size of a reply in bytes.
 fn approximate_size(reply: &StateReply) -> u64 {
     let bytes = match reply {
         StateReply::Outline { service, clients, .. } => service.len().saturating_add(clients.len()).saturating_mul(32),

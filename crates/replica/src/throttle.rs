@@ -1,20 +1,24 @@
+//! Per-peer rate limit on expensive replica messages (R19).
+
 use crate::Bucket;
 use pbft_message::{Message, ReplicaId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How often one replica gets one more token, and in what time the 640 that it has at most.
+/// The time in which a peer earns one token.
 const TOKEN_INTERVAL: Duration = Duration::from_millis(5);
+/// The bucket's capacity: 640 tokens.
 const BURST: Duration = Duration::from_millis(3200);
 
-/// A token bucket for each replica (R19). View-changes, new-views and evidence hold hundreds of signatures; a question
-/// for a body or for state may be answered with megabytes; a liar could send either without end. What is lost here is
-/// sent again by whoever means it.
+/// A token bucket per peer, applied before messages are verified.
+///
+/// View changes, new views and evidence hold hundreds of signatures, and the reply to a body or state request can be megabytes
+/// long. A Byzantine peer could send these without limit. A correct peer retransmits any message that is dropped here.
 #[derive(Debug, Default)]
 pub struct Throttle(BTreeMap<ReplicaId, Bucket>);
 
-/// How many tokens a message costs. A correct replica stays far below the rate: a body or a piece of state is asked for
-/// one after the other, a view-change is sent five times a second.
+/// The token cost of a message. A correct replica stays far below the limit: it requests bodies and state pieces one at a time,
+/// and sends a view change five times a second.
 const fn cost(message: &Message) -> u32 {
     match message {
         Message::ViewChange(_) | Message::NewView(_) | Message::Evidence(_) => 10,
@@ -30,7 +34,7 @@ const fn cost(message: &Message) -> u32 {
 }
 
 impl Throttle {
-    /// Whether a message may pass at this time, on the monotonic clock.
+    /// Whether to accept `message` at monotonic time `now`. An accepted message is charged to its sender.
     pub fn admits(&mut self, from: ReplicaId, message: &Message, now: Duration) -> bool {
         let cost = cost(message);
         cost == 0 || self.0.entry(from).or_default().take(TOKEN_INTERVAL.saturating_mul(cost), BURST, now).is_ok()
@@ -56,12 +60,12 @@ mod tests {
         assert_eq!(count(1, 49), 0);
         assert_eq!(count(1, 500), 10);
         assert_eq!(count(2, 500), 64, "each sender has its own bucket");
-        assert_eq!((501..=1000).map(|at| count(2, at)).sum::<usize>(), 10, "to ask in between costs no token");
+        assert_eq!((501..=1000).map(|at| count(2, at)).sum::<usize>(), 10, "a rejected message costs no tokens");
         assert!(throttle.admits(ReplicaId(1), &Message::Suspect { view: View(0) }, Duration::from_millis(500)));
     }
 
     #[test]
-    fn r19_what_holds_hundreds_of_signatures_costs_ten_tokens_and_votes_cost_none() {
+    fn r19_messages_with_many_signatures_cost_ten_tokens_and_votes_cost_none() {
         let domain = Domain { cluster: Digest::ZERO, epoch: Epoch(0) };
         let replica = ReplicaId(1);
         let signer = Signer::new(replica, domain, SecretKey::from_seed(&[1; 32]));

@@ -1,4 +1,4 @@
-//! What the operator's commands write, what a start makes of it, and what is kept of a state that differs (R9, R16).
+//! Tests of startup from a journal, the operator's rejoin and repair actions, and the handling of a diverged state (R9, R16).
 
 #![allow(clippy::unwrap_used, clippy::arithmetic_side_effects)]
 
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 const SEGMENT: u64 = 64 << 10;
 
-/// A service that is not the same everywhere: its state is what its maker gave it.
+/// A service whose state is its constructor argument, so that two instances can diverge.
 struct Salted(u8);
 
 impl Service for Salted {
@@ -53,7 +53,7 @@ fn identity() -> Identity {
     Identity { cluster: genesis().cluster_id(), owner: key(0).public() }
 }
 
-/// What all but this replica sign as their state.
+/// A stable certificate signed by the three other replicas.
 fn certified(sequence: SequenceNumber, digest: Digest) -> Verified<StableCertificate> {
     let authenticator = Authenticator::new(genesis());
     let sign = |id: u8| {
@@ -70,7 +70,7 @@ fn execution(salt: u8) -> Execution<Salted, MemoryDisk> {
     Execution::new(Executor::new(genesis(), Salted(salt)), vec![ReplicaId(1)], fetched, 1 << 20)
 }
 
-/// Runs a service with this salt to the first checkpoint; gives its executor and the state's digest.
+/// Executes up to the first checkpoint. Returns the execution stage, the state digest and the last batch's effects.
 fn executed(salt: u8) -> (Execution<Salted, MemoryDisk>, Digest, Vec<ExecutionEffect>) {
     let mut execution = execution(salt);
     let (mut digest, mut last) = (Digest::ZERO, Vec::new());
@@ -86,8 +86,8 @@ fn executed(salt: u8) -> (Execution<Salted, MemoryDisk>, Digest, Vec<ExecutionEf
 }
 
 fn reports_divergence(effects: &[ExecutionEffect]) -> bool {
-    let event = |effect: &ExecutionEffect| matches!(effect, ExecutionEffect::Tell(FromExecutor::Diverged(SequenceNumber(4))));
-    effects.iter().any(event)
+    let is_report = |effect: &ExecutionEffect| matches!(effect, ExecutionEffect::Tell(FromExecutor::Diverged(SequenceNumber(4))));
+    effects.iter().any(is_report)
 }
 
 fn diverged(effects: Vec<ExecutionEffect>) -> Option<ExecutionEffect> {
@@ -100,8 +100,10 @@ fn r09_a_state_that_differs_from_the_certified_one_is_kept_once() {
     let (mut execution, own, _) = executed(8);
     assert_ne!(own, others);
     let effects = execution.handle(Duration::ZERO, ExecutorCommand::Stable(certified(SequenceNumber(4), others))).unwrap();
-    assert!(reports_divergence(&effects), "the core halts, wherever h is");
-    let Some(ExecutionEffect::Diverged { state, certificate }) = diverged(effects) else { panic!("it differs") };
+    assert!(reports_divergence(&effects), "the core is notified regardless of its low watermark");
+    let Some(ExecutionEffect::Diverged { state, certificate }) = diverged(effects) else {
+        panic!("the divergence was not reported")
+    };
     assert_eq!((state.state.digest(), certificate.digest), (own, others));
 
     let mut disk = MemoryDisk::default();
@@ -111,12 +113,12 @@ fn r09_a_state_that_differs_from_the_certified_one_is_kept_once() {
     let mut kept = SnapshotReader::open(&mut disk, &file).unwrap();
     assert_eq!(kept.header(), state.header(&certificate));
     let chunks: Vec<_> = std::iter::from_fn(|| kept.next_chunk().unwrap()).collect();
-    assert!(chunks.into_iter().eq(state.chunks()), "all of it is there");
+    assert!(chunks.into_iter().eq(state.chunks()), "all chunks are saved");
     assert_eq!(keep_for_forensics(&mut disk, &owner, &state, &certificate).unwrap(), None);
 }
 
 #[test]
-fn r09_a_state_that_differs_is_seen_also_when_its_certificate_came_first() {
+fn r09_divergence_is_detected_when_the_certificate_arrives_first() {
     let (_, others, _) = executed(7);
     let mut execution = execution(8);
     execution.handle(Duration::ZERO, ExecutorCommand::Stable(certified(SequenceNumber(4), others))).unwrap();
@@ -127,7 +129,7 @@ fn r09_a_state_that_differs_is_seen_also_when_its_certificate_came_first() {
 }
 
 #[test]
-fn r09_a_state_can_be_saved_also_when_its_certificate_came_first() {
+fn r09_a_state_is_saved_when_its_certificate_arrives_first() {
     let (_, own, _) = executed(7);
     let mut execution = execution(7);
     execution.handle(Duration::ZERO, ExecutorCommand::Stable(certified(SequenceNumber(4), own))).unwrap();
@@ -138,7 +140,7 @@ fn r09_a_state_can_be_saved_also_when_its_certificate_came_first() {
 }
 
 #[test]
-fn r09_the_certified_state_is_no_divergence() {
+fn r09_a_state_that_matches_its_certificate_is_not_reported() {
     let (mut execution, own, effects) = executed(7);
     assert!(diverged(effects).is_none());
     let effects = execution.handle(Duration::ZERO, ExecutorCommand::Stable(certified(SequenceNumber(4), own))).unwrap();
@@ -154,11 +156,7 @@ fn journal(records: &[Record]) -> MemoryDisk {
     journal.into_disk()
 }
 
-fn start(disk: &MemoryDisk) -> Replica {
-    try_start(disk).unwrap()
-}
-
-fn try_start(disk: &MemoryDisk) -> Result<Replica, RecoveryError> {
+fn start(disk: &MemoryDisk) -> Result<Replica, RecoveryError> {
     let authenticator = Authenticator::new(genesis());
     let signer = authenticator.signer(ReplicaId(0), key(0));
     let config = Config { authenticator, timing: Timing::default(), limits: Limits::default() };
@@ -179,12 +177,12 @@ fn r15_a_record_that_does_not_decode_or_verify_is_named_by_file_and_offset() {
     undecodable.commit(&[codec::encode(&Record::Opened(View(1)))]).unwrap();
     undecodable.commit(&[codec::encode(&Record::Learner), vec![0xff; 7], codec::encode(&Record::Learner)]).unwrap();
     let undecodable = undecodable.into_disk();
-    let error = try_start(&undecodable).err().unwrap();
+    let error = start(&undecodable).err().unwrap();
     assert!(
         matches!(error, RecoveryError::Undecodable { .. }) && error.to_string().starts_with(&location(&undecodable, 2)),
         "{error}"
     );
-    assert_eq!(try_start(&undecodable).err().unwrap().to_string(), error.to_string(), "nothing was changed");
+    assert_eq!(start(&undecodable).err().unwrap().to_string(), error.to_string(), "nothing was changed");
 
     let domain = Authenticator::new(genesis()).domain().to_owned();
     let forged = Signer::new(ReplicaId(0), domain, key(1)).sign(Checkpoint {
@@ -193,34 +191,34 @@ fn r15_a_record_that_does_not_decode_or_verify_is_named_by_file_and_offset() {
         replica: ReplicaId(0),
     });
     let forged = journal(&[Record::Opened(View(1)), Record::Checkpoint(forged.into_inner())]);
-    let error = try_start(&forged).err().unwrap();
+    let error = start(&forged).err().unwrap();
     assert!(matches!(error, RecoveryError::Unverified { .. }) && error.to_string().starts_with(&location(&forged, 1)), "{error}");
 }
 
 #[test]
-fn r16_a_first_start_asks_too_because_an_empty_journal_may_be_an_old_copy() {
-    let mut replica = start(&journal(&[]));
+fn r16_a_first_start_asks_peers_because_an_empty_journal_may_be_a_stale_copy() {
+    let mut replica = start(&journal(&[])).unwrap();
     assert_eq!(replica.silence(), Some(Silence::Recovering));
     assert!(replica.status().asks.is_some());
     let (_, rest) = replica.poll_effects().split();
-    assert!(rest.records().is_empty(), "the primary of view 0 has not opened it");
+    assert!(rest.records().is_empty(), "the primary has not opened view 0");
 }
 
 #[test]
-fn r16_a_learner_is_one_from_its_first_record_on_and_asks_nobody() {
+fn r16_a_learner_starts_as_a_learner_and_asks_no_peer() {
     let disk = create_learner(MemoryDisk::default(), &identity(), &[1; 32], SEGMENT).unwrap().into_disk();
-    let replica = start(&disk);
+    let replica = start(&disk).unwrap();
     assert_eq!((replica.silence(), replica.status().asks), (Some(Silence::Learner), None));
 }
 
 #[test]
-fn r16_no_learners_journal_is_made_where_there_is_one() {
+fn r16_create_learner_refuses_an_existing_journal() {
     let error = create_learner(journal(&[]), &identity(), &[1; 32], SEGMENT).unwrap_err();
     assert!(matches!(error, RejoinError::Create(_)), "{error}");
 }
 
 #[test]
-fn r09_only_a_replica_that_halted_over_its_state_is_repaired_and_once() {
+fn r09_only_a_replica_halted_because_of_its_state_is_repaired_and_only_once() {
     let halted = Record::Halted(Alarm::Diverged(SequenceNumber(4)));
     assert!(matches!(repair(journal(&[]), &identity()), Err(RepairError::Healthy)));
     let healed = [halted.clone(), Record::Repair, Record::Repaired];

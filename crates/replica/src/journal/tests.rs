@@ -1,3 +1,5 @@
+//! Tests of the journal writer on a full disk.
+
 #![allow(clippy::arithmetic_side_effects, reason = "tests")]
 
 use super::*;
@@ -17,7 +19,7 @@ fn key(number: u8) -> SecretKey {
     SecretKey::from_seed(&[number; 32])
 }
 
-/// A primary of view 0 whose proposals are as large as a test wants.
+/// The primary of view 0, used to produce proposals of a chosen size.
 struct Primary {
     replica: Replica,
     authenticator: Authenticator,
@@ -25,7 +27,7 @@ struct Primary {
 }
 
 impl Primary {
-    /// Ready to propose.
+    /// Creates a primary that is ready to propose.
     fn new() -> Self {
         let replicas = (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(10 + id).public() });
         let genesis = Genesis {
@@ -69,7 +71,7 @@ fn identity() -> Identity {
     Identity { cluster: Digest::from_bytes([1; 32]), owner: PublicKey::from_bytes([2; 32]) }
 }
 
-/// Writes all that waits, or until the disk is full. The position that is durable then.
+/// Writes until the queue is empty or the disk is full. Returns the last position made durable, if any.
 fn write_all(writer: &mut JournalWriter<&mut MemoryDisk>) -> Option<JournalPosition> {
     let mut durable = None;
     while let Some(group) = writer.next_group() {
@@ -82,7 +84,7 @@ fn write_all(writer: &mut JournalWriter<&mut MemoryDisk>) -> Option<JournalPosit
     durable
 }
 
-/// How many bodies the journal holds, and the lengths of its segments.
+/// The number of batch bodies in the journal, and the sizes of its segments.
 fn read_back(disk: &mut MemoryDisk) -> (usize, Vec<u64>) {
     let mut bodies = 0;
     Journal::read(&mut *disk, |_, record| {
@@ -96,7 +98,7 @@ fn read_back(disk: &mut MemoryDisk) -> (usize, Vec<u64>) {
 }
 
 #[test]
-fn what_waited_for_room_needs_ordinary_segments_and_is_written_once() {
+fn a_backlog_from_a_full_disk_is_written_once_into_segments_of_the_default_size() {
     let (mut disk, mut primary) = (MemoryDisk::default(), Primary::new());
     let mut writer = writer(&mut disk);
     writer.journal.disk_mut().set_capacity(Some(SEGMENT + SEGMENT / 2));
@@ -105,7 +107,7 @@ fn what_waited_for_room_needs_ordinary_segments_and_is_written_once() {
         writer.push(primary.effects());
         write_all(&mut writer);
     }
-    assert!(writer.is_full(), "the backlog is told");
+    assert!(writer.is_full(), "the backlog is reported");
     writer.journal.disk_mut().set_capacity(None);
     let last = write_all(&mut writer);
     primary.submit(1);
@@ -117,7 +119,7 @@ fn what_waited_for_room_needs_ordinary_segments_and_is_written_once() {
 }
 
 #[test]
-fn effects_of_many_bytes_become_durable_piece_by_piece_over_a_full_disk() {
+fn large_effects_are_written_in_parts_across_a_full_disk() {
     let (mut disk, mut primary) = (MemoryDisk::default(), Primary::new());
     let mut writer = writer(&mut disk);
     writer.journal.disk_mut().set_capacity(Some(SEGMENT));
@@ -125,8 +127,8 @@ fn effects_of_many_bytes_become_durable_piece_by_piece_over_a_full_disk() {
     writer.push(primary.effects());
     let waiting = writer.bytes;
     assert!(waiting > 10 * MIB);
-    assert_eq!(write_all(&mut writer), None, "nothing that waits for all of it may go");
-    assert!(writer.bytes < waiting - 3 * MIB, "{} of {waiting} bytes wait on", writer.bytes);
+    assert_eq!(write_all(&mut writer), None, "no action is released before all records are durable");
+    assert!(writer.bytes < waiting - 3 * MIB, "{} of {waiting} bytes are still queued", writer.bytes);
     writer.journal.disk_mut().set_capacity(None);
     assert!(write_all(&mut writer).is_some());
     let (bodies, sizes) = read_back(&mut disk);

@@ -1,13 +1,15 @@
+//! An in-memory disk shared by the journal, the snapshots and the fetched chunks.
+
 use pbft_storage::{Disk, DiskError, MemoryDisk, Unsynced};
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// One disk with several handles.
+/// A handle to a [`MemoryDisk`]. Clones refer to the same disk.
 #[derive(Clone, Debug, Default)]
 pub struct SharedDisk(Rc<RefCell<MemoryDisk>>);
 
 impl SharedDisk {
-    /// A copy that goes its own way.
+    /// An independent copy of the disk.
     pub fn copy(&self) -> Self {
         Self(Rc::new(RefCell::new(self.0.borrow().clone())))
     }
@@ -25,7 +27,7 @@ impl SharedDisk {
         self.0.borrow_mut().crash(keep);
     }
 
-    /// Only so many bytes more fit; any number with `None`.
+    /// Limits the free space to `bytes`; `None` removes the limit.
     pub fn set_free_space(&self, bytes: Option<u64>) {
         let mut disk = self.0.borrow_mut();
         let used = disk.used();

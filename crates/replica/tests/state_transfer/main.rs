@@ -1,5 +1,5 @@
-//! A fetched state is installed as a whole or not at all, whenever the process dies (R14): recovery finds the state
-//! before it or the new one, and always comes to the new one.
+//! State transfer tests (R14). Installation is atomic: after a crash at any point, recovery finds either the old state or the new
+//! one, and the replica then reaches the new one.
 
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used, clippy::panic)]
 
@@ -17,12 +17,12 @@ use pbft_storage::{Disk, FetchedChunks, Journal, SnapshotReader, Snapshots};
 use source::{BEFORE, Source, TARGET, newcomer};
 use std::time::Duration;
 
-/// What of the unsynced survives.
+/// The unsynced changes that survive a crash.
 #[derive(Clone, Copy, Debug)]
 enum Crash {
     Nothing,
     All,
-    /// Every second name and sector.
+    /// Every second directory change and sector.
     Parts,
 }
 
@@ -42,7 +42,7 @@ impl Crash {
     }
 }
 
-/// A disk on which a replica has executed a little, and then was away.
+/// The disk of a replica that executed up to `BEFORE` and then went offline.
 fn lagging_disk(source: &Source) -> SharedDisk {
     let disk = source::new_disk();
     let mut node = Node::start(source, &disk);
@@ -52,13 +52,13 @@ fn lagging_disk(source: &Source) -> SharedDisk {
 }
 
 #[test]
-fn r19_a_client_that_asks_again_and_again_for_an_old_answer_is_answered_some_of_the_time() {
+fn r19_resent_replies_are_rate_limited_per_client() {
     let source = &Source::new();
     let mut node = Node::start(source, &lagging_disk(source));
     let [client, other] = [source::genesis().clients[0].signing_key, newcomer()];
-    assert_eq!(node.resent_replies(client, 1000), 1000, "what was in flight when a connection broke");
+    assert_eq!(node.resent_replies(client, 1000), 1000, "a reconnecting client gets all its replies");
     assert!(node.resent_replies(client, 10_000) < 5000);
-    assert_eq!(node.resent_replies(other, 1), 0, "of a stranger there is nothing");
+    assert_eq!(node.resent_replies(other, 1), 0, "an unknown client gets no reply");
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn r14_a_crash_at_any_operation_leaves_the_old_state_or_the_new_one_and_the_new_
     let begun = whole.operations();
     Node::start(source, &whole).catch_up(source).unwrap();
     let operations = whole.operations() - begun;
-    assert!(operations > 20, "journal, chunks, snapshot and the new journal: {operations}");
+    assert!(operations > 20, "too few operations for journal, chunks, snapshot and compaction: {operations}");
     let (mut old, mut new) = (0, 0);
     for crash in Crash::ALL {
         for operation in 0..operations {
@@ -86,7 +86,7 @@ fn r14_a_crash_at_any_operation_leaves_the_old_state_or_the_new_one_and_the_new_
             assert_eq!(again.state_digest(), source.digest_at(again.executed()), "{crash:?} at {operation}");
             again.catch_up(source).unwrap();
             assert_eq!((again.executed(), again.state_digest()), (TARGET, source.digest_at(TARGET)));
-            assert_eq!(disk.transfers(), Vec::<String>::new(), "{crash:?} at {operation}: what was fetched is removed");
+            assert_eq!(disk.transfers(), Vec::<String>::new(), "{crash:?} at {operation}: the fetched chunks are removed");
         }
     }
     assert!(old > 20 && new > 5, "{old} {new}");
@@ -108,7 +108,7 @@ fn r14_a_replica_that_dies_before_its_snapshot_is_saved_fetches_no_chunk_again()
 }
 
 #[test]
-fn r14_what_was_fetched_before_a_break_is_not_fetched_again() {
+fn r14_an_interrupted_transfer_does_not_refetch_stored_chunks() {
     let source = &mut Source::new();
     let disk = lagging_disk(source);
     let mut node = Node::start(source, &disk);
@@ -124,7 +124,7 @@ fn r14_what_was_fetched_before_a_break_is_not_fetched_again() {
 }
 
 #[test]
-fn r14_a_transfer_waits_on_a_full_disk_and_goes_on_where_it_was_once_there_is_room() {
+fn r14_a_transfer_pauses_on_a_full_disk_and_resumes_once_space_is_freed() {
     let source = &mut Source::new();
     let whole = Node::start(source, &lagging_disk(source)).chunks_to_fetch(source);
     let mut full_cases = 0;
@@ -136,7 +136,7 @@ fn r14_a_transfer_waits_on_a_full_disk_and_goes_on_where_it_was_once_there_is_ro
         node.catch_up(source).unwrap();
         assert_eq!((node.executed(), node.state_digest()), (TARGET, source.digest_at(TARGET)), "{free_bytes}");
         full_cases += u32::from(node.waits >= 5);
-        // What came while there was no room is fetched again, what was kept is not.
+        // Chunks that arrived while the disk was full are fetched again; stored ones are not.
         assert!(node.chunks_fetched >= whole, "{free_bytes}");
         assert_eq!(disk.transfers(), Vec::<String>::new());
     }
@@ -144,7 +144,7 @@ fn r14_a_transfer_waits_on_a_full_disk_and_goes_on_where_it_was_once_there_is_ro
 }
 
 #[test]
-fn r14_a_durable_snapshot_takes_nothing_of_what_is_fetched_for_a_newer_state() {
+fn r14_a_durable_snapshot_keeps_the_chunks_fetched_for_a_newer_state() {
     let source = Source::new();
     let (disk, newer) = (SharedDisk::default(), SequenceNumber(TARGET.0 + 4));
     let (_, certificate) = source.later(newer);
@@ -159,7 +159,7 @@ fn r14_a_durable_snapshot_takes_nothing_of_what_is_fetched_for_a_newer_state() {
 }
 
 #[test]
-fn r08_a_fetched_state_brings_its_clients_to_agreement_and_connections_also_after_a_restart() {
+fn r08_the_clients_of_a_fetched_state_are_authorised_and_stay_so_after_a_restart() {
     let source = &mut Source::new();
     let disk = lagging_disk(source);
     let mut node = Node::start(source, &disk);
@@ -173,7 +173,7 @@ fn r08_a_fetched_state_brings_its_clients_to_agreement_and_connections_also_afte
 }
 
 #[test]
-fn r14_a_backup_goes_into_a_home_that_knows_the_certificate_and_lacks_the_state() {
+fn r14_a_backup_is_restored_into_a_home_that_has_the_certificate_but_not_the_state() {
     let source = &mut Source::new();
     let (state, certificate) = source.executor.frozen(TARGET).unwrap();
     let (mut backup, disk) = (SharedDisk::default(), source::new_disk());

@@ -1,4 +1,4 @@
-//! The replica that was away, driven step by step as the daemon's threads do.
+//! The lagging replica under test, driven step by step in place of the daemon's threads.
 
 use crate::disk::SharedDisk;
 use crate::source::{BEFORE, Chunks, Source, TARGET, identity};
@@ -29,7 +29,7 @@ pub struct Node {
     pub dies_before_saving: bool,
     pub dies_after_chunks: Option<usize>,
     pub chunks_fetched: usize,
-    /// The disk, if it is full until it was waited for a few times.
+    /// If set, this full disk gets free space after the transfer has waited five times.
     pub full_disk: Option<SharedDisk>,
     pub waits: u32,
 }
@@ -39,7 +39,7 @@ impl Node {
         Self::try_start(source, disk).unwrap()
     }
 
-    /// From its disk, with all that is replayed.
+    /// Recovers the replica from `disk` and replays its journal.
     pub fn try_start(source: &Source, disk: &SharedDisk) -> Result<Self, Died> {
         let authenticator = source.authenticator.clone();
         let config = Config { authenticator, timing: Timing::default(), limits: Limits::default() };
@@ -66,14 +66,14 @@ impl Node {
             full_disk: None,
             waits: 0,
         };
-        // Replay: nobody else is asked yet.
+        // Replay the journal before contacting any peer.
         node.settle(None)?;
         node.receive_recovery_responses(source);
         node.settle(None)?;
         Ok(node)
     }
 
-    /// The others hold nothing that it has forgotten (R16).
+    /// Delivers recovery responses in which the peers report no earlier votes of this replica (R16).
     fn receive_recovery_responses(&mut self, source: &Source) {
         let asked = self.replica.status().asks.unwrap();
         for from in 0..3 {
@@ -85,17 +85,17 @@ impl Node {
         self.execution.executed()
     }
 
-    /// Whom agreement takes requests from.
+    /// The clients whose requests the agreement core accepts.
     pub fn clients(&self) -> Vec<ClientId> {
         self.replica.windows().keys().copied().collect()
     }
 
-    /// Of the last checkpoint that it has.
+    /// The state digest at the replica's last checkpoint.
     pub fn state_digest(&self) -> Digest {
         self.recovered
     }
 
-    /// Executes what comes before it is away.
+    /// Executes the batches up to `BEFORE`.
     pub fn execute_before(&mut self, source: &Source) -> Result<(), Died> {
         for number in 1..=BEFORE.0 {
             self.receive(source, 0, source.committed(SequenceNumber(number)));
@@ -104,7 +104,7 @@ impl Node {
         Ok(())
     }
 
-    /// Hears of the target and fetches it, until its snapshot is durable and the journal has begun anew.
+    /// Announces the checkpoint `TARGET`, then runs until its snapshot is durable and the journal is compacted.
     pub fn catch_up(&mut self, source: &mut Source) -> Result<(), Died> {
         if self.executed() == TARGET {
             return self.settle(Some(source));
@@ -143,13 +143,13 @@ impl Node {
         panic!("the state is not fetched");
     }
 
-    /// How many chunks a whole transfer fetches.
+    /// Runs a transfer to its end and returns the number of chunks fetched.
     pub fn chunks_to_fetch(&mut self, source: &mut Source) -> usize {
         self.catch_up(source).unwrap();
         self.chunks_fetched
     }
 
-    /// How many answers there are for a client that asks so often at once for one that it had.
+    /// Requests the client's first reply `times` times at once, and returns the number of replies sent.
     pub fn resent_replies(&mut self, client: ClientId, times: usize) -> usize {
         let answered = |command| match self.execution.handle(self.now, command).unwrap().as_slice() {
             [ExecutionEffect::Reply(replies)] => replies.len(),
@@ -164,10 +164,11 @@ impl Node {
 
     fn receive(&mut self, source: &Source, from: u32, message: Message) {
         let verified = source.authenticator.verify_message(ReplicaId(from), message).unwrap();
-        // After a restart it may know this already.
+        // After a restart the replica may reject the message as a duplicate.
         let _ = self.replica.handle_message(self.time(), ReplicaId(from), verified);
     }
 
+    /// Processes effects and commands until none are left. `source`, if given, answers state requests.
     fn settle(&mut self, mut source: Option<&mut Source>) -> Result<(), Died> {
         loop {
             let effects = self.replica.poll_effects();
@@ -198,13 +199,11 @@ impl Node {
                 ExecutionEffect::Send(from, Message::FetchState(question)) => {
                     let Some(source) = source.as_deref_mut() else { continue };
                     let reply = source.executor.serve(&question);
-                    if let StateReply::Chunks { pieces, .. } = &reply {
-                        self.chunks_fetched += pieces.len();
-                    }
-                    if self.dies_after_chunks.is_some_and(|limit| self.chunks_fetched > limit) {
-                        self.chunks_fetched -= if let StateReply::Chunks { pieces, .. } = &reply { pieces.len() } else { 0 };
+                    let pieces = if let StateReply::Chunks { pieces, .. } = &reply { pieces.len() } else { 0 };
+                    if self.dies_after_chunks.is_some_and(|limit| self.chunks_fetched + pieces > limit) {
                         return Err(Died);
                     }
+                    self.chunks_fetched += pieces;
                     let command = ExecutorCommand::State { from, reply: Box::new(reply) };
                     let effects = self.execution.handle(self.now, command).map_err(|_| Died)?;
                     self.apply_effects(effects, Some(source))?;
@@ -216,7 +215,7 @@ impl Node {
                     assert!(installed || state.state.sequence < TARGET || self.recovered == state.state.digest());
                     self.recovered = state.state.digest();
                     FromExecutor::SnapshotStarted(certificate.sequence).tell(&mut self.replica, time);
-                    // The journal's base is written before the snapshot is, and adopted after it.
+                    // Compaction begins before the snapshot is written and finishes after it.
                     self.settle(source.as_deref_mut())?;
                     save_snapshot(&mut self.snapshots, &state, &certificate).map_err(|_| Died)?;
                     FromExecutor::Snapshot(certificate.sequence).tell(&mut self.replica, time);
@@ -224,8 +223,8 @@ impl Node {
                     self.saved = true;
                     self.settle(source.as_deref_mut())?;
                 }
-                ExecutionEffect::Poisoned { peer, what } => panic!("{peer} is no poisoner: {what}"),
-                ExecutionEffect::Diverged { .. } => panic!("the state is the certified one"),
+                ExecutionEffect::Poisoned { peer, what } => panic!("{peer} is correct but was blamed for: {what}"),
+                ExecutionEffect::Diverged { .. } => panic!("the state must match its certificate"),
                 ExecutionEffect::Authorise(clients) => self.authorised = clients,
                 ExecutionEffect::Send(..) | ExecutionEffect::Reply(_) => {}
             }

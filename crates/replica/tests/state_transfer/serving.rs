@@ -1,4 +1,4 @@
-//! What a replica serves of its states, to whom and how fast.
+//! Tests of the serving side of state transfer: rate limit, request order and pinned states.
 
 use crate::disk::SharedDisk;
 use crate::source::{Chunks, Source, TARGET};
@@ -20,7 +20,7 @@ fn ask(execution: &mut Execution<Chunks, SharedDisk>, now: Duration, from: u32, 
     answered(&execution.handle(now, ExecutorCommand::Fetch { from: ReplicaId(from), question }).unwrap())
 }
 
-/// Whom answers go to.
+/// The recipients of the state replies in `effects`.
 fn answered(effects: &[ExecutionEffect]) -> Vec<u32> {
     let to = |effect: &ExecutionEffect| match effect {
         ExecutionEffect::Send(to, Message::State(_)) => Some(to.0),
@@ -30,7 +30,7 @@ fn answered(effects: &[ExecutionEffect]) -> Vec<u32> {
 }
 
 #[test]
-fn r14_states_are_served_at_the_rate_in_turn_and_one_question_a_replica_waits() {
+fn r14_state_requests_are_served_in_order_at_the_limited_rate_with_one_pending_per_peer() {
     let mut execution = serving(Source::new());
     assert_eq!(execution.poll_timeout(), None);
     assert_eq!(ask(&mut execution, NOW, 0, OUTLINE), [0]);
@@ -46,11 +46,11 @@ fn r14_states_are_served_at_the_rate_in_turn_and_one_question_a_replica_waits() 
         order.extend(answered(&execution.handle_timeout(at).unwrap()));
         now = at;
     }
-    assert_eq!(order, [1, 2], "who asked again waits longer");
+    assert_eq!(order, [1, 2], "a repeated request moves to the back of the queue");
 }
 
 #[test]
-fn r14_a_state_that_is_being_fetched_stays_servable_until_its_fetcher_is_silent() {
+fn r14_a_state_stays_pinned_until_its_fetcher_times_out() {
     let source = Source::new();
     let newer: Vec<_> = [16, 20, 24].map(|sequence| source.later(SequenceNumber(sequence))).into();
     let mut execution = serving(source);
@@ -75,7 +75,7 @@ fn r14_a_state_that_is_being_fetched_stays_servable_until_its_fetcher_is_silent(
             ask(&mut execution, time, 0, OUTLINE);
         }
     }
-    assert_eq!(gone(&mut execution, time), Some(false), "its fetcher asked 24 s ago, and before");
+    assert_eq!(gone(&mut execution, time), Some(false), "the last request was 24 s ago, within the timeout");
     let late = time + Duration::from_secs(200);
     let (_, certificate) = Source::new().later(SequenceNumber(24));
     execution.handle(late, ExecutorCommand::Stable(certificate)).unwrap();

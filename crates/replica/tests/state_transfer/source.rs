@@ -1,4 +1,4 @@
-//! A cluster's keys, a service of sixteen chunks, and the honest executor that a replica fetches from.
+//! Test fixtures: the cluster's keys, a service with sixteen chunks, and the correct peer that serves the state.
 
 use crate::disk::SharedDisk;
 use pbft_crypto::{Digest, SecretKey};
@@ -9,7 +9,7 @@ use pbft_storage::{Identity, Journal};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What the replica has executed before it was away.
+/// The last sequence number that the replica executed before going offline.
 pub const BEFORE: SequenceNumber = SequenceNumber(2);
 /// The stable checkpoint that it fetches.
 pub const TARGET: SequenceNumber = SequenceNumber(12);
@@ -21,7 +21,7 @@ fn key(number: u64) -> SecretKey {
     SecretKey::from_seed(&seed)
 }
 
-/// An operation's first byte chooses the chunk that all of it is appended to.
+/// A service that appends each operation to the chunk selected by the operation's first byte.
 #[derive(Default)]
 pub struct Chunks(Vec<Vec<u8>>);
 
@@ -54,6 +54,7 @@ impl Snapshot for Frozen {
     }
 }
 
+/// An up-to-date peer that has executed up to `TARGET`.
 pub struct Source {
     pub authenticator: Authenticator,
     pub executor: Executor<Chunks>,
@@ -66,7 +67,7 @@ fn client_entry(number: u64) -> ClientEntry {
     ClientEntry { signing_key: ClientId(key(number).public()), transport_key: key(number + 1).public() }
 }
 
-/// Whom the operator authorises while the replica is away.
+/// The client that the operator authorises while the replica is offline.
 pub fn newcomer() -> ClientId {
     client_entry(220).signing_key
 }
@@ -94,7 +95,7 @@ pub fn new_disk() -> SharedDisk {
     disk
 }
 
-/// What a quorum signs.
+/// A stable certificate signed by replicas 0 to 2.
 fn certificate(authenticator: &Authenticator, sequence: SequenceNumber, digest: Digest) -> Verified<StableCertificate> {
     let sign = |id: u32| {
         let checkpoint = Checkpoint { sequence, digest, replica: ReplicaId(id) };
@@ -140,7 +141,7 @@ impl Source {
         self.authenticator.signer(OWN, key(u64::from(OWN.0)))
     }
 
-    /// A batch with the proof that it is committed.
+    /// The batch at `sequence` with its commit certificate.
     pub fn committed(&self, sequence: SequenceNumber) -> Message {
         let batch = &self.committed[&sequence];
         let (view, digest) = (View(0), batch.digest());
@@ -161,7 +162,7 @@ impl Source {
         (((checkpoint.0 - 3)..=checkpoint.0).map(ordered).collect(), certificate(&self.authenticator, checkpoint, digest.unwrap()))
     }
 
-    /// The digest of the whole state after a number, as a replica computes it that executes or installs.
+    /// The state digest that a correct replica reports after reaching `sequence`.
     pub fn digest_at(&self, sequence: SequenceNumber) -> Digest {
         if let Some(digest) = self.digests.get(&sequence) {
             return *digest;
@@ -170,7 +171,7 @@ impl Source {
         for (sequence, batch) in self.committed.range(..=sequence) {
             executor.execute(&Ordered { view: View(0), sequence: *sequence, body: Some(batch.clone()) }).unwrap();
         }
-        // Of the last checkpoint, and of what a client is answered: that is all that shows of a state between two.
+        // Between checkpoints, the executor reports the digest of its last checkpoint.
         executor.local().state.digest()
     }
 }
