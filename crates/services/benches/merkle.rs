@@ -1,4 +1,4 @@
-//! What a checkpoint costs: the Merkle root after a thousand puts into a hundred thousand keys.
+//! Benchmark of a checkpoint: updating the Merkle root after 1,000 puts into a store of 100,000 keys.
 
 #![allow(missing_docs)]
 #![allow(clippy::disallowed_types, reason = "a benchmark measures time")]
@@ -19,7 +19,7 @@ fn put(store: &mut KeyValueStore, number: u64) {
     store.apply(&Operation::put(key, number.to_le_bytes()), 1 << 20);
 }
 
-/// The root over the frozen state.
+/// Takes a snapshot, rehashes the changed chunks and computes the root.
 fn checkpoint(store: &mut KeyValueStore, tree: &mut MerkleTree) {
     let snapshot = store.snapshot();
     for chunk in store.changed_chunks() {

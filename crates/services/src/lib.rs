@@ -1,8 +1,7 @@
-//! The services that come with the product: a key-value store, and one that does nothing, for measuring.
+//! The built-in services: a key-value store, and a null service for benchmarks.
 //!
-//! Pure code: no clock, no files, no threads, no randomness, no hash map whose order could differ. Your own service
-//! is an implementation of [`pbft_protocol::service::Service`]; `crates/cli/examples/counter.rs` is one in
-//! under 60 lines.
+//! Services must be deterministic, so this crate uses no clocks, files, threads, randomness or hash maps. To write your own,
+//! implement [`pbft_protocol::service::Service`]; `crates/cli/examples/counter.rs` is a short example.
 
 pub mod kv;
 pub mod null;

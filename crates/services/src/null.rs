@@ -1,9 +1,9 @@
-//! A service that does nothing: what is left to measure is the protocol.
+//! A service that does nothing, for measuring the protocol's own cost.
 
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use std::sync::Arc;
 
-/// Ignores every operation and answers with no bytes. Its state is one empty chunk that never changes.
+/// Ignores every operation and returns an empty result. Its state is one empty chunk that never changes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NullService;
 

@@ -1,9 +1,11 @@
+//! Hash buckets. Each holds a share of the store's entries and is encoded as one snapshot chunk.
+
 use super::Entry;
 use super::entries::{Entries, StoredEntry};
 use pbft_crypto::Digest;
 use pbft_message::{Blob, codec};
 
-/// The bucket of a key, from 0 to `count` - 1.
+/// The number of the bucket that holds `key`, in `0..count`.
 pub(super) fn bucket_of(key: &[u8], count: u32) -> u32 {
     let [first, second, third, fourth, ..] = *Digest::of("pbft kv bucket", &[key]).as_bytes();
     u32::from_le_bytes([first, second, third, fourth]).checked_rem(count).unwrap_or(0)
@@ -22,7 +24,7 @@ impl Bucket {
         self.entries.get(key)
     }
 
-    /// Whether its key is new.
+    /// Inserts or replaces an entry. Returns whether its key is new.
     pub(super) fn put(&mut self, entry: StoredEntry) -> bool {
         self.bytes = self.bytes.saturating_add(framed_size(&entry));
         let replaced = self.entries.put(entry);
@@ -44,10 +46,10 @@ impl Bucket {
         self.bytes
     }
 
-    /// The entries in the order of their keys, each after the length of its encoding, in 8 bytes.
+    /// Encodes the entries in key order, each with an 8-byte length prefix.
     ///
-    /// Not one list: a client can choose keys that fall into one bucket, and let it grow beyond what the codec
-    /// decodes at once.
+    /// The entries are not encoded as one list, because a client can choose colliding keys and grow a bucket beyond the codec's
+    /// size limit.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(usize::try_from(self.bytes).unwrap_or(0));
         for entry in self.entries() {
@@ -57,7 +59,7 @@ impl Bucket {
         bytes
     }
 
-    /// The bucket of this number out of `count`, from its bytes in a store of this revision, or what is wrong with them.
+    /// Decodes and validates bucket `number` of `count`, for a store at `revision`.
     pub(super) fn decode(mut bytes: &[u8], (number, count): (u32, u32), revision: u64) -> Result<Self, String> {
         let mut bucket = Self::default();
         let mut last = Blob::default();
@@ -66,7 +68,7 @@ impl Bucket {
             bytes = rest;
             check_entry(&entry, (number, count), revision)?;
             if entry.key <= last {
-                return Err("the keys do not ascend".to_owned());
+                return Err("the keys are not in ascending order".to_owned());
             }
             bucket.put(StoredEntry::new(&entry));
             last = entry.key;
@@ -75,14 +77,14 @@ impl Bucket {
     }
 }
 
-/// What an entry takes in a bucket's encoding: its own, after its length.
+/// The size of an entry in a bucket's encoding, including its length prefix.
 pub(super) fn framed_size(entry: &StoredEntry) -> u64 {
     (entry.encoding().len() as u64).saturating_add(8)
 }
 
-/// The first entry, and the bytes after it.
+/// Decodes the first entry and returns it with the remaining bytes.
 fn decode_entry(bytes: &[u8]) -> Result<(Entry, &[u8]), String> {
-    let truncated = || "it ends within an entry".to_owned();
+    let truncated = || "the bucket ends in the middle of an entry".to_owned();
     let (length, rest) = bytes.split_first_chunk::<8>().ok_or_else(truncated)?;
     let length = usize::try_from(u64::from_le_bytes(*length)).map_err(|_| truncated())?;
     let (encoding, rest) = rest.split_at_checked(length).ok_or_else(truncated)?;
@@ -93,7 +95,7 @@ fn decode_entry(bytes: &[u8]) -> Result<(Entry, &[u8]), String> {
 fn check_entry(entry: &Entry, (number, count): (u32, u32), revision: u64) -> Result<(), String> {
     let expected = bucket_of(&entry.key, count);
     if expected != number {
-        return Err(format!("a key belongs into bucket {expected}, not {number}"));
+        return Err(format!("a key belongs in bucket {expected}, not {number}"));
     }
     let ordered = 0 < entry.create_revision && entry.create_revision <= entry.mod_revision && entry.mod_revision <= revision;
     if !ordered || entry.version == 0 {

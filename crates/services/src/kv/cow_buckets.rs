@@ -1,11 +1,14 @@
+//! A two-level copy-on-write array of buckets, which makes snapshots cheap.
+
 use super::bucket::Bucket;
 use std::sync::Arc;
 
-/// How many buckets share a shelf. A copy of all counts one up for each shelf, a change after it for each bucket beside
-/// the changed one: with some thousand buckets, and some dozens changed between checkpoints, this many make both cheap.
+/// The number of buckets per group. A clone increments one reference count per group, and the first change to a group afterwards
+/// increments one per bucket in it. This size keeps both cheap for thousands of buckets, of which dozens change between
+/// checkpoints.
 const GROUP_SIZE: usize = 16;
 
-/// A store's buckets, by number. A copy shares them until they change.
+/// The store's buckets, indexed by number. A clone shares each bucket until it changes.
 #[derive(Clone, Debug)]
 pub(super) struct CowBuckets {
     count: u32,
@@ -13,36 +16,32 @@ pub(super) struct CowBuckets {
 }
 
 impl CowBuckets {
-    /// So many empty buckets.
+    /// Creates `count` empty buckets.
     pub(super) fn empty(count: u32) -> Self {
         let empty = Arc::new(Bucket::default());
         Self::of(&vec![empty; count as usize])
     }
 
-    /// These buckets.
     pub(super) fn of(buckets: &[Arc<Bucket>]) -> Self {
         let count = u32::try_from(buckets.len()).unwrap_or(u32::MAX);
         Self { count, groups: buckets.chunks(GROUP_SIZE).map(Arc::from).collect() }
     }
 
-    /// How many buckets there are.
     pub(super) const fn count(&self) -> u32 {
         self.count
     }
 
-    /// The bucket of this number.
     pub(super) fn get(&self, number: u32) -> Option<&Bucket> {
         let (group, index) = position(number);
         self.groups.get(group)?.get(index).map(|bucket| &**bucket)
     }
 
-    /// The bucket of this number, to change it.
+    /// Mutable access to a bucket. The bucket and its group are copied first if they are shared.
     pub(super) fn get_mut(&mut self, number: u32) -> Option<&mut Bucket> {
         let (group, index) = position(number);
         Arc::make_mut(self.groups.get_mut(group)?).get_mut(index).map(Arc::make_mut)
     }
 
-    /// All of them, in order.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Bucket> {
         self.groups.iter().flat_map(|group| group.iter()).map(|bucket| &**bucket)
     }
@@ -71,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_keeps_what_it_was_and_each_number_is_a_bucket_of_its_own() {
+    fn buckets_are_independent_and_a_clone_is_unaffected_by_changes() {
         for count in [1, 15, 16, 17, 100] {
             let mut buckets = CowBuckets::empty(count);
             let copy = buckets.clone();

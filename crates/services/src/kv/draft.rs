@@ -1,3 +1,5 @@
+//! Evaluates an operation against a read-only store, collecting its changes and enforcing the result size limit.
+
 use super::entries::{Entries, EntryView, StoredEntry};
 use super::limits::{Limits, result_too_large};
 use super::result::{EMPTY_RANGE_BYTES, EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
@@ -5,11 +7,11 @@ use super::table::Table;
 use super::{Compare, Entry, Expected, KvError, KvResult, Operation, RangeEnd, Step, StepResult};
 use pbft_message::Blob;
 
-/// What an operation would leave behind: a key is in one of both at most.
+/// The pending changes of an operation. A key is in at most one of the two sets.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     pub(super) put: Entries,
-    /// As they were.
+    /// The deleted entries, with their last values.
     pub(super) deleted: Entries,
 }
 
@@ -19,18 +21,17 @@ impl Changes {
     }
 }
 
-/// An operation being worked out over a store that stays as it is: if its result turns out too large, the draft is
-/// dropped, and nothing has happened.
+/// An operation under evaluation. If its result turns out too large, the draft is dropped and the store is unchanged.
 pub(super) struct Draft<'a> {
     /// The store's entries.
     entries: &'a Table,
     limits: &'a Limits,
-    /// The store's revision.
+    /// The store's revision before the operation.
     base_revision: u64,
-    /// Seen by the steps after them, in front of `entries`. Every one of them is a real change.
+    /// The changes so far. Later steps see them as an overlay on `entries`. No-op deletions are not recorded.
     changes: Changes,
     max_result_bytes: usize,
-    /// How much of it is left.
+    /// The part of `max_result_bytes` that is still unused.
     remaining: usize,
 }
 
@@ -46,7 +47,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Works out an operation that keeps to the limits.
+    /// Evaluates an operation that has passed [`Limits::check`].
     pub(super) fn run(&mut self, operation: &Operation) -> Result<KvResult, KvError> {
         match operation {
             Operation::Step(step) => {
@@ -64,7 +65,7 @@ impl<'a> Draft<'a> {
         (self.changes, revision)
     }
 
-    /// How many bytes of the result there are so far.
+    /// The size of the result so far, in bytes.
     pub(super) const fn used(&self) -> usize {
         self.max_result_bytes.saturating_sub(self.remaining)
     }
@@ -84,7 +85,7 @@ impl<'a> Draft<'a> {
         self.stored(key).map(StoredEntry::view)
     }
 
-    /// A copy of what stands at a key. What the result has no room for is not even copied.
+    /// Copies the entry at `key`. Fails before copying if the entry does not fit into the result.
     fn current(&self, key: &[u8]) -> Result<Option<Entry>, KvError> {
         let stored = self.stored(key);
         if stored.is_some_and(|entry| entry.encoding().len() > self.remaining) {
@@ -93,7 +94,7 @@ impl<'a> Draft<'a> {
         Ok(stored.and_then(StoredEntry::entry))
     }
 
-    /// Takes room for so many bytes of the result.
+    /// Reserves `bytes` of the result size limit.
     fn reserve(&mut self, bytes: usize) -> Result<(), KvError> {
         self.remaining = self.remaining.checked_sub(bytes).ok_or_else(|| result_too_large(self.max_result_bytes))?;
         Ok(())
@@ -149,8 +150,8 @@ impl<'a> Draft<'a> {
         StepResult::Delete { revision: self.revision(), deleted }
     }
 
-    /// Stops at the end, at the limit, or where no more bytes fit. One that fits not even its first entry is an
-    /// error: a client that goes on after the last entry would never get further.
+    /// Reads entries until `end`, `limit` or the result size limit is reached. Fails if not even the first entry fits, because a
+    /// paginating client would otherwise never advance.
     fn range(&self, start: &Blob, end: &RangeEnd, limit: usize) -> Result<StepResult, KvError> {
         let mut remaining = self.remaining.saturating_sub(EMPTY_RANGE_BYTES);
         let mut entries = Vec::new();
@@ -170,7 +171,8 @@ impl<'a> Draft<'a> {
         Ok(StepResult::Range { revision: self.revision(), entries, more })
     }
 
-    /// The entries from a key on, as changed. None is copied: a transaction may have many ranges pass over many large ones.
+    /// The entries from `start` on, with the pending changes applied. They are borrowed, because a transaction may run many
+    /// ranges over many large entries.
     fn entries_from(&self, start: &[u8]) -> impl Iterator<Item = &StoredEntry> {
         let Changes { put, deleted } = &self.changes;
         let is_unchanged = |key: &&[u8]| put.get(key).is_none() && deleted.get(key).is_none();

@@ -1,3 +1,5 @@
+//! The in-memory form of entries: shared encoded bytes, and an ordered set of them.
+
 use super::Entry;
 use pbft_message::codec;
 use std::borrow::Borrow;
@@ -6,7 +8,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// An entry, looked at where it is: a value may be large, and is seldom what matters.
+/// A borrowed view of an entry. It avoids copying the value, which may be large and is rarely needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct EntryView<'a> {
     pub value: &'a [u8],
@@ -15,12 +17,11 @@ pub(super) struct EntryView<'a> {
     pub version: u64,
 }
 
-/// Entries in the order of their keys. A map would hold each key a second time.
+/// A set of entries ordered by key. A map would store each key twice.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Entries(BTreeSet<StoredEntry>);
 
-/// An entry as its encoding: one piece of memory, shared by the store and its frozen states. Compared by its
-/// key alone.
+/// An encoded entry in one allocation, shared by the store and its snapshots. Entries compare by key only.
 #[derive(Clone, Debug)]
 pub(super) struct StoredEntry(Arc<[u8]>);
 
@@ -33,12 +34,12 @@ impl StoredEntry {
         &self.0
     }
 
-    /// The encoding begins with the key.
+    /// The key, which is the encoding's first field.
     pub(super) fn key(&self) -> &[u8] {
         split_length_prefixed(&self.0).0
     }
 
-    /// Then come the value and four numbers of 8 bytes.
+    /// A view of the fields after the key: the value, then four 8-byte integers.
     pub(super) fn view(&self) -> EntryView<'_> {
         let (value, numbers) = split_length_prefixed(split_length_prefixed(&self.0).1);
         let (numbers, _) = numbers.as_chunks();
@@ -46,13 +47,13 @@ impl StoredEntry {
         EntryView { value, create_revision: number(0), mod_revision: number(1), version: number(2) }
     }
 
-    /// A copy. Always one: what was encoded decodes.
+    /// Decodes an owned copy. Always `Some`, because the bytes were produced by encoding an entry.
     pub(super) fn entry(&self) -> Option<Entry> {
         codec::decode(&self.0).ok()
     }
 }
 
-/// Bytes after their length in 8 bytes, and what follows them.
+/// Splits off a byte string with an 8-byte length prefix. Returns the string and the remaining bytes.
 fn split_length_prefixed(encoding: &[u8]) -> (&[u8], &[u8]) {
     let (length, rest) = encoding.split_first_chunk().unwrap_or((&[0; 8], &[]));
     let length = usize::try_from(u64::from_le_bytes(*length)).unwrap_or(usize::MAX);
@@ -94,7 +95,7 @@ impl Entries {
         self.0.get(key)
     }
 
-    /// In the place of the one that has the key, which it gives back.
+    /// Inserts an entry and returns the one that it replaces, if any.
     pub(super) fn put(&mut self, entry: StoredEntry) -> Option<StoredEntry> {
         self.0.replace(entry)
     }
@@ -107,7 +108,7 @@ impl Entries {
         self.0.iter()
     }
 
-    /// Those from a key on.
+    /// The entries with keys at or above `key`.
     pub(super) fn iter_from(&self, key: &[u8]) -> impl Iterator<Item = &StoredEntry> {
         self.0.range::<[u8], _>((Bound::Included(key), Bound::Unbounded))
     }
@@ -124,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_found_by_their_keys_alone_and_in_their_order() {
+    fn entries_are_ordered_and_compared_by_key_only() {
         let entries = Entries(["b", "", "ab", "a"].map(|key| stored(key, 1)).into());
         let keys = |from: &str| entries.iter_from(from.as_bytes()).map(|entry| entry.key().to_vec()).collect::<Vec<_>>();
         assert_eq!(keys(""), [&b""[..], b"a", b"ab", b"b"]);
@@ -133,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_is_looked_at_as_it_is() {
+    fn a_view_shows_the_encoded_fields() {
         let entries = Entries([stored("a", 7)].into());
         let view = EntryView { value: b"value", create_revision: 2, mod_revision: 3, version: 7 };
         assert_eq!(entries.get(b"a").map(StoredEntry::view), Some(view));
@@ -141,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_takes_the_place_of_the_one_before() {
+    fn put_replaces_the_entry_with_the_same_key() {
         let mut entries = Entries::default();
         (1..=2).for_each(|version| drop(entries.put(stored("a", version))));
         assert_eq!((entries.len(), entries.get(b"a").map(|entry| entry.view().version)), (1, Some(2)));

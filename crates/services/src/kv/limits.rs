@@ -1,25 +1,29 @@
+//! The store's size limits, and the checks of an operation that do not depend on the store's contents.
+//!
+//! The texts passed to `too_large` are part of the replicated results and must not change.
+
 use super::{Compare, Expected, KvError, Operation, RangeEnd, Step, Target};
 use pbft_message::ServiceParameters;
 use pbft_protocol::execution::MAX_CHUNK_BYTES;
 use std::collections::BTreeSet;
 
-/// The most comparisons in a transaction, and the most steps in each of its branches.
+/// The maximum number of comparisons in a transaction, and of steps in each of its branches.
 pub const MAX_TRANSACTION_STEPS: usize = 1024;
 
-/// No bucket is smaller: the largest entry has room in it.
+/// The lowest size limit of a bucket, in bytes. The largest entry fits within it.
 const MIN_BUCKET_LIMIT: u64 = 16 << 20;
-/// What few buckets may hold together.
+/// The bytes that are divided among the buckets to give each its size limit, before clamping.
 const TOTAL_BUCKET_BYTES: u64 = 4 << 30;
 
-/// What is refused for its size, whatever else the store holds.
+/// The size limits derived from the genesis.
 #[derive(Clone, Debug)]
 pub(super) struct Limits {
     key_bytes: usize,
     value_bytes: usize,
     range_entries: usize,
     result_bytes: usize,
-    /// A bucket is hashed whole after each change, and fetched whole by a replica that lags (R14); a client can choose keys that fall
-    /// into one.
+    /// The size limit of a bucket. A bucket is hashed whole after a change and fetched whole in a state transfer (R14), and a
+    /// client can choose keys that all fall into one.
     pub(super) bucket_bytes: u64,
 }
 
@@ -27,7 +31,7 @@ pub(super) fn too_large(limit: &str, maximum: usize) -> KvError {
     KvError::TooLarge { limit: limit.to_owned(), maximum: maximum as u64 }
 }
 
-/// The error of a result that is larger than `maximum` bytes.
+/// The error for a result larger than `maximum` bytes.
 pub(super) fn result_too_large(maximum: usize) -> KvError {
     too_large("the result's size in bytes", maximum)
 }
@@ -46,17 +50,17 @@ impl Limits {
         }
     }
 
-    /// The error of a put into a bucket that is full.
+    /// The error for a put into a full bucket.
     pub(super) fn bucket_too_large(&self) -> KvError {
         too_large("the size in bytes of all entries in one bucket", usize::try_from(self.bucket_bytes).unwrap_or(usize::MAX))
     }
 
-    /// Whether a client that had so many bytes of results worked out in vain gets any more in the same batch.
+    /// Whether a client whose refused operations have cost `bytes` of results may still get large results in this batch.
     pub(super) const fn is_within_waste_budget(&self, bytes: usize) -> bool {
         bytes <= self.result_bytes
     }
 
-    /// How many entries a range with this limit may have.
+    /// The maximum number of entries for a range with this requested limit.
     pub(super) fn range_entries(&self, limit: u64) -> usize {
         match usize::try_from(limit) {
             Ok(limit) if limit > 0 => limit.min(self.range_entries),
@@ -85,7 +89,8 @@ impl Limits {
         }
     }
 
-    /// Both branches are checked, the one that will not be run too: a refusal does not depend on the store.
+    /// Checks one branch of a transaction. Both branches are always checked, so that a refusal does not depend on the store's
+    /// contents.
     fn check_branch(&self, steps: &[Step]) -> Result<(), KvError> {
         if steps.len() > MAX_TRANSACTION_STEPS {
             return Err(too_large("the number of steps in a branch of a transaction", MAX_TRANSACTION_STEPS));

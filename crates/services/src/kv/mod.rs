@@ -1,15 +1,15 @@
 //! The key-value store, with etcd's data model.
 //!
-//! The store has one revision. It starts at 1, and grows by one with every operation that changes something; all
-//! changes of a transaction share one revision. An operation that changes nothing (a read, the deletion of an absent
-//! key, a compare-and-swap that does not match, whatever is refused) does not grow it.
+//! The store has one revision counter. It starts at 1 and increases by one with every operation that changes something; all
+//! changes of a transaction share one revision. Reads, deletions of absent keys, failed compare-and-swaps and refused operations
+//! leave it unchanged.
 //!
-//! - [`Operation`] and [`KvResult`]: what clients send and get back, in the canonical encoding.
+//! - [`Operation`] and [`KvResult`]: the requests and results that clients exchange with the store.
 //! - [`KeyValueStore`]: the replicated service.
-//! - [`Model`]: the same semantics in the simplest form, to check answers against.
+//! - [`Model`]: a simple reference implementation to check results against.
 //!
-//! An operation is run in three steps: `limits` refuses what is too large by itself; `draft` works out the result
-//! and the changes without touching the store; `store` takes over the changes. So what is refused has no effect.
+//! An operation runs in three steps: `limits` checks its size, `draft` computes its result and changes without modifying the
+//! store, and `store` applies the changes. A refused operation therefore has no effect.
 
 mod bucket;
 mod cow_buckets;

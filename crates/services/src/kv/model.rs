@@ -1,13 +1,15 @@
+//! The reference model of the key-value store, used by tests and history checks.
+
 use super::limits::{Limits, result_too_large};
 use super::store::FIRST_REVISION;
 use super::{Compare, Entry, Expected, KvResult, Operation, RangeEnd, Relation, Step, StepResult, Target};
 use pbft_message::{Blob, ServiceParameters};
 use std::collections::BTreeMap;
 
-/// The store's semantics as one map and its revision, to check answers against.
+/// A reference implementation of the store as one map and a revision.
 ///
-/// It shares with [`KeyValueStore`](super::KeyValueStore) the types and the check of an operation's own size. It has no
-/// buckets, and so no bound on their size. A transaction copies the whole map: it is meant to be right, not fast.
+/// It shares only the types and the operation size checks with [`KeyValueStore`](super::KeyValueStore). It has no buckets and
+/// therefore no bucket size limit. It is written for clarity, not speed: a transaction copies the whole map.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Model {
     parameters: ServiceParameters,
@@ -16,18 +18,17 @@ pub struct Model {
 }
 
 impl Model {
-    /// An empty store. Every operation may have a result of `max_result_bytes` bytes, as if it were alone in its
-    /// request.
+    /// Creates an empty model. Each operation may use all of `max_result_bytes`, as if it were alone in its request.
     pub fn new(parameters: &ServiceParameters) -> Self {
         Self { parameters: parameters.clone(), revision: FIRST_REVISION, entries: BTreeMap::new() }
     }
 
-    /// The revision that the last change left.
+    /// The current revision.
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// What an operation answers; it has its effect.
+    /// Applies an operation and returns its result.
     pub fn apply(&mut self, operation: &Operation) -> KvResult {
         if let Err(error) = Limits::new(&self.parameters).check(operation) {
             return KvResult::Error(error);
@@ -89,7 +90,7 @@ impl Model {
         Some(result)
     }
 
-    /// A result that has a place in the encoded answer; None for any other.
+    /// Returns `result` if its encoding is within the result size limit.
     fn if_fits(&self, result: KvResult) -> Option<KvResult> {
         (result.encode().len() <= self.parameters.max_result_bytes).then_some(result)
     }
@@ -103,7 +104,7 @@ impl Model {
         if changes { self.revision.saturating_add(1) } else { self.revision }
     }
 
-    /// A step's result, if it fits into the answer that it is part of.
+    /// Computes a step's result, or `None` if the complete result, as built by `whole`, would be too large.
     fn answer(&self, step: &Step, revision: u64, whole: impl Fn(StepResult) -> KvResult) -> Option<StepResult> {
         let result = match step {
             Step::Put { key, .. } => StepResult::Put { revision, previous: self.entries.get(key).map(|entry| entry.mod_revision) },
@@ -115,7 +116,7 @@ impl Model {
         Some(result)
     }
 
-    /// The most entries that the limit and the bytes allow; at least one if there are any.
+    /// The longest prefix of the range that fits `limit` and the result size limit. `None` if not even its first entry fits.
     fn answer_range(
         &self,
         start: &Blob,
@@ -136,7 +137,7 @@ impl Model {
         (smallest..=found.len().min(limit)).rev().find(fits).map(result)
     }
 
-    /// What a step that changes something leaves behind.
+    /// Applies a step's write, if it has one.
     fn change(&mut self, step: &Step, revision: u64) {
         match step {
             Step::Get { .. } | Step::Range { .. } => {}

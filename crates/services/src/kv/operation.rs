@@ -1,9 +1,11 @@
+//! The operations that clients send to the key-value store.
+
 use super::entries::EntryView;
 use pbft_message::Blob;
 use pbft_message::codec::{self, DecodeError};
 use serde::{Deserialize, Serialize};
 
-/// What a client asks of the store.
+/// A request to the store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operation {
     /// One read or write.
@@ -12,18 +14,18 @@ pub enum Operation {
     CompareAndSwap {
         /// The key.
         key: Blob,
-        /// What must stand there now.
+        /// The condition that the key's current entry must meet.
         expected: Expected,
-        /// What shall stand there.
+        /// The new value.
         value: Blob,
     },
-    /// Steps that are chosen by comparisons, and happen together or not at all.
+    /// An atomic list of steps, selected by the outcome of comparisons.
     Transaction {
-        /// What is compared, before any step.
+        /// The comparisons, evaluated before any step.
         compare: Vec<Compare>,
-        /// Run if all comparisons hold, or there are none. A step sees what the steps before it did.
+        /// The steps to run if all comparisons hold, or there are none. Each step sees the changes of earlier steps.
         success: Vec<Step>,
-        /// Run if one does not hold.
+        /// The steps to run if any comparison fails.
         failure: Vec<Step>,
     },
 }
@@ -31,7 +33,7 @@ pub enum Operation {
 /// One read or write, alone or in a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
-    /// Writes a value. It grows the revision even if the same value stands there already.
+    /// Writes a value. The revision increases even if the value is unchanged.
     Put {
         /// The key.
         key: Blob,
@@ -48,76 +50,76 @@ pub enum Step {
         /// The key.
         key: Blob,
     },
-    /// Reads keys in their order, as bytes.
+    /// Reads a range of keys in bytewise order.
     Range {
-        /// Where to begin; empty for the first key.
+        /// The inclusive lower bound; empty to start at the first key.
         start: Blob,
-        /// Where to end.
+        /// The end of the range.
         end: RangeEnd,
-        /// The most entries; 0, or more than the store's maximum, means the maximum.
+        /// The maximum number of entries. 0, or a value above the store's maximum, selects that maximum.
         limit: u64,
     },
 }
 
-/// Where a range ends.
+/// The end of a range.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RangeEnd {
-    /// At its start: one key.
+    /// The range holds only the start key.
     Start,
-    /// With the last key that begins with the start.
+    /// The range holds all keys that have the start key as a prefix.
     Prefix,
-    /// Before this key.
+    /// The range ends before this key.
     Before(Blob),
-    /// With the last key of all.
+    /// The range extends to the store's last key.
     Last,
 }
 
-/// What a compare-and-swap expects at its key.
+/// The condition of a compare-and-swap.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Expected {
     /// No entry.
     Absent,
     /// An entry with this value.
     Value(Blob),
-    /// An entry last changed at this revision; 0 is an absent one.
+    /// An entry last changed at this revision; 0 matches an absent key.
     ModRevision(u64),
 }
 
-/// A comparison: the key's target stands in this relation to the given one, as in "version greater than 3".
+/// A transaction's condition on one key, such as "version greater than 3".
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Compare {
     /// The key.
     pub key: Blob,
-    /// How what is found relates to what is given.
+    /// The comparison operator.
     pub relation: Relation,
-    /// What of the entry is compared, and with what.
+    /// The field to compare and the value to compare it with.
     pub target: Target,
 }
 
-/// What of an entry is compared, and with what. The numbers of an absent key are 0; a comparison with the value of an
-/// absent key never holds, not even `NotEqual` (as in etcd).
+/// The field of an entry to compare, and the operand. As in etcd, the version and revisions of an absent key are 0, and a
+/// comparison with its value never holds, not even `NotEqual`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Target {
-    /// How often the key was put since it was created.
+    /// The number of puts since the key was created.
     Version(u64),
-    /// The revision that created it.
+    /// The revision that created the key.
     CreateRevision(u64),
-    /// The revision that last changed it.
+    /// The revision that last changed the key.
     ModRevision(u64),
-    /// Its value, ordered as bytes.
+    /// The value, compared bytewise.
     Value(Blob),
 }
 
-/// How two things relate.
+/// A comparison operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Relation {
-    /// What is found equals what is given.
+    /// The field equals the operand.
     Equal,
-    /// It does not.
+    /// The field differs from the operand.
     NotEqual,
-    /// What is found is greater than what is given.
+    /// The field is greater than the operand.
     Greater,
-    /// It is less.
+    /// The field is less than the operand.
     Less,
 }
 
@@ -137,7 +139,7 @@ impl Operation {
         Step::delete(key).into()
     }
 
-    /// Reads at most `limit` keys (0: as many as may be) from `start` to `end`.
+    /// Reads at most `limit` keys from `start` to `end`. A limit of 0 selects the store's maximum.
     pub fn range(start: impl AsRef<[u8]>, end: RangeEnd, limit: u64) -> Self {
         Step::range(start, end, limit).into()
     }
@@ -147,7 +149,7 @@ impl Operation {
         Self::CompareAndSwap { key: key.as_ref().into(), expected, value: value.as_ref().into() }
     }
 
-    /// Whether it changes nothing, whatever it finds.
+    /// Whether the operation is read-only in every state of the store.
     pub fn is_read(&self) -> bool {
         match self {
             Self::Step(step) => step.is_read(),
@@ -161,7 +163,7 @@ impl Operation {
         codec::encode(self)
     }
 
-    /// What was asked, from its canonical bytes.
+    /// Decodes an operation from its canonical bytes.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         codec::decode(bytes)
     }
@@ -183,12 +185,12 @@ impl Step {
         Self::Delete { key: key.as_ref().into() }
     }
 
-    /// Whether it changes nothing.
+    /// Whether the step is read-only.
     pub const fn is_read(&self) -> bool {
         matches!(self, Self::Get { .. } | Self::Range { .. })
     }
 
-    /// Reads at most `limit` keys (0: as many as may be) from `start` to `end`.
+    /// Reads at most `limit` keys from `start` to `end`. A limit of 0 selects the store's maximum.
     pub fn range(start: impl AsRef<[u8]>, end: RangeEnd, limit: u64) -> Self {
         Self::Range { start: start.as_ref().into(), end, limit }
     }
@@ -201,12 +203,12 @@ impl From<Step> for Operation {
 }
 
 impl RangeEnd {
-    /// Before a key.
+    /// An exclusive end at `key`.
     pub fn before(key: impl AsRef<[u8]>) -> Self {
         Self::Before(key.as_ref().into())
     }
 
-    /// Whether a key that is not below `start` is still in the range. Once it is not, no greater key is.
+    /// Whether `key`, which must not be below `start`, is in the range. If it is not, no greater key is.
     pub(super) fn includes(&self, start: &[u8], key: &[u8]) -> bool {
         match self {
             Self::Start => key == start,
@@ -228,7 +230,7 @@ impl Expected {
 }
 
 impl Compare {
-    /// A comparison of what stands at `key` with `target`.
+    /// Creates a comparison of the entry at `key` with `target`.
     pub fn new(key: impl AsRef<[u8]>, relation: Relation, target: Target) -> Self {
         Self { key: key.as_ref().into(), relation, target }
     }

@@ -1,39 +1,41 @@
+//! The results and errors that the key-value store returns, and their encoded sizes.
+
 use pbft_message::Blob;
 use pbft_message::codec::{self, DecodeError};
 use serde::{Deserialize, Serialize};
 
-/// A key and what stands there.
+/// A key with its value and metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
     /// The key.
     pub key: Blob,
     /// The value.
     pub value: Blob,
-    /// The revision that created the key (anew, if it had been deleted).
+    /// The revision that created the key, or recreated it after a deletion.
     pub create_revision: u64,
-    /// The revision that last changed it.
+    /// The revision that last changed the key.
     pub mod_revision: u64,
-    /// How often it was put since it was created; 1 at first.
+    /// The number of puts since the key was created, starting at 1.
     pub version: u64,
-    /// The lease it is bound to; 0 is none, and there are none yet.
+    /// Reserved for leases, which are not implemented. Always 0.
     pub lease: u64,
 }
 
-/// The answer to an operation. `revision` is the store's, after the operation.
+/// The result of an operation. `revision` is the store's revision after the operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KvResult {
-    /// To a step.
+    /// The result of a single step.
     Step(StepResult),
-    /// To a compare-and-swap.
+    /// The result of a compare-and-swap.
     CompareAndSwap {
         /// The store's revision.
         revision: u64,
-        /// Whether the key was as expected, and so has the new value.
+        /// Whether the condition held and the new value was written.
         swapped: bool,
-        /// What was found instead. None if the key is absent, or the value was swapped.
+        /// The entry that failed the condition. `None` if the key is absent or the swap succeeded.
         current: Option<Entry>,
     },
-    /// To a transaction.
+    /// The result of a transaction.
     Transaction {
         /// The store's revision.
         revision: u64,
@@ -42,65 +44,64 @@ pub enum KvResult {
         /// A result for each step of the branch that was run.
         results: Vec<StepResult>,
     },
-    /// It was refused, and had no effect.
+    /// The operation was refused and had no effect.
     Error(KvError),
 }
 
-/// The answer to a step. In a transaction, `revision` is the store's as this step left it.
+/// The result of a step. In a transaction, `revision` is the store's revision after this step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StepResult {
-    /// To a put.
+    /// The result of a put.
     Put {
         /// The store's revision: also the entry's `mod_revision`.
         revision: u64,
-        /// The `mod_revision` of the entry that was replaced, if there was one. Its value is not sent back, so that no
-        /// put is refused for the size of what it replaces; a transaction of a get and a put tells it.
+        /// The `mod_revision` of the replaced entry, if any. The old value is not returned, so that its size cannot cause a put
+        /// to be refused. To read it, use a transaction of a get and a put.
         previous: Option<u64>,
     },
-    /// To a get.
+    /// The result of a get.
     Get {
         /// The store's revision.
         revision: u64,
-        /// What was found.
+        /// The entry, if the key exists.
         entry: Option<Entry>,
     },
-    /// To a delete.
+    /// The result of a delete.
     Delete {
         /// The store's revision.
         revision: u64,
-        /// How many keys were deleted: 0 or 1.
+        /// The number of keys deleted: 0 or 1.
         deleted: u64,
     },
-    /// To a range.
+    /// The result of a range read.
     Range {
         /// The store's revision.
         revision: u64,
-        /// What was found, in the order of the keys.
+        /// The entries, in key order.
         entries: Vec<Entry>,
-        /// Whether there is more in the range than the limits allowed. The rest begins after the last entry.
+        /// Whether a limit cut the result short. The rest of the range starts after the last entry.
         more: bool,
     },
 }
 
-/// Why an operation was refused. It had no effect.
+/// The reason that an operation was refused. A refused operation has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum KvError {
-    /// The bytes are no operation of this store, or not in their canonical encoding.
-    #[error("the bytes are no operation of the key-value store")]
+    /// The bytes are not the canonical encoding of an operation.
+    #[error("the bytes are not an operation of the key-value store")]
     Malformed,
-    /// A key has at least one byte.
+    /// The key is empty.
     #[error("the key is empty: it needs at least one byte")]
     EmptyKey,
-    /// A branch of a transaction puts a key twice, or puts and deletes it, so that a revision would not say which
-    /// value it stands for.
+    /// A branch of a transaction puts a key twice, or both puts and deletes it. A revision would then not identify one value.
     #[error("a transaction may change a key only once")]
     DuplicateKey,
     /// A limit of the store was exceeded.
     #[error("{limit} may be at most {maximum}")]
     TooLarge {
-        /// Which limit.
+        /// A description of the limit.
         limit: String,
-        /// What is allowed.
+        /// The limit's value.
         maximum: u64,
     },
 }
@@ -111,23 +112,25 @@ impl KvResult {
         codec::encode(self)
     }
 
-    /// The result, from its canonical bytes. No bytes at all, which are no result, are what the store answers if not
-    /// even the error fits into what the request's earlier results have left of the limit.
+    /// Decodes a result from its canonical bytes.
+    ///
+    /// The store returns an empty result, which does not decode, if earlier results in the request left too little of the size
+    /// limit even for an error.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         codec::decode(bytes)
     }
 }
 
-/// The encoding's widths (R20), to know a result's size before it is encoded.
+/// Field widths in the encoding (R20), used to compute a result's size before encoding it.
 const TAG: usize = 4;
 const NUMBER: usize = 8;
 const FLAG: usize = 1;
 
-/// A range without entries.
+/// The encoded size of a range result without entries.
 pub(super) const EMPTY_RANGE_BYTES: usize = TAG + NUMBER + NUMBER + FLAG;
-/// [`KvResult::Step`] without the step's result.
+/// The encoded size of [`KvResult::Step`] without the step's result.
 pub(super) const STEP_BYTES: usize = TAG;
-/// [`KvResult::Transaction`] without results.
+/// The encoded size of [`KvResult::Transaction`] without results.
 pub(super) const EMPTY_TRANSACTION_BYTES: usize = TAG + NUMBER + FLAG + NUMBER;
 
 impl Entry {

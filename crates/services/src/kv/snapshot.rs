@@ -1,24 +1,26 @@
+//! The store's snapshot layout: chunk 0 is a header, and each further chunk is one bucket.
+
 use super::bucket::Bucket;
 use super::cow_buckets::CowBuckets;
 use pbft_message::codec;
 use pbft_protocol::service::Snapshot;
 use serde::{Deserialize, Serialize};
 
-/// The chunk of a bucket: the header comes before them.
+/// The index of a bucket's chunk.
 pub(super) fn chunk_of(bucket: u32) -> u32 {
     bucket.saturating_add(1)
 }
 
-/// The first chunk.
+/// The contents of chunk 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Header {
     /// The store's revision.
     pub(super) revision: u64,
-    /// How many keys there are.
+    /// The number of keys.
     pub(super) keys: u64,
 }
 
-/// The store as it was: its header, and the buckets it shares with the store until the store changes them.
+/// A snapshot of the store. It shares each bucket with the live store until that bucket changes.
 pub(super) struct FrozenStore {
     pub(super) header: Header,
     pub(super) buckets: CowBuckets,

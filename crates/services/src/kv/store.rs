@@ -1,3 +1,5 @@
+//! [`KeyValueStore`] and its implementation of the [`Service`] trait.
+
 use super::bucket::{Bucket, framed_size};
 use super::cow_buckets::CowBuckets;
 use super::draft::{Changes, Draft};
@@ -11,23 +13,23 @@ use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The revision of a store that nothing was ever written to, as in etcd; 0 stands for "absent" in comparisons.
+/// The revision of a new store, as in etcd. In comparisons, 0 means "absent".
 pub(super) const FIRST_REVISION: u64 = 1;
 
 /// The replicated key-value store.
 ///
-/// Its state is cut into as many buckets as the genesis says, which a snapshot shares (copy on write): a checkpoint costs in
-/// proportion to the buckets that changed.
+/// The state is split into the number of buckets set in the genesis. Snapshots share the buckets (copy on write), so the cost of
+/// a checkpoint is proportional to the buckets that changed.
 #[derive(Debug)]
 pub struct KeyValueStore {
     limits: Limits,
     revision: u64,
     entries: Table,
-    /// The chunks that changed since they were last asked for.
+    /// The chunks modified since the last call of `changed_chunks`.
     changed: BTreeSet<u32>,
-    /// Whose operations run, and in which batch. No part of the state, which is saved between batches.
+    /// The client and batch of the last operation. It is not part of the state, because snapshots are taken between batches.
     running: Option<(ClientId, SequenceNumber)>,
-    /// How many bytes of results were worked out in vain for that client's requests in a row: the operation was refused after all.
+    /// The result bytes computed for refused operations since `running` last changed (R19).
     wasted: usize,
 }
 
@@ -44,7 +46,7 @@ impl KeyValueStore {
         }
     }
 
-    /// The revision that the last change left.
+    /// The current revision.
     pub fn revision(&self) -> u64 {
         self.revision
     }
@@ -65,12 +67,12 @@ impl KeyValueStore {
         let result = result?;
         self.check_bucket_limit(&changes.put)?;
         self.apply_changes(&changes, revision);
-        // It was not in vain.
+        // The operation succeeded, so its work was not wasted.
         self.wasted = wasted;
         Ok(result)
     }
 
-    /// No bucket may grow beyond its bound, counted as if all entries fell into it.
+    /// Refuses puts that could take a bucket over its size limit. Each affected bucket is charged the growth of all the puts.
     fn check_bucket_limit(&self, put: &Entries) -> Result<(), KvError> {
         let growth = |entry: &StoredEntry| framed_size(entry).saturating_sub(self.entries.get(entry.key()).map_or(0, framed_size));
         let bytes = put.iter().map(growth).fold(0, u64::saturating_add);
@@ -98,7 +100,7 @@ impl KeyValueStore {
     }
 }
 
-/// Results up to this size cost little, in bytes.
+/// The result size limit, in bytes, for a client that has used up its waste budget.
 const SMALL_RESULT_BYTES: usize = 256;
 
 impl Service for KeyValueStore {
@@ -107,8 +109,8 @@ impl Service for KeyValueStore {
         if self.running != running {
             (self.running, self.wasted) = (running, 0);
         }
-        // Or each of many operations in a request could take as much work as a full answer, and be refused at its end.
-        // What answers with little, like a write, is served all the same.
+        // Without this limit, each of a request's many operations could cost the work of a full result and then be refused.
+        // Operations with small results, such as writes, still succeed.
         let result_limit = if self.limits.is_within_waste_budget(self.wasted) {
             context.max_result_bytes
         } else {
@@ -119,7 +121,7 @@ impl Service for KeyValueStore {
             Err(_) => KvResult::Error(KvError::Malformed),
         };
         let bytes = result.encode();
-        // Only an error can be longer than what is left for it; it had no effect, and no bytes say so too.
+        // Only an error can exceed the remaining limit. An empty result also means that the operation had no effect.
         if bytes.len() > context.max_result_bytes { Vec::new() } else { bytes }
     }
 
@@ -139,7 +141,7 @@ impl Service for KeyValueStore {
         let (header, buckets) = decode_chunks(chunks, self.entries.buckets().count())?;
         let entries = Table::new(buckets);
         if entries.len() as u64 != header.keys {
-            let reason = format!("it counts {} keys, the buckets have {}", header.keys, entries.len());
+            let reason = format!("the header counts {} keys, but the buckets hold {}", header.keys, entries.len());
             return Err(RestoreError { chunk: 0, reason });
         }
         self.revision = header.revision;
@@ -149,7 +151,7 @@ impl Service for KeyValueStore {
     }
 }
 
-/// Each chunk is dropped once it is decoded: not all of the state is in memory twice.
+/// Decodes a snapshot. Each chunk is dropped once decoded, so that the whole state is never in memory twice.
 fn decode_chunks(chunks: Vec<Vec<u8>>, count: u32) -> Result<(Header, CowBuckets), RestoreError> {
     let refuse = |chunk: u32, reason: String| RestoreError { chunk, reason };
     if chunks.len() != (count as usize).saturating_add(1) {

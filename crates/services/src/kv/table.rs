@@ -1,15 +1,17 @@
+//! The store's entries, in hash buckets for lookups and with an ordered key index for ranges.
+
 use super::bucket::{Bucket, bucket_of};
 use super::cow_buckets::CowBuckets;
 use super::entries::StoredEntry;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-/// All entries of a store. One is found through its bucket, among a few: the way through a tree of all of them misses the
-/// processor's caches at every step.
+/// All entries of a store. Lookups go through the small hash buckets, because a search in one large tree misses the CPU cache at
+/// every level.
 #[derive(Debug)]
 pub(super) struct Table {
     buckets: CowBuckets,
-    /// The keys of the buckets in order, for ranges.
+    /// All keys in order, for range reads.
     keys: BTreeSet<Box<[u8]>>,
 }
 
@@ -27,7 +29,7 @@ impl Table {
         self.keys.len()
     }
 
-    /// Where a key stands, or would.
+    /// The bucket that holds, or would hold, `key`.
     pub(super) fn bucket(&self, key: &[u8]) -> Option<&Bucket> {
         self.buckets.get(bucket_of(key, self.buckets.count()))
     }
@@ -36,7 +38,7 @@ impl Table {
         self.bucket(key)?.get(key)
     }
 
-    /// The keys from this one on.
+    /// The keys at or above `key`, in order.
     pub(super) fn keys_from(&self, key: &[u8]) -> impl Iterator<Item = &[u8]> {
         self.keys.range::<[u8], _>((Bound::Included(key), Bound::Unbounded)).map(|key| &**key)
     }

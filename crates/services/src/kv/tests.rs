@@ -1,4 +1,4 @@
-//! The store's behaviour, and that it agrees with the model.
+//! Helpers shared by the key-value store's tests.
 
 mod behaviour;
 mod chunks;
@@ -18,7 +18,7 @@ fn store() -> KeyValueStore {
     KeyValueStore::new(&ServiceParameters::default())
 }
 
-/// Runs an operation as a replica does: by its bytes.
+/// Runs an operation through its encoding, as a replica does.
 fn run(store: &mut KeyValueStore, operation: &Operation) -> KvResult {
     let result = store.execute(&context(4 << 20), &operation.encode());
     KvResult::decode(&result).unwrap()

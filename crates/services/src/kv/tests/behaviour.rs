@@ -1,3 +1,5 @@
+//! Tests of the store's operations: revisions, ranges, transactions and limits.
+
 use super::{context, run, store};
 use crate::kv::{
     Compare, Entry, Expected, KeyValueStore, KvError, KvResult, MAX_TRANSACTION_STEPS, Operation, RangeEnd, Relation, Step,
@@ -54,11 +56,11 @@ fn revisions_and_versions_are_those_of_etcd() {
     assert_eq!(run(&mut store, &Operation::delete("a")), KvResult::Step(StepResult::Delete { revision: 4, deleted: 1 }));
     assert_eq!(get(&mut store, "a"), None);
     put(&mut store, "a", "3");
-    assert_eq!(get(&mut store, "a"), Some(entry("a", "3", 5, 5, 1)), "created anew");
+    assert_eq!(get(&mut store, "a"), Some(entry("a", "3", 5, 5, 1)), "the key is recreated");
 }
 
 #[test]
-fn what_changes_nothing_does_not_grow_the_revision() {
+fn operations_without_changes_keep_the_revision() {
     let mut store = store();
     put(&mut store, "a", "1");
     let nothing = [
@@ -79,7 +81,7 @@ fn what_changes_nothing_does_not_grow_the_revision() {
 }
 
 #[test]
-fn compare_and_swap_swaps_only_what_is_expected() {
+fn compare_and_swap_writes_only_if_the_condition_holds() {
     let mut store = store();
     let mut swap = |expected, value: &str| match run(&mut store, &Operation::compare_and_swap("a", expected, value)) {
         KvResult::CompareAndSwap { revision, swapped, current } => (revision, swapped, current),
@@ -97,7 +99,7 @@ fn compare_and_swap_swaps_only_what_is_expected() {
 }
 
 #[test]
-fn ranges_end_where_they_say() {
+fn ranges_respect_their_end_and_limit() {
     let mut store = store();
     for key in ["b", "ab", "a", "c", "abc"] {
         put(&mut store, key, "");
@@ -105,10 +107,8 @@ fn ranges_end_where_they_say() {
     let all = ["a", "ab", "abc", "b", "c"];
     let mut check = |start, end, limit, expected: &[&str], more| {
         let (keys, found_more) = range(&mut store, start, end, limit);
-        assert_eq!(
-            (keys.as_slice(), found_more),
-            (expected.iter().map(|key| key.to_string()).collect::<Vec<_>>().as_slice(), more)
-        );
+        assert_eq!(keys, expected);
+        assert_eq!(found_more, more);
     };
     check("", RangeEnd::Last, 0, &all, false);
     check("", RangeEnd::Prefix, 0, &all, false);
@@ -168,7 +168,7 @@ fn a_transaction_shares_one_revision_and_sees_its_own_changes() {
 }
 
 #[test]
-fn comparisons_relate_what_is_found_to_what_is_given() {
+fn comparisons_relate_the_entry_to_the_operand() {
     let mut store = store();
     put(&mut store, "a", "1");
     put(&mut store, "a", "2"); // create_revision 2, mod_revision 3, version 2
@@ -205,7 +205,7 @@ fn a_transaction_changes_a_key_once() {
         vec![Step::delete("a"), Step::put("a", "1")],
     ] {
         assert_eq!(run(&mut store, &transaction(vec![], branch.clone(), vec![])), refused);
-        assert_eq!(run(&mut store, &transaction(vec![], vec![], branch)), refused, "nor in the branch that is not run");
+        assert_eq!(run(&mut store, &transaction(vec![], vec![], branch)), refused, "the branch that does not run is checked too");
     }
     assert_eq!(store.revision(), 1);
     let either = transaction(vec![], vec![Step::put("a", "1")], vec![Step::put("a", "2")]);
@@ -213,7 +213,7 @@ fn a_transaction_changes_a_key_once() {
 }
 
 #[test]
-fn what_is_no_operation_is_malformed() {
+fn undecodable_bytes_are_refused_as_malformed() {
     let mut store = store();
     let operation = Operation::put("key", "value").encode();
     let mut longer = operation.clone();
@@ -226,7 +226,7 @@ fn what_is_no_operation_is_malformed() {
 }
 
 #[test]
-fn keys_and_values_keep_to_their_limits() {
+fn size_limits_are_enforced() {
     let mut store = KeyValueStore::new(&ServiceParameters { max_key_bytes: 3, max_value_bytes: 5, ..ServiceParameters::default() });
     let ok = Step::get("k");
     let key = too_large("the key's length in bytes", 3);
@@ -290,12 +290,12 @@ fn a_range_stops_where_the_result_is_full() {
     assert_eq!(count(size - 1), Ok((2, true)));
     assert_eq!(count(size - 54), Ok((2, true)));
     assert_eq!(count(size - 55), Ok((1, true)));
-    assert_eq!(count(size - 109), Err(too_large("the result's size in bytes", size as u64 - 109)), "not even the first");
+    assert_eq!(count(size - 109), Err(too_large("the result's size in bytes", size as u64 - 109)), "not even the first entry fits");
 }
 
-/// Each operation of a request could take as much work as a full answer, and end in a refusal of some bytes.
+/// Otherwise each operation of a request could cost the work of a full result and then be refused.
 #[test]
-fn r19_who_is_refused_large_results_again_and_again_gets_only_small_ones_in_that_batch() {
+fn r19_repeated_oversized_results_restrict_a_client_to_small_ones_for_the_batch() {
     let mut store = KeyValueStore::new(&ServiceParameters { max_result_bytes: 1000, ..ServiceParameters::default() });
     put(&mut store, "a", &"x".repeat(400));
     let whole = Step::range("", RangeEnd::Last, 0);
@@ -337,7 +337,7 @@ fn a_result_that_does_not_fit_leaves_no_effect() {
 }
 
 #[test]
-fn r08_who_may_only_read_writes_by_no_operation() {
+fn r08_only_operations_that_cannot_write_count_as_reads() {
     let (read, write) = (Step::get("a"), Step::put("a", "b"));
     let all = |operations: &[Operation]| operations.iter().map(Operation::is_read).collect::<Vec<_>>();
     let reads = [

@@ -1,3 +1,5 @@
+//! Tests of the store's snapshot chunks: layout, change tracking, restore and the bucket size limit.
+
 use super::{chunks, run, store};
 use crate::kv::bucket::bucket_of;
 use crate::kv::snapshot::{Header, chunk_of};
@@ -6,11 +8,14 @@ use pbft_message::{ServiceParameters, codec};
 use pbft_protocol::execution::MAX_CHUNK_BYTES;
 use pbft_protocol::service::Service;
 
+/// The number of buckets in the default parameters.
+const BUCKET_COUNT: u32 = 1 << 14;
+
 fn chunk(key: &str) -> u32 {
     chunk_of(bucket_of(key.as_bytes(), BUCKET_COUNT))
 }
 
-/// A bucket's bytes with these entries, as they come.
+/// Encodes a bucket with these entries, without sorting or checking them.
 fn bucket(entries: &[Entry]) -> Vec<u8> {
     let framed = |entry: &Entry| {
         let encoding = codec::encode(entry);
@@ -24,7 +29,7 @@ fn entry(key: &str) -> Entry {
     Entry { key, value: b"value".as_slice().into(), create_revision: 2, mod_revision: 2, version: 1, lease: 0 }
 }
 
-/// Two keys of one bucket, in their order.
+/// Two keys that share a bucket, in ascending order.
 fn neighbours() -> (String, String) {
     let bucket = bucket_of(b"0", BUCKET_COUNT);
     let other = (1..).map(|number: u64| number.to_string()).find(|key| bucket_of(key.as_bytes(), BUCKET_COUNT) == bucket);
@@ -32,7 +37,7 @@ fn neighbours() -> (String, String) {
 }
 
 #[test]
-fn a_new_store_names_every_chunk_once() {
+fn a_new_store_reports_every_chunk_as_changed_once() {
     let mut store = store();
     assert_eq!(store.snapshot().chunk_count(), BUCKET_COUNT + 1);
     assert_eq!(store.changed_chunks(), (0..=BUCKET_COUNT).collect::<Vec<_>>());
@@ -73,7 +78,7 @@ fn chunks_are_the_header_and_sorted_buckets() {
 }
 
 #[test]
-fn an_impossible_state_is_refused_and_leaves_the_store_as_it_was() {
+fn an_invalid_snapshot_is_refused_and_leaves_the_store_unchanged() {
     let (first, second) = neighbours();
     let header = |revision, keys| codec::encode(&Header { revision, keys });
     let state = |revision, keys, bucket: Vec<u8>| {
@@ -122,7 +127,7 @@ fn an_impossible_state_is_refused_and_leaves_the_store_as_it_was() {
     assert_eq!(store.snapshot().chunk(0), header(2, 2));
 }
 
-/// A client can choose keys that fall into one bucket: here there is only one.
+/// A client can choose keys that fall into one bucket. This test uses a store with a single bucket instead.
 #[test]
 fn r14_a_bucket_grows_no_larger_than_a_chunk_that_can_be_fetched() {
     let large = 8 << 20;
@@ -150,9 +155,9 @@ fn r14_a_bucket_grows_no_larger_than_a_chunk_that_can_be_fetched() {
     assert!(store.snapshot().chunk(1).len() as u64 <= MAX_CHUNK_BYTES);
 }
 
-/// With many buckets, each is small: a change costs to hash it.
+/// With many buckets the limit for each is low, because every change rehashes a whole bucket.
 #[test]
-fn r14_one_of_many_buckets_is_not_to_be_filled_with_what_all_may_hold() {
+fn r14_the_bucket_limit_is_lower_with_many_buckets() {
     let parameters = ServiceParameters { buckets: 1 << 14, max_value_bytes: 1 << 20, ..ServiceParameters::default() };
     let mut store = KeyValueStore::new(&parameters);
     let alike = (0..u64::MAX).map(|number| number.to_string()).filter(|key| bucket_of(key.as_bytes(), 1 << 14) == 7);
@@ -161,8 +166,5 @@ fn r14_one_of_many_buckets_is_not_to_be_filled_with_what_all_may_hold() {
     assert_eq!(results.iter().map(is_put).collect::<Vec<_>>(), [[true; 15].as_slice(), &[false; 2]].concat());
     assert!(is_put(&run(&mut store, &Operation::put("elsewhere", vec![7; 1 << 20]))));
     let first = (0..u64::MAX).map(|number| number.to_string()).find(|key| bucket_of(key.as_bytes(), 1 << 14) == 7).unwrap();
-    assert!(is_put(&run(&mut store, &Operation::put(first, vec![8; 1 << 20]))), "it takes the place of another");
+    assert!(is_put(&run(&mut store, &Operation::put(first, vec![8; 1 << 20]))), "replacing an entry does not grow the bucket");
 }
-
-/// Of the default parameters.
-const BUCKET_COUNT: u32 = 1 << 14;

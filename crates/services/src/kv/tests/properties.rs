@@ -1,3 +1,5 @@
+//! Property tests: the store agrees with the model, and a restored store behaves like the original.
+
 use super::{chunks, context, store};
 use crate::kv::result::{EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
 use crate::kv::{Compare, Expected, KeyValueStore, KvResult, Model, Operation, RangeEnd, Relation, Step, StepResult, Target};
@@ -6,14 +8,14 @@ use pbft_protocol::service::{Context, Service};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-/// Small enough that random operations meet every limit.
+/// Limits small enough that random operations reach each of them.
 fn parameters() -> ServiceParameters {
     let name = "kv".to_owned();
     ServiceParameters { name, max_key_bytes: 3, max_value_bytes: 40, max_range_entries: 4, max_result_bytes: 350, buckets: 1 << 14 }
 }
 
 fn key() -> impl Strategy<Value = Blob> {
-    // A few keys, so that they meet again; now and then an empty one, or one that is too long.
+    // Few distinct keys, so that operations collide. Occasionally a key is empty or too long.
     prop_oneof![20 => "[abc]{1,2}", 1 => Just(String::new()), 1 => Just("long".to_owned())].prop_map(|key| key.into_bytes().into())
 }
 
@@ -96,11 +98,11 @@ proptest! {
 }
 
 proptest! {
-    // Each case compares the whole states, of 16,385 chunks, a few times.
+    // Few cases, because each compares whole states of 16,385 chunks several times.
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn a_restored_store_is_equal_and_goes_on_equally(before in vec(operation(), 0..40), after in vec(operation(), 0..40)) {
+    fn a_restored_store_behaves_like_the_original(before in vec(operation(), 0..40), after in vec(operation(), 0..40)) {
         let maximum = parameters().max_result_bytes;
         let mut store = KeyValueStore::new(&parameters());
         before.iter().for_each(|operation| drop(store.apply(operation, maximum)));
@@ -122,7 +124,7 @@ proptest! {
         prop_assert!(changed.is_sorted());
         prop_assert_eq!(&changed, &restored.changed_chunks());
         for (index, (old, new)) in state.iter().zip(&left).enumerate() {
-            prop_assert!(old == new || changed.contains(&(index as u32)), "chunk {} changed unnamed", index);
+            prop_assert!(old == new || changed.contains(&(index as u32)), "chunk {} changed but was not reported", index);
         }
         prop_assert!(chunks(&*frozen) == state, "a snapshot changed");
     }
