@@ -1,5 +1,9 @@
-use crate::answers::Answers;
-use crate::serving::Serving;
+//! The execution stage: runs committed batches, and fetches, installs and serves state transfers (R14).
+//!
+//! [`Execution`] takes [`ExecutorCommand`]s and returns [`ExecutionEffect`]s for its caller to carry out.
+
+use crate::reply_limiter::ReplyLimiter;
+use crate::state_server::StateServer;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
     ClientId, FetchState, Message, ReplicaId, Reply, RequestState, SequenceNumber, StableCertificate, StateReply, Timestamp,
@@ -13,76 +17,76 @@ use pbft_storage::{Disk, DiskError, FetchedChunks};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Between two tries to keep on a full disk what is fetched.
-const RETRY: Duration = Duration::from_secs(1);
+/// The delay before retrying a state transfer that stopped on a full disk.
+const FULL_DISK_RETRY: Duration = Duration::from_secs(1);
 
-/// What others want of the executor.
+/// An input to [`Execution`].
 #[derive(Debug)]
-pub enum Order {
-    /// The next batch.
+pub enum ExecutorCommand {
+    /// Execute the next batch.
     Execute(Ordered),
     /// A checkpoint is stable.
     Stable(Verified<StableCertificate>),
     /// Fetch the state of this checkpoint (R14).
     Transfer(Verified<StableCertificate>),
-    /// Answer an executed request again.
+    /// Resend the reply to an executed request.
     Answer {
         /// The request's client.
         client: ClientId,
         /// The request's timestamp.
         timestamp: Timestamp,
-        /// The view to be named.
+        /// The view to put in the reply.
         view: View,
     },
-    /// A replica asks for state.
+    /// A peer requests state.
     Fetch {
-        /// Who asks.
+        /// The requesting peer.
         from: ReplicaId,
-        /// For what.
+        /// The requested part of the state.
         question: FetchState,
     },
-    /// A replica sends state.
+    /// A peer replies to a state request.
     State {
-        /// Who sends.
+        /// The replying peer.
         from: ReplicaId,
-        /// What.
+        /// The reply.
         reply: Box<StateReply>,
     },
-    /// A snapshot of the state at this number is durable: what was fetched for it may go.
+    /// The snapshot at this sequence number is durable, so the chunks fetched for it can be removed.
     Saved(SequenceNumber),
 }
 
-/// What the executor tells the core.
+/// A notification from the executor to the agreement core.
 #[derive(Debug)]
 pub enum FromExecutor {
-    /// A batch is executed; at a checkpoint with the state's digest.
+    /// A batch was executed.
     Executed {
-        /// Its number.
+        /// The batch's sequence number.
         sequence: SequenceNumber,
-        /// The digest for a CHECKPOINT.
+        /// The state digest, if the sequence number is a checkpoint.
         checkpoint: Option<Digest>,
     },
-    /// An operator may have changed who is authorised.
+    /// An operator's request may have changed the set of authorised clients.
     Clients {
-        /// With which number.
+        /// The sequence number of the batch with that request.
         sequence: SequenceNumber,
-        /// The authorised clients, and what is marked as executed.
+        /// The authorised clients, each with its window of executed requests.
         windows: BTreeMap<ClientId, RequestWindow>,
     },
-    /// A fetched state is installed.
+    /// A fetched state was installed.
     Installed {
-        /// Its number.
+        /// The state's sequence number.
         sequence: SequenceNumber,
-        /// What it marks as executed.
+        /// The state's clients, each with its window of executed requests.
         windows: BTreeMap<ClientId, RequestWindow>,
-        /// Bytes of chunks that were fetched for it since the start.
+        /// The bytes of chunks that this process fetched for the transfer.
         fetched_bytes: u64,
     },
     /// The state at a stable checkpoint is not the certified one.
     Diverged(SequenceNumber),
-    /// A fetched state was of no use.
+    /// A fetched state was not installed, because it is not newer than the local state.
     TransferFailed,
-    /// Nobody serves the state that is being fetched.
+    /// The peers no longer serve the state being fetched.
     TransferStalled,
     /// A snapshot is being written.
     SnapshotStarted(SequenceNumber),
@@ -91,7 +95,7 @@ pub enum FromExecutor {
 }
 
 impl FromExecutor {
-    /// Tells the core.
+    /// Passes the notification to the matching handler of `replica`.
     pub fn tell(self, replica: &mut Replica, now: Now) {
         match self {
             Self::Executed { sequence, checkpoint } => replica.handle_executed(now, sequence, checkpoint),
@@ -106,125 +110,136 @@ impl FromExecutor {
     }
 }
 
-/// The core's action as the executor's order, if it is for the executor. `view` is the core's.
-pub fn order_of(action: &Action, view: View) -> Option<Order> {
+/// Converts an action of the core into a command, or returns `None` if it is not for the executor. `view` is the core's view.
+pub fn executor_command(action: &Action, view: View) -> Option<ExecutorCommand> {
     match action {
-        Action::Execute(ordered) => Some(Order::Execute(ordered.clone())),
-        Action::Stable(certificate) => Some(Order::Stable(certificate.clone())),
-        Action::TransferState(certificate) => Some(Order::Transfer(certificate.clone())),
-        Action::Answer(client, timestamp) => Some(Order::Answer { client: *client, timestamp: *timestamp, view }),
+        Action::Execute(ordered) => Some(ExecutorCommand::Execute(ordered.clone())),
+        Action::Stable(certificate) => Some(ExecutorCommand::Stable(certificate.clone())),
+        Action::TransferState(certificate) => Some(ExecutorCommand::Transfer(certificate.clone())),
+        Action::Answer(client, timestamp) => Some(ExecutorCommand::Answer { client: *client, timestamp: *timestamp, view }),
         Action::Broadcast(_) | Action::Send(..) | Action::Tell(_) => None,
     }
 }
 
-/// What the executor wants done, in order.
+/// An output of [`Execution`]. The caller must carry out effects in order.
 #[derive(Debug)]
 pub enum ExecutionEffect {
-    /// To the clients.
+    /// Send these replies to their clients.
     Reply(Vec<Reply>),
-    /// To a replica.
+    /// Send a message to a peer.
     Send(ReplicaId, Message),
-    /// To the core.
+    /// Notify the agreement core.
     Tell(FromExecutor),
-    /// From now on these clients may connect, and nobody else but replicas.
+    /// Replace the set of clients that may connect.
     Authorise(BTreeMap<ClientId, PublicKey>),
-    /// A stable state that may be saved; one that was just installed must be, because replay cannot reach it.
+    /// A stable state that may be saved as a snapshot. An installed state must be saved, because journal replay cannot rebuild
+    /// it.
     Save {
         /// The state.
         state: FrozenState,
-        /// Its proof.
+        /// The state's checkpoint certificate.
         certificate: StableCertificate,
-        /// It was fetched.
+        /// Whether the state came from a state transfer.
         installed: bool,
     },
-    /// The own state is not the certified one: to be kept for whoever looks for the cause (R9).
+    /// The local state differs from the certified one and should be saved for investigation (R9).
     Diverged {
-        /// The own state.
+        /// The local state.
         state: FrozenState,
-        /// What it differs from.
+        /// The certificate that it contradicts.
         certificate: StableCertificate,
     },
-    /// A replica sent false state.
+    /// A peer sent invalid state data.
     Poisoned {
-        /// The replica.
+        /// The peer.
         peer: ReplicaId,
-        /// What was wrong.
+        /// The defect in the data.
         what: Poison,
     },
 }
 
-/// Why the executor cannot go on.
+/// A fatal execution error.
 #[derive(Debug, thiserror::Error)]
 pub enum ExecutionError {
-    /// The core handed out batches out of order: a defect of this program.
+    /// The core delivered batches out of order, which is a bug in this program.
     #[error(transparent)]
     OutOfOrder(#[from] OutOfOrder),
     /// A certified state could not be installed.
     #[error("cannot install the fetched state: {0}")]
     Install(InstallError),
-    /// What was fetched could not be kept.
-    #[error("cannot keep the state that is being fetched: {0}")]
+    /// The fetched chunks could not be stored or read.
+    #[error("cannot store the state that is being fetched: {0}")]
     Disk(#[from] DiskError),
 }
 
-/// The executor, and the transfer of states into it and out of it (R14).
+/// The executor, together with the fetching and serving sides of state transfer (R14).
 pub struct Execution<S, D> {
     executor: Executor<S>,
     others: Vec<ReplicaId>,
     transfer: Option<Transfer>,
-    /// What is to be fetched once the disk may have room again, and when it is tried.
+    /// The target of a transfer that stopped on a full disk, and the time of the next attempt.
     postponed: Option<(Verified<StableCertificate>, Duration)>,
-    /// What was fetched last found no room.
+    /// The last attempt to store fetched chunks failed on a full disk.
     is_full: bool,
     fetched: FetchedChunks<D>,
     fetched_bytes: u64,
-    serving: Serving,
-    answers: Answers,
+    state_server: StateServer,
+    reply_limiter: ReplyLimiter,
 }
 
 impl<S: Service, D: Disk> Execution<S, D> {
-    /// Around an executor. `others` may be asked for state, and ask; they get so many bytes a second of it, together.
-    /// What is fetched is kept in `fetched` until it is installed.
+    /// Wraps an executor. `others` are the peers to fetch state from, and `fetched` stores the chunks received.
+    /// `bytes_per_second` limits the state served to all peers together.
     pub const fn new(executor: Executor<S>, others: Vec<ReplicaId>, fetched: FetchedChunks<D>, bytes_per_second: u64) -> Self {
-        let serving = Serving::new(bytes_per_second);
-        let answers = Answers::new();
-        Self { executor, others, transfer: None, postponed: None, is_full: false, fetched, fetched_bytes: 0, serving, answers }
+        let state_server = StateServer::new(bytes_per_second);
+        let reply_limiter = ReplyLimiter::new();
+        Self {
+            executor,
+            others,
+            transfer: None,
+            postponed: None,
+            is_full: false,
+            fetched,
+            fetched_bytes: 0,
+            state_server,
+            reply_limiter,
+        }
     }
 
-    /// Does one thing, at this time on the monotonic clock. After an error the replica is over.
-    pub fn handle(&mut self, now: Duration, order: Order) -> Result<Vec<ExecutionEffect>, ExecutionError> {
-        let mut effects = match order {
-            Order::Execute(ordered) => {
+    /// Handles one command at monotonic time `now`. After an error the replica must stop.
+    pub fn handle(&mut self, now: Duration, command: ExecutorCommand) -> Result<Vec<ExecutionEffect>, ExecutionError> {
+        let mut effects = match command {
+            ExecutorCommand::Execute(ordered) => {
                 let executed = self.executor.execute(&ordered)?;
-                let told = FromExecutor::Executed { sequence: executed.sequence, checkpoint: executed.checkpoint };
-                let certified = executed.checkpoint.map(|_| self.certified(executed.sequence));
-                let clients = self.executor.clients_changed().then(|| self.clients(executed.sequence));
-                // Whoever is answered that a client is authorised, finds it so.
-                let effects = [ExecutionEffect::Reply(executed.replies), ExecutionEffect::Tell(told)];
+                let event = FromExecutor::Executed { sequence: executed.sequence, checkpoint: executed.checkpoint };
+                let certified = executed.checkpoint.map(|_| self.checkpoint_effects(executed.sequence));
+                let clients = self.executor.clients_changed().then(|| self.client_effects(executed.sequence));
+                // Authorise first, so that a client can connect as soon as the operator sees the reply.
+                let effects = [ExecutionEffect::Reply(executed.replies), ExecutionEffect::Tell(event)];
                 let effects = clients.into_iter().flatten().chain(effects);
                 effects.chain(certified.into_iter().flatten()).collect()
             }
-            Order::Stable(certificate) => {
+            ExecutorCommand::Stable(certificate) => {
                 let sequence = certificate.sequence;
-                self.serving.forget_old(now, &mut self.executor);
-                self.answers.forget_old(now);
+                self.state_server.prune(now, &mut self.executor);
+                self.reply_limiter.prune(now);
                 self.executor.stable(certificate);
-                self.certified(sequence).into_iter().chain(self.stalled(true)).collect()
+                self.checkpoint_effects(sequence).into_iter().chain(self.stall_effect(true)).collect()
             }
-            Order::Transfer(target) => {
+            ExecutorCommand::Transfer(target) => {
                 self.start_transfer(now, target)?;
                 Vec::new()
             }
-            Order::Answer { client, timestamp, view } => {
+            ExecutorCommand::Answer { client, timestamp, view } => {
                 let reply = self.executor.answer(client, timestamp, view);
-                vec![ExecutionEffect::Reply(reply.into_iter().filter(|reply| self.answers.admit(reply, now)).collect())]
+                vec![ExecutionEffect::Reply(reply.into_iter().filter(|reply| self.reply_limiter.admit(reply, now)).collect())]
             }
-            Order::Fetch { from, question } => {
-                self.serving.ask(now, from, question, &mut self.executor);
+            ExecutorCommand::Fetch { from, question } => {
+                self.state_server.enqueue(now, from, question, &mut self.executor);
                 Vec::new()
             }
-            Order::State { from, reply } => self.take_state(now, from, *reply)?,
-            Order::Saved(sequence) => {
+            ExecutorCommand::State { from, reply } => self.handle_state_reply(now, from, *reply)?,
+            ExecutorCommand::Saved(sequence) => {
                 self.fetched.forget(sequence.0)?;
                 Vec::new()
             }
@@ -233,14 +248,14 @@ impl<S: Service, D: Disk> Execution<S, D> {
         Ok(effects)
     }
 
-    /// What is due at this time: to be called when that of [`poll_timeout`](Self::poll_timeout) has come. After an error the
-    /// replica is over.
+    /// Does the work that is due at `now`. Call it at the time given by [`poll_timeout`](Self::poll_timeout). After an error the
+    /// replica must stop.
     pub fn handle_timeout(&mut self, now: Duration) -> Result<Vec<ExecutionEffect>, ExecutionError> {
         let mut effects = Vec::new();
         if let Some((target, _)) = self.postponed.take_if(|(_, due)| *due <= now) {
             self.begin_transfer(now, target)?;
         }
-        while let Some((peer, reply)) = self.serving.next_answer(now, &mut self.executor) {
+        while let Some((peer, reply)) = self.state_server.next_reply(now, &mut self.executor) {
             effects.push(ExecutionEffect::Send(peer, Message::State(reply)));
         }
         let Some(transfer) = &mut self.transfer else { return Ok(effects) };
@@ -248,49 +263,49 @@ impl<S: Service, D: Disk> Execution<S, D> {
         while let Some((peer, question)) = transfer.poll(now) {
             effects.push(ExecutionEffect::Send(peer, Message::FetchState(question)));
         }
-        effects.extend(self.stalled(was_served));
+        effects.extend(self.stall_effect(was_served));
         Ok(effects)
     }
 
-    /// Nobody serves the state that is being fetched, and that is new, or there is a newer one.
-    fn stalled(&self, is_news: bool) -> Option<ExecutionEffect> {
-        let stalled = is_news && self.transfer.as_ref().is_some_and(|transfer| !transfer.is_served());
+    /// Reports a transfer that peers do not serve, but only if `is_new`: it has just stalled, or a newer checkpoint is stable.
+    fn stall_effect(&self, is_new: bool) -> Option<ExecutionEffect> {
+        let stalled = is_new && self.transfer.as_ref().is_some_and(|transfer| !transfer.is_served());
         stalled.then_some(ExecutionEffect::Tell(FromExecutor::TransferStalled))
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is to be called next.
+    /// The time at which to call [`handle_timeout`](Self::handle_timeout) next.
     pub fn poll_timeout(&self) -> Option<Duration> {
         let fetches = self.transfer.as_ref().and_then(Transfer::poll_timeout);
         let postponed = self.postponed.as_ref().map(|(_, due)| *due);
-        fetches.into_iter().chain(postponed).chain(self.serving.poll_timeout()).min()
+        fetches.into_iter().chain(postponed).chain(self.state_server.poll_timeout()).min()
     }
 
-    /// Whether a state is to be fetched and the disk has no room for it: it is tried again and again.
-    pub const fn waits_for_room(&self) -> bool {
+    /// Whether a state transfer is waiting for free disk space. It is retried until it succeeds.
+    pub const fn waits_for_space(&self) -> bool {
         self.is_full
     }
 
-    /// What is known of a request here.
+    /// The execution state of a request on this replica.
     pub fn request_state(&self, client: ClientId, timestamp: Timestamp) -> RequestState {
         self.executor.request_state(client, timestamp)
     }
 
-    /// The last executed number.
+    /// The last executed sequence number.
     pub const fn executed(&self) -> SequenceNumber {
         self.executor.executed()
     }
 
-    fn clients(&self, sequence: SequenceNumber) -> [ExecutionEffect; 2] {
-        let told = FromExecutor::Clients { sequence, windows: self.executor.windows() };
-        [ExecutionEffect::Authorise(self.executor.authorised()), ExecutionEffect::Tell(told)]
+    fn client_effects(&self, sequence: SequenceNumber) -> [ExecutionEffect; 2] {
+        let event = FromExecutor::Clients { sequence, windows: self.executor.windows() };
+        [ExecutionEffect::Authorise(self.executor.authorised()), ExecutionEffect::Tell(event)]
     }
 
-    /// What is executed of each authorised client.
+    /// The window of executed requests of each authorised client.
     pub fn windows(&self) -> BTreeMap<ClientId, RequestWindow> {
         self.executor.windows()
     }
 
-    /// Who is authorised, each with what authenticates its connections.
+    /// The authorised clients and their transport keys.
     pub fn authorised(&self) -> BTreeMap<ClientId, PublicKey> {
         self.executor.authorised()
     }
@@ -321,29 +336,35 @@ impl<S: Service, D: Disk> Execution<S, D> {
         Ok(())
     }
 
-    /// A full disk is no broken one: what is kept by now is not fetched again, the rest once there is room.
+    /// Pauses the transfer on a full disk. The chunks already stored are kept, and the rest are fetched once there is space.
     fn postpone(&mut self, now: Duration, target: Verified<StableCertificate>) {
         self.is_full = true;
         self.transfer = None;
-        self.postponed = Some((target, now.saturating_add(RETRY)));
+        self.postponed = Some((target, now.saturating_add(FULL_DISK_RETRY)));
     }
 
-    fn save(&self, sequence: SequenceNumber, installed: bool) -> Option<ExecutionEffect> {
+    fn save_effect(&self, sequence: SequenceNumber, installed: bool) -> Option<ExecutionEffect> {
         let (state, certificate) = self.executor.frozen(sequence)?;
         Some(ExecutionEffect::Save { state, certificate, installed })
     }
 
-    /// What comes of a state that is here and certified, whichever came first: it may be saved, unless it is another one (R9).
-    fn certified(&self, sequence: SequenceNumber) -> Vec<ExecutionEffect> {
-        if let Some(save) = self.save(sequence, false) {
+    /// The effects once a checkpoint is both executed and certified, in either order: save the state if it matches the
+    /// certificate, or else report the divergence (R9).
+    fn checkpoint_effects(&self, sequence: SequenceNumber) -> Vec<ExecutionEffect> {
+        if let Some(save) = self.save_effect(sequence, false) {
             return vec![save];
         }
         let Some((state, certificate)) = self.executor.diverged(sequence) else { return Vec::new() };
-        let told = ExecutionEffect::Tell(FromExecutor::Diverged(sequence));
-        vec![told, ExecutionEffect::Diverged { state, certificate }]
+        let event = ExecutionEffect::Tell(FromExecutor::Diverged(sequence));
+        vec![event, ExecutionEffect::Diverged { state, certificate }]
     }
 
-    fn take_state(&mut self, now: Duration, from: ReplicaId, reply: StateReply) -> Result<Vec<ExecutionEffect>, ExecutionError> {
+    fn handle_state_reply(
+        &mut self,
+        now: Duration,
+        from: ReplicaId,
+        reply: StateReply,
+    ) -> Result<Vec<ExecutionEffect>, ExecutionError> {
         let Some(transfer) = &mut self.transfer else { return Ok(Vec::new()) };
         let was_served = transfer.is_served();
         let taken = transfer.handle(now, from, reply);
@@ -361,15 +382,15 @@ impl<S: Service, D: Disk> Execution<S, D> {
         }
         let mut effects: Vec<_> = poisoned(from, taken.poison).into_iter().collect();
         let complete = transfer.is_complete();
-        effects.extend(self.stalled(was_served));
+        effects.extend(self.stall_effect(was_served));
         if complete {
             effects.extend(self.install()?);
         }
         Ok(effects)
     }
 
-    /// Installs the state that was fetched. It is in memory only: a crash before its snapshot is durable comes back to
-    /// the state before, and finds the chunks again.
+    /// Installs the fetched state in memory. After a crash before its snapshot is durable, the replica restarts from the previous
+    /// state and reuses the stored chunks.
     fn install(&mut self) -> Result<Vec<ExecutionEffect>, ExecutionError> {
         let Some(transfer) = &mut self.transfer else { return Ok(Vec::new()) };
         let Some(installed) = transfer.finish(|digest| self.fetched.get(digest))? else { return Ok(Vec::new()) };
@@ -381,9 +402,9 @@ impl<S: Service, D: Disk> Execution<S, D> {
             Err(InstallError::NotNewer { .. }) => return Ok(vec![ExecutionEffect::Tell(FromExecutor::TransferFailed)]),
             Err(error) => return Err(ExecutionError::Install(error)),
         }
-        let told = FromExecutor::Installed { sequence, windows: self.executor.windows(), fetched_bytes: self.fetched_bytes };
-        let effects = [ExecutionEffect::Authorise(self.executor.authorised()), ExecutionEffect::Tell(told)];
-        Ok(effects.into_iter().chain(self.save(sequence, true)).collect())
+        let event = FromExecutor::Installed { sequence, windows: self.executor.windows(), fetched_bytes: self.fetched_bytes };
+        let effects = [ExecutionEffect::Authorise(self.executor.authorised()), ExecutionEffect::Tell(event)];
+        Ok(effects.into_iter().chain(self.save_effect(sequence, true)).collect())
     }
 }
 

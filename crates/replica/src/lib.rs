@@ -1,37 +1,41 @@
-//! One replica without threads, sockets or clocks: recovery, the journal's groups, execution with state transfer, and
-//! snapshots, each as steps. The daemon runs them on threads; the simulator runs the very same, one by one.
+//! The parts of a replica around the agreement core: recovery, journal writing, execution, state transfer and snapshots.
+//!
+//! Nothing here uses threads, sockets or clocks. The daemon drives these parts from its threads, and the simulator drives the
+//! same code one step at a time.
 //!
 //! ```text
 //! message -> Throttle -> Authenticator -> Replica -> Unpersisted -> JournalWriter -> actions, position -> Replica
-//!                                            | Order                                                      ^
+//!                                            | ExecutorCommand                                            ^
 //!                                            v                                                            |
-//!                                         Execution -> ExecutionEffect (replies, questions, FromExecutor) +
+//!                                         Execution -> ExecutionEffect (replies, messages, FromExecutor) -+
 //!                                            | Save
 //!                                            v
 //!                                         SnapshotPolicy, save_snapshot
 //! ```
 
-mod answers;
 mod audit;
 mod backup;
-mod bucket;
+mod compat;
 mod execution;
 mod forensics;
 mod journal;
 mod operator;
-mod pace;
+mod rate_limiter;
 mod recovery;
-mod serving;
+mod reply_limiter;
 mod snapshots;
+mod state_server;
 mod throttle;
+mod token_bucket;
 
 pub use audit::Audit;
 pub use backup::{BackupError, RestoredInto, newest_stable_state, read_service_state, restore_snapshot, verify_snapshot};
-pub use bucket::Bucket;
-pub use execution::{Execution, ExecutionEffect, ExecutionError, FromExecutor, Order, order_of};
+pub use compat::*;
+pub use execution::{Execution, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, executor_command};
 pub use forensics::keep_for_forensics;
 pub use journal::{GROUP_BYTES, JournalWriter};
 pub use operator::{RejoinError, RepairError, create_learner, repair};
-pub use recovery::{RecordPlace, Recovered, RecoveryError, recover};
+pub use recovery::{RecordLocation, Recovered, RecoveryError, recover};
 pub use snapshots::{SnapshotPolicy, save_snapshot};
 pub use throttle::Throttle;
+pub use token_bucket::Bucket;

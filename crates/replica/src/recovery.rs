@@ -1,3 +1,5 @@
+//! Startup: rebuilds a replica from its journal and its newest snapshot.
+
 use crate::snapshots::choose_snapshot;
 use pbft_message::{Signer, codec};
 use pbft_protocol::Now;
@@ -8,90 +10,90 @@ use pbft_storage::{Disk, DiskError, FetchedChunks, Identity, Journal, OpenError,
 use std::fmt;
 use std::sync::Arc;
 
-/// Why a replica cannot go on from its disk.
+/// The reason that a replica cannot start from its data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
-    /// The journal did not open.
+    /// The journal could not be opened.
     #[error(transparent)]
     Journal(#[from] OpenError),
     /// A record does not decode.
     #[error("{at}: the record does not decode; it was written by another version of the program, or altered")]
     Undecodable {
-        /// The record's place.
-        at: RecordPlace,
+        /// The record's location.
+        at: RecordLocation,
     },
     /// A record's signatures do not verify, or its batch is invalid.
     #[error("{at}: {source}; the journal was written under another genesis, or altered")]
     Unverified {
-        /// The record's place.
-        at: RecordPlace,
-        /// What is wrong with it.
+        /// The record's location.
+        at: RecordLocation,
+        /// The verification error.
         source: RecoverError,
     },
     /// A snapshot is not usable.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    /// What was fetched of a state is not accessible.
+    /// The file of an unfinished state transfer is not accessible.
     #[error(transparent)]
     Fetched(#[from] DiskError),
-    /// A snapshot is not what it says.
+    /// A snapshot does not match its certificate, or the certificate is invalid.
     #[error(
-        "snapshot-{sequence:020}.bin: {source}; it was made under another genesis, or altered. Move it away: the replica then goes on \
-         from an older state, or from what the others have"
+        "snapshot-{sequence:020}.bin: {source}; it was made under another genesis, or altered. Move it away: the replica then \
+         recovers from an older snapshot or from its peers"
     )]
     SavedState {
         /// The snapshot's sequence number.
         sequence: u64,
-        /// What is wrong with it.
+        /// The verification error.
         source: SavedStateError,
     },
-    /// A snapshot is not of this service.
-    #[error("snapshot-{sequence:020}.bin: {source}; it is of another service")]
+    /// A snapshot belongs to another service.
+    #[error("snapshot-{sequence:020}.bin: {source}; it belongs to another service")]
     Install {
         /// The snapshot's sequence number.
         sequence: u64,
-        /// What is wrong with it.
+        /// The installation error.
         source: InstallError,
     },
 }
 
-/// Where a record of the journal stands.
+/// The location of a record in the journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecordPlace {
-    /// The segment.
+pub struct RecordLocation {
+    /// The segment's file name.
     pub file: Arc<str>,
-    /// Bytes from its beginning.
+    /// The record's byte offset in the file.
     pub offset: u64,
 }
 
-impl fmt::Display for RecordPlace {
+impl fmt::Display for RecordLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}, offset {}", self.file, self.offset)
     }
 }
 
-/// A replica as its disk has it.
+/// The parts of a replica, as recovered from disk.
 pub struct Recovered<D, S> {
-    /// The journal, to be written on.
+    /// The journal, open for appending.
     pub journal: Journal<D>,
-    /// The snapshots beside it.
+    /// The snapshot store.
     pub snapshots: Snapshots<D>,
-    /// What was fetched of a state that was not installed before the end.
+    /// The chunks of an unfinished state transfer.
     pub fetched: FetchedChunks<D>,
     /// The executor, at the newest snapshot.
     pub executor: Executor<S>,
-    /// The core. It has the executor replay what is committed above the snapshot.
+    /// The agreement core. It will make the executor replay the batches committed after the snapshot.
     pub replica: Replica,
-    /// What was cut from the journal's end.
+    /// The torn tail that was discarded from the journal.
     pub torn: Option<TornTail>,
-    /// The newest snapshot is damaged; execution goes on from before it, by the journal or by a state of the others.
+    /// The error of a corrupt snapshot that was skipped. Journal replay or a state transfer makes up for it.
     pub damaged: Option<SnapshotError>,
 }
 
-/// Journal, newest snapshot, executor and core as they were. In the place of a damaged snapshot an older one is taken, or none.
-/// `service` is in its own first state. Three handles on the
-/// same disk: for the journal, for the snapshots, and for what is fetched. `verify` checks the records again, most of the work
-/// where the journal is long.
+/// Recovers a replica from its data directory. If the newest snapshot is corrupt, an older one or the initial state is used.
+///
+/// The three disks are handles to the same directory. `service` must be in its initial state. `verify` checks the records'
+/// signatures again, which is most of the work for a long journal.
 pub fn recover<D: Disk, S: Service>(
     (journal_disk, snapshot_disk, fetched_disk): (D, D, D),
     identity: &Identity,
@@ -101,7 +103,7 @@ pub fn recover<D: Disk, S: Service>(
     now: Now,
     verify: impl FnOnce(Vec<Record>) -> Result<Vec<VerifiedRecord>, RecoverError>,
 ) -> Result<Recovered<D, S>, RecoveryError> {
-    let Read { journal, records, places, torn } = read_journal(journal_disk, identity)?;
+    let OpenJournal { journal, records, locations, torn } = read_journal(journal_disk, identity)?;
     let mut snapshots = Snapshots::open(snapshot_disk, identity)?;
     let genesis = config.authenticator.genesis().clone();
     let (snapshot, damaged) = choose_snapshot(&mut snapshots)?;
@@ -113,7 +115,7 @@ pub fn recover<D: Disk, S: Service>(
             let executor =
                 Executor::restore(genesis, service, saved).map_err(|source| RecoveryError::Install { sequence, source })?;
             snapshots.remove_above(sequence)?;
-            // A crash may have brought back an older one, whose removal was not durable.
+            // A crash may have undone the removal of an older snapshot.
             snapshots.keep_newest(2, sequence)?;
             executor
         }
@@ -121,43 +123,43 @@ pub fn recover<D: Disk, S: Service>(
     };
     let mut fetched = FetchedChunks::new(fetched_disk);
     fetched.forget(executor.executed().0)?;
-    let records = verify(records).map_err(|error| place_of(&places, error))?;
-    // An empty journal may be an old copy too: nobody votes before the others have been asked (R16).
+    let records = verify(records).map_err(|error| unverified_record(&locations, error))?;
+    // Even an empty journal may be a stale copy, so the replica asks its peers about its earlier votes before it votes (R16).
     let replica = Replica::recover(config, signer, now, (executor.executed(), executor.windows()), records);
     Ok(Recovered { journal, snapshots, fetched, executor, replica, torn, damaged })
 }
 
-/// An open journal and what it holds.
-pub struct Read<D> {
+/// An open journal and its decoded records.
+pub struct OpenJournal<D> {
     pub journal: Journal<D>,
     pub records: Vec<Record>,
-    /// Where each record stands.
-    places: Vec<RecordPlace>,
+    /// The location of each record.
+    locations: Vec<RecordLocation>,
     torn: Option<TornTail>,
 }
 
-/// Opens a journal and decodes what it holds.
-pub fn read_journal<D: Disk>(disk: D, identity: &Identity) -> Result<Read<D>, RecoveryError> {
-    let (mut records, mut places, mut undecodable) = (Vec::new(), Vec::<RecordPlace>::new(), None);
-    let (journal, torn) = Journal::open(disk, identity, |place, bytes| {
-        let file = match places.last() {
-            Some(last) if *last.file == *place.file => last.file.clone(),
-            _ => place.file.into(),
+/// Opens a journal and decodes its records.
+pub fn read_journal<D: Disk>(disk: D, identity: &Identity) -> Result<OpenJournal<D>, RecoveryError> {
+    let (mut records, mut locations, mut undecodable) = (Vec::new(), Vec::<RecordLocation>::new(), None);
+    let (journal, torn) = Journal::open(disk, identity, |location, bytes| {
+        let file = match locations.last() {
+            Some(last) if *last.file == *location.file => last.file.clone(),
+            _ => location.file.into(),
         };
-        let at = RecordPlace { file, offset: place.offset };
+        let at = RecordLocation { file, offset: location.offset };
         match codec::decode::<Record>(bytes) {
             Ok(record) => records.push(record),
             Err(_) => _ = undecodable.get_or_insert_with(|| at.clone()),
         }
-        places.push(at);
+        locations.push(at);
     })?;
     match undecodable {
         Some(at) => Err(RecoveryError::Undecodable { at }),
-        None => Ok(Read { journal, records, places, torn }),
+        None => Ok(OpenJournal { journal, records, locations, torn }),
     }
 }
 
-fn place_of(places: &[RecordPlace], source: RecoverError) -> RecoveryError {
-    let at = places.get(source.index()).cloned();
-    RecoveryError::Unverified { at: at.unwrap_or_else(|| RecordPlace { file: "the journal".into(), offset: 0 }), source }
+fn unverified_record(locations: &[RecordLocation], source: RecoverError) -> RecoveryError {
+    let at = locations.get(source.index()).cloned();
+    RecoveryError::Unverified { at: at.unwrap_or_else(|| RecordLocation { file: "the journal".into(), offset: 0 }), source }
 }

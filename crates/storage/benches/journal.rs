@@ -1,4 +1,4 @@
-//! The journal: groups of records, each made durable by one fsync in the temporary folder.
+//! Benchmark of journal commits in a temporary directory, with one fsync per group of records.
 
 #![allow(missing_docs, clippy::unwrap_used, clippy::arithmetic_side_effects)]
 
@@ -7,8 +7,8 @@ use pbft_crypto::{Digest, SecretKey};
 use pbft_storage::{FileDisk, Identity, Journal, SEGMENT_SIZE};
 use std::time::{Duration, Instant};
 
-/// When the journal begins anew, in bytes.
-const LONG: u64 = 64 << 20;
+/// The journal is compacted when it exceeds this many bytes.
+const COMPACTION_THRESHOLD: u64 = 64 << 20;
 
 fn journal(criterion: &mut Criterion) {
     let folder = tempfile::tempdir().unwrap();
@@ -24,9 +24,9 @@ fn journal(criterion: &mut Criterion) {
             bencher.iter_custom(|iterations| {
                 let mut time = Duration::ZERO;
                 for _ in 0..iterations {
-                    if journal.bytes() > LONG {
-                        journal.begin_base(&nothing).unwrap();
-                        journal.adopt_base().unwrap();
+                    if journal.bytes() > COMPACTION_THRESHOLD {
+                        journal.begin_compaction(&nothing).unwrap();
+                        journal.finish_compaction().unwrap();
                     }
                     let started = Instant::now();
                     journal.commit(&group_of_records).unwrap();

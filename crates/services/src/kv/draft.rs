@@ -1,15 +1,17 @@
-use super::entries::{Entries, Found, Stored};
+//! Evaluates an operation against a read-only store, collecting its changes and enforcing the result size limit.
+
+use super::entries::{Entries, EntryView, StoredEntry};
 use super::limits::{Limits, result_too_large};
 use super::result::{EMPTY_RANGE_BYTES, EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
 use super::table::Table;
 use super::{Compare, Entry, Expected, KvError, KvResult, Operation, RangeEnd, Step, StepResult};
 use pbft_message::Blob;
 
-/// What an operation would leave behind: a key is in one of both at most.
+/// The pending changes of an operation. A key is in at most one of the two sets.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     pub(super) put: Entries,
-    /// As they were.
+    /// The deleted entries, with their last values.
     pub(super) deleted: Entries,
 }
 
@@ -19,27 +21,33 @@ impl Changes {
     }
 }
 
-/// An operation being worked out over a store that stays as it is: if its result turns out too large, the draft is
-/// dropped, and nothing has happened.
+/// An operation under evaluation. If its result turns out too large, the draft is dropped and the store is unchanged.
 pub(super) struct Draft<'a> {
     /// The store's entries.
     entries: &'a Table,
     limits: &'a Limits,
-    /// The store's revision.
-    base: u64,
-    /// Seen by the steps after them, in front of `entries`. Every one of them is a real change.
+    /// The store's revision before the operation.
+    base_revision: u64,
+    /// The changes so far. Later steps see them as an overlay on `entries`. No-op deletions are not recorded.
     changes: Changes,
     max_result_bytes: usize,
-    /// How much of it is left.
-    room: usize,
+    /// The part of `max_result_bytes` that is still unused.
+    remaining: usize,
 }
 
 impl<'a> Draft<'a> {
     pub(super) fn new(entries: &'a Table, limits: &'a Limits, revision: u64, max_result_bytes: usize) -> Self {
-        Self { entries, limits, base: revision, changes: Changes::default(), max_result_bytes, room: max_result_bytes }
+        Self {
+            entries,
+            limits,
+            base_revision: revision,
+            changes: Changes::default(),
+            max_result_bytes,
+            remaining: max_result_bytes,
+        }
     }
 
-    /// Works out an operation that keeps to the limits.
+    /// Evaluates an operation that has passed [`Limits::check`].
     pub(super) fn run(&mut self, operation: &Operation) -> Result<KvResult, KvError> {
         match operation {
             Operation::Step(step) => {
@@ -57,38 +65,38 @@ impl<'a> Draft<'a> {
         (self.changes, revision)
     }
 
-    /// How many bytes of the result there are so far.
+    /// The size of the result so far, in bytes.
     pub(super) const fn used(&self) -> usize {
-        self.max_result_bytes.saturating_sub(self.room)
+        self.max_result_bytes.saturating_sub(self.remaining)
     }
 
     fn revision(&self) -> u64 {
-        if self.changes.is_empty() { self.base } else { self.base.saturating_add(1) }
+        if self.changes.is_empty() { self.base_revision } else { self.base_revision.saturating_add(1) }
     }
 
-    fn stored(&self, key: &[u8]) -> Option<&Stored> {
+    fn stored(&self, key: &[u8]) -> Option<&StoredEntry> {
         if self.changes.deleted.get(key).is_some() {
             return None;
         }
         self.changes.put.get(key).or_else(|| self.entries.get(key))
     }
 
-    fn find(&self, key: &[u8]) -> Option<Found<'_>> {
-        self.stored(key).map(Stored::found)
+    fn find(&self, key: &[u8]) -> Option<EntryView<'_>> {
+        self.stored(key).map(StoredEntry::view)
     }
 
-    /// A copy of what stands at a key. What the result has no room for is not even copied.
+    /// Copies the entry at `key`. Fails before copying if the entry does not fit into the result.
     fn current(&self, key: &[u8]) -> Result<Option<Entry>, KvError> {
         let stored = self.stored(key);
-        if stored.is_some_and(|entry| entry.encoding().len() > self.room) {
+        if stored.is_some_and(|entry| entry.encoding().len() > self.remaining) {
             return Err(result_too_large(self.max_result_bytes));
         }
-        Ok(stored.and_then(Stored::entry))
+        Ok(stored.and_then(StoredEntry::entry))
     }
 
-    /// Takes room for so many bytes of the result.
+    /// Reserves `bytes` of the result size limit.
     fn reserve(&mut self, bytes: usize) -> Result<(), KvError> {
-        self.room = self.room.checked_sub(bytes).ok_or_else(|| result_too_large(self.max_result_bytes))?;
+        self.remaining = self.remaining.checked_sub(bytes).ok_or_else(|| result_too_large(self.max_result_bytes))?;
         Ok(())
     }
 
@@ -122,14 +130,14 @@ impl<'a> Draft<'a> {
     }
 
     fn put(&mut self, key: &Blob, value: &Blob) -> StepResult {
-        let revision = self.base.saturating_add(1);
+        let revision = self.base_revision.saturating_add(1);
         let (previous, create_revision, version) = match self.find(key) {
             Some(entry) => (Some(entry.mod_revision), entry.create_revision, entry.version.saturating_add(1)),
             None => (None, revision, 1),
         };
         let (key, value) = (key.clone(), value.clone());
         let entry = Entry { key, value, create_revision, mod_revision: revision, version, lease: 0 };
-        self.changes.put.put(Stored::new(&entry));
+        self.changes.put.put(StoredEntry::new(&entry));
         StepResult::Put { revision, previous }
     }
 
@@ -142,19 +150,19 @@ impl<'a> Draft<'a> {
         StepResult::Delete { revision: self.revision(), deleted }
     }
 
-    /// Stops at the end, at the limit, or where no more bytes fit. One that fits not even its first entry is an
-    /// error: a client that goes on after the last entry would never get further.
+    /// Reads entries until `end`, `limit` or the result size limit is reached. Fails if not even the first entry fits, because a
+    /// paginating client would otherwise never advance.
     fn range(&self, start: &Blob, end: &RangeEnd, limit: usize) -> Result<StepResult, KvError> {
-        let mut room = self.room.saturating_sub(EMPTY_RANGE_BYTES);
+        let mut remaining = self.remaining.saturating_sub(EMPTY_RANGE_BYTES);
         let mut entries = Vec::new();
         let mut more = false;
         for entry in self.entries_from(start).take_while(|entry| end.includes(start, entry.key())) {
-            let left = room.checked_sub(entry.encoding().len());
+            let left = remaining.checked_sub(entry.encoding().len());
             let (Some(left), true) = (left, entries.len() < limit) else {
                 more = true;
                 break;
             };
-            room = left;
+            remaining = left;
             entries.extend(entry.entry());
         }
         if more && entries.is_empty() {
@@ -163,12 +171,13 @@ impl<'a> Draft<'a> {
         Ok(StepResult::Range { revision: self.revision(), entries, more })
     }
 
-    /// The entries from a key on, as changed. None is copied: a transaction may have many ranges pass over many large ones.
-    fn entries_from(&self, start: &[u8]) -> impl Iterator<Item = &Stored> {
+    /// The entries from `start` on, with the pending changes applied. They are borrowed, because a transaction may run many
+    /// ranges over many large entries.
+    fn entries_from(&self, start: &[u8]) -> impl Iterator<Item = &StoredEntry> {
         let Changes { put, deleted } = &self.changes;
         let is_unchanged = |key: &&[u8]| put.get(key).is_none() && deleted.get(key).is_none();
         let mut unchanged = self.entries.keys_from(start).filter(is_unchanged).filter_map(|key| self.entries.get(key)).peekable();
-        let mut changed = put.from(start).peekable();
+        let mut changed = put.iter_from(start).peekable();
         std::iter::from_fn(move || match (unchanged.peek(), changed.peek()) {
             (Some(left), Some(right)) if right < left => changed.next(),
             (Some(_), _) => unchanged.next(),

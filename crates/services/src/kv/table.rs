@@ -1,25 +1,27 @@
+//! The store's entries, in hash buckets for lookups and with an ordered key index for ranges.
+
 use super::bucket::{Bucket, bucket_of};
-use super::entries::Stored;
-use super::shelves::Shelves;
+use super::cow_buckets::CowBuckets;
+use super::entries::StoredEntry;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-/// All entries of a store. One is found through its bucket, among a few: the way through a tree of all of them misses the
-/// processor's caches at every step.
+/// All entries of a store. Lookups go through the small hash buckets, because a search in one large tree misses the CPU cache at
+/// every level.
 #[derive(Debug)]
 pub(super) struct Table {
-    buckets: Shelves,
-    /// The keys of the buckets in order, for ranges.
+    buckets: CowBuckets,
+    /// All keys in order, for range reads.
     keys: BTreeSet<Box<[u8]>>,
 }
 
 impl Table {
-    pub(super) fn new(buckets: Shelves) -> Self {
+    pub(super) fn new(buckets: CowBuckets) -> Self {
         let keys = buckets.iter().flat_map(Bucket::entries).map(|entry| entry.key().into()).collect();
         Self { buckets, keys }
     }
 
-    pub(super) const fn buckets(&self) -> &Shelves {
+    pub(super) const fn buckets(&self) -> &CowBuckets {
         &self.buckets
     }
 
@@ -27,22 +29,22 @@ impl Table {
         self.keys.len()
     }
 
-    /// Where a key stands, or would.
+    /// The bucket that holds, or would hold, `key`.
     pub(super) fn bucket(&self, key: &[u8]) -> Option<&Bucket> {
         self.buckets.get(bucket_of(key, self.buckets.count()))
     }
 
-    pub(super) fn get(&self, key: &[u8]) -> Option<&Stored> {
+    pub(super) fn get(&self, key: &[u8]) -> Option<&StoredEntry> {
         self.bucket(key)?.get(key)
     }
 
-    /// The keys from this one on.
+    /// The keys at or above `key`, in order.
     pub(super) fn keys_from(&self, key: &[u8]) -> impl Iterator<Item = &[u8]> {
         self.keys.range::<[u8], _>((Bound::Included(key), Bound::Unbounded)).map(|key| &**key)
     }
 
     /// Returns the number of the bucket that changed.
-    pub(super) fn put(&mut self, entry: &Stored) -> u32 {
+    pub(super) fn put(&mut self, entry: &StoredEntry) -> u32 {
         let number = bucket_of(entry.key(), self.buckets.count());
         if self.buckets.get_mut(number).is_some_and(|bucket| bucket.put(entry.clone())) {
             self.keys.insert(entry.key().into());

@@ -1,8 +1,8 @@
-//! The store's behaviour, and that it agrees with the model.
+//! Helpers shared by the key-value store's tests.
 
-mod agreement;
 mod behaviour;
 mod chunks;
+mod properties;
 
 use super::{KeyValueStore, KvResult, Operation};
 use pbft_crypto::SecretKey;
@@ -18,7 +18,7 @@ fn store() -> KeyValueStore {
     KeyValueStore::new(&ServiceParameters::default())
 }
 
-/// Runs an operation as a replica does: by its bytes.
+/// Runs an operation through its encoding, as a replica does.
 fn run(store: &mut KeyValueStore, operation: &Operation) -> KvResult {
     let result = store.execute(&context(4 << 20), &operation.encode());
     KvResult::decode(&result).unwrap()

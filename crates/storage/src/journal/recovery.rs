@@ -1,22 +1,24 @@
-//! Reading a journal back: which segments count, which frames they hold, and where damage differs from a torn tail (R15).
+//! Journal recovery: finds the live segments, reads their frames, and distinguishes corruption from a torn tail (R15).
 //!
-//! Frame i + 1 is written only after frame i was synced, and a segment gets its name only after all before it was synced. So an
-//! invalid frame can be a torn one, never acknowledged, only at the very end: in the newest segment, beyond its base, with no
-//! frame begun behind it. And a frame is written onto zeros: a torn one still has a sector of zeros, which a complete one never
-//! has. All else is damage to what was acknowledged, and refused. Recovery only reads; `Journal::open` then cuts the tail and
-//! removes the leftovers.
+//! Frame i + 1 is written only after frame i was synced, and a segment gets its final name only after all earlier data was
+//! synced. So only the very last frame can be torn: it is in the newest segment, after any compaction frames, and no frame
+//! follows it. Frames are written over zeros, so a torn frame still has a sector of zeros, which a complete frame never has. Any
+//! other invalid frame is corruption of acknowledged data, and the journal is refused.
+//!
+//! This module only reads. `Journal::open` discards the torn tail and removes leftover files.
 
-use super::frame::{self, Chain, Frame, Marks};
-use super::segment::{self, Header, Unreadable};
-use super::{OpenError, Place, Summary, TornTail};
+use super::frame::{self, Chain, Frame, FrameKey};
+use super::segment::{self, Header};
+use super::{Location, OpenError, Summary, TornTail};
+use crate::fields::HeaderError;
 use crate::{Damage, Disk, Identity};
 use std::ops::Range;
 
-/// Where a journal ends and what is to be cleaned away.
+/// The result of reading a journal: its live segments, its end, and the files to remove.
 pub struct Recovered {
     pub oldest: u64,
     pub newest: Header,
-    pub walk: Walk,
+    pub scan: Scan,
     pub torn: Option<TornTail>,
     pub leftovers: Vec<String>,
 }
@@ -24,17 +26,17 @@ pub struct Recovered {
 impl Recovered {
     pub fn summary(self) -> Summary {
         let segments = self.newest.number.saturating_sub(self.oldest).saturating_add(1);
-        let Walk { frames, records, bytes, .. } = self.walk;
+        let Scan { frames, records, bytes, .. } = self.scan;
         Summary { identity: self.newest.identity, segments, frames, records, bytes, torn: self.torn }
     }
 }
 
-/// Reads all live records in order. On an error, those that were passed on count for nothing. Without an `identity` the
-/// journal may be anyone's, but only one's.
+/// Calls `on_record` for each live record in order. On an error, the records seen are incomplete. If `identity` is `None`, any
+/// owner is accepted, but all segments must have the same one.
 pub fn recover(
     disk: &mut impl Disk,
     identity: Option<&Identity>,
-    mut on_record: impl FnMut(Place<'_>, &[u8]),
+    mut on_record: impl FnMut(Location<'_>, &[u8]),
 ) -> Result<Recovered, OpenError> {
     let files = disk.list()?;
     let live = live_segments(disk, identity, &files)?;
@@ -43,24 +45,24 @@ pub fn recover(
     if let Some(other) = live.iter().find(|header| header.marker != first.marker) {
         return Err(OpenError::BrokenChain { file: segment::name(other.number), offset: 0 });
     }
-    let mut walk = Walk::new(first);
+    let mut scan = Scan::new(first);
     let mut torn = None;
     let mut rest = live.iter();
     while let Some(header) = rest.next() {
         let bytes = read_segment(disk, header)?;
-        walk.enter(header)?;
-        walk.read_frames(header, &bytes, &mut on_record)?;
+        scan.enter(header)?;
+        scan.read_frames(header, &bytes, &mut on_record)?;
         match rest.as_slice().first() {
-            Some(next) => walk.check_complete(header, &bytes, next)?,
-            None => torn = walk.torn_tail(header, &bytes)?,
+            Some(next) => scan.check_complete(header, &bytes, next)?,
+            None => torn = scan.torn_tail(header, &bytes)?,
         }
     }
     let is_leftover = |file: &&String| segment::is_temporary(file) || segment::number(file).is_some_and(|number| number < oldest);
     let leftovers = files.iter().filter(is_leftover).cloned().collect();
-    Ok(Recovered { oldest, newest, walk, torn, leftovers })
+    Ok(Recovered { oldest, newest, scan, torn, leftovers })
 }
 
-/// The headers from the newest segment that stands alone to the newest of all, in ascending order. Older ones are leftovers.
+/// The headers from the newest compaction point to the newest segment, in ascending order. Older segments are leftovers.
 fn live_segments(disk: &mut impl Disk, identity: Option<&Identity>, files: &[String]) -> Result<Vec<Header>, OpenError> {
     let mut numbers: Vec<u64> = files.iter().filter_map(|file| segment::number(file)).collect();
     numbers.sort_unstable();
@@ -73,9 +75,9 @@ fn live_segments(disk: &mut impl Disk, identity: Option<&Identity>, files: &[Str
         }
         let owner = identity.or(live.first().map(|newest| &newest.identity));
         let header = read_header(disk, owner, number)?;
-        let stands_alone = header.base_frames.is_some();
+        let is_compaction_point = header.compaction_frames.is_some();
         live.push(header);
-        if stands_alone {
+        if is_compaction_point {
             live.reverse();
             return Ok(live);
         }
@@ -89,8 +91,8 @@ fn read_header(disk: &mut impl Disk, identity: Option<&Identity>, number: u64) -
     let bytes = disk.read_at(&file, 0, segment::HEADER as u64)?;
     let header = match Header::decode(&bytes) {
         Ok(header) => header,
-        Err(Unreadable::Format(found)) => return Err(OpenError::Format { file, found, supported: segment::FORMAT }),
-        Err(Unreadable::Damaged) => return Err(OpenError::Damaged { file, offset: 0, damage: Damage::Header }),
+        Err(HeaderError::Format(found)) => return Err(OpenError::Format { file, found, supported: segment::FORMAT }),
+        Err(HeaderError::Damaged) => return Err(OpenError::Damaged { file, offset: 0, damage: Damage::Header }),
     };
     if identity.is_some_and(|identity| header.identity != *identity) {
         return Err(OpenError::Foreign { file, found: header.identity });
@@ -111,39 +113,39 @@ fn read_segment(disk: &mut impl Disk, header: &Header) -> Result<Vec<u8>, OpenEr
     Ok(disk.read_at(&file, 0, found)?)
 }
 
-/// How far reading has come.
-pub struct Walk {
-    pub marks: Marks,
+/// The position and running totals of a scan through the journal.
+pub struct Scan {
+    pub key: FrameKey,
     pub chain: Chain,
     /// Offset of the next frame in the segment that is being read.
     pub end: usize,
-    /// Where the last frame of that segment stands; empty if it has none.
+    /// The byte range of that segment's last frame; empty if it has none.
     pub last: Range<usize>,
     pub frames: u64,
     pub records: u64,
     pub bytes: u64,
-    pub bytes_since_base: u64,
-    /// Damage to the last frame cannot be taken for a torn tail that held records.
+    pub bytes_since_compaction: u64,
+    /// The last frame is empty or was written by a compaction, so corruption of records cannot be mistaken for a torn tail.
     pub sealed: bool,
 }
 
-impl Walk {
+impl Scan {
     fn new(oldest: &Header) -> Self {
         Self {
-            marks: Marks::new(oldest.marker),
+            key: FrameKey::new(oldest.marker),
             chain: oldest.chain,
             end: segment::HEADER,
             last: 0..0,
             frames: 0,
             records: 0,
             bytes: 0,
-            bytes_since_base: 0,
+            bytes_since_compaction: 0,
             sealed: true,
         }
     }
 
     fn enter(&mut self, header: &Header) -> Result<(), OpenError> {
-        if header.base_frames.is_some() {
+        if header.compaction_frames.is_some() {
             self.chain = header.chain;
         }
         if header.chain != self.chain {
@@ -155,24 +157,24 @@ impl Walk {
         Ok(())
     }
 
-    /// Passes on the records up to the first bytes that are no valid frame; these must be behind the base.
+    /// Reads a segment's records up to the first invalid frame. All compaction frames must be valid.
     fn read_frames(
         &mut self,
         header: &Header,
         bytes: &[u8],
-        on_record: &mut impl FnMut(Place<'_>, &[u8]),
+        on_record: &mut impl FnMut(Location<'_>, &[u8]),
     ) -> Result<(), OpenError> {
         let file = segment::name(header.number);
-        let base_frames = header.base_frames.unwrap_or(0);
+        let compaction_frames = header.compaction_frames.unwrap_or(0);
         let mut frames = 0u32;
-        while let Some(frame) = bytes.get(self.end..).and_then(|rest| Frame::decode(rest, &self.marks)) {
+        while let Some(frame) = bytes.get(self.end..).and_then(|rest| Frame::decode(rest, &self.key)) {
             let Some(chain) = frame.continues(&self.chain) else {
                 return Err(OpenError::BrokenChain { file, offset: self.end as u64 });
             };
             let begin = self.end as u64;
-            let place = |at: usize| Place { file: &file, offset: begin.saturating_add(at as u64) };
+            let location = |at: usize| Location { file: &file, offset: begin.saturating_add(at as u64) };
             frame
-                .for_each_record(|at, record| on_record(place(at), record))
+                .for_each_record(|at, record| on_record(location(at), record))
                 .ok_or_else(|| self.damaged(header, Damage::Records))?;
             let length = frame.length() as u64;
             self.chain = chain;
@@ -183,18 +185,18 @@ impl Walk {
             self.records = self.records.saturating_add(u64::from(frame.records()));
             self.bytes = self.bytes.saturating_add(length);
             frames = frames.saturating_add(1);
-            if frames > base_frames {
-                self.bytes_since_base = self.bytes_since_base.saturating_add(length);
+            if frames > compaction_frames {
+                self.bytes_since_compaction = self.bytes_since_compaction.saturating_add(length);
                 self.sealed = frame.records() == 0;
             }
         }
-        if frames < base_frames {
+        if frames < compaction_frames {
             return Err(self.damaged(header, Damage::Frame));
         }
         Ok(())
     }
 
-    /// A segment that another one continues was synced to its end.
+    /// Checks that a segment with a successor is complete. It was fully synced before the successor got its name.
     fn check_complete(&self, header: &Header, bytes: &[u8], next: &Header) -> Result<(), OpenError> {
         let frames_missing = next.chain.counter > self.chain.counter;
         if frames_missing || self.tail(bytes).iter().any(|byte| *byte != 0) {
@@ -203,14 +205,14 @@ impl Walk {
         Ok(())
     }
 
-    /// What is behind the last frame of the newest segment: zeros, or a frame that was never acknowledged.
+    /// Checks the bytes after the newest segment's last valid frame. They must be zeros or a torn frame.
     fn torn_tail(&self, header: &Header, bytes: &[u8]) -> Result<Option<TornTail>, OpenError> {
         let tail = self.tail(bytes);
         if frame::is_zero(tail) {
             return Ok(None);
         }
         let last = tail.iter().rposition(|byte| *byte != 0).unwrap_or(0);
-        if !frame::is_torn(tail, &self.marks, self.chain.counter) {
+        if !frame::is_torn(tail, &self.key, self.chain.counter) {
             return Err(self.damaged(header, Damage::Frame));
         }
         let (file, offset) = (segment::name(header.number), self.end as u64);

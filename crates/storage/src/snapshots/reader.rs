@@ -1,8 +1,11 @@
+//! Streaming reader for snapshot files.
+
 use super::SnapshotError;
-use super::format::{self, Everything, Header, Unreadable};
+use super::format::{self, FileDigest, Header};
+use crate::fields::HeaderError;
 use crate::{Damage, Disk, Identity};
 
-/// A snapshot that is read chunk by chunk, in whatever file and whoever's it is.
+/// Reads and checks a snapshot chunk by chunk. It accepts any file name and any owner.
 #[derive(Debug)]
 pub struct SnapshotReader<D> {
     disk: D,
@@ -10,10 +13,10 @@ pub struct SnapshotReader<D> {
     identity: Identity,
     sequence: u64,
     chunks: u32,
-    left: u32,
+    remaining: u32,
     end: u64,
-    /// None once the file was read to its end.
-    everything: Option<Everything>,
+    /// The running digest; `None` once the whole file has been read.
+    file_digest: Option<FileDigest>,
     header: Vec<u8>,
 }
 
@@ -21,50 +24,50 @@ impl<D: Disk> SnapshotReader<D> {
     /// Opens the file and reads its header.
     pub fn open(mut disk: D, file: &str) -> Result<Self, SnapshotError> {
         let Header { identity, sequence, chunks } = read_header(&mut disk, file)?;
-        let everything = Some(Everything::new());
+        let file_digest = Some(FileDigest::new());
         let end = format::HEADER as u64;
         let file = file.to_owned();
-        let mut reader = Self { disk, file, identity, sequence, chunks, left: chunks, end, everything, header: Vec::new() };
+        let mut reader = Self { disk, file, identity, sequence, chunks, remaining: chunks, end, file_digest, header: Vec::new() };
         reader.header = reader.read_chunk()?;
         Ok(reader)
     }
 
-    /// The replica and the cluster that it is of.
+    /// The replica and cluster that the snapshot belongs to.
     pub const fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    /// The sequence number whose execution it holds.
+    /// The last sequence number executed in this state.
     pub const fn sequence(&self) -> u64 {
         self.sequence
     }
 
-    /// The bytes beside the state: its certificate and the like.
+    /// The opaque metadata saved with the state, such as the checkpoint certificate.
     pub fn header(&self) -> &[u8] {
         &self.header
     }
 
-    /// The same, when the reader is of no more use.
+    /// Consumes the reader and returns its [`header`](Self::header).
     pub fn into_header(self) -> Vec<u8> {
         self.header
     }
 
-    /// The next chunk. `None` after the last, and then the file was what was written.
+    /// Reads the next chunk. Returns `None` after the last one, once the whole-file digest has been verified.
     pub fn next_chunk(&mut self) -> Result<Option<Vec<u8>>, SnapshotError> {
-        if let Some(left) = self.left.checked_sub(1) {
-            self.left = left;
+        if let Some(remaining) = self.remaining.checked_sub(1) {
+            self.remaining = remaining;
             return self.read_chunk().map(Some);
         }
-        let Some(everything) = self.everything.take() else { return Ok(None) };
+        let Some(file_digest) = self.file_digest.take() else { return Ok(None) };
         let header = Header { identity: self.identity, sequence: self.sequence, chunks: self.chunks };
         let rest = self.disk.read_at(&self.file, self.end, (format::DIGEST as u64).saturating_add(1))?;
-        if rest != everything.finish(&header).as_bytes() {
+        if rest != file_digest.finish(&header).as_bytes() {
             return Err(self.damaged(Damage::Digest));
         }
         Ok(None)
     }
 
-    /// That it is not the caller's.
+    /// The error to report if the snapshot belongs to an unexpected replica or cluster.
     pub fn foreign(&self) -> SnapshotError {
         SnapshotError::Foreign { file: self.file.clone(), found: self.identity }
     }
@@ -78,8 +81,8 @@ impl<D: Disk> SnapshotReader<D> {
             return Err(self.damaged(Damage::Chunk));
         }
         self.end = self.end.saturating_add(header_length).saturating_add(length);
-        if let Some(everything) = &mut self.everything {
-            everything.add(&chunk);
+        if let Some(file_digest) = &mut self.file_digest {
+            file_digest.add(&chunk);
         }
         Ok(chunk)
     }
@@ -92,8 +95,8 @@ impl<D: Disk> SnapshotReader<D> {
 fn read_header<D: Disk>(disk: &mut D, file: &str) -> Result<Header, SnapshotError> {
     let bytes = disk.read_at(file, 0, format::HEADER as u64)?;
     let file = file.to_owned();
-    Header::decode(&bytes).map_err(|unreadable| match unreadable {
-        Unreadable::Format(found) => SnapshotError::Format { file, found, supported: format::FORMAT },
-        Unreadable::Damaged => SnapshotError::Damaged { file, offset: 0, damage: Damage::Header },
+    Header::decode(&bytes).map_err(|error| match error {
+        HeaderError::Format(found) => SnapshotError::Format { file, found, supported: format::FORMAT },
+        HeaderError::Damaged => SnapshotError::Damaged { file, offset: 0, damage: Damage::Header },
     })
 }
