@@ -1,14 +1,16 @@
+//! A replica's configuration: cluster, timeouts and resource limits.
+
 use pbft_message::{Authenticator, Genesis};
 use std::time::Duration;
 
-/// What a replica is told at the start.
+/// A replica's configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// The cluster and its keys.
     pub authenticator: Authenticator,
-    /// This replica's timers.
+    /// This replica's timeouts and intervals.
     pub timing: Timing,
-    /// This replica's bounds.
+    /// This replica's resource limits.
     pub limits: Limits,
 }
 
@@ -18,26 +20,26 @@ impl Config {
     }
 }
 
-/// How long a replica waits for what (R10, R23). Each replica may have its own; the defaults suit one site.
+/// A replica's timeouts and intervals (R10, R23). They may differ between replicas. The defaults suit a single site.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// How long a watched request, a missing heartbeat or an awaited new-view may take before suspicion.
+    /// Time to wait for a watched request, a heartbeat or a new-view before suspecting the primary.
     pub base_timeout: Duration,
-    /// Failed view changes double the time-out up to this.
+    /// Upper limit of the timeout, which doubles with each failed view change.
     pub max_timeout: Duration,
-    /// The primary shows that it lives this often.
+    /// Interval between the primary's heartbeats.
     pub heartbeat: Duration,
-    /// A replica tells the others where it stands this often while there is work.
+    /// Interval between status broadcasts while there is work.
     pub status: Duration,
-    /// And this often while there is none.
+    /// Interval between status broadcasts while idle.
     pub idle_status: Duration,
-    /// SUSPECT and VIEW-CHANGE are sent again this often.
+    /// Interval between retransmissions of SUSPECT and VIEW-CHANGE.
     pub resend: Duration,
-    /// A body that does not come is asked of the next replica after this.
+    /// Time to wait for a missing batch body before asking the next replica.
     pub fetch: Duration,
-    /// After this long without work the primary fills the log to the next checkpoint (R9).
+    /// Idle time after which the primary pads the log to the next checkpoint (R9).
     pub idle_checkpoint: Duration,
-    /// How far a proposed time may lie ahead of the own clock (R3).
+    /// Maximum lead of a proposed time over the local clock (R3).
     pub clock_drift: Duration,
 }
 
@@ -57,26 +59,26 @@ impl Default for Timing {
     }
 }
 
-/// How much a replica takes in (R19).
+/// A replica's resource limits (R19).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// How many batches the primary has in flight; more requests wait and make larger batches.
+    /// Maximum number of batches that the primary has in flight. Further requests wait and form larger batches.
     pub pipeline: u64,
-    /// The most requests in a batch that this replica proposes.
+    /// Maximum number of requests in a batch that this replica proposes.
     pub batch_requests: usize,
-    /// How far execution may lag behind agreement before no more is handed to it, or proposed, in batches.
+    /// Maximum number of unexecuted batches at the executor. At this limit, no more are dispatched or proposed.
     pub execution_lag: u64,
-    /// The most requests that wait to be ordered.
+    /// Maximum number of requests waiting to be ordered.
     pub pending_requests: usize,
-    /// The most bytes of requests that wait to be ordered.
+    /// Maximum total size of requests waiting to be ordered, in bytes.
     pub pending_bytes: usize,
-    /// The most bytes of batch bodies that are held.
+    /// Maximum total size of batch bodies in memory, in bytes.
     pub body_bytes: usize,
 }
 
 impl Limits {
-    /// How many of them may be of settled batches, which only replicas that lag still ask for. Who lags by more fetches the
-    /// state.
+    /// The share of `body_bytes` for settled batches (executed, and at or below h), which are kept only to serve lagging
+    /// replicas. A replica that lags further fetches the state.
     pub(super) fn settled_bytes(&self) -> usize {
         self.body_bytes / 16
     }

@@ -1,43 +1,45 @@
-use super::reason::Reason;
-use super::record::Record;
+//! The replica's output, split by type so that no action can run before the journal records that it depends on (R15).
+
+use super::alarm::Alarm;
+use super::recovery::record::Record;
+use super::view_change::reason::Reason;
 use crate::execution::Ordered;
 use pbft_message::{
     ClientId, EvidenceKind, Message, ReplicaId, SequenceNumber, StableCertificate, Timestamp, Verified, View, codec,
 };
-use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
-/// How many records a replica has given out since it started. Records are numbered from 1.
+/// The number of records that a replica has emitted since it started. Records are numbered from 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct JournalPosition(pub u64);
 
-/// What the driver is to do.
+/// An instruction from the replica to its driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Send to all other replicas.
     Broadcast(Message),
     /// Send to one replica.
     Send(ReplicaId, Message),
-    /// Hand to the executor; in order, without gaps.
+    /// Pass a batch to the executor. Batches come in order, without gaps.
     Execute(Ordered),
-    /// Tell the executor that its state at this checkpoint is certified.
+    /// Notify the executor that this checkpoint is stable.
     Stable(Verified<StableCertificate>),
     /// Have the executor fetch the state of this checkpoint from the other replicas (R14).
     TransferState(Verified<StableCertificate>),
-    /// Have the executor answer a request that was ordered before, once it is executed.
+    /// Have the executor reply to a request that is already ordered, once it is executed.
     Answer(ClientId, Timestamp),
-    /// For logs, metrics and people.
+    /// Report an event to logs and metrics.
     Tell(Event),
 }
 
-/// What an operator wants to know.
+/// An event of interest to operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// The replica left its view for a higher one.
     ViewChange {
-        /// The view that it wants to enter.
+        /// The view that it is trying to enter.
         view: View,
-        /// Why it left.
+        /// The reason for leaving.
         reason: Reason,
     },
     /// The replica entered a view.
@@ -49,105 +51,29 @@ pub enum Event {
     },
     /// A checkpoint became stable.
     StableCheckpoint {
-        /// The last number in it.
+        /// The checkpoint's sequence number.
         sequence: SequenceNumber,
     },
-    /// A replica lied, provably (R17).
+    /// A replica is proven faulty (R17).
     Evidence {
-        /// Who lied.
+        /// The faulty replica.
         accused: ReplicaId,
-        /// How.
+        /// The kind of misbehaviour.
         kind: EvidenceKind,
     },
-    /// Back from its disk it knows all that the others hold of its votes, and takes part (R16).
+    /// After a restart, a quorum has reported this replica's earlier votes, and it takes part again (R16).
     Recovered,
-    /// A certified state has taken the place of the one that differed (R9).
+    /// A certified state has replaced the diverged one (R9).
     Repaired {
-        /// The last number in it.
+        /// The sequence number of the certified state.
         sequence: SequenceNumber,
     },
-    /// Something that a correct cluster never shows.
+    /// A condition that never occurs in a healthy cluster.
     Alarm(Alarm),
 }
 
-/// Something that a correct cluster never shows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum Alarm {
-    /// The own state is not the one that a quorum certified: voting stops (R9).
-    #[error(
-        "the state at {0} differs from the certified one: this replica stops voting. Keep a copy of data/ for forensics, find \
-         the cause, then have it fetch the certified state: pbftd repair --from-certificate"
-    )]
-    Diverged(SequenceNumber),
-    /// Replaying after a restart gave another state than the one that was signed: voting stops (R9).
-    #[error(
-        "replay gave another state at {0} than the one signed before: this replica stops voting. Keep a copy of data/ for \
-         forensics, find the cause, then have it fetch the certified state: pbftd repair --from-certificate"
-    )]
-    ReplayDiffers(SequenceNumber),
-    /// Valid certificates contradict each other: more than f replicas are faulty; voting stops (R12).
-    #[error("certificates contradict each other at {0}: more than f replicas are faulty; this replica stops voting")]
-    TooManyFaults(SequenceNumber),
-    /// The log is full and no state at a checkpoint has a quorum: replicas diverge, or are missing (R9). No lower quorum
-    /// is ever taken.
-    #[error("the log is full up to {0} and no checkpoint becomes stable: replicas are missing or their states differ")]
-    NoStableCheckpoint(SequenceNumber),
-    /// The primary proposes something else where a batch is committed in its view or before (R6). No vote is given.
-    #[error("the primary proposes another batch at {0}, where one is committed")]
-    ProposalContradictsCommitted(SequenceNumber),
-    /// A replica signed two states for one checkpoint (R17).
-    #[error("replica {1} signed two different checkpoints at {0}")]
-    TwoCheckpoints(SequenceNumber, ReplicaId),
-    /// Another replica holds what this one signed and does not remember: its disk lost promises; voting stops (R16).
-    #[error(
-        "replica {0} holds a vote of this replica that its journal lacks: data/ is older than what this replica signed, or lost \
-         its end. It stops voting under this key: move data/ away, then start it with --rejoin, to follow without voting"
-    )]
-    RolledBack(ReplicaId),
-    /// The journal cannot begin anew: what was committed after a snapshot is not held any more, again and again.
-    #[error(
-        "the journal cannot begin anew at the snapshot of {0}, and grows: what was committed since is not held any more. Raise \
-         limits.body_bytes"
-    )]
-    NoBase(SequenceNumber),
-}
-
-impl Alarm {
-    /// The names of all of them.
-    pub const NAMES: [&str; 8] = [
-        "diverged",
-        "replay_differs",
-        "too_many_faults",
-        "no_stable_checkpoint",
-        "proposal_contradicts_committed",
-        "two_checkpoints",
-        "rolled_back",
-        "no_base",
-    ];
-
-    /// The alarm's name, for counters.
-    pub const fn name(self) -> &'static str {
-        let [diverged, replay, faults, unstable, proposal, checkpoints, rolled_back, no_base] = Self::NAMES;
-        match self {
-            Self::Diverged(_) => diverged,
-            Self::ReplayDiffers(_) => replay,
-            Self::TooManyFaults(_) => faults,
-            Self::NoStableCheckpoint(_) => unstable,
-            Self::ProposalContradictsCommitted(_) => proposal,
-            Self::TwoCheckpoints(..) => checkpoints,
-            Self::RolledBack(_) => rolled_back,
-            Self::NoBase(_) => no_base,
-        }
-    }
-
-    /// Whether a certified state in the place of the own one heals it.
-    pub const fn is_repairable(self) -> bool {
-        matches!(self, Self::Diverged(_) | Self::ReplayDiffers(_))
-    }
-}
-
-/// What a replica wants done, in order. What may be done at once can be taken; the rest only after its records are
-/// durable (R15).
+/// The replica's output, in order. Immediate actions can be taken out directly. The others are released only after their
+/// records are durable (R15).
 #[must_use]
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Effects {
@@ -166,48 +92,49 @@ pub struct Unpersisted {
     position: JournalPosition,
 }
 
-/// What a waiting action is taken to hold: most are a vote to be sent.
+/// Estimated size of a waiting action. Most are votes to be sent.
 const ACTION_BYTES: usize = 256;
 
-/// What is to be done now that its records are durable, and the position to be told.
+/// The actions released by a journal write, and the position to report to the replica.
 pub type Durable = (Vec<Action>, JournalPosition);
 
-/// Where durable things are put.
+/// Durable storage for a replica's records: the journal.
+///
+/// A *base* is a compaction point: a set of records that, together with a snapshot, replaces all earlier records.
 pub trait Persist {
-    /// Why it failed.
+    /// The storage error.
     type Error;
 
-    /// Appends as many of the records as it takes at once, at least one, and makes them durable. Tells how many.
+    /// Durably appends a prefix of `records`, at least one, and returns how many it appended.
     fn append(&mut self, records: &[Record]) -> Result<usize, Self::Error>;
 
-    /// Appends the records that stand for all so far, durably: the journal's next base. It may go without: then it keeps
-    /// what it has.
+    /// Durably appends a new compaction point. An implementation may skip it, and then keeps all its records.
     fn begin_base(&mut self, records: &[Record]) -> Result<(), Self::Error>;
 
-    /// Removes what is before the base that was begun last, if there is one.
+    /// Deletes the records before the newest compaction point, if there is one.
     fn adopt_base(&mut self) -> Result<(), Self::Error>;
 }
 
 impl Effects {
-    /// The actions that may be done at once, and the rest, for the journal.
+    /// Splits into the immediate actions and the part that must go through the journal.
     pub fn split(self) -> (Vec<Action>, Unpersisted) {
         (self.at_once, self.rest)
     }
 
-    /// Nothing to do at all.
+    /// Whether there is nothing to do.
     pub fn is_empty(&self) -> bool {
         self.at_once.is_empty() && self.rest.is_empty()
     }
 }
 
 impl Unpersisted {
-    /// Nothing to persist and nothing that waits.
+    /// Whether there is nothing to write and no waiting action.
     pub fn is_empty(&self) -> bool {
         self.base.is_none() && !self.adopt && self.records.is_empty() && self.after.is_empty()
     }
 
-    /// Whether somebody waits for it to be durable. A commit certificate promises nothing, and can be had again from others. A proposal
-    /// has left (R15), or comes with the PREPARE that rests on it.
+    /// Whether anything waits for this to become durable. A commit certificate is not a promise and can be fetched again. A
+    /// proposal has either been sent already (R15), or comes with the PREPARE that depends on it.
     pub fn is_awaited(&self) -> bool {
         let is_promise = |record: &Record| !matches!(record, Record::Committed(_) | Record::Body(_) | Record::PrePrepare(_));
         let promises = self.records.iter().any(is_promise);
@@ -219,29 +146,29 @@ impl Unpersisted {
         &self.records
     }
 
-    /// The journal's next base: behind those records, the ones that stand for all so far.
+    /// The journal's next compaction point, to be written after [`records`](Self::records).
     pub fn base(&self) -> Option<&[Record]> {
         self.base.as_deref()
     }
 
-    /// Whether the journal is to begin with its base from now on.
+    /// Whether the journal should delete the records before its newest compaction point.
     pub const fn adopts_base(&self) -> bool {
         self.adopt
     }
 
-    /// What it holds until it is durable, in bytes, roughly.
+    /// The approximate memory held until this is durable, in bytes.
     pub fn size(&self) -> usize {
         let actions = self.after.len().saturating_mul(ACTION_BYTES);
         let records = self.records.iter().chain(self.base.iter().flatten());
         records.map(codec::encoded_size).fold(actions, usize::saturating_add)
     }
 
-    /// What is durable once it is.
+    /// The journal position reached once this is durable.
     pub const fn position(&self) -> JournalPosition {
         self.position
     }
 
-    /// Adds what came later, so that one fsync serves both. Not possible across a base: gives `later` back.
+    /// Merges `later` into this, so that one fsync serves both. Returns `later` if either begins or adopts a compaction point.
     pub fn join(&mut self, later: Self) -> Result<(), Self> {
         if [&*self, &later].into_iter().any(|effects| effects.base.is_some() || effects.adopt) {
             return Err(later);
@@ -252,9 +179,10 @@ impl Unpersisted {
         Ok(())
     }
 
-    /// Makes the records durable; only then are the waiting actions to be had, and the position to be told to
-    /// [`Replica::handle_durable`](super::Replica::handle_durable). On an error they go on waiting, here, without the records
-    /// that are durable by then: whether there may be another try is the journal's to say (R15).
+    /// Makes the records durable, then returns the waiting actions and the position for
+    /// [`Replica::handle_durable`](super::Replica::handle_durable).
+    ///
+    /// On an error, returns `self` without the records already written. The journal decides whether a retry is allowed (R15).
     pub fn persist<P: Persist>(mut self, journal: &mut P) -> Result<Durable, (Box<Self>, P::Error)> {
         while !self.records.is_empty() {
             match journal.append(&self.records) {
@@ -276,9 +204,9 @@ impl Unpersisted {
     }
 }
 
-/// What an own vote does once it is durable (R15).
+/// One of this replica's votes or promises, which takes effect once its record is durable (R15).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Awaiting {
+pub(crate) enum Deferred {
     Prepare(View, SequenceNumber),
     Commit(View, SequenceNumber),
     Checkpoint(SequenceNumber),
@@ -287,14 +215,14 @@ pub(super) enum Awaiting {
     Opened(View),
 }
 
-/// Gathers effects between two polls.
+/// Collects effects between two polls.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Output {
+pub(crate) struct Output {
     at_once: Vec<Action>,
     records: Vec<Record>,
     after: Vec<Action>,
     recorded: JournalPosition,
-    awaiting: VecDeque<(JournalPosition, Awaiting)>,
+    deferred: VecDeque<(JournalPosition, Deferred)>,
 }
 
 impl Output {
@@ -307,25 +235,25 @@ impl Output {
         self.records.push(record);
     }
 
-    /// An action that waits for all that was recorded so far.
+    /// Queues an action to run after all records so far are durable.
     pub fn after(&mut self, action: Action) {
         self.after.push(action);
     }
 
-    /// Something to do here once all that was recorded so far is durable.
-    pub fn await_durable(&mut self, awaiting: Awaiting) {
-        self.awaiting.push_back((self.recorded, awaiting));
+    /// Queues an internal step to run after all records so far are durable.
+    pub fn await_durable(&mut self, deferred: Deferred) {
+        self.deferred.push_back((self.recorded, deferred));
     }
 
-    pub fn next_durable(&mut self, position: JournalPosition) -> Option<Awaiting> {
-        let (due, _) = self.awaiting.front()?;
+    pub fn next_durable(&mut self, position: JournalPosition) -> Option<Deferred> {
+        let (due, _) = self.deferred.front()?;
         if *due > position {
             return None;
         }
-        self.awaiting.pop_front().map(|(_, awaiting)| awaiting)
+        self.deferred.pop_front().map(|(_, deferred)| deferred)
     }
 
-    /// Everything gathered, with the journal's next base, and whether it is to be adopted.
+    /// Takes the collected effects, adding the next compaction point and whether to adopt it.
     pub fn take(&mut self, base: Option<Vec<Record>>, adopt: bool) -> Effects {
         let (records, after) = (std::mem::take(&mut self.records), std::mem::take(&mut self.after));
         let rest = Unpersisted { records, base, adopt, after, position: self.recorded };

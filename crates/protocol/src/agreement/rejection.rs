@@ -1,55 +1,57 @@
-/// Why a verified message had no effect: the broken rule. The driver counts and drops.
+//! The reasons why a replica drops a verified message.
+
+/// The reason why a verified message had no effect. The driver counts it and drops the message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Rejection {
-    /// Of another view than the current one (R4, R5, R10).
-    #[error("of another view")]
+    /// The message is not for the current view (R4, R5, R10).
+    #[error("for another view")]
     WrongView,
-    /// Not above h, or above H (R4).
+    /// The sequence number is not in (h, H] (R4).
     #[error("outside the watermarks")]
     OutsideWatermarks,
-    /// Another pre-prepare was accepted for this view and number (R4). The evidence is kept.
+    /// Another pre-prepare was accepted for this view and sequence number (R4). Evidence is kept.
     #[error("contradicts the accepted pre-prepare")]
     ConflictingPrePrepare,
-    /// Contradicts the same sender's earlier vote (R17). The evidence is kept.
+    /// The message contradicts an earlier vote of the same sender (R17). Evidence is kept.
     #[error("contradicts an earlier vote of the same sender")]
     ConflictingVote,
-    /// The batch breaks R4. The evidence is kept.
-    #[error("a batch that no correct primary proposes")]
+    /// The batch is invalid (R4). Evidence is kept.
+    #[error("invalid batch")]
     InvalidBatch,
-    /// O does not follow from V (R13). The evidence is kept.
-    #[error("a new-view whose O does not follow from its V")]
+    /// The new-view's proposals do not follow from its view-changes (R13). Evidence is kept.
+    #[error("a new-view whose proposals do not follow from its view-changes")]
     FalseNewView,
-    /// Already known.
+    /// The message is already known.
     #[error("already known")]
     Duplicate,
-    /// Below what the sender said before, or below what is settled.
+    /// The message is superseded by a later one of its sender, or concerns something already decided.
     #[error("stale")]
     Stale,
-    /// Nobody asked for it.
+    /// This replica did not ask for the message.
     #[error("not asked for")]
     Unsolicited,
-    /// Only the primary of the view says such a thing.
+    /// Only the view's primary may send this message.
     #[error("not from the primary")]
     NotPrimary,
-    /// No room for the body (R19).
-    #[error("no room for the body")]
+    /// The memory limit for batch bodies is reached (R19).
+    #[error("no memory left for the batch body")]
     LogFull,
-    /// No room for the request, or of no use (R19).
-    #[error("request not taken")]
+    /// The relayed request was refused: the pool is full, or the request can never be executed (R19).
+    #[error("request refused")]
     RequestNotTaken,
-    /// Whether it forgot anything is not known yet (R16). It is sent again.
-    #[error("back from its disk, and its witnesses are not heard yet")]
+    /// This replica is waiting for recovery responses (R16). The sender will retransmit.
+    #[error("waiting for recovery responses after a restart")]
     Recovering,
-    /// The own state is not the certified one, and nothing is to be built on it (R9).
-    #[error("the own state differs from the certified one")]
+    /// This replica's state differs from the certified one, so it must not build on it (R9).
+    #[error("this replica's state differs from the certified one")]
     Diverged,
-    /// Belongs to state transfer, which the executor handles.
+    /// The message belongs to state transfer, which the executor handles.
     #[error("not for agreement")]
     NotForAgreement,
 }
 
 impl Rejection {
-    /// The reason's name, for counters.
+    /// The rejection's name, used as a metric label.
     pub const fn name(self) -> &'static str {
         match self {
             Self::WrongView => "wrong_view",
@@ -70,12 +72,12 @@ impl Rejection {
         }
     }
 
-    /// What was signed has no place in the log, where it would be compared with what comes later.
-    pub(super) const fn leaves_it_aside(self) -> bool {
+    /// Whether the message never reached the log, and so must be cached to be compared with its signer's later messages.
+    pub(crate) const fn bypasses_log(self) -> bool {
         matches!(self, Self::WrongView | Self::OutsideWatermarks | Self::Stale | Self::LogFull | Self::Recovering | Self::Diverged)
     }
 
-    /// Ordinary in a correct cluster: a retransmission, a message that was overtaken, or no room here.
+    /// Whether this also happens in a healthy cluster, through retransmission, reordering or overload.
     pub const fn is_ordinary(self) -> bool {
         matches!(
             self,

@@ -1,37 +1,39 @@
+//! The replica's timers and the table of their deadlines.
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What a replica may wait for. Each runs at most once at a time.
+/// A replica's timers. Each has at most one deadline at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
-    /// Primary: show that it lives.
+    /// Primary: send a heartbeat.
     Heartbeat,
-    /// Backup: the primary shows no life (R10).
+    /// Backup: the primary has been silent for too long (R10).
     PrimaryAlive,
-    /// What the new view proposed again is not committed (R10).
+    /// The new view's re-proposals are not committed in time (R10).
     Reproposed,
-    /// Behind and about to suspect: first catch up (R10).
+    /// The grace period in which a lagging replica catches up before it suspects the primary (R10).
     CatchUp,
-    /// A quorum wants the view, its new-view does not come (R10).
+    /// A quorum asked for the view, but its new-view has not arrived (R10).
     NewView,
-    /// Say SUSPECT or VIEW-CHANGE again.
+    /// Retransmit SUSPECT or VIEW-CHANGE.
     Resend,
-    /// Tell the others where this replica stands (R23).
+    /// Broadcast this replica's status (R23).
     Status,
     /// Ask the next replica for missing bodies.
     Fetch,
-    /// A pre-prepare from the future becomes acceptable (R3).
+    /// A pre-prepare with a future time becomes acceptable (R3).
     Parked,
-    /// Fill the log to the next checkpoint (R9).
+    /// Primary: pad the log to the next checkpoint (R9).
     IdleCheckpoint,
-    /// Backup: the longest watched request is not discharged (R10). Follows from the requests, and is never set.
+    /// Backup: the oldest watched request is not ordered in time (R10). Computed from the request pool, never set.
     Request,
-    /// Backup: a request has waited so long that it is passed on and measured (R18). Follows from the requests too.
+    /// Backup: relay a waiting request and start measuring the primary (R18). Computed from the request pool, never set.
     Measure,
 }
 
 impl Timer {
-    /// All of them.
+    /// All timers.
     pub const ALL: [Self; 12] = [
         Self::Heartbeat,
         Self::PrimaryAlive,
@@ -47,7 +49,7 @@ impl Timer {
         Self::Measure,
     ];
 
-    /// The timer's name, for counters.
+    /// The timer's name, used as a metric label.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Heartbeat => "heartbeat",
@@ -66,21 +68,21 @@ impl Timer {
     }
 }
 
-/// The running timers: one table of deadlines.
+/// The deadlines of the running timers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Timers(BTreeMap<Timer, Duration>);
+pub(crate) struct Timers(BTreeMap<Timer, Duration>);
 
 impl Timers {
     pub fn set(&mut self, timer: Timer, deadline: Duration) {
         self.0.insert(timer, deadline);
     }
 
-    /// Starts the timer unless it runs already.
+    /// Starts the timer unless it is already running.
     pub fn set_if_idle(&mut self, timer: Timer, deadline: Duration) {
         self.0.entry(timer).or_insert(deadline);
     }
 
-    /// Sees to it that the timer expires by then.
+    /// Starts the timer, or moves its deadline earlier, so that it expires by `deadline`.
     pub fn set_at_most(&mut self, timer: Timer, deadline: Duration) {
         self.0.entry(timer).and_modify(|set| *set = deadline.min(*set)).or_insert(deadline);
     }
@@ -101,10 +103,14 @@ impl Timers {
         self.0.values().min().copied()
     }
 
-    /// Takes a timer that has expired.
+    /// Removes and returns one expired timer.
     pub fn pop_expired(&mut self, now: Duration) -> Option<Timer> {
         let timer = self.0.iter().find(|(_, deadline)| **deadline <= now).map(|(timer, _)| *timer)?;
         self.0.remove(&timer);
         Some(timer)
     }
+}
+
+pub(super) fn micros(duration: Duration) -> u64 {
+    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }

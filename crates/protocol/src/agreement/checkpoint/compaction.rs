@@ -1,0 +1,98 @@
+//! Journal compaction (R9).
+//!
+//! A compaction point ("base" in the public API) is a set of records that, together with a snapshot, replaces all earlier
+//! records. It is written when the snapshot starts, and adopted, which deletes the earlier records, once the snapshot is durable.
+
+use crate::Now;
+use crate::agreement::alarm::Alarm;
+use crate::agreement::effects::Event;
+use crate::agreement::recovery::record::Record;
+use crate::agreement::recovery::state::Repair;
+use crate::agreement::replica::Replica;
+use pbft_crypto::Digest;
+use pbft_message::SequenceNumber;
+use std::collections::BTreeSet;
+
+/// Number of consecutive snapshots without a compaction point that raises an alarm.
+const MAX_MISSED_COMPACTIONS: u32 = 3;
+
+impl Replica {
+    /// Reports that a snapshot at this stable checkpoint is about to be written. The next poll collects the journal's
+    /// compaction point, while all later batches are still in memory.
+    pub fn handle_snapshot_started(&mut self, now: Now, sequence: SequenceNumber) {
+        self.now = now;
+        self.compaction.started_snapshot = Some(sequence);
+    }
+
+    /// Reports that the snapshot started last is durable, so older journal records can be deleted (R9).
+    pub fn handle_snapshot(&mut self, now: Now, sequence: SequenceNumber) {
+        self.now = now;
+        self.compaction.durable_snapshot = Some(sequence);
+        self.repair_durable(sequence);
+    }
+
+    /// Returns the journal's next compaction point, if any, and whether to adopt the newest one. A point is adopted only when
+    /// its own snapshot is durable: an earlier or later snapshot does not replace the records that it omits (R9).
+    pub(crate) fn poll_compaction(&mut self) -> (Option<Vec<Record>>, bool) {
+        let durable = self.compaction.durable_snapshot.take();
+        if self.compaction.awaited_snapshot.is_some() && durable == self.compaction.awaited_snapshot {
+            self.compaction.awaited_snapshot = None;
+            return (None, true);
+        }
+        let Some(sequence) = self.compaction.started_snapshot.take() else { return (None, false) };
+        let Some(base) = self.next_compaction_point(sequence) else { return (None, false) };
+        let adopt = durable == Some(sequence);
+        self.compaction.awaited_snapshot = (!adopt).then_some(sequence);
+        (Some(base), adopt)
+    }
+
+    /// Builds the compaction point for a snapshot. Returns `None` if execution could not be replayed from that snapshot. The
+    /// journal then keeps its records, and repeated failures raise an alarm.
+    fn next_compaction_point(&mut self, snapshot: SequenceNumber) -> Option<Vec<Record>> {
+        let base = self.live_records(snapshot);
+        // A gap is expected during a state transfer: the batches between the snapshot and the target are never held.
+        let is_missed = base.is_none() && self.ordering.transferring.is_none();
+        self.compaction.missed = if is_missed { self.compaction.missed.saturating_add(1) } else { 0 };
+        if self.compaction.missed == MAX_MISSED_COMPACTIONS {
+            self.report(Event::Alarm(Alarm::NoBase(snapshot)));
+        }
+        base
+    }
+
+    /// The records that, together with the snapshot, restore everything that this replica must remember.
+    fn live_records(&mut self, snapshot: SequenceNumber) -> Option<Vec<Record>> {
+        let mut records = Vec::new();
+        let replayed: Vec<_> = self.ordering.committed_above(snapshot).collect();
+        let frontier = self.ordering.frontier;
+        let without_gap = replayed.iter().filter(|(sequence, _)| *sequence <= frontier).count() as u64;
+        if without_gap != frontier.above(snapshot) {
+            return None;
+        }
+        let mut bodies: BTreeSet<Digest> = replayed.iter().map(|(_, committed)| committed.certificate.digest).collect();
+        for (_, slot) in self.log.slots() {
+            bodies.extend(slot.accepted().map(|header| header.digest));
+            bodies.extend(slot.prepared.as_ref().map(|certificate| certificate.digest));
+        }
+        let opening = self.is_active_primary().then_some(self.view);
+        records.extend(opening.or(self.view_changes.opened).map(Record::Opened));
+        records.extend(self.voting.learner.then_some(Record::Learner));
+        records.extend(self.voting.halted.map(Record::Halted));
+        records.extend((self.voting.repair != Repair::None).then_some(Record::Repair));
+        records.extend(self.checkpoints.stable.as_ref().map(|stable| Record::Stable((**stable).clone())));
+        records.extend(bodies.iter().filter_map(|digest| self.bodies.get(digest)).map(|batch| Record::Body(batch.bytes().clone())));
+        records.extend(replayed.iter().map(|(_, committed)| Record::Committed((*committed.certificate).clone())));
+        records.extend(self.log.slots().filter_map(|(_, slot)| slot.prepared.as_ref()).map(|c| Record::Prepared((**c).clone())));
+        records.extend(self.view_changes.current.as_ref().map(|new_view| Record::NewView((**new_view).clone())));
+        for (_, slot) in self.log.slots() {
+            records.extend(slot.accepted().map(|header| Record::PrePrepare((**header).clone())));
+            records.extend(slot.own_prepare.as_ref().map(|prepare| Record::Prepare((**prepare).clone())));
+            records.extend(slot.own_commit.as_ref().map(|commit| Record::Commit((**commit).clone())));
+        }
+        records.extend(self.view_changes.own.as_ref().map(|change| Record::ViewChange((**change).clone())));
+        records.extend(self.view_changes.built.as_ref().map(|new_view| Record::NewView((**new_view).clone())));
+        records.extend(self.checkpoints.own.values().map(|checkpoint| Record::Checkpoint((**checkpoint).clone())));
+        records.extend(self.evidence.iter().map(|evidence| Record::Evidence((**evidence).clone())));
+        self.bodies.set_journaled(&bodies);
+        Some(records)
+    }
+}

@@ -1,0 +1,221 @@
+//! Finding contradictions between a replica's signed statements, and storing them as evidence (R17).
+//!
+//! Each statement is compared with its signer's others in the log, certificates, view-changes, new-views and the cache.
+
+use super::MAX_EVIDENCE_PER_KIND;
+use crate::agreement::effects::{Action, Event};
+use crate::agreement::ordering::log::Slot;
+use crate::agreement::recovery::record::Record;
+use crate::agreement::rejection::Rejection;
+use crate::agreement::replica::Replica;
+use crate::agreement::view_change::reason::Reason;
+use crate::agreement::view_change::state::Suspicion;
+use pbft_crypto::{Digest, Signature};
+use pbft_message::{
+    Commit, Evidence, EvidenceKind, Lie, Message, NewView, PrePrepare, Prepare, PreparedCertificate, SequenceNumber, Signed,
+    Statement, Verified, View, ViewChange, codec,
+};
+
+impl Replica {
+    /// Handles evidence found locally. Its parts are already verified, but it is verified again as a whole, so that only evidence
+    /// that a third party would accept is stored. Known evidence skips that work.
+    pub(crate) fn accuse(&mut self, evidence: Evidence) {
+        if !self.should_store(&evidence) && !self.implicates_primary(&evidence) {
+            return;
+        }
+        if let Ok(evidence) = self.config.authenticator.verify_evidence(evidence) {
+            // Evidence that is not stored still makes this replica suspect the primary.
+            let _ = self.on_evidence(evidence);
+        }
+    }
+
+    /// Whether the evidence would raise a new suspicion of the primary, even if it exceeds the storage limit (R10).
+    fn implicates_primary(&self, evidence: &Evidence) -> bool {
+        let (accused, _, view) = evidence.lie();
+        (accused, view) == (self.primary(), self.view) && self.may_suspect(Suspicion::Proven(Reason::Evidence))
+    }
+
+    /// Suspects the primary if it is the accused (R10). Journals new evidence and broadcasts it once.
+    pub(crate) fn on_evidence(&mut self, evidence: Verified<Evidence>) -> Result<(), Rejection> {
+        let (accused, kind, view) = evidence.lie();
+        if (accused, view) == (self.primary(), self.view) {
+            self.suspect(Suspicion::Proven(Reason::Evidence));
+        }
+        if !self.should_store(&evidence) {
+            return Err(Rejection::Duplicate);
+        }
+        self.evidence.push(evidence.clone());
+        self.output.record(Record::Evidence((*evidence).clone()));
+        self.output.after(Action::Broadcast(Message::Evidence(evidence.into_inner())));
+        self.output.after(Action::Tell(Event::Evidence { accused, kind }));
+        Ok(())
+    }
+
+    /// Whether the evidence is unknown, within the limit for its kind, and small enough for peers to accept as a message (R19).
+    fn should_store(&self, evidence: &Evidence) -> bool {
+        let (accused, kind, _) = evidence.lie();
+        let alike = self.evidence.iter().map(|known| known.lie()).filter(|known| (known.0, known.1) == (accused, kind));
+        let fits = || codec::encoded_size(evidence) < self.genesis().max_message_bytes();
+        alike.count() < MAX_EVIDENCE_PER_KIND && !self.is_known(evidence.lie()) && fits()
+    }
+
+    fn is_known(&self, lie: Lie) -> bool {
+        self.evidence.iter().any(|known| known.lie() == lie)
+    }
+
+    /// Compares each statement with everything held from the same signer, and accuses a signer that contradicts itself.
+    pub(crate) fn compare(&mut self, statements: &[Statement]) {
+        let contradictions: Vec<Evidence> = statements.iter().flat_map(|statement| self.contradictions(statement)).collect();
+        for evidence in contradictions {
+            self.accuse(evidence);
+        }
+    }
+
+    /// Checks the prepared certificates in a view-change for contradictions.
+    pub(crate) fn compare_view_change(&mut self, change: &Signed<ViewChange>) {
+        let genesis = self.config.authenticator.genesis().clone();
+        for certificate in &change.prepared {
+            if self.is_disputed(certificate.view, certificate.sequence, certificate.digest) {
+                self.compare(&certificate.statements(&genesis).collect::<Vec<_>>());
+            }
+        }
+    }
+
+    /// Checks the view-changes and pre-prepares in a new-view for contradictions.
+    pub(crate) fn compare_new_view(&mut self, new_view: &Signed<NewView>) {
+        for change in &new_view.view_changes {
+            self.compare(&[Statement::ViewChange(Box::new(change.clone()))]);
+            self.compare_view_change(change);
+        }
+        self.compare(&new_view.pre_prepares.iter().cloned().map(Statement::PrePrepare).collect::<Vec<_>>());
+    }
+
+    /// Checks the primary's signature in a prepare with a conflicting digest: it may be the other half of an equivocation (R5).
+    pub(crate) fn compare_proposals(&mut self, prepare: &Prepare, pre_prepare: Signature) {
+        let Prepare { view, sequence, digest, .. } = *prepare;
+        let primary = self.genesis().primary(view);
+        if self.is_known((primary, EvidenceKind::TwoPrePrepares, view)) || !self.is_disputed(view, sequence, digest) {
+            return;
+        }
+        let half = PrePrepare { view, sequence, digest, replica: primary };
+        if let Ok(half) = self.config.authenticator.verify_header(half, pre_prepare) {
+            self.compare(&[Statement::PrePrepare(half.into_inner())]);
+        }
+    }
+
+    /// Whether a proposal or prepare with another digest is held for this view and sequence number.
+    fn is_disputed(&self, view: View, sequence: SequenceNumber, digest: Digest) -> bool {
+        let prepared = |slot: &Slot| slot.prepares.values().any(|(prepare, _)| prepare.view == view && prepare.digest != digest);
+        self.log.slot(sequence).is_some_and(prepared)
+            || self.headers(view, sequence).any(|header| header.digest != digest)
+            || self.certificates(view, sequence).any(|certificate| certificate.digest != digest)
+    }
+
+    fn contradictions(&self, statement: &Statement) -> Vec<Evidence> {
+        let held = match statement {
+            Statement::PrePrepare(header) => self.other_pre_prepares(header),
+            Statement::Prepare(prepare) => self.other_prepares(prepare),
+            Statement::Commit(commit) => self.other_commits(commit),
+            Statement::ViewChange(change) => self.other_view_changes(change),
+            Statement::NewView(new_view) => self.other_new_views(new_view),
+            Statement::Checkpoint(_) => vec![],
+        };
+        let cached = self.equivocation_cache.by_signer(statement.place().signer);
+        held.iter().chain(cached).filter_map(|other| Evidence::between(other, statement)).collect()
+    }
+
+    fn other_pre_prepares(&self, header: &Signed<PrePrepare>) -> Vec<Statement> {
+        let PrePrepare { view, sequence, digest, .. } = **header;
+        let known = self.headers(view, sequence).filter(|known| known.digest != digest).cloned();
+        let certificates = self.certificates(view, sequence).filter(|known| known.digest != digest);
+        let certified = certificates.map(|certificate| certificate.pre_prepare(self.genesis()));
+        known.chain(certified).chain(self.pre_prepare_from_prepares(header)).map(Statement::PrePrepare).collect()
+    }
+
+    /// Rebuilds a conflicting pre-prepare from the primary's signature in a prepare. Trying f + 1 conflicting prepares suffices:
+    /// one is from a correct replica, so the signature that it carries is valid.
+    fn pre_prepare_from_prepares(&self, header: &PrePrepare) -> Option<Signed<PrePrepare>> {
+        let slot = self.log.slot(header.sequence)?;
+        if self.is_known((header.replica, EvidenceKind::TwoPrePrepares, header.view)) {
+            return None;
+        }
+        let differs = |prepare: &Prepare| prepare.view == header.view && prepare.digest != header.digest;
+        let differing = slot.prepares.values().filter(|(prepare, _)| differs(prepare)).take(self.genesis().weak_quorum());
+        let half = |(prepare, signature): &(Verified<Signed<Prepare>>, Signature)| {
+            let half = PrePrepare { digest: prepare.digest, ..*header };
+            self.config.authenticator.verify_header(half, *signature).ok()
+        };
+        differing.filter_map(half).next().map(Verified::into_inner)
+    }
+
+    fn other_prepares(&self, prepare: &Signed<Prepare>) -> Vec<Statement> {
+        let Prepare { view, sequence, digest, replica } = **prepare;
+        let known = self.log.slot(sequence).and_then(|slot| slot.prepares.get(&replica)).map(|(known, _)| (**known).clone());
+        let known = known.filter(|known| known.view == view && known.digest != digest);
+        let certificates = self.certificates(view, sequence).filter(|known| known.digest != digest);
+        let certified = certificates.filter_map(|certificate| certificate.prepare_of(replica));
+        known.into_iter().chain(certified).map(Statement::Prepare).collect()
+    }
+
+    fn other_commits(&self, commit: &Signed<Commit>) -> Vec<Statement> {
+        let Commit { view, sequence, digest, replica } = **commit;
+        let known = self.log.slot(sequence).and_then(|slot| slot.commits.get(&replica)).map(|known| (**known).clone());
+        let known = known.filter(|known| known.view == view && known.digest != digest);
+        let certificate = self.ordering.committed(sequence).map(|committed| &committed.certificate);
+        let certificate = certificate.filter(|certificate| certificate.view == view && certificate.digest != digest);
+        let certified = certificate.and_then(|certificate| certificate.commit_of(replica));
+        let hiding = self.held_view_changes().filter(|change| change.hides(commit));
+        let commits = known.into_iter().chain(certified).map(Statement::Commit);
+        commits.chain(hiding.map(|change| Statement::ViewChange(Box::new(change.clone())))).collect()
+    }
+
+    fn other_view_changes(&self, change: &Signed<ViewChange>) -> Vec<Statement> {
+        let same_signer_and_view = |known: &&Signed<ViewChange>| (known.replica, known.view) == (change.replica, change.view);
+        let others = self.held_view_changes().filter(same_signer_and_view).filter(|known| ***known != **change);
+        let voted = self.log.slots().filter_map(|(_, slot)| slot.commits.get(&change.replica)).map(|commit| (**commit).clone());
+        let committed = self.ordering.committed_above(change.low_watermark()).map(|(_, committed)| &committed.certificate);
+        let certified = committed.filter(|certificate| certificate.view < change.view);
+        let certified = certified.filter_map(|certificate| certificate.commit_of(change.replica));
+        let hidden = voted.chain(certified).find(|commit| change.hides(commit));
+        let others = others.map(|known| Statement::ViewChange(Box::new(known.clone())));
+        others.chain(hidden.map(Statement::Commit)).collect()
+    }
+
+    fn other_new_views(&self, new_view: &Signed<NewView>) -> Vec<Statement> {
+        let current = self.view_changes.current.as_deref();
+        let refused = self.evidence.iter().filter_map(|known| match &**known {
+            Evidence::FalseNewView(refused) => Some(&**refused),
+            _ => None,
+        });
+        let same_signer_and_view = |known: &&Signed<NewView>| (known.replica, known.view) == (new_view.replica, new_view.view);
+        let others = current.into_iter().chain(refused).filter(same_signer_and_view).filter(|known| ***known != **new_view);
+        others.map(|known| Statement::NewView(Box::new(known.clone()))).collect()
+    }
+
+    /// The pre-prepares held for this view and sequence number, in the log and in the new-view.
+    fn headers(&self, view: View, sequence: SequenceNumber) -> impl Iterator<Item = &Signed<PrePrepare>> {
+        let logged = self.log.slot(sequence).and_then(|slot| slot.header.as_ref()).map(|header| &*header.signed);
+        let current = self.view_changes.current.as_ref().filter(|current| current.view == view);
+        let proposed = current.and_then(|current| {
+            let index = current.pre_prepares.binary_search_by_key(&sequence, |header| header.sequence).ok()?;
+            current.pre_prepares.get(index)
+        });
+        logged.into_iter().chain(proposed).filter(move |header| header.view == view)
+    }
+
+    /// The prepared certificates held for this view and sequence number, in the log and in view-changes.
+    fn certificates(&self, view: View, sequence: SequenceNumber) -> impl Iterator<Item = &PreparedCertificate> {
+        let own = self.log.slot(sequence).and_then(|slot| slot.prepared.as_deref());
+        let reported = self.held_view_changes().filter_map(move |change| {
+            let index = change.prepared.binary_search_by_key(&sequence, |certificate| certificate.sequence).ok()?;
+            change.prepared.get(index)
+        });
+        own.into_iter().chain(reported).filter(move |certificate| certificate.view == view)
+    }
+
+    /// Each sender's newest view-change, and those in the current new-view. All are verified, so their certificates are sorted.
+    fn held_view_changes(&self) -> impl Iterator<Item = &Signed<ViewChange>> {
+        let cited = self.view_changes.current.iter().flat_map(|new_view| &new_view.view_changes);
+        self.view_changes.received.values().map(|change| &**change).chain(cited)
+    }
+}

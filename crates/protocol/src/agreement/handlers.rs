@@ -1,0 +1,221 @@
+//! The driver's entry points, which route messages, timeouts and the executor's reports to the concern that handles them.
+
+use super::alarm::Alarm;
+use super::config::Config;
+use super::effects::{Action, Deferred, Effects, JournalPosition};
+use super::evidence::cache::statement_of;
+use super::rejection::Rejection;
+use super::replica::Replica;
+use super::timers::Timer;
+use super::view_change::reason::Reason;
+use crate::Now;
+use crate::execution::RequestWindow;
+use pbft_crypto::Digest;
+use pbft_message::{ClientId, Message, ReplicaId, SequenceNumber, Signer, VerifiedMessage};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+impl Replica {
+    /// Creates a replica at genesis, without a journal to recover from. It votes immediately.
+    pub fn new(config: Config, signer: Signer, now: Now) -> Self {
+        let mut replica = Self::empty(config, signer, now);
+        replica.start();
+        replica
+    }
+
+    /// Starts the status timer. In an active view, a backup also starts to watch the primary, and the primary opens the view.
+    pub(super) fn start(&mut self) {
+        self.timers.set(Timer::Status, self.now.monotonic);
+        if !self.active {
+            return;
+        }
+        if !self.is_primary() {
+            self.reset_primary_timer();
+        } else if self.is_voting() {
+            self.open_view();
+        }
+    }
+
+    /// Handles a verified message that arrived on the connection of replica `from`.
+    pub fn handle_message(&mut self, now: Now, from: ReplicaId, message: VerifiedMessage) -> Result<(), Rejection> {
+        self.now = now;
+        if !self.peers.contains_key(&from) {
+            return Err(Rejection::Unsolicited);
+        }
+        self.record_votes(from, &message);
+        let statement = statement_of(&message);
+        if let Some(statement) = &statement {
+            self.compare(std::slice::from_ref(statement));
+        }
+        let result = self.route_message(from, message);
+        if let (Err(rejection), Some(statement)) = (result, statement)
+            && rejection.bypasses_log()
+        {
+            self.equivocation_cache.insert(statement);
+        }
+        result
+    }
+
+    fn route_message(&mut self, from: ReplicaId, message: VerifiedMessage) -> Result<(), Rejection> {
+        if self.is_recovering() && !Self::accepts_while_recovering(&message) {
+            return Err(Rejection::Recovering);
+        }
+        if self.has_diverged() && !self.accepts_while_diverged(&message) {
+            return Err(Rejection::Diverged);
+        }
+        match message {
+            VerifiedMessage::PrePrepare { header, body } => self.on_pre_prepare(header, body),
+            VerifiedMessage::Prepare { prepare, pre_prepare } => self.on_prepare(prepare, pre_prepare),
+            VerifiedMessage::Commit(commit) => self.on_commit(commit),
+            VerifiedMessage::Checkpoint(checkpoint) => self.on_checkpoint(checkpoint),
+            VerifiedMessage::ViewChange(change) => self.on_view_change(change),
+            VerifiedMessage::NewView(new_view) => self.on_new_view(new_view),
+            VerifiedMessage::Suspect { view } => self.on_suspect(from, view),
+            VerifiedMessage::Heartbeat { view, counter } => self.on_heartbeat(from, view, counter),
+            VerifiedMessage::Status(status) => self.on_status(from, status),
+            VerifiedMessage::Request(request) => self.on_relayed_request(request),
+            VerifiedMessage::FetchBody { digest } => self.on_fetch_body(from, digest),
+            VerifiedMessage::Body(body) => self.on_body(body),
+            VerifiedMessage::Committed { certificate, body } => self.on_committed(certificate, body),
+            VerifiedMessage::Stable(certificate) => self.on_stable(certificate),
+            VerifiedMessage::Evidence(evidence) => self.on_evidence(evidence),
+            VerifiedMessage::Witness(response) => self.on_recovery_response(from, &response),
+            VerifiedMessage::FetchState(_) | VerifiedMessage::State(_) => Err(Rejection::NotForAgreement),
+        }
+    }
+
+    /// Reports that all records up to `position` are durable (R15).
+    pub fn handle_durable(&mut self, now: Now, position: JournalPosition) {
+        self.now = now;
+        while let Some(deferred) = self.output.next_durable(position) {
+            match deferred {
+                Deferred::Prepare(view, sequence) => self.own_prepare_durable(view, sequence),
+                Deferred::Commit(view, sequence) => self.own_commit_durable(view, sequence),
+                Deferred::Checkpoint(sequence) => self.own_checkpoint_durable(sequence),
+                Deferred::ViewChange(view) => self.own_view_change_durable(view),
+                Deferred::NewView(view) => self.own_new_view_durable(view),
+                Deferred::Opened(view) => self.view_changes.opened = Some(view),
+            }
+        }
+    }
+
+    /// Reports that the executor has executed `sequence`. At a checkpoint, `checkpoint` is the digest of its state.
+    pub fn handle_executed(&mut self, now: Now, sequence: SequenceNumber, checkpoint: Option<Digest>) {
+        self.now = now;
+        self.ordering.executed = self.ordering.executed.max(sequence);
+        if let Some(digest) = checkpoint {
+            self.on_own_checkpoint(sequence, digest);
+        }
+        self.dispatch();
+    }
+
+    /// Reports that the executor has installed a fetched state, in which the requests in `windows` are executed (R14).
+    pub fn handle_installed(&mut self, now: Now, sequence: SequenceNumber, windows: BTreeMap<ClientId, RequestWindow>) {
+        self.now = now;
+        self.ordering.installed(sequence);
+        self.prune_skipped(sequence);
+        self.repair_installed(sequence);
+        self.requests.restore(windows, now.monotonic);
+        self.mark_ordered_above(sequence);
+        self.advance_frontier();
+        self.dispatch();
+    }
+
+    /// Reports the authorised clients after `sequence`, where an operator may have changed them (R8).
+    pub fn handle_clients(&mut self, now: Now, sequence: SequenceNumber, windows: BTreeMap<ClientId, RequestWindow>) {
+        self.now = now;
+        self.requests.restore(windows, now.monotonic);
+        self.mark_ordered_above(sequence);
+    }
+
+    /// Reports that the state transfer failed. The replica starts another when one is due.
+    pub fn handle_transfer_failed(&mut self, now: Now) {
+        self.now = now;
+        self.ordering.transfer_failed();
+        self.advance_frontier();
+        self.dispatch();
+    }
+
+    /// Reports that the executor's state at a stable checkpoint differs from the certified one, even if h has moved on (R9).
+    pub fn handle_diverged(&mut self, now: Now, sequence: SequenceNumber) {
+        self.now = now;
+        self.halt(Alarm::Diverged(sequence));
+    }
+
+    /// Reports that no peer serves the state being fetched any more. The replica switches to a newer one if it knows of one.
+    pub fn handle_transfer_stalled(&mut self, now: Now) {
+        self.now = now;
+        if self.ordering.transferring.is_some() {
+            self.fetch_newest_state();
+        }
+    }
+
+    /// Reports a new connection to `peer`. Sends it a status, and all evidence, which it may have missed (R17).
+    pub fn handle_peer_up(&mut self, now: Now, peer: ReplicaId) {
+        self.now = now;
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            // Messages in flight were lost with the old connection.
+            (peer.proposals_until, peer.served) = Default::default();
+        }
+        let mut status = self.status();
+        // Ask even after a quorum has answered: this peer may hold votes that the others lack (R16).
+        let unanswered = self.voting.recovery.as_ref().filter(|recovery| !recovery.answered.contains(&peer));
+        status.asks = unanswered.map(|recovery| recovery.asked);
+        self.output.at_once(Action::Send(peer, Message::Status(status)));
+        for evidence in &self.evidence {
+            self.output.after(Action::Send(peer, Message::Evidence((**evidence).clone())));
+        }
+    }
+
+    /// Returns the effects that have accumulated since the last call.
+    pub fn poll_effects(&mut self) -> Effects {
+        self.propose();
+        self.relay_new_lowest();
+        self.monitor_primary();
+        self.timers.set_at_most(Timer::Status, self.now.monotonic.saturating_add(self.status_period()));
+        let (base, adopt) = self.poll_compaction();
+        self.output.take(base, adopt)
+    }
+
+    /// The next deadline for calling [`handle_timeout`](Self::handle_timeout), on the monotonic clock.
+    pub fn poll_timeout(&self) -> Option<Duration> {
+        let watched = self.watched_deadline();
+        self.timers.next().into_iter().chain(watched).chain(self.probe_deadline()).min()
+    }
+
+    /// Handles all expired timers.
+    pub fn handle_timeout(&mut self, now: Now) {
+        self.now = now;
+        if self.watched_deadline().is_some_and(|deadline| deadline <= now.monotonic) {
+            let recently = now.monotonic.saturating_sub(self.timeout().checked_div(2).unwrap_or_default());
+            if self.waits_for_execution(recently) {
+                self.requests.postpone_timers(recently);
+            } else {
+                self.on_primary_late(Reason::LateRequest);
+            }
+        }
+        let mut expired = Vec::new();
+        while let Some(timer) = self.timers.pop_expired(now.monotonic) {
+            expired.push(timer);
+        }
+        for timer in expired {
+            self.on_timer(timer);
+        }
+    }
+
+    fn on_timer(&mut self, timer: Timer) {
+        match timer {
+            Timer::Heartbeat => self.send_heartbeat(),
+            Timer::PrimaryAlive => self.on_primary_late(Reason::NoHeartbeat),
+            Timer::Reproposed => self.on_primary_late(Reason::LateReproposal),
+            // `Request` and `Measure` are computed on demand. `CatchUp` matters only while it runs.
+            Timer::Request | Timer::Measure | Timer::CatchUp => {}
+            Timer::NewView => self.start_view_change(self.view.next(), Reason::NoNewView),
+            Timer::Resend => self.on_resend_timeout(),
+            Timer::Status => self.on_status_timeout(),
+            Timer::Fetch => self.on_fetch_timeout(),
+            Timer::Parked => self.on_parked_timeout(),
+            Timer::IdleCheckpoint => self.fill_to_checkpoint(),
+        }
+    }
+}

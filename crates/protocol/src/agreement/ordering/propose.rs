@@ -1,0 +1,176 @@
+//! The primary's side of ordering: batching requests and proposing them (R3, R4).
+
+use super::log::{Header, Slot};
+use super::state::LARGE_BATCH_DIVISOR;
+use crate::agreement::effects::{Action, Deferred};
+use crate::agreement::recovery::record::Record;
+use crate::agreement::replica::Replica;
+use crate::agreement::timers::Timer;
+use pbft_message::{Batch, Message, NULL_DIGEST, PrePrepare, SequenceNumber, Verified};
+use std::time::Duration;
+
+/// The longest batching delay, used behind a full batch, is the base timeout divided by this.
+const BATCH_DELAY_DIVISOR: u32 = 5;
+/// With four replicas, there is no batching delay behind a batch of at most the maximum size divided by this.
+const SMALL_BATCH_DIVISOR: usize = 16;
+
+impl Replica {
+    /// Journals that this primary is about to propose. The record must be durable before its first pre-prepare (R15).
+    pub(crate) fn open_view(&mut self) {
+        self.output.record(Record::Opened(self.view));
+        self.output.await_durable(Deferred::Opened(self.view));
+        self.timers.set(Timer::Heartbeat, self.now.monotonic);
+        self.timers.set(Timer::IdleCheckpoint, self.now.monotonic.saturating_add(self.config.timing.idle_checkpoint));
+    }
+
+    fn may_propose(&self) -> bool {
+        self.is_active_primary() && self.is_voting() && self.view_changes.opened == Some(self.view)
+    }
+
+    /// Proposes waiting requests. A lone request is proposed immediately. Under load, requests accumulate into a larger batch
+    /// while earlier ones are in flight: at most two, or `pipeline` if the batches are large.
+    pub(crate) fn propose(&mut self) {
+        if !self.may_propose() {
+            return;
+        }
+        while self.requests.has_unproposed() && self.has_capacity_to_propose() && !self.should_delay_batch() {
+            let max_bytes = self.genesis().parameters.max_batch_bytes;
+            let requests = self.requests.next_batch(self.now.monotonic, self.config.limits.batch_requests, max_bytes);
+            if requests.is_empty() {
+                return;
+            }
+            // The time may be lower than an earlier batch's: the executor keeps it monotonic (R3).
+            self.propose_body(Some(Batch::of_verified(self.now.wall, requests)));
+        }
+        // Large batches have filled the memory, and only a checkpoint frees it: reach the next one with null requests.
+        if self.requests.has_unproposed() && self.proposer.next_sequence.minus(1) <= self.ordering.frontier && self.is_memory_full()
+        {
+            self.pad_to_checkpoint();
+        }
+    }
+
+    /// Whether the log window, the pipeline, the executor's lag and the memory limit all allow another proposal (R19).
+    fn has_capacity_to_propose(&self) -> bool {
+        let in_flight = self.proposer.next_sequence.minus(1).above(self.ordering.frontier.max(self.log.low()));
+        // Count only dispatched batches: those held back by a state transfer are not the executor's lag.
+        let lag = self.ordering.dispatched.above(self.ordering.executed);
+        self.may_propose_next()
+            && in_flight < self.config.limits.pipeline
+            && (in_flight < 2 || self.is_large_batch_waiting())
+            && lag < self.config.limits.execution_lag
+            && !self.is_memory_full()
+    }
+
+    /// Whether the next sequence number is at most H and not yet committed, as it may be by a later view (R6).
+    fn may_propose_next(&self) -> bool {
+        let next = self.proposer.next_sequence;
+        next <= self.log.high() && self.ordering.committed(next).is_none()
+    }
+
+    /// Whether to let the next batch grow. Under load it would only queue at the backups behind the batch in flight, so it waits
+    /// here until it is full. The delay is short, because distant replicas are idle meanwhile. No timer is needed: votes and
+    /// heartbeats trigger the next check.
+    fn should_delay_batch(&self) -> bool {
+        let last = self.proposer.next_sequence.minus(1);
+        let Some(slot) = self.log.slot(last).filter(|_| last > self.ordering.frontier) else { return false };
+        // Use the last two batches. Clients answered together return together, and the first one's batch understates the load.
+        let load = self.requests_at(last).max(self.requests_at(last.minus(1)));
+        let (requests, bytes) = self.requests.size_unproposed();
+        let is_full = requests >= self.config.limits.batch_requests || bytes >= self.genesis().parameters.max_batch_bytes;
+        !is_full && self.now.monotonic < slot.accepted_at.saturating_add(self.batch_delay(load))
+    }
+
+    fn requests_at(&self, sequence: SequenceNumber) -> usize {
+        let header = self.log.slot(sequence).and_then(Slot::accepted);
+        header.and_then(|header| self.bodies.get(&header.digest)).map_or(0, |batch| batch.requests().len())
+    }
+
+    /// The batching delay behind a batch of `requests`. It grows with the cluster: every replica verifies every vote, so batches
+    /// must grow too, or the cost per request would be quadratic in the number of replicas.
+    fn batch_delay(&self, requests: usize) -> Duration {
+        let requests = requests.saturating_mul(self.genesis().max_faulty());
+        let full = self.config.limits.batch_requests;
+        if requests <= full.div_ceil(SMALL_BATCH_DIVISOR) {
+            return Duration::ZERO;
+        }
+        let [requests, full] = [requests.min(full), full].map(|count| u32::try_from(count).unwrap_or(u32::MAX));
+        self.config
+            .timing
+            .base_timeout
+            .saturating_mul(requests)
+            .checked_div(full.saturating_mul(BATCH_DELAY_DIVISOR))
+            .unwrap_or_default()
+    }
+
+    /// Whether enough requests wait for a large batch. A batch's cost is mostly fixed, so many small ones would cut throughput.
+    fn is_large_batch_waiting(&self) -> bool {
+        let (requests, bytes) = self.requests.size_unproposed();
+        let (max, max_bytes) = (self.config.limits.batch_requests, self.genesis().parameters.max_batch_bytes);
+        requests >= max.div_ceil(LARGE_BATCH_DIVISOR) || bytes >= max_bytes.div_ceil(LARGE_BATCH_DIVISOR)
+    }
+
+    /// Whether the log has used its share of memory, or all memory is used, counting bodies from earlier views.
+    fn is_memory_full(&self) -> bool {
+        self.is_log_memory_full() || (self.bodies.bytes() >= self.config.limits.body_bytes && self.proposed_bytes() > 0)
+    }
+
+    /// Whether the proposals above h take half of the memory limit. The rest is headroom for backups, whose h may be lower.
+    pub(super) fn is_log_memory_full(&self) -> bool {
+        self.proposed_bytes() >= self.config.limits.body_bytes / 2
+    }
+
+    fn proposed_bytes(&self) -> usize {
+        let digests = self.log.slots().filter_map(|(_, slot)| slot.accepted()).map(|header| header.digest);
+        digests.fold(0, |sum: usize, digest| sum.saturating_add(self.bodies.size(&digest)))
+    }
+
+    fn propose_body(&mut self, body: Option<Verified<Batch>>) {
+        let sequence = self.proposer.next_sequence;
+        let digest = body.as_ref().map_or(NULL_DIGEST, |batch| batch.digest());
+        let header = self.signer.sign(PrePrepare { view: self.view, sequence, digest, replica: self.id() });
+        let bytes = body.as_ref().map(|batch| batch.bytes().clone()).unwrap_or_default();
+        let now = self.now.monotonic;
+        let Some(slot) = self.log.slot_mut(sequence) else { return };
+        slot.header = Some(Header { signed: header.clone(), accepted: true });
+        slot.sent_at = now;
+        slot.accepted_at = now;
+        self.proposer.next_sequence = sequence.next();
+        if let Some(batch) = body {
+            self.config.authenticator.remember(&batch);
+            self.bodies.hold(batch, false);
+        }
+        let header = header.into_inner();
+        self.output.at_once(Action::Broadcast(Message::PrePrepare { header: header.clone(), body: bytes }));
+        self.journal_body(&digest);
+        self.output.record(Record::PrePrepare(header));
+        self.timers.set(Timer::IdleCheckpoint, now.saturating_add(self.config.timing.idle_checkpoint));
+        self.try_prepared(sequence);
+    }
+
+    /// After an idle period, pads the log with null requests up to the next checkpoint, once (R9).
+    pub(crate) fn fill_to_checkpoint(&mut self) {
+        let timing = &self.config.timing;
+        self.timers.set(Timer::IdleCheckpoint, self.now.monotonic.saturating_add(timing.idle_checkpoint));
+        let next = self.proposer.next_sequence;
+        let interval = self.genesis().parameters.checkpoint_interval;
+        let done = next.minus(1);
+        let at_checkpoint = done.0.checked_rem(interval) == Some(0);
+        let unfinished = self.ordering.executed < done || self.requests.has_unproposed();
+        if !self.may_propose() || at_checkpoint || unfinished || done <= self.log.low() {
+            return;
+        }
+        self.pad_to_checkpoint();
+    }
+
+    fn pad_to_checkpoint(&mut self) {
+        let interval = self.genesis().parameters.checkpoint_interval;
+        let past = self.proposer.next_sequence.minus(1).0.checked_rem(interval).unwrap_or(0);
+        let missing = if past == 0 { 0 } else { interval.saturating_sub(past) };
+        for _ in 0..missing {
+            if !self.may_propose_next() {
+                return;
+            }
+            self.propose_body(None);
+        }
+    }
+}

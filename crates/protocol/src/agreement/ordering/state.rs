@@ -1,0 +1,121 @@
+//! The committed batches, the progress of execution, and the primary's counters.
+
+use pbft_crypto::Digest;
+use pbft_message::{CommitCertificate, PrePrepare, SequenceNumber, Verified};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A batch is large if it reaches the maximum size divided by this.
+pub(crate) const LARGE_BATCH_DIVISOR: usize = 4;
+
+/// The counters that a replica uses as primary.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Proposer {
+    /// The next sequence number to propose.
+    pub next_sequence: SequenceNumber,
+    /// The counter in the last heartbeat sent.
+    pub heartbeat: u64,
+}
+
+/// The committed batches, and the progress of execution.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Ordering {
+    pub(super) committed: BTreeMap<SequenceNumber, Committed>,
+    /// Every sequence number up to this one is committed with its body, or covered by a state installed or being fetched.
+    pub frontier: SequenceNumber,
+    /// The last sequence number passed to the executor.
+    pub dispatched: SequenceNumber,
+    /// The last sequence number that the executor has executed.
+    pub executed: SequenceNumber,
+    /// The checkpoint whose state the executor is fetching (R14).
+    pub transferring: Option<SequenceNumber>,
+    /// Consecutive status periods that ended below h with nothing executed.
+    pub stalled_periods: u32,
+}
+
+/// A committed batch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Committed {
+    pub certificate: Verified<CommitCertificate>,
+    /// The time at which this replica learnt of the commit.
+    pub at: Duration,
+}
+
+impl Ordering {
+    pub fn committed(&self, sequence: SequenceNumber) -> Option<&Committed> {
+        self.committed.get(&sequence)
+    }
+
+    pub fn committed_digest(&self, sequence: SequenceNumber) -> Option<Digest> {
+        self.committed.get(&sequence).map(|committed| committed.certificate.digest)
+    }
+
+    /// The highest sequence number known to be committed.
+    pub fn newest(&self) -> SequenceNumber {
+        self.committed.last_key_value().map_or(self.frontier, |(sequence, _)| self.frontier.max(*sequence))
+    }
+
+    /// The certificate of a different batch committed at this proposal's sequence number. It forbids voting for the proposal (R6).
+    pub fn other_committed(&self, header: &PrePrepare) -> Option<&CommitCertificate> {
+        self.committed.get(&header.sequence).map(|known| &*known.certificate).filter(|known| known.digest != header.digest)
+    }
+
+    pub fn committed_above(&self, sequence: SequenceNumber) -> impl Iterator<Item = (SequenceNumber, &Committed)> {
+        self.committed.range(sequence.next()..).map(|(sequence, committed)| (*sequence, committed))
+    }
+
+    pub fn insert(&mut self, certificate: Verified<CommitCertificate>, at: Duration) {
+        self.committed.insert(certificate.sequence, Committed { certificate, at });
+    }
+
+    /// The last executed sequence number, or the target of the running state transfer if that is higher.
+    pub fn executed_or_fetching(&self) -> SequenceNumber {
+        self.executed.max(self.transferring.unwrap_or_default())
+    }
+
+    /// Records that the state at `target` is being fetched. Batches are collected from there on (R14).
+    pub(super) fn transfer(&mut self, target: SequenceNumber) {
+        self.transferring = Some(target);
+        self.frontier = self.frontier.max(target);
+        self.stalled_periods = 0;
+    }
+
+    /// Cancels the state transfer: the batches after the last dispatched one are needed again.
+    pub fn transfer_failed(&mut self) {
+        self.transferring = None;
+        self.frontier = self.dispatched;
+    }
+
+    /// Records that the state at `sequence` is installed or restored. A transfer to a newer target continues.
+    pub fn installed(&mut self, sequence: SequenceNumber) {
+        self.transferring = self.transferring.filter(|target| *target > sequence);
+        self.executed = self.executed.max(sequence);
+        self.dispatched = self.dispatched.max(sequence);
+        self.frontier = self.frontier.max(sequence);
+        self.stalled_periods = 0;
+    }
+
+    /// The lowest sequence number from which all committed batches up to the frontier are still held.
+    pub fn oldest_served(&self) -> SequenceNumber {
+        let mut oldest = self.frontier.next();
+        for sequence in self.committed.range(..oldest).rev().map(|(sequence, _)| *sequence) {
+            if sequence.next() != oldest {
+                break;
+            }
+            oldest = sequence;
+        }
+        oldest
+    }
+
+    /// Drops stable certificates more than a window above the frontier: a replica that far behind fetches a state instead.
+    /// Otherwise a replica that receives commits but cannot fetch bodies would accumulate certificates without limit (R19).
+    pub(super) fn prune_out_of_reach(&mut self, low: SequenceNumber, window: u64) {
+        let reach = self.frontier.plus(window);
+        self.committed.retain(|sequence, _| *sequence <= reach || *sequence > low);
+    }
+
+    /// Drops the certificates that are executed and at or below `settled`.
+    pub(super) fn prune_through(&mut self, settled: SequenceNumber) {
+        self.committed = self.committed.split_off(&settled.min(self.executed_or_fetching()).next());
+    }
+}

@@ -1,0 +1,157 @@
+//! Rebuilding a replica from its journal, so that it keeps every promise made before the restart (R15).
+
+use super::record::{Checked, VerifiedRecord};
+use super::state::{Recovery, Repair};
+use crate::Now;
+use crate::agreement::config::Config;
+use crate::agreement::effects::{Action, Output};
+use crate::agreement::ordering::log::Header;
+use crate::agreement::replica::Replica;
+use crate::agreement::timers::Timer;
+use crate::agreement::view_change::reason::Reason;
+use crate::execution::RequestWindow;
+use pbft_crypto::Digest;
+use pbft_message::{ClientId, Prepare, SequenceNumber, Signed, Signer, Verified};
+use std::collections::{BTreeMap, BTreeSet};
+
+impl Replica {
+    /// Creates a replica from its journal's records and the executor's restored state.
+    ///
+    /// Earlier votes are repeated, never changed, and a pending view-change is resent with the same bytes. A primary that may
+    /// have proposed leaves its view first. Voting resumes once a quorum, including this replica, has reported its earlier
+    /// votes (R16).
+    pub fn recover(
+        config: Config,
+        signer: Signer,
+        now: Now,
+        restored: (SequenceNumber, BTreeMap<ClientId, RequestWindow>),
+        records: impl IntoIterator<Item = VerifiedRecord>,
+    ) -> Self {
+        let mut replica = Self::empty(config, signer, now);
+        let (sequence, windows) = restored;
+        replica.ordering.installed(sequence);
+        replica.requests.restore(windows, now.monotonic);
+        records.into_iter().for_each(|record| replica.replay(record.0));
+        // Collect garbage only after replay: a later record may need a body that nothing else refers to, or close an old gap.
+        replica.advance_frontier();
+        replica.collect_garbage();
+        // The output of replay was journaled and sent before the restart. Peers that lack it will ask.
+        replica.output = Output::default();
+        let recovery = Recovery { asked: now.wall, answered: BTreeSet::new() };
+        replica.voting.recovery = (!replica.voting.learner).then_some(recovery);
+        // Finish a repair whose state became durable before its `Repaired` record did.
+        replica.repair_installed(sequence);
+        replica.repair_durable(sequence);
+        replica.resume();
+        replica
+    }
+
+    fn replay(&mut self, record: Checked) {
+        match record {
+            Checked::Opened(view) => self.view_changes.opened = Some(view),
+            Checked::Body(batch) => self.bodies.hold(batch, true),
+            Checked::PrePrepare(signed) => {
+                let next = signed.sequence.next();
+                let accepted = self.bodies.holds(&signed.digest);
+                if let Some(slot) = self.log.slot_mut(signed.sequence) {
+                    slot.header = Some(Header { signed, accepted });
+                }
+                self.proposer.next_sequence = self.proposer.next_sequence.max(next);
+            }
+            Checked::Prepare(prepare) => self.replay_prepare(prepare),
+            Checked::Prepared(certificate) => {
+                if let Some(slot) = self.log.slot_mut(certificate.sequence) {
+                    slot.prepared = Some(certificate);
+                }
+            }
+            Checked::Commit(commit) => {
+                if let Some(slot) = self.log.slot_mut(commit.sequence) {
+                    slot.commits.insert(commit.replica, commit.clone());
+                    slot.own_commit = Some(commit);
+                }
+            }
+            Checked::Committed(certificate) => {
+                self.view_changes.outstanding.remove(&certificate.sequence);
+                if certificate.sequence > self.ordering.executed {
+                    self.ordering.insert(certificate, self.now.monotonic);
+                    self.advance_frontier();
+                }
+            }
+            Checked::Checkpoint(checkpoint) => _ = self.checkpoints.own.insert(checkpoint.sequence, checkpoint),
+            Checked::Stable(certificate) => self.advance_stable(certificate),
+            Checked::ViewChange(change) => {
+                self.view = change.view;
+                self.active = false;
+                self.back_off();
+                self.view_changes.received.insert(self.id(), change.clone());
+                self.view_changes.own = Some(change);
+            }
+            Checked::NewView(new_view) => {
+                if new_view.replica == self.id() {
+                    self.view_changes.opened = Some(new_view.view);
+                }
+                self.install_new_view(&new_view);
+            }
+            Checked::Halted(alarm) => (self.voting.halted, self.voting.repair) = (Some(alarm), Repair::None),
+            Checked::Repair => self.voting.repair = Repair::Asked,
+            Checked::Repaired => (self.voting.halted, self.voting.repair) = (None, Repair::None),
+            Checked::Learner => self.voting.learner = true,
+            // A compaction point that was never adopted repeats earlier records.
+            Checked::Evidence(evidence) if self.evidence.contains(&evidence) => {}
+            Checked::Evidence(evidence) => self.evidence.push(evidence),
+        }
+    }
+
+    fn replay_prepare(&mut self, prepare: Verified<Signed<Prepare>>) {
+        let id = self.id();
+        let Some(slot) = self.log.slot_mut(prepare.sequence) else { return };
+        slot.own_prepare = Some(prepare.clone());
+        let Some(header) = slot.accepted().map(|header| header.signature()) else { return };
+        slot.prepares.insert(id, (prepare, header));
+    }
+
+    /// After replay, executes the committed batches and asks peers for the rest.
+    fn resume(&mut self) {
+        let now = self.now.monotonic;
+        let own: Vec<SequenceNumber> = self.checkpoints.own.keys().copied().collect();
+        for sequence in own {
+            self.own_checkpoint_durable(sequence);
+        }
+        if let Some(stable) = self.checkpoints.stable.clone() {
+            self.output.at_once(Action::Stable(stable));
+        }
+        self.advance_frontier();
+        self.dispatch();
+        let committed = self.ordering.committed_above(self.ordering.frontier);
+        let missing: Vec<Digest> = committed.map(|(_, entry)| entry.certificate.digest).collect();
+        for digest in missing.into_iter().filter(|digest| !self.bodies.holds(digest)).collect::<Vec<_>>() {
+            self.request_body(digest);
+        }
+        self.timers.set(Timer::Status, now);
+        if !self.is_recovering() {
+            self.resume_voting();
+        }
+    }
+
+    /// Resumes participation, once this replica is known to remember all its votes.
+    pub(super) fn resume_voting(&mut self) {
+        let now = self.now.monotonic;
+        // Restart the request timers: the primary is not to blame for the time that this replica was not listening.
+        self.requests.requeue(now);
+        self.monitor.begin(now);
+        if !self.active {
+            self.timers.set(Timer::Resend, now);
+        } else if self.is_primary() && self.view_changes.opened == Some(self.view) {
+            // Proposals may have been sent before they were durable, so the primary must leave this view (R15).
+            self.start_view_change(self.view.next(), Reason::Restarted);
+        } else {
+            self.start();
+            if !self.view_changes.outstanding.is_empty() {
+                self.timers.set(Timer::Reproposed, now.saturating_add(self.timeout()));
+            }
+            self.suspect_if_proven_faulty();
+        }
+        // Do this in any view: a full log may be waiting for this replica's checkpoint (R9).
+        self.catch_up_on_votes();
+    }
+}

@@ -1,0 +1,156 @@
+//! The replica's state, grouped by concern, and its accessors.
+
+use super::alarm::Alarm;
+use super::checkpoint::state::{Checkpoints, Compaction};
+use super::config::Config;
+use super::effects::{Action, Event, Output};
+use super::evidence::cache::EquivocationCache;
+use super::ordering::log::{Bodies, Log};
+use super::ordering::state::{Ordering, Proposer};
+use super::recovery::state::VotingState;
+use super::requests::pool::RequestPool;
+use super::status::peer::Peer;
+use super::status::state::CatchUp;
+use super::timers::Timers;
+use super::view_change::monitor::PrimaryMonitor;
+use super::view_change::state::ViewChanges;
+use crate::Now;
+use crate::execution::RequestWindow;
+use pbft_message::{ClientId, Evidence, Genesis, ReplicaId, SequenceNumber, Signer, StableCertificate, Verified, View};
+use std::collections::BTreeMap;
+
+/// One replica's side of the agreement protocol, as a pure state machine.
+///
+/// The driver
+/// 1. creates it with [`new`](Self::new), or from a journal with [`recover`](Self::recover);
+/// 2. passes in each input with the current time: [`handle_message`](Self::handle_message),
+///    [`handle_request`](Self::handle_request), [`handle_durable`](Self::handle_durable),
+///    [`handle_executed`](Self::handle_executed), [`handle_installed`](Self::handle_installed),
+///    [`handle_snapshot`](Self::handle_snapshot), [`handle_peer_up`](Self::handle_peer_up);
+/// 3. calls [`poll_effects`](Self::poll_effects), performs the immediate actions in order, writes the rest to the journal and
+///    reports the durable position with `handle_durable`;
+/// 4. calls [`handle_timeout`](Self::handle_timeout) by the deadline from [`poll_timeout`](Self::poll_timeout).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Replica {
+    pub(super) config: Config,
+    pub(super) signer: Signer,
+    pub(super) now: Now,
+    pub(super) view: View,
+    /// Whether `view` has been entered: by a new-view, or because it is view 0.
+    pub(super) active: bool,
+    pub(super) log: Log,
+    pub(super) bodies: Bodies,
+    pub(super) ordering: Ordering,
+    pub(super) proposer: Proposer,
+    pub(super) requests: RequestPool,
+    pub(super) monitor: PrimaryMonitor,
+    pub(super) checkpoints: Checkpoints,
+    pub(super) compaction: Compaction,
+    pub(super) view_changes: ViewChanges,
+    pub(super) voting: VotingState,
+    pub(super) peers: BTreeMap<ReplicaId, Peer>,
+    pub(super) catch_up: CatchUp,
+    pub(super) evidence: Vec<Verified<Evidence>>,
+    pub(super) equivocation_cache: EquivocationCache,
+    pub(super) timers: Timers,
+    pub(super) output: Output,
+}
+
+impl Replica {
+    pub(super) fn empty(config: Config, signer: Signer, now: Now) -> Self {
+        let genesis = config.genesis();
+        let others = genesis.replica_ids().filter(|replica| *replica != signer.replica());
+        Self {
+            log: Log::new(SequenceNumber::GENESIS, genesis.parameters.log_window),
+            bodies: Bodies::default(),
+            ordering: Ordering::default(),
+            proposer: Proposer { next_sequence: SequenceNumber(1), heartbeat: 0 },
+            requests: RequestPool::new(genesis, config.limits.pending_requests, config.limits.pending_bytes),
+            monitor: PrimaryMonitor::default(),
+            checkpoints: Checkpoints::default(),
+            compaction: Compaction::default(),
+            view_changes: ViewChanges::default(),
+            voting: VotingState::default(),
+            peers: others.map(|replica| (replica, Peer::default())).collect(),
+            catch_up: CatchUp::default(),
+            evidence: Vec::new(),
+            equivocation_cache: EquivocationCache::default(),
+            timers: Timers::default(),
+            output: Output::default(),
+            view: View(0),
+            active: true,
+            now,
+            config,
+            signer,
+        }
+    }
+
+    /// The view that this replica is in, or is trying to enter.
+    pub fn view(&self) -> View {
+        self.view
+    }
+
+    /// Whether this replica has entered [`view`](Self::view).
+    pub fn is_active(&self) -> bool {
+        self.active
+    }
+
+    /// The low watermark h: the sequence number of the last stable checkpoint.
+    pub fn low_watermark(&self) -> SequenceNumber {
+        self.log.low()
+    }
+
+    /// The last sequence number that the executor reported as executed.
+    pub fn executed(&self) -> SequenceNumber {
+        self.ordering.executed
+    }
+
+    /// The ordered timestamps of each authorised client.
+    pub fn windows(&self) -> &BTreeMap<ClientId, RequestWindow> {
+        self.requests.windows()
+    }
+
+    /// The certificate of the stable checkpoint at h, or `None` at genesis.
+    pub fn stable_certificate(&self) -> Option<&Verified<StableCertificate>> {
+        self.checkpoints.stable.as_ref()
+    }
+
+    /// The number of view changes that this replica has started.
+    pub fn view_change_count(&self) -> u64 {
+        self.view_changes.count
+    }
+
+    /// The evidence held against faulty replicas.
+    pub fn evidence(&self) -> &[Verified<Evidence>] {
+        &self.evidence
+    }
+
+    /// The alarm that stopped this replica from voting, if any.
+    pub fn halted(&self) -> Option<Alarm> {
+        self.voting.halted
+    }
+
+    pub(super) fn id(&self) -> ReplicaId {
+        self.signer.replica()
+    }
+
+    pub(super) fn primary(&self) -> ReplicaId {
+        self.config.genesis().primary(self.view)
+    }
+
+    pub(super) fn is_primary(&self) -> bool {
+        self.primary() == self.id()
+    }
+
+    pub(super) fn is_active_primary(&self) -> bool {
+        self.active && self.is_primary()
+    }
+
+    pub(super) fn genesis(&self) -> &Genesis {
+        self.config.genesis()
+    }
+
+    pub(super) fn report(&mut self, event: Event) {
+        self.output.at_once(Action::Tell(event));
+    }
+}

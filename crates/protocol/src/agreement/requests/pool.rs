@@ -1,0 +1,435 @@
+//! The pool of requests waiting to be ordered: admission limits, round-robin batching and request timers.
+
+use super::delays::{NotCompared, RequestDelays};
+use crate::execution::{Admission, RequestWindow};
+use pbft_crypto::Digest;
+use pbft_message::{Batch, ClientId, Domain, Genesis, Request, RequestRefusal, Signed, Timestamp, Verified};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+/// Time that a client should wait before retrying a busy replica, in milliseconds.
+const RETRY_AFTER_MS: u64 = 100;
+
+/// Number of clients examined to find the longest-waiting request.
+const MEASURED_CLIENTS: usize = 32;
+
+/// Maximum requests resent to the primary at a time.
+const MAX_REMINDERS: usize = 256;
+
+/// The requests waiting to be ordered, and each client's ordered timestamps.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RequestPool {
+    /// The authorised clients, each with its timestamps in committed batches (R8).
+    windows: BTreeMap<ClientId, RequestWindow>,
+    waiting: BTreeMap<ClientId, ClientQueue>,
+    /// The clients with unproposed requests, in the round-robin order in which the primary serves them (R18).
+    round_robin: VecDeque<ClientId>,
+    /// The total number of unproposed requests.
+    unproposed: usize,
+    /// The start of the timer for each client's lowest watched request, oldest first (R10).
+    watched: BTreeSet<(Duration, ClientId)>,
+    /// Clients that had a direct request removed. Their next one may need to be broadcast (R2).
+    advanced: BTreeSet<ClientId>,
+    count: usize,
+    bytes: usize,
+    limits: PoolLimits,
+    delays: NotCompared<RequestDelays>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct PoolLimits {
+    per_client: usize,
+    count: usize,
+    bytes: usize,
+}
+
+/// One client's requests waiting to be ordered.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct ClientQueue {
+    requests: BTreeMap<Timestamp, Pending>,
+    unproposed: BTreeSet<Timestamp>,
+    /// The watched requests that came directly from the client, and whether each has been broadcast.
+    direct: BTreeMap<Timestamp, bool>,
+    /// The lowest watched request, and the time at which it became the lowest (R10).
+    lowest_watched: Option<(Timestamp, Duration)>,
+    /// The watched request last resent to the primary, and the time of that.
+    reminded: Option<(Timestamp, Duration)>,
+}
+
+impl ClientQueue {
+    /// Whether the client is at its limit. It may have `max` requests in flight, plus as many proposed ones, which other replicas
+    /// may have answered before they are committed here.
+    fn is_full(&self, max: usize) -> bool {
+        self.unproposed.len() >= max || self.requests.len() >= max.saturating_mul(2)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Pending {
+    request: Verified<Signed<Request>>,
+    digest: Digest,
+    /// The time of arrival.
+    since: Duration,
+    watched: bool,
+    /// Whether it occupies the client's reserved entry: a replica relayed it, or it was admitted to a full pool.
+    relayed: bool,
+}
+
+/// The outcome of adding an acceptable request to the pool.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Admitted {
+    /// The request is waiting to be ordered, and has just become watched.
+    Watched,
+    /// The request is waiting to be ordered.
+    Waiting,
+    /// The request is already ordered. The executor has the reply, or will have it.
+    Ordered,
+}
+
+impl RequestPool {
+    /// The number of requests waiting to be ordered.
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    pub fn new(genesis: &Genesis, count: usize, bytes: usize) -> Self {
+        let per_client = genesis.parameters.requests_in_flight;
+        let clients = genesis.clients.iter().chain(&genesis.operators);
+        let windows = clients.map(|client| (client.signing_key, RequestWindow::new(per_client))).collect();
+        Self {
+            windows,
+            waiting: BTreeMap::new(),
+            round_robin: VecDeque::new(),
+            unproposed: 0,
+            watched: BTreeSet::new(),
+            advanced: BTreeSet::new(),
+            count: 0,
+            bytes: 0,
+            limits: PoolLimits { per_client, count, bytes },
+            delays: NotCompared::default(),
+        }
+    }
+
+    /// The total size of the requests waiting to be ordered, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The number of authorised clients.
+    pub fn clients(&self) -> usize {
+        self.windows.len()
+    }
+
+    /// The ordered timestamps of each authorised client.
+    pub fn windows(&self) -> &BTreeMap<ClientId, RequestWindow> {
+        &self.windows
+    }
+
+    /// The histograms of waiting times (R18).
+    pub fn delays(&self) -> &RequestDelays {
+        &self.delays.0
+    }
+
+    /// Adds a request. With `watch`, its timer runs from `now` (R10). A request `relayed` by a replica may use its client's one
+    /// reserved entry, which is available until the pool reaches twice its byte limit (R19).
+    pub fn take(
+        &mut self,
+        request: Verified<Signed<Request>>,
+        domain: &Domain,
+        now: Duration,
+        watch: bool,
+        relayed: bool,
+    ) -> Result<Admitted, RequestRefusal> {
+        let (client, timestamp) = (request.client, request.timestamp);
+        let window = self.windows.get(&client).ok_or(RequestRefusal::UnknownClient)?;
+        match window.admits(timestamp) {
+            Admission::Ordered => return Ok(Admitted::Ordered),
+            Admission::TooOld => return Err(RequestRefusal::TooOld),
+            Admission::New => {}
+        }
+        let digest = request.digest(domain);
+        if let Some(known) = self.waiting.get_mut(&client).and_then(|waiting| waiting.requests.get_mut(&timestamp)) {
+            if known.digest != digest {
+                return Err(RequestRefusal::TimestampReused);
+            }
+            let newly_watched = watch && !known.watched;
+            known.watched |= newly_watched;
+            if newly_watched {
+                self.watch_lowest(client, now);
+                return Ok(Admitted::Watched);
+            }
+            return Ok(Admitted::Waiting);
+        }
+        let bytes = self.bytes.saturating_add(request.size());
+        let full = self.count >= self.limits.count || bytes > self.limits.bytes;
+        let waiting = self.waiting.get(&client);
+        let has_relayed = |waiting: &ClientQueue| waiting.requests.values().any(|pending| pending.relayed);
+        let is_busy = full || waiting.is_some_and(|waiting| waiting.is_full(self.limits.per_client));
+        // A client with no waiting request may use it too, so that a few clients cannot fill the pool and lock out the rest.
+        let may_be_reserved = relayed || waiting.is_none();
+        let is_reserved = may_be_reserved && !waiting.is_some_and(has_relayed) && bytes <= self.limits.bytes.saturating_mul(2);
+        if is_busy && !is_reserved {
+            return Err(RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS });
+        }
+        let relayed = relayed || is_busy;
+        let waiting = self.waiting.entry(client).or_default();
+        self.count = self.count.saturating_add(1);
+        self.bytes = bytes;
+        if waiting.unproposed.is_empty() {
+            self.round_robin.push_back(client);
+        }
+        waiting.unproposed.insert(timestamp);
+        self.unproposed = self.unproposed.saturating_add(1);
+        waiting.requests.insert(timestamp, Pending { request, digest, since: now, watched: watch, relayed });
+        if watch {
+            self.watch_lowest(client, now);
+            return Ok(Admitted::Watched);
+        }
+        Ok(Admitted::Waiting)
+    }
+
+    /// Marks a waiting request as received directly from its client. Returns whether it is the lowest such request.
+    pub fn mark_direct(&mut self, client: ClientId, timestamp: Timestamp) -> bool {
+        let Some(waiting) = self.waiting.get_mut(&client) else { return false };
+        let is_lowest = waiting.direct.range(..timestamp).next().is_none();
+        waiting.direct.insert(timestamp, is_lowest);
+        is_lowest
+    }
+
+    /// Returns the direct requests that have become their client's lowest, each only once.
+    pub fn take_new_lowest(&mut self) -> Vec<Verified<Signed<Request>>> {
+        let lowest = |client| {
+            let waiting = self.waiting.get_mut(&client)?;
+            let (timestamp, is_broadcast) = waiting.direct.iter_mut().next().filter(|(_, is_broadcast)| !**is_broadcast)?;
+            *is_broadcast = true;
+            waiting.requests.get(timestamp).map(|pending| pending.request.clone())
+        };
+        std::mem::take(&mut self.advanced).into_iter().filter_map(lowest).collect()
+    }
+
+    /// Selects the requests for a batch, round-robin over clients. They stay in the pool until they are ordered.
+    pub fn next_batch(&mut self, now: Duration, max: usize, max_bytes: usize) -> Vec<Verified<Signed<Request>>> {
+        let mut batch = Vec::new();
+        let mut remaining = max_bytes.saturating_sub(64);
+        while batch.len() < max {
+            let Some(client) = self.round_robin.pop_front() else { break };
+            let Some(waiting) = self.waiting.get_mut(&client) else { continue };
+            let Some(timestamp) = waiting.unproposed.first().copied() else { continue };
+            let Some(pending) = waiting.requests.get(&timestamp) else { continue };
+            let Some(left) = remaining.checked_sub(pending.request.size()) else {
+                self.round_robin.push_front(client);
+                break;
+            };
+            remaining = left;
+            batch.push(pending.request.clone());
+            self.delays.0.proposed.add(now.saturating_sub(pending.since));
+            waiting.unproposed.remove(&timestamp);
+            self.unproposed = self.unproposed.saturating_sub(1);
+            if !waiting.unproposed.is_empty() {
+                self.round_robin.push_back(client);
+            }
+        }
+        batch
+    }
+
+    /// The request that has waited longest to be proposed, and the start of its wait (R18). Considers only the next
+    /// `MEASURED_CLIENTS` clients, and only the lowest request of each, which is proposed first.
+    pub fn longest_unproposed(&self) -> Option<(&Verified<Signed<Request>>, Duration)> {
+        let waiting = self.round_robin.iter().take(MEASURED_CLIENTS).filter_map(|client| self.waiting.get(client));
+        let lowest = waiting.filter_map(|waiting| {
+            let pending = waiting.requests.get(waiting.unproposed.first()?)?;
+            let since = waiting.lowest_watched.map_or(pending.since, |(_, since)| since.max(pending.since));
+            Some((&pending.request, since))
+        });
+        lowest.min_by_key(|(_, since)| *since)
+    }
+
+    /// Returns the request if it is waiting and not yet proposed.
+    pub fn unproposed(&self, client: ClientId, timestamp: Timestamp) -> Option<&Verified<Signed<Request>>> {
+        let waiting = self.waiting.get(&client).filter(|waiting| waiting.unproposed.contains(&timestamp))?;
+        waiting.requests.get(&timestamp).map(|pending| &pending.request)
+    }
+
+    pub fn is_unproposed(&self, client: ClientId, timestamp: Timestamp) -> bool {
+        self.unproposed(client, timestamp).is_some()
+    }
+
+    pub fn has_unproposed(&self) -> bool {
+        !self.round_robin.is_empty()
+    }
+
+    /// The number of unproposed requests, and their estimated size in bytes.
+    pub fn size_unproposed(&self) -> (usize, usize) {
+        let each = self.bytes.checked_div(self.count).unwrap_or(0);
+        (self.unproposed, self.unproposed.saturating_mul(each))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// Marks a batch's requests as ordered and removes them. The batch and all earlier ones must be committed (R10).
+    pub fn ordered(&mut self, batch: &Batch, now: Duration) {
+        for request in batch.requests() {
+            if self.windows.get_mut(&request.client).is_some_and(|window| window.insert(request.timestamp)) {
+                self.restart_timer_if_lower(request.client, request.timestamp, now);
+            }
+            if let Some(since) = self.remove(request.client, request.timestamp, now) {
+                self.delays.0.committed.add(now.saturating_sub(since));
+            }
+            self.forget_too_old(request.client, now);
+        }
+    }
+
+    /// Removes the client's requests that have fallen below its window: they can never be executed (R10).
+    fn forget_too_old(&mut self, client: ClientId, now: Duration) {
+        loop {
+            let lowest = self.waiting.get(&client).and_then(|waiting| waiting.requests.keys().next().copied());
+            let Some(lowest) = lowest else { return };
+            if self.windows.get(&client).is_some_and(|window| window.admits(lowest) == Admission::New) {
+                return;
+            }
+            self.remove(client, lowest, now);
+        }
+    }
+
+    /// Replaces the clients' windows with those of a fetched or restored state, and removes the requests that they rule out.
+    pub fn restore(&mut self, windows: BTreeMap<ClientId, RequestWindow>, now: Duration) {
+        self.windows = windows;
+        let waiting: Vec<(ClientId, Timestamp)> = self
+            .waiting
+            .iter()
+            .flat_map(|(client, waiting)| waiting.requests.keys().map(|timestamp| (*client, *timestamp)))
+            .collect();
+        for (client, timestamp) in waiting {
+            if self.windows.get(&client).is_none_or(|window| window.admits(timestamp) != Admission::New) {
+                self.remove(client, timestamp, now);
+            }
+        }
+    }
+
+    /// Removes a request, and returns its time of arrival.
+    fn remove(&mut self, client: ClientId, timestamp: Timestamp, now: Duration) -> Option<Duration> {
+        let waiting = self.waiting.get_mut(&client)?;
+        let pending = waiting.requests.remove(&timestamp)?;
+        self.count = self.count.saturating_sub(1);
+        self.bytes = self.bytes.saturating_sub(pending.request.size());
+        if waiting.unproposed.remove(&timestamp) {
+            self.unproposed = self.unproposed.saturating_sub(1);
+            if waiting.unproposed.is_empty() {
+                self.round_robin.retain(|other| *other != client);
+            }
+        }
+        if waiting.direct.remove(&timestamp).is_some() {
+            self.advanced.insert(client);
+        }
+        if waiting.lowest_watched.is_some_and(|(lowest, _)| lowest == timestamp) {
+            self.watch_lowest(client, now);
+        }
+        if self.waiting.get(&client).is_some_and(|waiting| waiting.requests.is_empty()) {
+            self.waiting.remove(&client);
+        }
+        Some(pending.since)
+    }
+
+    /// Starts the client's timer when its lowest watched request changes (R10). With a timer per client, a primary cannot hide
+    /// censorship by serving others, and a client that sends ever lower timestamps harms only itself.
+    fn watch_lowest(&mut self, client: ClientId, now: Duration) {
+        let Some(waiting) = self.waiting.get_mut(&client) else { return };
+        let lowest = waiting.requests.iter().find(|(_, pending)| pending.watched).map(|(timestamp, _)| *timestamp);
+        if waiting.lowest_watched.map(|(timestamp, _)| timestamp) == lowest {
+            return;
+        }
+        if let Some((_, since)) = waiting.lowest_watched.take() {
+            self.watched.remove(&(since, client));
+        }
+        if let Some(timestamp) = lowest {
+            waiting.lowest_watched = Some((timestamp, now));
+            self.watched.insert((now, client));
+        }
+    }
+
+    /// Restarts the client's timer when a request below its lowest watched one is ordered. The watched request has only now
+    /// become the lowest: backups do not know all requests waiting at the primary (R10).
+    fn restart_timer_if_lower(&mut self, client: ClientId, timestamp: Timestamp, now: Duration) {
+        let lowest = self.waiting.get_mut(&client).and_then(|waiting| waiting.lowest_watched.as_mut());
+        if let Some((_, since)) = lowest.filter(|(lowest, _)| timestamp < *lowest) {
+            self.watched.remove(&(*since, client));
+            self.watched.insert((now, client));
+            *since = now;
+        }
+    }
+
+    /// Returns the lowest watched requests that have waited longer than `interval`, each at most once per `interval`. The primary
+    /// may have missed or refused them.
+    pub fn reminders(&mut self, now: Duration, interval: Duration) -> Vec<Verified<Signed<Request>>> {
+        let since = now.saturating_sub(interval);
+        let late: Vec<ClientId> =
+            self.watched.iter().take_while(|(at, _)| *at < since).map(|(_, client)| *client).take(MAX_REMINDERS).collect();
+        let mut requests = Vec::new();
+        for client in late {
+            let Some(waiting) = self.waiting.get_mut(&client) else { continue };
+            let Some((timestamp, _)) = waiting.lowest_watched else { continue };
+            if waiting.reminded.is_some_and(|(known, at)| known == timestamp && at >= since) {
+                continue;
+            }
+            waiting.reminded = Some((timestamp, now));
+            requests.extend(waiting.requests.get(&timestamp).map(|pending| pending.request.clone()));
+        }
+        requests
+    }
+
+    /// The start of the oldest running request timer.
+    pub fn watched_since(&self) -> Option<Duration> {
+        self.watched.first().map(|(since, _)| *since)
+    }
+
+    /// Moves the start of every request timer forward to at least `from`.
+    pub fn postpone_timers(&mut self, from: Duration) {
+        self.watched = self.watched.iter().map(|(since, client)| (from.max(*since), *client)).collect();
+        let lowest = self.waiting.values_mut().filter_map(|waiting| waiting.lowest_watched.as_mut());
+        lowest.for_each(|(_, since)| *since = from.max(*since));
+    }
+
+    /// For a new view, marks every waiting request as unproposed and watched, and restarts its timer (R10).
+    pub fn requeue(&mut self, now: Duration) {
+        self.round_robin = self.waiting.keys().copied().collect();
+        self.unproposed = self.count;
+        self.watched = self.waiting.keys().map(|client| (now, *client)).collect();
+        for waiting in self.waiting.values_mut() {
+            waiting.unproposed = waiting.requests.keys().copied().collect();
+            waiting.requests.values_mut().for_each(|pending| pending.watched = true);
+            waiting.lowest_watched = waiting.requests.keys().next().map(|lowest| (*lowest, now));
+            waiting.reminded = None;
+        }
+    }
+
+    /// Marks a batch's requests as proposed.
+    pub fn proposed(&mut self, batch: &Batch, now: Duration) {
+        let mut emptied = false;
+        for request in batch.requests() {
+            let Some(waiting) = self.waiting.get_mut(&request.client) else { continue };
+            if !waiting.unproposed.remove(&request.timestamp) {
+                continue;
+            }
+            self.unproposed = self.unproposed.saturating_sub(1);
+            if let Some(pending) = waiting.requests.get(&request.timestamp) {
+                self.delays.0.proposed.add(now.saturating_sub(pending.since));
+            }
+            emptied |= waiting.unproposed.is_empty();
+        }
+        if emptied {
+            let waiting = &self.waiting;
+            self.round_robin.retain(|client| waiting.get(client).is_some_and(|waiting| !waiting.unproposed.is_empty()));
+        }
+    }
+
+    /// All unproposed requests, for relaying to a new primary.
+    pub fn all_unproposed(&self) -> impl Iterator<Item = &Verified<Signed<Request>>> {
+        let unproposed = self.waiting.values().flat_map(|waiting| waiting.unproposed.iter().map(move |one| (waiting, one)));
+        unproposed.filter_map(|(waiting, timestamp)| waiting.requests.get(timestamp)).map(|pending| &pending.request)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,49 @@
+//! Accepting requests from clients and peers, and relaying them to the primary (R2).
+
+use super::pool::Admitted;
+use crate::Now;
+use crate::agreement::effects::Action;
+use crate::agreement::rejection::Rejection;
+use crate::agreement::replica::Replica;
+use pbft_message::{Message, Request, RequestRefusal, Signed, Verified};
+
+impl Replica {
+    /// Handles a request that came directly from its client.
+    pub fn handle_request(&mut self, now: Now, request: Verified<Signed<Request>>) -> Result<(), RequestRefusal> {
+        self.now = now;
+        let (client, timestamp) = (request.client, request.timestamp);
+        let watch = !self.is_active_primary();
+        let admitted = self.requests.take(request.clone(), self.config.authenticator.domain(), now.monotonic, watch, false)?;
+        match admitted {
+            Admitted::Ordered => self.output.at_once(Action::Answer(client, timestamp)),
+            Admitted::Watched => self.relay(request.into_inner()),
+            Admitted::Waiting => {}
+        }
+        Ok(())
+    }
+
+    /// Relays a request to the primary, or to all replicas if it is its client's lowest: backups run a timer only for that one
+    /// (R2, R10). Broadcasting every request would cost n² messages each, just when load makes clients retry at all replicas.
+    fn relay(&mut self, request: Signed<Request>) {
+        if self.requests.mark_direct(request.client, request.timestamp) {
+            self.output.at_once(Action::Broadcast(Message::Request(request)));
+        } else if self.active {
+            self.output.at_once(Action::Send(self.primary(), Message::Request(request)));
+        }
+    }
+
+    /// Broadcasts the direct requests that have become their client's lowest.
+    pub(crate) fn relay_new_lowest(&mut self) {
+        let is_active_primary = self.is_active_primary();
+        for request in self.requests.take_new_lowest().into_iter().filter(|_| !is_active_primary) {
+            self.output.at_once(Action::Broadcast(Message::Request(request.into_inner())));
+        }
+    }
+
+    /// Handles a request relayed by another replica. It is watched, but not relayed again (R2).
+    pub(crate) fn on_relayed_request(&mut self, request: Verified<Signed<Request>>) -> Result<(), Rejection> {
+        let watch = !self.is_active_primary();
+        let result = self.requests.take(request, self.config.authenticator.domain(), self.now.monotonic, watch, true);
+        result.map(|_| ()).map_err(|_| Rejection::RequestNotTaken)
+    }
+}

@@ -1,0 +1,8 @@
+//! Status: reporting a replica's progress to peers, which send what it lacks (R23), and to operators.
+
+mod catch_up;
+mod fetch;
+pub(super) mod held;
+pub(super) mod peer;
+pub(super) mod progress;
+pub(super) mod state;

@@ -1,0 +1,135 @@
+//! A replica's progress, as shown to operators.
+
+use crate::agreement::replica::Replica;
+use crate::agreement::requests::delays::RequestDelays;
+use crate::agreement::timers::Timer;
+use crate::agreement::view_change::reason::Reason;
+use crate::agreement::view_change::state::Suspicion;
+use pbft_message::{Awaited, ReplicaId, SequenceNumber, Status, View};
+use std::time::Duration;
+
+/// A summary of a replica's progress. Cheap to compute.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// The view that the replica is in, or is trying to enter.
+    pub view: View,
+    /// Whether it has entered that view.
+    pub active: bool,
+    /// The view's primary.
+    pub primary: ReplicaId,
+    /// Every sequence number up to this one is committed here, with its body.
+    pub committed: SequenceNumber,
+    /// The last executed sequence number.
+    pub executed: SequenceNumber,
+    /// The highest sequence number that a weak quorum of peers, and so at least one correct peer, reports as executed.
+    pub executed_elsewhere: SequenceNumber,
+    /// The low watermark h.
+    pub low_watermark: SequenceNumber,
+    /// The high watermark H.
+    pub high_watermark: SequenceNumber,
+    /// The checkpoint whose state is being fetched (R14).
+    pub transferring: Option<SequenceNumber>,
+    /// The current timeout for the primary, which failed view changes double (R10).
+    pub timeout: Duration,
+    /// The step that agreement is waiting for.
+    pub awaited: Option<Awaited>,
+    /// The reason why this replica suspects the primary, if it does.
+    pub suspicion: Option<Reason>,
+    /// The total size of the requests waiting to be ordered, in bytes.
+    pub request_bytes: usize,
+    /// The start of the oldest running request timer, on the monotonic clock.
+    pub watched_since: Option<Duration>,
+}
+
+/// A peer's progress, as the peer itself reports it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PeerProgress {
+    /// The replica.
+    pub replica: ReplicaId,
+    /// Its latest status, if any.
+    pub status: Option<Status>,
+    /// Whether it suspects the primary of this replica's view.
+    pub suspects: bool,
+}
+
+impl Replica {
+    /// A summary of this replica's progress.
+    pub fn progress(&self) -> Progress {
+        Progress {
+            view: self.view,
+            active: self.active,
+            primary: self.primary(),
+            committed: self.ordering.frontier,
+            executed: self.ordering.executed,
+            executed_elsewhere: self.others_executed(),
+            low_watermark: self.log.low(),
+            high_watermark: self.log.high(),
+            transferring: self.ordering.transferring,
+            timeout: self.timeout(),
+            awaited: self.awaited(),
+            suspicion: self.view_changes.suspicion.map(Suspicion::reason),
+            request_bytes: self.requests.bytes(),
+            watched_since: self.requests.watched_since(),
+        }
+    }
+
+    /// The reported progress of each peer.
+    pub fn peers(&self) -> impl Iterator<Item = PeerProgress> {
+        let (view, now) = (self.view, self.now.monotonic);
+        self.peers.iter().map(move |(replica, peer)| PeerProgress {
+            replica: *replica,
+            status: peer.status.clone(),
+            suspects: peer.suspects(view, now),
+        })
+    }
+
+    /// The running timers and their deadlines, on the monotonic clock.
+    pub fn timers(&self) -> impl Iterator<Item = (Timer, Duration)> {
+        let request = self.watched_deadline().map(|deadline| (Timer::Request, deadline));
+        let measure = self.probe_deadline().map(|deadline| (Timer::Measure, deadline));
+        self.timers.running().chain(request).chain(measure)
+    }
+
+    /// The waiting times of the requests that this replica has seen (R18).
+    pub fn delays(&self) -> &RequestDelays {
+        self.requests.delays()
+    }
+
+    fn awaited(&self) -> Option<Awaited> {
+        if !self.active {
+            let here = self.view_changes.received.values().filter(|change| change.view >= self.view).count();
+            return Some(if here < self.genesis().quorum() { Awaited::ViewChanges(here as u64) } else { Awaited::NewView });
+        }
+        let next = self.ordering.frontier.next();
+        if self.log.contains(next) { self.awaited_for(next) } else { self.awaited_checkpoint() }
+    }
+
+    /// The step that the lowest uncommitted sequence number is waiting for, or `None` if there is nothing to order.
+    fn awaited_for(&self, next: SequenceNumber) -> Option<Awaited> {
+        let slot = self.log.slot(next);
+        let Some((slot, header)) = slot.and_then(|slot| Some((slot, slot.header.as_ref()?))) else {
+            let later = self.log.slots().any(|(sequence, slot)| sequence > next && slot.header.is_some());
+            return (later || self.requests.watched_since().is_some()).then_some(Awaited::PrePrepare(next));
+        };
+        if !self.bodies.holds(&header.signed.digest) {
+            return Some(Awaited::Batch(next));
+        }
+        if !header.accepted {
+            return Some(Awaited::Time(next));
+        }
+        let digest = header.signed.digest;
+        if !slot.is_prepared_in(self.view) {
+            let prepares = slot.prepares.values().filter(|(prepare, _)| prepare.digest == digest).count();
+            return Some(Awaited::Prepares(next, prepares.saturating_add(1) as u64));
+        }
+        let commits = slot.commits.values().filter(|commit| commit.view == self.view && commit.digest == digest).count();
+        Some(Awaited::Commits(next, commits as u64))
+    }
+
+    /// With a full log, agreement waits for the next checkpoint's votes, once that checkpoint is executed (R9).
+    fn awaited_checkpoint(&self) -> Option<Awaited> {
+        let checkpoint = self.log.low().plus(self.genesis().parameters.checkpoint_interval);
+        let here = self.checkpoints.matching_at(checkpoint);
+        (self.ordering.executed >= checkpoint).then_some(Awaited::Checkpoints(checkpoint, here as u64))
+    }
+}

@@ -1,0 +1,9 @@
+//! View change: detecting a faulty primary and replacing it (R10-R13, R18).
+
+mod leave_view;
+pub(super) mod monitor;
+mod new_view;
+pub(super) mod reason;
+mod slow_primary;
+pub(super) mod state;
+mod timeouts;

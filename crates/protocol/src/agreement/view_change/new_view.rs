@@ -1,0 +1,239 @@
+//! Building, checking and entering a new view (R12, R13).
+//!
+//! As in the paper, V is a new-view's quorum of view-changes, and O is its list of re-proposals, which is computed from V.
+
+use super::reason::Reason;
+use super::state::Suspicion;
+use crate::agreement::alarm::Alarm;
+use crate::agreement::effects::{Action, Deferred, Event};
+use crate::agreement::ordering::log::Header;
+use crate::agreement::recovery::record::Record;
+use crate::agreement::rejection::Rejection;
+use crate::agreement::replica::Replica;
+use crate::agreement::timers::Timer;
+use pbft_crypto::Digest;
+use pbft_message::{
+    Evidence, Message, NewView, NewViewPlan, PrePrepare, SequenceNumber, Signed, Statement, TooManyFaults, Verified, View,
+    ViewChange,
+};
+use std::collections::BTreeSet;
+
+impl Replica {
+    /// As the next primary, sends NEW-VIEW once V is complete and every body in O is held (R12).
+    pub(crate) fn try_new_view(&mut self) {
+        if self.active || !self.is_primary() || !self.is_voting() || self.view_changes.built.is_some() {
+            return;
+        }
+        let Some(chosen) = self.choose_view_changes() else { return };
+        let plan = match NewViewPlan::of(chosen.iter().map(|change| &***change)) {
+            Ok(plan) => plan,
+            Err(TooManyFaults { sequence }) => return self.halt(Alarm::TooManyFaults(sequence)),
+        };
+        let proposals: Vec<(SequenceNumber, Digest)> = plan.proposals().collect();
+        if proposals.iter().any(|(sequence, digest)| self.lacks_body(*sequence, digest)) {
+            return self.want_cited_bodies();
+        }
+        let (view, replica) = (self.view, self.id());
+        let sign = |(sequence, digest)| self.signer.sign(PrePrepare { view, sequence, digest, replica }).into_inner();
+        let pre_prepares = proposals.into_iter().map(sign).collect();
+        let view_changes = chosen.into_iter().map(Verified::into_inner).collect();
+        let new_view = self.signer.sign(NewView { view, view_changes, pre_prepares, replica });
+        self.view_changes.built = Some(new_view.clone());
+        let new_view = new_view.into_inner();
+        self.output.record(Record::NewView(new_view.clone()));
+        self.output.await_durable(Deferred::NewView(view));
+        self.output.after(Action::Broadcast(Message::NewView(new_view)));
+    }
+
+    /// Chooses V: a quorum of view-changes, including this replica's, preferring those whose bodies are all held.
+    fn choose_view_changes(&self) -> Option<Vec<Verified<Signed<ViewChange>>>> {
+        let own = self.view_changes.received.get(&self.id()).filter(|own| own.view == self.view)?;
+        let lacks =
+            |change: &Signed<ViewChange>| change.prepared.iter().any(|entry| self.lacks_body(entry.sequence, &entry.digest));
+        let mut others: Vec<_> =
+            self.view_changes.received.values().filter(|change| change.view == self.view && change.replica != self.id()).collect();
+        others.sort_by_key(|change| (lacks(change), change.replica));
+        let mut chosen: Vec<_> = std::iter::once(own).chain(others).take(self.genesis().quorum()).cloned().collect();
+        chosen.sort_by_key(|change| change.replica);
+        (chosen.len() == self.genesis().quorum()).then_some(chosen)
+    }
+
+    /// Whether a needed body is missing. A view-change may cite a batch at or below h, which needs no votes and may be gone.
+    fn lacks_body(&self, sequence: SequenceNumber, digest: &Digest) -> bool {
+        sequence > self.log.low() && !self.bodies.holds(digest)
+    }
+
+    /// Fetches the missing bodies of all view-changes, not only of V: if one is unavailable, another V may do without it (R12).
+    fn want_cited_bodies(&mut self) {
+        let changes = self.view_changes.received.values().filter(|change| change.view == self.view);
+        let cited = changes.flat_map(|change| &change.prepared);
+        let missing = cited.filter(|entry| self.lacks_body(entry.sequence, &entry.digest)).map(|entry| entry.digest);
+        let missing: Vec<Digest> = missing.collect();
+        missing.into_iter().for_each(|digest| self.request_body(digest));
+    }
+
+    pub(crate) fn own_new_view_durable(&mut self, view: View) {
+        if self.active || self.view != view {
+            return;
+        }
+        if let Some(new_view) = self.view_changes.built.take() {
+            self.view_changes.opened = Some(view);
+            self.enter_view(new_view);
+        }
+    }
+
+    pub(crate) fn on_new_view(&mut self, new_view: Verified<Signed<NewView>>) -> Result<(), Rejection> {
+        let view = new_view.view;
+        let current = self.view_changes.current.as_ref().filter(|current| current.view == view);
+        if current == Some(&new_view) {
+            return Err(Rejection::Stale);
+        }
+        let second = current.is_some_and(|current| ***current != **new_view);
+        self.compare_new_view(&new_view);
+        let follows = new_view.follows();
+        if follows == Ok(false) {
+            self.accuse(Evidence::FalseNewView(Box::new((*new_view).clone())));
+        }
+        if view < self.view || (view == self.view && self.active) {
+            return Err(if second { Rejection::ConflictingVote } else { Rejection::Stale });
+        }
+        match follows {
+            Ok(true) => {}
+            Ok(false) => {
+                if view == self.view {
+                    self.start_view_change(view.next(), Reason::FalseNewView);
+                }
+                return Err(Rejection::FalseNewView);
+            }
+            Err(TooManyFaults { sequence }) => {
+                self.halt(Alarm::TooManyFaults(sequence));
+                return Err(Rejection::FalseNewView);
+            }
+        }
+        if new_view.replica == self.id() {
+            // This replica's own new-view, unknown to it: the view was abandoned by a restart (R15).
+            return Err(Rejection::Stale);
+        }
+        self.output.record(Record::NewView((*new_view).clone()));
+        self.enter_view(new_view);
+        Ok(())
+    }
+
+    /// Enters the new view and prepares its re-proposals (R13).
+    fn enter_view(&mut self, new_view: Verified<Signed<NewView>>) {
+        self.install_new_view(&new_view);
+        // Stop holding and fetching bodies that only a lower view proposed.
+        self.collect_garbage();
+        self.dispatch();
+        self.relay_waiting();
+        let now = self.now.monotonic;
+        // A peer that lacks the new-view may wait only for the base timeout, however long this replica's timeout is.
+        let pause = self.retransmit_pause(new_view.size()).min(self.config.timing.base_timeout.checked_div(4).unwrap_or_default());
+        self.peers.values_mut().for_each(|peer| peer.new_view_until = now.saturating_add(pause));
+        for timer in [Timer::NewView, Timer::Resend, Timer::CatchUp, Timer::Reproposed] {
+            self.timers.clear(timer);
+        }
+        if !self.view_changes.outstanding.is_empty() {
+            self.timers.set(Timer::Reproposed, now.saturating_add(self.timeout()));
+        }
+        if self.is_primary() {
+            self.timers.set(Timer::Heartbeat, now);
+            self.timers.set(Timer::IdleCheckpoint, now.saturating_add(self.config.timing.idle_checkpoint));
+        } else {
+            self.reset_primary_timer();
+        }
+        self.timers.set(Timer::Status, now);
+        self.report(Event::ViewEntered { view: self.view, primary: self.primary() });
+        self.suspect_if_proven_faulty();
+        let parked: Vec<SequenceNumber> = self.log.slots().filter(|(_, slot)| slot.header.is_some()).map(|(s, _)| s).collect();
+        for sequence in parked {
+            self.try_accept(sequence);
+        }
+    }
+
+    /// Suspects the primary on grounds that arrived before its new-view, or while this replica was not voting (R10).
+    pub(crate) fn suspect_if_proven_faulty(&mut self) {
+        let (primary, view) = (self.primary(), self.view);
+        if self.evidence.iter().any(|known| (known.accused().0, known.accused().1) == (primary, view)) {
+            self.suspect(Suspicion::Proven(Reason::Evidence));
+        }
+        if self.has_primary_left() {
+            self.suspect(Suspicion::Proven(Reason::PrimaryLeft));
+        }
+    }
+
+    /// Applies a new-view to the state. Journal replay repeats this part of entering a view.
+    pub(crate) fn install_new_view(&mut self, new_view: &Verified<Signed<NewView>>) {
+        self.view = new_view.view;
+        self.active = true;
+        let changes: Vec<Verified<Signed<ViewChange>>> = new_view.view_changes().collect();
+        let best = changes.iter().max_by_key(|change| change.low_watermark());
+        let min = best.map_or(SequenceNumber::GENESIS, |change| change.low_watermark());
+        if let Some(stable) = best.and_then(|change| change.stable()) {
+            self.advance_stable(stable);
+        }
+        let max = new_view.pre_prepares.last().map_or(min, |header| header.sequence);
+        self.drop_old_proposals(new_view);
+        self.requests.requeue(self.now.monotonic);
+        self.monitor.begin(self.now.monotonic);
+        self.view_changes.suspicion = None;
+        self.view_changes.grace = None;
+        self.view_changes.built = None;
+        self.view_changes.own = None;
+        if let Some(left) = self.view_changes.current.replace(new_view.clone()) {
+            self.equivocation_cache.insert(Statement::NewView(Box::new(left.into_inner())));
+        }
+        self.view_changes.reproposed_through = max;
+        self.proposer.next_sequence = max.max(self.log.low()).next();
+        self.view_changes.outstanding.clear();
+        for peer in self.peers.values_mut() {
+            peer.heartbeat = 0;
+        }
+        for header in new_view.pre_prepares() {
+            let (sequence, digest) = (header.sequence, header.digest);
+            let Some(slot) = self.log.slot_mut(sequence) else { continue };
+            slot.header = Some(Header { signed: header, accepted: false });
+            if self.ordering.committed(sequence).is_none() {
+                self.view_changes.outstanding.insert(sequence);
+            }
+            if let Some(batch) = self.bodies.get(&digest) {
+                self.requests.proposed(batch, self.now.monotonic);
+            }
+        }
+    }
+
+    /// Drops the proposals and prepares of lower views, but no certificate (R11). Requeues the requests that O omits (R10).
+    fn drop_old_proposals(&mut self, new_view: &Signed<NewView>) {
+        let view = self.view;
+        let kept: BTreeSet<Digest> = new_view.pre_prepares.iter().map(|header| header.digest).collect();
+        let mut left_out = Vec::new();
+        for (_, slot) in self.log.slots_mut() {
+            slot.prepares.retain(|_, (prepare, _)| prepare.view == view);
+            if slot.header.as_ref().is_some_and(|header| header.signed.view == view) {
+                continue;
+            }
+            let header = slot.header.take();
+            slot.own_prepare = None;
+            slot.own_commit = None;
+            left_out.extend(header.map(|header| header.signed.digest).filter(|digest| !kept.contains(digest)));
+        }
+        let domain = *self.config.authenticator.domain();
+        for digest in left_out {
+            let Some(batch) = self.bodies.get(&digest).cloned() else { continue };
+            for request in batch.verified_requests() {
+                // If the pool is full, the client retransmits.
+                let _ = self.requests.take(request, &domain, self.now.monotonic, true, true);
+            }
+        }
+    }
+
+    fn relay_waiting(&mut self) {
+        if self.is_primary() {
+            return;
+        }
+        let primary = self.primary();
+        for request in self.requests.all_unproposed() {
+            self.output.at_once(Action::Send(primary, Message::Request((**request).clone())));
+        }
+    }
+}

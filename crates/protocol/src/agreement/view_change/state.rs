@@ -1,0 +1,83 @@
+//! The view-change messages that a replica holds, and its suspicion of the primary.
+
+use super::reason::Reason;
+use pbft_crypto::Digest;
+use pbft_message::{NewView, ReplicaId, SequenceNumber, Signed, Verified, View, ViewChange};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The view-change messages held, and the state of the current view.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ViewChanges {
+    /// Each sender's view-change for the highest view. This replica's is added once it is durable.
+    pub received: BTreeMap<ReplicaId, Verified<Signed<ViewChange>>>,
+    /// This replica's view-change for the view that it is trying to enter.
+    pub own: Option<Verified<Signed<ViewChange>>>,
+    /// The new-view of the current view.
+    pub current: Option<Verified<Signed<NewView>>>,
+    /// The new-view that this replica built as primary, until it is durable.
+    pub built: Option<Verified<Signed<NewView>>>,
+    /// The view in which this replica may propose, because its intention to do so is durable (R15).
+    pub opened: Option<View>,
+    /// This replica's suspicion of the current primary.
+    pub suspicion: Option<Suspicion>,
+    /// The re-proposed sequence numbers (O) that are not committed yet.
+    pub outstanding: BTreeSet<SequenceNumber>,
+    /// The last re-proposed sequence number.
+    pub reproposed_through: SequenceNumber,
+    /// The timeout's backoff level: raised by view changes, lowered by stable checkpoints (R10).
+    pub(super) attempts: u32,
+    /// Whether the view changed since the last stable checkpoint.
+    pub(super) changed_since_stable: bool,
+    /// The latest catch-up grace period in this view (R10).
+    pub(super) grace: Option<CatchUpGrace>,
+    /// The total number of view changes that this replica has started.
+    pub count: u64,
+}
+
+/// A grace period in which a lagging replica catches up instead of suspecting the primary, and the situation at its start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CatchUpGrace {
+    pub(super) at: Duration,
+    /// The highest sequence number known to be committed or stable.
+    pub(super) newest: SequenceNumber,
+    /// The highest sequence number that a weak quorum had reported as executed.
+    pub(super) others: SequenceNumber,
+}
+
+/// A suspicion of the primary.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Suspicion {
+    /// A timer expired. Withdrawn when the awaited event occurs.
+    Late(Reason),
+    /// There is evidence, or the primary left the view. Never withdrawn.
+    Proven(Reason),
+}
+
+impl Suspicion {
+    pub fn reason(self) -> Reason {
+        match self {
+            Self::Late(reason) | Self::Proven(reason) => reason,
+        }
+    }
+}
+
+impl ViewChanges {
+    /// Drops the re-proposals that a new stable checkpoint covers. Halves the timeout if the view has not changed (R10).
+    pub fn stable_checkpoint(&mut self, sequence: SequenceNumber) {
+        self.outstanding = self.outstanding.split_off(&sequence.next());
+        if !self.changed_since_stable {
+            self.attempts = self.attempts.saturating_sub(1);
+        }
+        self.changed_since_stable = false;
+    }
+
+    /// The digests above h that the held view-changes and new-views refer to. Their bodies are still needed.
+    pub fn cited_digests(&self, low: SequenceNumber) -> impl Iterator<Item = Digest> {
+        let new_views = self.built.iter().chain(&self.current).flat_map(|new_view| &new_view.pre_prepares);
+        let built = new_views.map(|header| (header.sequence, header.digest));
+        let prepared = self.received.values().flat_map(|change| &change.prepared);
+        let cited = prepared.map(|certificate| (certificate.sequence, certificate.digest)).chain(built);
+        cited.filter(move |(sequence, _)| *sequence > low).map(|(_, digest)| digest)
+    }
+}
