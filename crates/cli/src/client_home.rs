@@ -78,14 +78,14 @@ impl ClientOptions {
     {
         let home = ClientHome::load_with(&self.home, transport_key)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::io)?;
-        let ended = runtime.block_on(async {
+        let result = runtime.block_on(async {
             tokio::select! {
-                ended = home.work(self.timeout, work) => ended,
+                result = home.work(self.timeout, work) => result,
                 _ = tokio::signal::ctrl_c() => Err(interrupted()),
             }
         });
         runtime.shutdown_background(); // a name that is still being resolved holds up nobody
-        ended
+        result
     }
 }
 
@@ -122,9 +122,9 @@ impl ClientHome {
         F: Future<Output = Result<T, Failure>>,
     {
         let client = self.connect(time)?;
-        let ended = work(Cluster { genesis: self.genesis, client: client.clone(), timeout: time }).await;
+        let result = work(Cluster { genesis: self.genesis, client: client.clone(), timeout: time }).await;
         let _ = timeout(CLOSE_TIMEOUT, client.close()).await;
-        ended
+        result
     }
 
     /// Starts to connect to the replicas, from within a tokio runtime. A request may take so long.
@@ -140,7 +140,7 @@ impl Cluster {
     /// What an error means for the user: which exit code, and what to do.
     pub fn failure(&self, error: &ClientError) -> Failure {
         let mut failure = failure(error);
-        if let Some(timestamp) = perhaps_sent(error) {
+        if let Some(timestamp) = timestamp_if_possibly_sent(error) {
             failure.message.push_str(&format!(": ask `pbft request status {} {timestamp}`", self.client.id()));
         }
         if matches!(error, ClientError::NoQuorum { .. } | ClientError::OutcomeUnknown { .. }) && failure.exit == ExitCode::Unknown {
@@ -151,7 +151,7 @@ impl Cluster {
 }
 
 /// The timestamp of a request that may have taken effect, or still may.
-pub fn perhaps_sent(error: &ClientError) -> Option<Timestamp> {
+pub fn timestamp_if_possibly_sent(error: &ClientError) -> Option<Timestamp> {
     match error {
         ClientError::OutcomeUnknown { timestamp } => Some(*timestamp),
         ClientError::NoQuorum { timestamp, .. } => *timestamp,
@@ -193,7 +193,7 @@ pub fn read_genesis(path: &Path) -> Result<Genesis, Failure> {
 }
 
 /// Reads the genesis in this file, or else that in this home.
-pub fn genesis_of(file: Option<&Path>, home: Option<&Path>) -> Result<Genesis, Failure> {
+pub fn find_genesis(file: Option<&Path>, home: Option<&Path>) -> Result<Genesis, Failure> {
     let path = file.map(Path::to_owned).or_else(|| Some(home?.join("genesis.toml")));
     read_genesis(&path.ok_or_else(|| Failure::configuration("give a genesis file, or --home"))?)
 }
@@ -230,7 +230,7 @@ mod tests {
     use pbft_message::RequestRefusal;
 
     #[test]
-    fn every_client_error_has_the_exit_code_of_the_issue() {
+    fn client_errors_map_to_exit_codes() {
         let no_quorum = |connected, refused| ClientError::NoQuorum { timestamp: None, connected, quorum: 3, refused };
         let exit = |error: ClientError| failure(&error).exit;
         assert_eq!(exit(ClientError::Refused(RequestRefusal::TooOld)), ExitCode::Refused);
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_is_written_for_people() {
+    fn durations_need_a_unit_and_must_not_be_zero() {
         assert_eq!(parse_time("500ms"), Ok(Duration::from_millis(500)));
         assert_eq!(parse_time("2m"), Ok(Duration::from_secs(120)));
         assert!(parse_time("0s").is_err() && parse_time("10").is_err() && parse_time("").is_err());

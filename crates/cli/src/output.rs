@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::sync::OnceLock;
 
 /// Why standard output did not take what was printed. Commands print at many places, and `main` ends them all.
-static LOST: OnceLock<io::Error> = OnceLock::new();
+static STDOUT_ERROR: OnceLock<io::Error> = OnceLock::new();
 
 /// How results look.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -69,36 +69,36 @@ pub fn tell(line: &str) {
 pub fn print_json(value: &impl Serialize) {
     match serde_json::to_string(value) {
         Ok(text) => print_text(&text),
-        Err(error) => printed(Err(error.into())), // such as a path that is no text
+        Err(error) => record_write_error(Err(error.into())), // such as a path that is no text
     }
 }
 
 /// Prints lines for people.
 pub fn print_text(text: &str) {
-    print_ended(text.as_bytes(), b"\n");
+    print_with_suffix(text.as_bytes(), b"\n");
 }
 
 /// Prints bytes as they are; a terminal gets a line end too.
 pub fn print_bytes(bytes: &[u8]) {
-    print_ended(bytes, if io::stdout().is_terminal() { b"\n" } else { b"" });
+    print_with_suffix(bytes, if io::stdout().is_terminal() { b"\n" } else { b"" });
 }
 
-fn print_ended(bytes: &[u8], end: &[u8]) {
+fn print_with_suffix(bytes: &[u8], end: &[u8]) {
     let mut output = io::stdout().lock();
-    printed(output.write_all(bytes).and_then(|()| output.write_all(end)).and_then(|()| output.flush()));
+    record_write_error(output.write_all(bytes).and_then(|()| output.write_all(end)).and_then(|()| output.flush()));
 }
 
 /// Remembers that standard output did not take something, unless its reader is gone: that is the reader's business.
-pub fn printed(result: io::Result<()>) {
+pub fn record_write_error(result: io::Result<()>) {
     match result {
-        Err(error) if error.kind() != ErrorKind::BrokenPipe => drop(LOST.set(error)),
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => drop(STDOUT_ERROR.set(error)),
         _ => {}
     }
 }
 
 /// How the process ends. An answer that nobody can read is none; whatever else went wrong matters more.
 pub fn end(code: ExitCode) -> ExitCode {
-    match LOST.get() {
+    match STDOUT_ERROR.get() {
         Some(error) if matches!(code, ExitCode::Yes | ExitCode::No) => {
             Format::Table.fail(&Failure::io(format!("cannot write to standard output: {error}")))
         }

@@ -5,13 +5,13 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Between two lines where no terminal is.
-const PERIOD: Duration = Duration::from_secs(10);
+const PRINT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What is under way: one line that changes on a terminal, elsewhere a line now and then, all on standard error.
 pub struct Progress {
     bar: ProgressBar,
-    live: bool,
-    told: Mutex<Instant>,
+    is_terminal: bool,
+    last_printed: Mutex<Instant>,
 }
 
 impl Progress {
@@ -20,20 +20,20 @@ impl Progress {
         if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} [{elapsed}]") {
             bar.set_style(style);
         }
-        Self { bar, live: std::io::stderr().is_terminal(), told: Mutex::new(Instant::now()) }
+        Self { bar, is_terminal: std::io::stderr().is_terminal(), last_printed: Mutex::new(Instant::now()) }
     }
 
     /// What is under way from now on.
-    pub fn tell(&self, what: impl Into<String>) {
-        let line = what.into();
-        if self.live {
+    pub fn tell(&self, message: impl Into<String>) {
+        let line = message.into();
+        if self.is_terminal {
             self.bar.set_message(line);
             self.bar.tick();
             return;
         }
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
-        if told.elapsed() >= PERIOD {
-            *told = Instant::now();
+        let mut last_printed = self.last_printed.lock().unwrap_or_else(PoisonError::into_inner);
+        if last_printed.elapsed() >= PRINT_INTERVAL {
+            *last_printed = Instant::now();
             tell(&line);
         }
     }

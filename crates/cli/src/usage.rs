@@ -1,13 +1,13 @@
 //! Wrong use of the command line, for people and for programs.
 
-use crate::output::{print_json, printed};
+use crate::output::{print_json, record_write_error};
 use pbft_node::ExitCode;
 
 /// Ends the process for what clap did not accept; also for `--help` and `--version`, which it treats as errors.
 pub fn end(error: &clap::Error) -> ExitCode {
     let shown = error.print();
     if !error.use_stderr() {
-        printed(shown);
+        record_write_error(shown);
         return ExitCode::Yes;
     }
     if wants_json(std::env::args_os().map(|argument| argument.to_string_lossy().into_owned())) {

@@ -42,7 +42,7 @@ pub struct AuditCommand {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     /// Nobody is named, and all journals were read to their end.
     ok: bool,
     cluster_id: Digest,
@@ -73,18 +73,18 @@ struct Divergence {
 
 impl AuditCommand {
     pub fn run(self) -> ExitCode {
-        let with_code = |answer: Answer| {
-            let code = match answer.names_somebody() {
+        let with_code = |output: Output| {
+            let code = match output.accuses_any() {
                 true => ExitCode::No,
-                false if answer.ok => ExitCode::Yes,
+                false if output.ok => ExitCode::Yes,
                 false => ExitCode::Io,
             };
-            (answer, code)
+            (output, code)
         };
         self.output.format.end(self.audit().map(with_code), show)
     }
 
-    fn audit(&self) -> Result<Answer, Failure> {
+    fn audit(&self) -> Result<Output, Failure> {
         let genesis = Arc::new(read_genesis(&self.genesis)?);
         let mut audit = Audit::new(Authenticator::new(genesis.clone()));
         let journals = self.directories.iter().map(|directory| read(directory, &genesis, &mut audit));
@@ -92,7 +92,7 @@ impl AuditCommand {
         let lies = audit.lies().map(|evidence| self.item(genesis.cluster_id(), evidence)).collect::<Result<Vec<_>, _>>()?;
         let diverged = audit.diverged().map(|(replica, sequence)| Divergence { replica: replica.0, sequence: sequence.0 });
         let diverged: Vec<_> = diverged.collect();
-        Ok(Answer {
+        Ok(Output {
             ok: lies.is_empty() && diverged.is_empty() && journals.iter().all(|source| source.damage.is_none()),
             cluster_id: genesis.cluster_id(),
             journals,
@@ -108,8 +108,8 @@ impl AuditCommand {
     }
 }
 
-impl Answer {
-    fn names_somebody(&self) -> bool {
+impl Output {
+    fn accuses_any(&self) -> bool {
         !self.lies.is_empty() || !self.diverged.is_empty()
     }
 }
@@ -140,11 +140,11 @@ fn read(directory: &Path, genesis: &Genesis, audit: &mut Audit) -> Result<Source
     Ok(Source { directory: directory.to_owned(), replica: owner.map(|id| id.0), records, damage })
 }
 
-fn show(answer: &Answer) {
-    let records: u64 = answer.journals.iter().fold(0, |sum, source| sum.saturating_add(source.records));
-    let (journals, statements) = (answer.journals.len(), answer.statements);
+fn show(output: &Output) {
+    let records: u64 = output.journals.iter().fold(0, |sum, source| sum.saturating_add(source.records));
+    let (journals, statements) = (output.journals.len(), output.statements);
     print_text(&format!("{journals} journals, {records} records, {statements} different statements"));
-    for source in &answer.journals {
+    for source in &output.journals {
         if let Some(damage) = &source.damage {
             tell(&format!(
                 "pbft: {}: {damage}. What stands before that was read; ask for another copy.",
@@ -152,13 +152,13 @@ fn show(answer: &Answer) {
             ));
         }
     }
-    if !answer.names_somebody() {
+    if !output.accuses_any() {
         return print_text("nobody contradicted itself");
     }
-    if !answer.lies.is_empty() {
-        print_items(&answer.lies);
+    if !output.lies.is_empty() {
+        print_items(&output.lies);
     }
-    for Divergence { replica, sequence } in &answer.diverged {
+    for Divergence { replica, sequence } in &output.diverged {
         print_text(&format!("replica {replica} signed two states for the checkpoint at {sequence}: it diverged"));
     }
 }

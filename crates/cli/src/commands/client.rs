@@ -130,13 +130,13 @@ impl ClientCommand {
 
 impl Add {
     fn add(&self) -> Result<(Done, ExitCode), Failure> {
-        let client = entry_of(&self.keys)?;
+        let client = read_entry(&self.keys)?;
         let name = client.signing_key;
         let role = match self.role {
             RoleName::Read => ClientRole::Read,
             RoleName::Write => ClientRole::Write,
         };
-        order(&self.client, &MembershipOperation::Add { client, role })?;
+        submit(&self.client, &MembershipOperation::Add { client, role })?;
         Ok((Done { ok: true, client: name }, ExitCode::Yes))
     }
 }
@@ -144,18 +144,18 @@ impl Add {
 impl Revoke {
     fn revoke(&self) -> Result<(Done, ExitCode), Failure> {
         let client = ClientId(self.signing_key);
-        order(&self.client, &MembershipOperation::Revoke { client })?;
+        submit(&self.client, &MembershipOperation::Revoke { client })?;
         Ok((Done { ok: true, client }, ExitCode::Yes))
     }
 }
 
 impl Rotate {
     fn rotate(&self) -> Result<(Done, ExitCode), Failure> {
-        let client = entry_of(&self.keys)?;
+        let client = read_entry(&self.keys)?;
         let name = client.signing_key;
         // From then on replicas answer to the new key alone: also the operator that rotated its own.
-        order(&self.client, &MembershipOperation::Rotate { client }).map(drop).or_else(|failure| match failure.exit {
-            ExitCode::Unknown => key::try_next(&self.client).map_err(|_| failure),
+        submit(&self.client, &MembershipOperation::Rotate { client }).map(drop).or_else(|failure| match failure.exit {
+            ExitCode::Unknown => key::check_next_key(&self.client).map_err(|_| failure),
             _ => Err(failure),
         })?;
         Ok((Done { ok: true, client: name }, ExitCode::Yes))
@@ -167,7 +167,7 @@ impl List {
         let mut rows = Vec::new();
         let mut after = None;
         loop {
-            let MembershipResult::Clients { clients, more } = order(&self.client, &MembershipOperation::List { after })? else {
+            let MembershipResult::Clients { clients, more } = submit(&self.client, &MembershipOperation::List { after })? else {
                 return Err(unexpected());
             };
             after = clients.last().map(|(client, _)| *client);
@@ -192,13 +192,13 @@ impl Row {
 }
 
 /// What a client's owner gave an operator.
-fn entry_of(file: &Path) -> Result<ClientEntry, Failure> {
+fn read_entry(file: &Path) -> Result<ClientEntry, Failure> {
     let keys: PublicKeys = read_toml(file)?;
     Ok(ClientEntry { signing_key: ClientId(keys.signing_key), transport_key: keys.transport_key })
 }
 
 /// Has an operator's operation ordered and executed.
-fn order(options: &ClientOptions, operation: &MembershipOperation) -> Result<MembershipResult, Failure> {
+fn submit(options: &ClientOptions, operation: &MembershipOperation) -> Result<MembershipResult, Failure> {
     let operations = vec![operation.encode()];
     options.run(|cluster| async move {
         let own = cluster.client.id();
@@ -216,7 +216,7 @@ fn order(options: &ClientOptions, operation: &MembershipOperation) -> Result<Mem
 }
 
 /// Why an operator's operation had no effect, from its result: a name and words.
-pub fn problem(result: &[u8]) -> Option<(&'static str, String)> {
+pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
     match MembershipResult::decode(result) {
         Ok(MembershipResult::Refused(error)) => Some((error_name(&error), error.to_string())),
         _ => None,

@@ -33,7 +33,7 @@ pub struct Drain {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     replica: u32,
     /// The process that was stopped; none if the replica did not run.
@@ -42,25 +42,25 @@ struct Answer {
 
 impl Drain {
     pub fn run(self) -> ExitCode {
-        self.output.format.end(self.drain(), |answer| match answer.pid {
-            Some(pid) => print_text(&format!("replica {} has stopped (process {pid})", answer.replica)),
-            None => print_text(&format!("replica {} does not run", answer.replica)),
+        self.output.format.end(self.drain(), |output| match output.pid {
+            Some(pid) => print_text(&format!("replica {} has stopped (process {pid})", output.replica)),
+            None => print_text(&format!("replica {} does not run", output.replica)),
         })
     }
 
-    fn drain(&self) -> Result<(Answer, ExitCode), Failure> {
+    fn drain(&self) -> Result<(Output, ExitCode), Failure> {
         let home = load(&self.home)?;
         let replica = home.config.replica.0;
         let holder = match FileDisk::holder(&home.data()) {
             Err(LockError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => None,
             other => other.map_err(Failure::io)?,
         };
-        let Some(pid) = holder else { return Ok((Answer { ok: false, replica, pid: None }, ExitCode::No)) };
+        let Some(pid) = holder else { return Ok((Output { ok: false, replica, pid: None }, ExitCode::No)) };
         if !terminate(pid, &home.data().join("LOCK"), self.timeout)? {
             let message = format!("replica {replica} (process {pid}) has not stopped after {:?}: look at its log", self.timeout);
             return Err(Failure::new(ExitCode::Unknown, "NotStopped", message));
         }
-        Ok((Answer { ok: true, replica, pid: Some(pid) }, ExitCode::Yes))
+        Ok((Output { ok: true, replica, pid: Some(pid) }, ExitCode::Yes))
     }
 }
 

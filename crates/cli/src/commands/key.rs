@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The new transport key, until the cluster knows it.
-const NEXT: &str = "transport.next.key";
+const NEXT_KEY: &str = "transport.next.key";
 
 /// Change keys.
 #[derive(clap::Args)]
@@ -45,7 +45,7 @@ struct RotateTransport {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     signing_key: PublicKey,
     transport_key: PublicKey,
@@ -59,61 +59,61 @@ impl KeyCommand {
     pub fn run(self) -> ExitCode {
         let KeySubcommand::RotateTransport(rotate) = self.command;
         let format = rotate.client.format;
-        format.end(rotate.rotate().map(|answer| (answer, ExitCode::Yes)), show)
+        format.end(rotate.rotate().map(|output| (output, ExitCode::Yes)), show)
     }
 }
 
 impl RotateTransport {
-    fn rotate(self) -> Result<Answer, Failure> {
+    fn rotate(self) -> Result<Output, Failure> {
         let home = self.client.home.clone();
         if home.join("data").is_dir() {
             let message = "this is a replica's home: its transport key is part of the genesis, whose hash names the cluster, and cannot change";
             return Err(Failure::new(ExitCode::Configuration, "Replica", message));
         }
-        if self.finish { self.take_into_use(&home) } else { begin(&home) }
+        if self.finish { self.finish(&home) } else { begin(&home) }
     }
 
-    fn take_into_use(self, home: &Path) -> Result<Answer, Failure> {
-        let (next, file) = (home.join("keys").join(NEXT), home.join("keys/transport.key"));
+    fn finish(self, home: &Path) -> Result<Output, Failure> {
+        let (next, file) = (home.join("keys").join(NEXT_KEY), home.join("keys/transport.key"));
         if !next.exists() {
             let message = format!("{} does not exist: begin without --finish", next.display());
             return Err(Failure::new(ExitCode::Io, "NotBegun", message));
         }
-        try_next(&self.client)?;
+        check_next_key(&self.client)?;
         fs::rename(&next, &file).map_err(|error| Failure::io(format!("cannot replace {}: {error}", file.display())))?;
-        answer(home, file, true)
+        output(home, file, true)
     }
 }
 
 /// Whether the cluster knows this home's new transport key.
-pub fn try_next(client: &ClientOptions) -> Result<(), Failure> {
+pub fn check_next_key(client: &ClientOptions) -> Result<(), Failure> {
     let timeout = client.timeout;
-    client.run_with(NEXT, async move |cluster: Cluster| {
+    client.run_with(NEXT_KEY, async move |cluster: Cluster| {
         cluster.client.wait_for_quorum(timeout).await.map_err(|error| cluster.failure(&error))
     })
 }
 
 /// Begun twice, it is the same key: an operator may have it already.
-fn begin(home: &Path) -> Result<Answer, Failure> {
+fn begin(home: &Path) -> Result<Output, Failure> {
     ClientHome::load(home)?;
-    let file = home.join("keys").join(NEXT);
+    let file = home.join("keys").join(NEXT_KEY);
     if !file.exists() {
         write_secret_key(&file, &random_key()?).map_err(Failure::io)?;
     }
-    answer(home, file, false)
+    output(home, file, false)
 }
 
-fn answer(home: &Path, file: PathBuf, finished: bool) -> Result<Answer, Failure> {
+fn output(home: &Path, file: PathBuf, finished: bool) -> Result<Output, Failure> {
     let public = |path: &Path| read_secret_key(path).map(|key| key.public()).map_err(Failure::configuration);
     let (signing_key, transport_key) = (public(&home.join("keys/signing.key"))?, public(&file)?);
-    Ok(Answer { ok: true, signing_key, transport_key, file, finished })
+    Ok(Output { ok: true, signing_key, transport_key, file, finished })
 }
 
-fn show(answer: &Answer) {
-    if answer.finished {
-        return print_text(&format!("transport key {} is in use", answer.transport_key));
+fn show(output: &Output) {
+    if output.finished {
+        return print_text(&format!("transport key {} is in use", output.transport_key));
     }
-    print_text(&format!("signing_key   = \"{}\"\ntransport_key = \"{}\"", answer.signing_key, answer.transport_key));
-    tell(&format!("The secret half is in {}: keep it private.", answer.file.display()));
+    print_text(&format!("signing_key   = \"{}\"\ntransport_key = \"{}\"", output.signing_key, output.transport_key));
+    tell(&format!("The secret half is in {}: keep it private.", output.file.display()));
     tell("Have an operator order `pbft client rotate` with these lines in a file, then give --finish.");
 }

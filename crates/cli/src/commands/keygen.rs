@@ -33,7 +33,7 @@ pub struct Keygen {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     signing_key: PublicKey,
     transport_key: PublicKey,
@@ -43,10 +43,10 @@ struct Answer {
 
 impl Keygen {
     pub fn run(self) -> ExitCode {
-        self.format.format.end(self.generate().map(|answer| (answer, ExitCode::Yes)), show)
+        self.format.format.end(self.generate().map(|output| (output, ExitCode::Yes)), show)
     }
 
-    fn generate(&self) -> Result<Answer, Failure> {
+    fn generate(&self) -> Result<Output, Failure> {
         let [signing, transport] = match self.development {
             Some(number) => development_keys(number),
             None => [random_key()?, random_key()?],
@@ -72,7 +72,7 @@ impl Keygen {
                 .map_err(|error| Failure::new(error.exit_code(), "Journal", error))?;
         }
         let insecure = is_development_key(&signing);
-        Ok(Answer { ok: true, signing_key: signing.public(), transport_key: transport.public(), files, insecure })
+        Ok(Output { ok: true, signing_key: signing.public(), transport_key: transport.public(), files, insecure })
     }
 }
 
@@ -88,11 +88,11 @@ fn development_keys(number: u32) -> [SecretKey; 2] {
     })
 }
 
-fn show(answer: &Answer) {
-    let [signing, transport] = answer.files.each_ref().map(|file| file.display());
-    print_text(&format!("signing_key   = \"{}\"\ntransport_key = \"{}\"", answer.signing_key, answer.transport_key));
+fn show(output: &Output) {
+    let [signing, transport] = output.files.each_ref().map(|file| file.display());
+    print_text(&format!("signing_key   = \"{}\"\ntransport_key = \"{}\"", output.signing_key, output.transport_key));
     tell(&format!("The secret halves are in {signing} and {transport}: keep them private."));
-    if answer.insecure {
+    if output.insecure {
         tell("INSECURE: anyone can make these keys. Only test networks accept them.");
     }
 }
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn development_keys_are_known_as_such_and_all_differ() {
+    fn development_keys_are_recognised_and_distinct() {
         let keys: Vec<SecretKey> = [0, 1, u32::MAX].into_iter().flat_map(development_keys).collect();
         assert!(keys.iter().all(is_development_key));
         let distinct: std::collections::BTreeSet<PublicKey> = keys.iter().map(SecretKey::public).collect();

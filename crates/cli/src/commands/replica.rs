@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// How long a replica may take to stop once standard input has ended.
-const GRACE: Duration = Duration::from_secs(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Run one honest replica in the foreground, as pbftd does.
 ///
@@ -62,13 +62,13 @@ impl Byzantine {
     pub fn run(self) -> ExitCode {
         start_logging(self.log_format);
         end(load(&self.home).and_then(|home| {
-            let outbound = lying(&home, self.strategy)?;
+            let outbound = byzantine_outbound(&home, self.strategy)?;
             run_until_signal(home, Some(outbound), self.end_with_stdin)
         }))
     }
 }
 
-fn lying(home: &Home, lie: Lie) -> Result<Outbound, Failure> {
+fn byzantine_outbound(home: &Home, lie: Lie) -> Result<Outbound, Failure> {
     if !home.genesis.test_network {
         let message = "this genesis is not marked as a test network (test_network = true): no replica may lie in it";
         return Err(Failure::new(ExitCode::Configuration, "NotATestNetwork", message));
@@ -86,14 +86,14 @@ pub fn load(path: &Path) -> Result<Home, Failure> {
 }
 
 fn run_until_signal(home: Home, outbound: Option<Outbound>, end_with_stdin: bool) -> Result<(), Failure> {
-    let ended = block_on(async {
+    let result = block_on(async {
         let stop = stop_on_signals().map_err(Failure::io)?;
         if end_with_stdin {
             watch_stdin(stop.clone())?;
         }
         run_named_service(home, outbound, stop).await.map_err(|error| Failure::new(error.exit_code(), "Replica", error))
     });
-    ended.map_err(Failure::io)?
+    result.map_err(Failure::io)?
 }
 
 /// Stops the replica when standard input ends. One that then does not stop ends all the same: nobody is left to kill it.
@@ -102,7 +102,7 @@ fn watch_stdin(stop: CancellationToken) -> Result<(), Failure> {
         // An error is an end too.
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         stop.cancel();
-        std::thread::sleep(GRACE);
+        std::thread::sleep(STOP_TIMEOUT);
         std::process::exit(i32::from(ExitCode::Io as u8));
     };
     std::thread::Builder::new().name("stdin".to_owned()).spawn(watch).map(drop).map_err(Failure::io)

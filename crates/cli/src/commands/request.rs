@@ -41,7 +41,7 @@ struct Status {
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     client: String,
     timestamp: u64,
@@ -55,11 +55,11 @@ struct Answer {
     #[serde(skip_serializing_if = "Option::is_none")]
     results: Option<Vec<Value>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<No>,
+    error: Option<ErrorBody>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
-struct No {
+struct ErrorBody {
     code: &'static str,
     message: String,
 }
@@ -67,26 +67,26 @@ struct No {
 impl RequestCommand {
     pub fn run(self) -> ExitCode {
         let RequestSubcommand::Status(status) = self.command;
-        let answer = status.options.run(|cluster| status.ask(cluster));
-        status.options.format.end(answer.map(|answer| by_ok(answer.ok, answer)), show)
+        let output = status.options.run(|cluster| status.ask(cluster));
+        status.options.format.end(output.map(|output| by_ok(output.ok, output)), show)
     }
 }
 
 impl Status {
-    async fn ask(&self, cluster: Cluster) -> Result<Answer, Failure> {
+    async fn ask(&self, cluster: Cluster) -> Result<Output, Failure> {
         let client = ClientId(self.client);
         let state = cluster.client.request_state(client, Timestamp(self.timestamp), cluster.timeout).await;
         let is_operator = cluster.genesis.operators.iter().any(|operator| operator.signing_key == client);
-        let problem = if is_operator { client::problem } else { kv::problem };
-        Ok(answer(client, self.timestamp, &state.map_err(|error| cluster.failure(&error))?, problem))
+        let failure_reason = if is_operator { client::failure_reason } else { kv::failure_reason };
+        Ok(output(client, self.timestamp, &state.map_err(|error| cluster.failure(&error))?, failure_reason))
     }
 }
 
 /// What a result says of why an operation had no success.
-type Problem = fn(&[u8]) -> Option<(&'static str, String)>;
+type FailureReason = fn(&[u8]) -> Option<(&'static str, String)>;
 
-fn answer(client: ClientId, timestamp: u64, state: &RequestState, problem: Problem) -> Answer {
-    let no = |state: &'static str, code: &'static str, message: &str| Answer {
+fn output(client: ClientId, timestamp: u64, state: &RequestState, failure_reason: FailureReason) -> Output {
+    let no = |state: &'static str, code: &'static str, message: &str| Output {
         ok: false,
         client: client.to_string(),
         timestamp,
@@ -94,7 +94,7 @@ fn answer(client: ClientId, timestamp: u64, state: &RequestState, problem: Probl
         sequence: None,
         request: None,
         results: None,
-        error: Some(No { code, message: message.to_owned() }),
+        error: Some(ErrorBody { code, message: message.to_owned() }),
     };
     match state {
         RequestState::NotExecuted => no("not_executed", "NotExecuted", "it was not executed, and it still may be"),
@@ -105,13 +105,13 @@ fn answer(client: ClientId, timestamp: u64, state: &RequestState, problem: Probl
         RequestState::Executed { sequence, request, outcome } => {
             let (state, results, error) = match outcome {
                 Outcome::Executed(results) => {
-                    let no = results.each().find_map(problem).map(|(code, message)| No { code, message });
+                    let no = results.each().find_map(failure_reason).map(|(code, message)| ErrorBody { code, message });
                     ("executed", Some(results_json(results)), no)
                 }
                 Outcome::ExecutedResultGone => ("executed", None, None),
                 Outcome::Refused(refusal) => ("refused", None, Some(refused(refusal))),
             };
-            Answer {
+            Output {
                 ok: error.is_none(),
                 client: client.to_string(),
                 timestamp,
@@ -125,21 +125,21 @@ fn answer(client: ClientId, timestamp: u64, state: &RequestState, problem: Probl
     }
 }
 
-fn refused(refusal: &RequestRefusal) -> No {
-    No { code: refusal.name(), message: refusal.to_string() }
+fn refused(refusal: &RequestRefusal) -> ErrorBody {
+    ErrorBody { code: refusal.name(), message: refusal.to_string() }
 }
 
 fn results_json(results: &Blobs) -> Vec<Value> {
     results.each().map(result_json).collect()
 }
 
-fn show(answer: &Answer) {
-    let place = answer.sequence.map(|sequence| format!(" at sequence number {sequence}")).unwrap_or_default();
-    print_text(&format!("{}{place}", answer.state.replace('_', " ")));
-    for result in answer.results.iter().flatten() {
+fn show(output: &Output) {
+    let place = output.sequence.map(|sequence| format!(" at sequence number {sequence}")).unwrap_or_default();
+    print_text(&format!("{}{place}", output.state.replace('_', " ")));
+    for result in output.results.iter().flatten() {
         print_text(&result.to_string());
     }
-    if let Some(error) = &answer.error {
+    if let Some(error) = &output.error {
         tell(&format!("pbft: {}", error.message));
     }
 }
@@ -152,12 +152,12 @@ mod tests {
     use pbft_services::kv::{KvError, KvResult};
 
     fn of(state: RequestState) -> (bool, &'static str, Option<usize>) {
-        let answer = answer(ClientId(PublicKey::from_bytes([7; 32])), 5, &state, kv::problem);
-        (answer.ok, answer.state, answer.results.map(|results| results.len()))
+        let output = output(ClientId(PublicKey::from_bytes([7; 32])), 5, &state, kv::failure_reason);
+        (output.ok, output.state, output.results.map(|results| results.len()))
     }
 
     #[test]
-    fn what_was_executed_without_success_is_a_no() {
+    fn an_executed_operation_that_failed_is_not_ok() {
         let swap = |swapped| KvResult::CompareAndSwap { revision: 4, swapped, current: None };
         let transaction = |succeeded| KvResult::Transaction { revision: 4, succeeded, results: vec![] };
         let is_yes = |result: KvResult| {
@@ -168,12 +168,12 @@ mod tests {
         assert!(!is_yes(swap(false)) && !is_yes(transaction(false)) && !is_yes(KvResult::Error(KvError::EmptyKey)));
 
         let refused = MembershipResult::Refused(MembershipError::Malformed).encode();
-        assert_eq!(client::problem(&refused).unwrap().0, "Malformed");
-        assert_eq!(client::problem(&MembershipResult::Done.encode()), None);
+        assert_eq!(client::failure_reason(&refused).unwrap().0, "Malformed");
+        assert_eq!(client::failure_reason(&MembershipResult::Done.encode()), None);
     }
 
     #[test]
-    fn only_what_took_effect_is_a_yes() {
+    fn only_executed_requests_are_ok() {
         let executed = |outcome| RequestState::Executed { sequence: SequenceNumber(3), request: Digest::ZERO, outcome };
         assert_eq!(of(executed(Outcome::Executed(Blobs::new(&[b""])))), (true, "executed", Some(1)));
         assert_eq!(of(executed(Outcome::ExecutedResultGone)), (true, "executed", None));

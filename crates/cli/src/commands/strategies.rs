@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_liar_is_a_number_and_a_strategy() {
+    fn parses_a_replica_id_and_a_strategy() {
         assert_eq!(parse_liar("2=mute"), Ok((ReplicaId(2), Strategy::Mute.into())));
         let later = Lie { strategy: Strategy::DoubleVote, intermittent: true };
         assert_eq!(parse_liar("0=intermittent:double-vote"), Ok((ReplicaId(0), later)));
@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn a_liar_is_named_once_and_exists() {
+    fn duplicate_and_unknown_replicas_are_rejected() {
         let mute = |id| (ReplicaId(id), Strategy::Mute.into());
         assert_eq!(liars(&[mute(3), mute(0)], 4).unwrap().len(), 2);
         assert!(liars(&[mute(4)], 4).is_err() && liars(&[mute(1), mute(1)], 4).is_err());

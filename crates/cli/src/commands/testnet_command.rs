@@ -49,7 +49,7 @@ pub struct Testnet {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     cluster_id: Digest,
     genesis: PathBuf,
@@ -59,24 +59,24 @@ struct Answer {
 
 /// Where a replica listens, and where others reach it.
 #[derive(Debug, PartialEq, Eq)]
-struct Place {
+struct Endpoint {
     listen: SocketAddr,
     reach: String,
 }
 
 impl Testnet {
     pub fn run(self) -> ExitCode {
-        self.format.format.end(self.make().map(|answer| (answer, ExitCode::Yes)), show)
+        self.format.format.end(self.make().map(|output| (output, ExitCode::Yes)), show)
     }
 
-    fn make(&self) -> Result<Answer, Failure> {
+    fn make(&self) -> Result<Output, Failure> {
         let count = self.replicas.min(u32::from(u16::MAX)); // the genesis refuses far fewer
-        let places = |host: &str, port| (0..count).map(|replica| place(host, port, replica)).collect::<Result<Vec<_>, _>>();
-        let reach = |places: &[Place]| places.iter().map(|place| place.reach.clone()).collect::<Vec<_>>();
-        let listen = |places: &[Place]| places.iter().map(|place| place.listen).collect::<Vec<_>>();
-        let for_replicas = places(&self.host, self.base_port)?;
+        let endpoints = |host: &str, port| (0..count).map(|replica| endpoint(host, port, replica)).collect::<Result<Vec<_>, _>>();
+        let reach = |endpoints: &[Endpoint]| endpoints.iter().map(|endpoint| endpoint.reach.clone()).collect::<Vec<_>>();
+        let listen = |endpoints: &[Endpoint]| endpoints.iter().map(|endpoint| endpoint.listen).collect::<Vec<_>>();
+        let for_replicas = endpoints(&self.host, self.base_port)?;
         let client_host = self.client_host.as_ref().unwrap_or(&self.host);
-        let for_clients = self.client_base_port.map(|port| places(client_host, port)).transpose()?;
+        let for_clients = self.client_base_port.map(|port| endpoints(client_host, port)).transpose()?;
         let plan = Plan {
             clients: self.clients,
             listen: listen(&for_replicas),
@@ -87,11 +87,11 @@ impl Testnet {
             timing: TimingConfig::default(),
         };
         let Network { genesis, replicas, clients } = testnet::make(&self.output, &plan)?;
-        Ok(Answer { ok: true, cluster_id: genesis.cluster_id(), genesis: self.output.join("genesis.toml"), replicas, clients })
+        Ok(Output { ok: true, cluster_id: genesis.cluster_id(), genesis: self.output.join("genesis.toml"), replicas, clients })
     }
 }
 
-fn place(pattern: &str, base_port: u16, replica: u32) -> Result<Place, Failure> {
+fn endpoint(pattern: &str, base_port: u16, replica: u32) -> Result<Endpoint, Failure> {
     let usage = |message: String| Failure::new(ExitCode::Usage, "Usage", message);
     let port = u16::try_from(replica).ok().and_then(|replica| base_port.checked_add(replica)).filter(|port| *port > 0);
     let port =
@@ -99,17 +99,17 @@ fn place(pattern: &str, base_port: u16, replica: u32) -> Result<Place, Failure> 
     let host = pattern.replace("{id}", &replica.to_string());
     if let Ok(address) = host.parse::<IpAddr>() {
         let listen = SocketAddr::new(address, port);
-        return Ok(Place { listen, reach: listen.to_string() });
+        return Ok(Endpoint { listen, reach: listen.to_string() });
     }
     let is_name = |char: char| char.is_ascii_alphanumeric() || matches!(char, '.' | '-' | '_');
     if host.is_empty() || !host.chars().all(is_name) {
         return Err(usage(format!("--host {pattern:?} gives {host:?}, which is neither an IP address nor a name")));
     }
-    Ok(Place { listen: SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)), reach: format!("{host}:{port}") })
+    Ok(Endpoint { listen: SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)), reach: format!("{host}:{port}") })
 }
 
-fn show(answer: &Answer) {
-    let Answer { cluster_id, genesis, replicas, clients, .. } = answer;
+fn show(output: &Output) {
+    let Output { cluster_id, genesis, replicas, clients, .. } = output;
     print_text(&format!("cluster {cluster_id}\ngenesis {}", genesis.display()));
     print_text("\nStart the replicas, each in a terminal or on a machine of its own:");
     for home in replicas {
@@ -127,8 +127,8 @@ mod tests {
     use super::*;
 
     fn of(pattern: &str, base_port: u16, replica: u32) -> Result<(String, String), ExitCode> {
-        let place = place(pattern, base_port, replica).map_err(|failure| failure.exit)?;
-        Ok((place.listen.to_string(), place.reach))
+        let endpoint = endpoint(pattern, base_port, replica).map_err(|failure| failure.exit)?;
+        Ok((endpoint.listen.to_string(), endpoint.reach))
     }
 
     fn both(listen: &str, reach: &str) -> Result<(String, String), ExitCode> {
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn ports_and_hosts_that_cannot_be_are_wrong_use() {
+    fn invalid_ports_and_hosts_are_usage_errors() {
         assert_eq!(of("127.0.0.1", 65535, 1), Err(ExitCode::Usage));
         assert_eq!(of("127.0.0.1", 0, 0), Err(ExitCode::Usage));
         assert_eq!(of("a host", 7100, 0), Err(ExitCode::Usage));

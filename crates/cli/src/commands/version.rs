@@ -17,7 +17,7 @@ pub struct Version {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     version: &'static str,
     /// The lowest and the highest that it speaks.
@@ -28,9 +28,9 @@ struct Answer {
 impl Version {
     pub fn run(self) -> ExitCode {
         let wire_versions = [*WIRE_VERSIONS.start(), *WIRE_VERSIONS.end()];
-        let answer = Answer { ok: true, version: pbft_node::VERSION, wire_versions, protocol_version: PROTOCOL_VERSION };
-        self.output.format.end(Ok((answer, ExitCode::Yes)), |answer| {
-            let Answer { version, wire_versions: [first, last], protocol_version, .. } = answer;
+        let output = Output { ok: true, version: pbft_node::VERSION, wire_versions, protocol_version: PROTOCOL_VERSION };
+        self.output.format.end(Ok((output, ExitCode::Yes)), |output| {
+            let Output { version, wire_versions: [first, last], protocol_version, .. } = output;
             print_text(&format!("pbft {version} (wire formats {first} to {last}, protocol {protocol_version})"));
         })
     }

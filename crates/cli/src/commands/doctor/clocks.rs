@@ -1,31 +1,31 @@
 //! Clocks against the bound on proposed time (R3).
 
 use super::finding::Finding;
-use super::look::Look;
+use super::observation::Observation;
 use pbft_message::ReplicaReport;
 
 /// Half of the bound is worth a warning, as for the alert `PbftClocksDiffer`. The clocks were read within a round trip.
-pub fn find(look: &Look) -> Vec<Finding> {
-    let mut clocks: Vec<u64> = look.reports.values().map(|report| report.condition.clock).collect();
+pub fn find(observed: &Observation) -> Vec<Finding> {
+    let mut clocks: Vec<u64> = observed.reports.values().map(|report| report.condition.clock).collect();
     clocks.sort_unstable();
     // Of a quorum's clocks the middle one is not beyond all correct ones, whatever f of them say.
-    let Some(middle) = clocks.get(clocks.len() / 2).copied() else { return Vec::new() };
-    look.reports.values().filter_map(|report| skewed(report, middle)).collect()
+    let Some(median) = clocks.get(clocks.len() / 2).copied() else { return Vec::new() };
+    observed.reports.values().filter_map(|report| skewed(report, median)).collect()
 }
 
-fn skewed(report: &ReplicaReport, middle: u64) -> Option<Finding> {
+fn skewed(report: &ReplicaReport, median: u64) -> Option<Finding> {
     let (id, clock, bound) = (report.replica, report.condition.clock, report.condition.clock_drift);
-    let apart = clock.abs_diff(middle);
-    if apart <= bound / 2 {
+    let skew = clock.abs_diff(median);
+    if skew <= bound / 2 {
         return None;
     }
-    let (direction, harm) = match clock > middle {
+    let (direction, harm) = match clock > median {
         true => ("ahead of", "as primary its proposals have to wait, and it is replaced"),
         false => ("behind", "it cannot vote for what the others propose"),
     };
     let message = format!(
         "the clock of replica {id} is {:.1} s {direction} the others'; beyond {:.1} s (timing.clock_drift) {harm}",
-        apart as f64 / 1e6,
+        skew as f64 / 1e6,
         bound as f64 / 1e6
     );
     let finding =
@@ -35,18 +35,18 @@ fn skewed(report: &ReplicaReport, middle: u64) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::{codes, look};
+    use super::super::fixture::{codes, healthy};
     use super::*;
     use pbft_message::ReplicaId;
 
     #[test]
-    fn a_clock_that_is_off_by_more_than_half_the_bound_is_found_in_both_directions() {
-        assert_eq!(find(&look()), []);
+    fn skew_above_half_the_bound_is_reported_in_both_directions() {
+        assert_eq!(find(&healthy()), []);
         let skew = |micros: i64| {
-            let mut look = look();
-            let condition = &mut look.reports.get_mut(&ReplicaId(1)).unwrap().condition;
+            let mut observed = healthy();
+            let condition = &mut observed.reports.get_mut(&ReplicaId(1)).unwrap().condition;
             condition.clock = condition.clock.saturating_add_signed(micros);
-            find(&look)
+            find(&observed)
         };
         assert_eq!(skew(2_400_000), []);
         assert_eq!(codes(&skew(2_600_000)), [("ClockSkew", Some(1))]);

@@ -1,40 +1,40 @@
 //! Who is behind, and states that do not fit together.
 
 use super::finding::Finding;
-use super::look::{Look, reason, replicas, words};
+use super::observation::{Observation, name_replicas, unready_message, unready_reason};
 use pbft_crypto::Digest;
 use pbft_message::{Awaited, ReplicaId, ReplicaReport, SequenceNumber};
 use std::collections::BTreeMap;
 
-pub fn find(look: &Look) -> Vec<Finding> {
-    look.reports.values().filter_map(behind).chain(checkpoint(look)).chain(states(look)).collect()
+pub fn find(observed: &Observation) -> Vec<Finding> {
+    observed.reports.values().filter_map(behind).chain(checkpoint(observed)).chain(states(observed)).collect()
 }
 
 fn behind(report: &ReplicaReport) -> Option<Finding> {
     let id = report.replica;
-    match reason(report) {
+    match unready_reason(report) {
         "transferring" => {
             let action = "Wait; limits.transfer_bytes_per_second of the others bounds how long it takes";
-            Some(Finding::warning("Transferring", Some(id.0), format!("replica {id} is {}", words(report)), action))
+            Some(Finding::warning("Transferring", Some(id.0), format!("replica {id} is {}", unready_message(report)), action))
         }
         "behind" => {
             let action = "Wait; if it lasts, see its log, its connections and its load";
-            Some(Finding::warning("Behind", Some(id.0), format!("replica {id} is {}", words(report)), action))
+            Some(Finding::warning("Behind", Some(id.0), format!("replica {id} is {}", unready_message(report)), action))
         }
         _ => None,
     }
 }
 
 /// The log is full, and no checkpoint lets it go on.
-fn checkpoint(look: &Look) -> Option<Finding> {
-    let awaited = look.reports.values().find_map(|report| match report.condition.awaited {
-        Some(Awaited::Checkpoints(number, here)) => Some((report.replica, number, here)),
+fn checkpoint(observed: &Observation) -> Option<Finding> {
+    let awaited = observed.reports.values().find_map(|report| match report.condition.awaited {
+        Some(Awaited::Checkpoints(sequence, received)) => Some((report.replica, sequence, received)),
         _ => None,
     });
-    let (id, number, here) = awaited?;
+    let (id, sequence, received) = awaited?;
     let message = format!(
-        "the log of replica {id} is full: the checkpoint at {number} has {here} of {} CHECKPOINTs that match, so nothing more is ordered",
-        look.genesis.quorum()
+        "the log of replica {id} is full: the checkpoint at {sequence} has {received} of {} CHECKPOINTs that match, so nothing more is ordered",
+        observed.genesis.quorum()
     );
     Some(Finding::critical(
         "NoStableCheckpoint",
@@ -45,23 +45,23 @@ fn checkpoint(look: &Look) -> Option<Finding> {
 }
 
 /// Two certified states at one number would mean that more than f lie; or one who reports does.
-fn states(look: &Look) -> Option<Finding> {
+fn states(observed: &Observation) -> Option<Finding> {
     let mut roots: BTreeMap<(SequenceNumber, Digest), Vec<ReplicaId>> = BTreeMap::new();
-    for report in look.reports.values() {
+    for report in observed.reports.values() {
         roots.entry((report.stable_checkpoint, report.state_root)).or_default().push(report.replica);
     }
-    let mut places = roots.iter().zip(roots.iter().skip(1));
-    let (((number, _), one), (_, other)) = places.find(|(((first, _), _), ((second, _), _))| first == second)?;
+    let mut neighbours = roots.iter().zip(roots.iter().skip(1));
+    let (((sequence, _), one), (_, other)) = neighbours.find(|(((first, _), _), ((second, _), _))| first == second)?;
     let (few, many) = if one.len() < other.len() { (one, other) } else { (other, one) };
     let message = format!(
-        "{} and {} report different states at the stable checkpoint {number}",
-        replicas(few.iter().copied()),
-        replicas(many.iter().copied())
+        "{} and {} report different states at the stable checkpoint {sequence}",
+        name_replicas(few.iter().copied()),
+        name_replicas(many.iter().copied())
     );
     // One of f + 1 is correct, and its certificate says what the state is.
-    if few.len() <= look.genesis.max_faulty() && many.len() > look.genesis.max_faulty() {
+    if few.len() <= observed.genesis.max_faulty() && many.len() > observed.genesis.max_faulty() {
         let action =
-            format!("The cluster goes on. Ask who runs {}: that side lies, or its report does", replicas(few.iter().copied()));
+            format!("The cluster goes on. Ask who runs {}: that side lies, or its report does", name_replicas(few.iter().copied()));
         return Some(Finding::warning("StatesDiffer", None, message, action));
     }
     let action =
@@ -71,25 +71,25 @@ fn states(look: &Look) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::{codes, look, unready};
+    use super::super::fixture::{codes, healthy, unready};
     use super::*;
 
     #[test]
-    fn a_lag_a_full_log_and_different_states_are_found() {
-        assert_eq!(find(&look()), []);
+    fn lag_a_full_log_and_differing_states_are_reported() {
+        assert_eq!(find(&healthy()), []);
         assert_eq!(codes(&find(&unready(1, "behind"))), [("Behind", Some(1))]);
         assert_eq!(codes(&find(&unready(1, "transferring"))), [("Transferring", Some(1))]);
-        let mut full = look();
+        let mut full = healthy();
         full.reports.get_mut(&ReplicaId(2)).unwrap().condition.awaited = Some(Awaited::Checkpoints(SequenceNumber(64), 2));
         assert_eq!(codes(&find(&full)), [("NoStableCheckpoint", Some(2))]);
-        let mut apart = look();
-        apart.reports.get_mut(&ReplicaId(3)).unwrap().state_root = Digest::from_bytes([9; 32]);
-        assert_eq!(codes(&find(&apart)), [("StatesDiffer", None)]);
-        assert!(find(&apart)[0].action.contains("Ask who runs replica 3"), "one alone may lie, and stops nobody");
-        apart.reports.get_mut(&ReplicaId(2)).unwrap().state_root = Digest::from_bytes([9; 32]);
-        assert!(find(&apart)[0].action.contains("Stop the replicas"));
-        apart.reports.get_mut(&ReplicaId(2)).unwrap().stable_checkpoint = SequenceNumber(128);
-        apart.reports.get_mut(&ReplicaId(3)).unwrap().stable_checkpoint = SequenceNumber(128);
-        assert_eq!(find(&apart), [], "at another number another state is no wonder");
+        let mut differing = healthy();
+        differing.reports.get_mut(&ReplicaId(3)).unwrap().state_root = Digest::from_bytes([9; 32]);
+        assert_eq!(codes(&find(&differing)), [("StatesDiffer", None)]);
+        assert!(find(&differing)[0].action.contains("Ask who runs replica 3"), "one alone may lie, and stops nobody");
+        differing.reports.get_mut(&ReplicaId(2)).unwrap().state_root = Digest::from_bytes([9; 32]);
+        assert!(find(&differing)[0].action.contains("Stop the replicas"));
+        differing.reports.get_mut(&ReplicaId(2)).unwrap().stable_checkpoint = SequenceNumber(128);
+        differing.reports.get_mut(&ReplicaId(3)).unwrap().stable_checkpoint = SequenceNumber(128);
+        assert_eq!(find(&differing), [], "at another number another state is no wonder");
     }
 }

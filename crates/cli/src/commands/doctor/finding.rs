@@ -63,11 +63,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_gravest_finding_is_first_and_names_the_severity() {
+    fn the_most_severe_finding_comes_first_and_sets_the_severity() {
         assert_eq!(Diagnosis::new(vec![]), Diagnosis { ok: true, severity: Severity::Ok, findings: vec![] });
-        let (small, grave) = (Finding::warning("A", None, "", ""), Finding::critical("B", Some(1), "", ""));
-        let diagnosis = Diagnosis::new(vec![small.clone(), grave.clone()]);
-        assert_eq!((diagnosis.severity, diagnosis.findings), (Severity::Critical, vec![grave, small]));
+        let (warning, critical) = (Finding::warning("A", None, "", ""), Finding::critical("B", Some(1), "", ""));
+        let diagnosis = Diagnosis::new(vec![warning.clone(), critical.clone()]);
+        assert_eq!((diagnosis.severity, diagnosis.findings), (Severity::Critical, vec![critical, warning]));
         let text = serde_json::to_value(Diagnosis::new(vec![Finding::warning("A", Some(3), "m", "a")])).unwrap();
         let finding = serde_json::json!({ "severity": "warning", "code": "A", "replica": 3, "message": "m", "action": "a" });
         assert_eq!(text, serde_json::json!({ "ok": false, "severity": "warning", "findings": [finding] }));

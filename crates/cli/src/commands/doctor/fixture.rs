@@ -1,14 +1,14 @@
 //! A cluster in order, to be spoilt.
 
 use super::finding::Finding;
-use super::look::Look;
+use super::observation::Observation;
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Four replicas in view 0, with nothing wrong.
-pub fn look() -> Look {
+pub fn healthy() -> Observation {
     let key = |number: u8| SecretKey::from_seed(&[number; 32]).public();
     let genesis = Genesis {
         name: "test".to_owned(),
@@ -23,7 +23,7 @@ pub fn look() -> Look {
     };
     let reports = genesis.replica_ids().map(|id| (id, report(id, &genesis))).collect();
     let addresses = (0..4).map(|id| format!("127.0.0.1:710{id}")).collect();
-    Look { genesis: Arc::new(genesis), addresses, reports, problems: BTreeMap::new(), evidence: Vec::new() }
+    Observation { genesis: Arc::new(genesis), addresses, reports, problems: BTreeMap::new(), evidence: Vec::new() }
 }
 
 fn report(replica: ReplicaId, genesis: &Genesis) -> ReplicaReport {
@@ -59,27 +59,27 @@ fn report(replica: ReplicaId, genesis: &Genesis) -> ReplicaReport {
 }
 
 /// Without these replicas, of which the others know.
-pub fn without(missing: &[u32]) -> Look {
-    let mut look = look();
+pub fn without(missing: &[u32]) -> Observation {
+    let mut observed = healthy();
     let is_missing = |id: &ReplicaId| missing.contains(&id.0);
-    look.reports.retain(|id, _| !is_missing(id));
-    for report in look.reports.values_mut() {
+    observed.reports.retain(|id, _| !is_missing(id));
+    for report in observed.reports.values_mut() {
         report.peers_up.retain(|id| !is_missing(id));
         report.condition.peers.iter_mut().filter(|peer| is_missing(&peer.replica)).for_each(|peer| {
             (peer.up, peer.silent) = (false, Some(10_000));
         });
     }
-    look
+    observed
 }
 
 /// With a replica that is not ready for this reason.
-pub fn unready(replica: u32, name: &str) -> Look {
-    let mut look = look();
-    let condition = look.reports.get_mut(&ReplicaId(replica)).map(|report| &mut report.condition);
+pub fn unready(replica: u32, name: &str) -> Observation {
+    let mut observed = healthy();
+    let condition = observed.reports.get_mut(&ReplicaId(replica)).map(|report| &mut report.condition);
     if let Some(condition) = condition {
         condition.unready = Some((name.to_owned(), format!("{name}: in words")));
     }
-    look
+    observed
 }
 
 pub fn codes(findings: &[Finding]) -> Vec<(&'static str, Option<u32>)> {

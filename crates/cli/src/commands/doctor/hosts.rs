@@ -1,15 +1,15 @@
 //! Disks and versions.
 
 use super::finding::Finding;
-use super::look::{Look, replicas};
+use super::observation::{Observation, name_replicas};
 use pbft_message::{ReplicaId, ReplicaReport};
 use std::collections::BTreeMap;
 
 /// Bytes of room with which a large disk is not about to be full, however small a part of it they are.
-const AMPLE_ROOM: u64 = 10 << 30;
+const AMPLE_FREE_BYTES: u64 = 10 << 30;
 
-pub fn find(look: &Look) -> Vec<Finding> {
-    look.reports.values().filter_map(disk).chain(versions(look)).collect()
+pub fn find(observed: &Observation) -> Vec<Finding> {
+    observed.reports.values().filter_map(disk).chain(versions(observed)).collect()
 }
 
 fn disk(report: &ReplicaReport) -> Option<Finding> {
@@ -24,21 +24,23 @@ fn disk(report: &ReplicaReport) -> Option<Finding> {
         ));
     }
     let (free, size) = report.condition.disk?;
-    if free >= (size / 10).min(AMPLE_ROOM) {
+    if free >= (size / 10).min(AMPLE_FREE_BYTES) {
         return None;
     }
     let message = format!("the disk of replica {id} has {} MiB left of {} MiB", free >> 20, size >> 20);
     Some(Finding::warning("DiskFills", Some(id.0), message, "Make room before it is full: a replica without room does not vote"))
 }
 
-fn versions(look: &Look) -> Option<Finding> {
+fn versions(observed: &Observation) -> Option<Finding> {
     let mut versions: BTreeMap<&str, Vec<ReplicaId>> = BTreeMap::new();
-    look.reports.values().for_each(|report| versions.entry(&report.version).or_default().push(report.replica));
+    observed.reports.values().for_each(|report| versions.entry(&report.version).or_default().push(report.replica));
     if versions.len() < 2 {
         return None;
     }
-    let named: Vec<String> =
-        versions.iter().map(|(version, ids)| format!("{} run {}", replicas(ids.iter().copied()), version.escape_debug())).collect();
+    let named: Vec<String> = versions
+        .iter()
+        .map(|(version, ids)| format!("{} run {}", name_replicas(ids.iter().copied()), version.escape_debug()))
+        .collect();
     Some(Finding::warning(
         "VersionsDiffer",
         None,
@@ -49,22 +51,22 @@ fn versions(look: &Look) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::{codes, look};
+    use super::super::fixture::{codes, healthy};
     use super::*;
 
     #[test]
-    fn a_full_disk_one_that_fills_and_versions_are_found() {
-        assert_eq!(find(&look()), []);
-        let mut full = look();
+    fn low_disk_space_and_mixed_versions_are_reported() {
+        assert_eq!(find(&healthy()), []);
+        let mut full = healthy();
         full.reports.get_mut(&ReplicaId(2)).unwrap().disk_full = true;
         assert_eq!(codes(&find(&full)), [("DiskFull", Some(2))]);
-        let mut fills = look();
+        let mut fills = healthy();
         fills.reports.get_mut(&ReplicaId(2)).unwrap().condition.disk = Some((99, 1_000));
         assert_eq!(codes(&find(&fills)), [("DiskFills", Some(2))]);
-        let mut large = look();
-        large.reports.get_mut(&ReplicaId(2)).unwrap().condition.disk = Some((AMPLE_ROOM, AMPLE_ROOM * 100));
+        let mut large = healthy();
+        large.reports.get_mut(&ReplicaId(2)).unwrap().condition.disk = Some((AMPLE_FREE_BYTES, AMPLE_FREE_BYTES * 100));
         assert_eq!(find(&large), []);
-        let mut upgrade = look();
+        let mut upgrade = healthy();
         upgrade.reports.get_mut(&ReplicaId(0)).unwrap().version = "0.2.0".to_owned();
         let found = find(&upgrade);
         assert_eq!(codes(&found), [("VersionsDiffer", None)]);

@@ -1,34 +1,36 @@
 //! Connections between replicas, as both ends see them.
 
 use super::finding::Finding;
-use super::look::Look;
+use super::observation::Observation;
 use pbft_message::{PeerReport, ReplicaId};
 use pbft_network::DialProblem;
 
-pub fn find(look: &Look) -> Vec<Finding> {
+pub fn find(observed: &Observation) -> Vec<Finding> {
     let mut found = Vec::new();
-    for (id, report) in &look.reports {
-        for peer in report.condition.peers.iter().filter(|peer| !peer.up && !lost_its_name(look, peer)) {
-            found.extend(misconfigured(*id, peer).or_else(|| cut(look, *id, peer.replica)));
+    for (id, report) in &observed.reports {
+        for peer in report.condition.peers.iter().filter(|peer| !peer.up && !is_unresolved_because_down(observed, peer)) {
+            found.extend(misconfigured(*id, peer).or_else(|| broken_link(observed, *id, peer.replica)));
         }
     }
-    found.extend(look.reports.values().filter(|report| is_alone(look, report.replica)).map(|report| alone(report.replica)));
+    found.extend(
+        observed.reports.values().filter(|report| is_isolated(observed, report.replica)).map(|report| isolated(report.replica)),
+    );
     found
 }
 
 /// A container that was stopped cannot be looked up; that it is gone is told already.
-fn lost_its_name(look: &Look, peer: &PeerReport) -> bool {
-    look.is_gone(peer.replica) && peer.problem.as_deref() == Some(DialProblem::Unresolved.name())
+fn is_unresolved_because_down(observed: &Observation, peer: &PeerReport) -> bool {
+    observed.is_down(peer.replica) && peer.problem.as_deref() == Some(DialProblem::Unresolved.name())
 }
 
 /// This client reaches it and others, and it is connected to none of them.
-fn is_alone(look: &Look, id: ReplicaId) -> bool {
-    let peers = look.reports.get(&id).map_or(&[][..], |report| &report.condition.peers);
-    let others = look.reports.len().saturating_sub(1);
+fn is_isolated(observed: &Observation, id: ReplicaId) -> bool {
+    let peers = observed.reports.get(&id).map_or(&[][..], |report| &report.condition.peers);
+    let others = observed.reports.len().saturating_sub(1);
     others > 1 && !peers.is_empty() && peers.iter().all(|peer| !peer.up && misconfigured(id, peer).is_none())
 }
 
-fn alone(id: ReplicaId) -> Finding {
+fn isolated(id: ReplicaId) -> Finding {
     let message = format!("replica {id} is connected to no other replica, though this client reaches it");
     let action = format!("Compare listen in its config.toml with what the others have for replica {id}, and open that UDP port");
     Finding::warning("Disconnected", Some(id.0), message, action)
@@ -67,9 +69,9 @@ fn misconfigured(id: ReplicaId, peer: &PeerReport) -> Option<Finding> {
 }
 
 /// Both are up, and do not reach each other. Told once for both.
-fn cut(look: &Look, id: ReplicaId, other: ReplicaId) -> Option<Finding> {
-    let theirs = look.reports.get(&other)?;
-    if is_alone(look, id) || is_alone(look, other) {
+fn broken_link(observed: &Observation, id: ReplicaId, other: ReplicaId) -> Option<Finding> {
+    let theirs = observed.reports.get(&other)?;
+    if is_isolated(observed, id) || is_isolated(observed, other) {
         return None;
     }
     if id > other && theirs.condition.peers.iter().any(|peer| peer.replica == id && !peer.up) {
@@ -85,38 +87,38 @@ fn cut(look: &Look, id: ReplicaId, other: ReplicaId) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::{codes, look, without};
+    use super::super::fixture::{codes, healthy, without};
     use super::*;
 
-    fn cut_between(look: &mut Look, id: u32, other: u32, problem: Option<DialProblem>) {
-        let peers = &mut look.reports.get_mut(&ReplicaId(id)).unwrap().condition.peers;
+    fn cut_between(observed: &mut Observation, id: u32, other: u32, problem: Option<DialProblem>) {
+        let peers = &mut observed.reports.get_mut(&ReplicaId(id)).unwrap().condition.peers;
         let peer = peers.iter_mut().find(|peer| peer.replica == ReplicaId(other)).unwrap();
         peer.up = false;
         peer.problem = problem.map(|problem| problem.name().to_owned());
     }
 
     #[test]
-    fn a_link_that_is_down_is_told_once_whoever_says_so() {
-        assert_eq!(find(&look()), []);
-        let mut both = look();
+    fn a_broken_link_is_reported_once() {
+        assert_eq!(find(&healthy()), []);
+        let mut both = healthy();
         cut_between(&mut both, 1, 2, Some(DialProblem::Unreachable));
         cut_between(&mut both, 2, 1, None);
         assert_eq!(codes(&find(&both)), [("Disconnected", Some(1))]);
-        let mut one = look();
+        let mut one = healthy();
         cut_between(&mut one, 2, 1, None);
         assert_eq!(codes(&find(&one)), [("Disconnected", Some(1))]);
     }
 
     #[test]
-    fn who_is_connected_to_nobody_is_told_once_whether_it_dials_or_not() {
-        for lonely in [1, 3] {
-            let mut look = look();
-            for other in (0..4).filter(|other| *other != lonely) {
-                cut_between(&mut look, lonely, other, (lonely < other).then_some(DialProblem::Unreachable));
-                cut_between(&mut look, other, lonely, (other < lonely).then_some(DialProblem::Unreachable));
+    fn an_isolated_replica_is_reported_once_whichever_side_dials() {
+        for isolated in [1, 3] {
+            let mut observed = healthy();
+            for other in (0..4).filter(|other| *other != isolated) {
+                cut_between(&mut observed, isolated, other, (isolated < other).then_some(DialProblem::Unreachable));
+                cut_between(&mut observed, other, isolated, (other < isolated).then_some(DialProblem::Unreachable));
             }
-            let found = find(&look);
-            assert_eq!(codes(&found), [("Disconnected", Some(lonely))]);
+            let found = find(&observed);
+            assert_eq!(codes(&found), [("Disconnected", Some(isolated))]);
             assert!(found[0].message.contains("connected to no other replica"), "{:?}", found[0]);
         }
     }
@@ -130,17 +132,17 @@ mod tests {
             (DialProblem::Version, "OtherWireVersion"),
             (DialProblem::Unresolved, "UnresolvedName"),
         ] {
-            let mut look = look();
-            cut_between(&mut look, 0, 3, Some(problem));
-            look.reports.remove(&ReplicaId(3));
-            assert_eq!(codes(&find(&look)), [(code, Some(0))]);
+            let mut observed = healthy();
+            cut_between(&mut observed, 0, 3, Some(problem));
+            observed.reports.remove(&ReplicaId(3));
+            assert_eq!(codes(&find(&observed)), [(code, Some(0))]);
         }
     }
 
     #[test]
-    fn the_name_of_who_is_gone_is_not_told_again() {
-        let mut look = without(&[3]);
-        cut_between(&mut look, 0, 3, Some(DialProblem::Unresolved));
-        assert_eq!(find(&look), []);
+    fn the_unresolved_name_of_a_down_replica_is_not_reported() {
+        let mut observed = without(&[3]);
+        cut_between(&mut observed, 0, 3, Some(DialProblem::Unresolved));
+        assert_eq!(find(&observed), []);
     }
 }

@@ -1,36 +1,36 @@
 //! `pbft doctor`: what is wrong, and what to do. One file a group of findings, each a pure function of a look.
 
+mod availability;
 mod clocks;
+mod evidence;
 mod execution;
 mod finding;
 #[cfg(test)]
 pub mod fixture;
 mod hosts;
-mod lies;
 mod links;
-pub mod look;
-mod presence;
+pub mod observation;
 mod progress;
-mod votes;
+mod voting;
 
 use crate::client_home::{ClientHome, ClientOptions, Cluster};
-use crate::commands::evidence::one_of_each;
-use crate::commands::status::GRACE;
+use crate::commands::evidence::one_per_offence;
+use crate::commands::status::REPORT_TIMEOUT;
 use crate::failure::Failure;
 use crate::output::{by_ok, print_text};
 use finding::{Diagnosis, Finding, Severity};
-use look::Look;
+use observation::Observation;
 use pbft_message::{Authenticator, ReplicaId, ReplicaReport};
 use pbft_node::ExitCode;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 /// For so long a quorum is waited for: longer than it takes to connect to one that is there.
-const CONNECTING: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// So long proofs may take that did not come at once.
-const DISTANT: Duration = Duration::from_secs(5);
+const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(5);
 /// From one look to the next, of which both must find what is to be told. A view change takes less.
-const PAUSE: Duration = Duration::from_secs(1);
+const RECHECK_DELAY: Duration = Duration::from_secs(1);
 
 /// Say what is wrong with a cluster, and what to do.
 ///
@@ -56,43 +56,44 @@ impl Doctor {
 
 async fn examine(cluster: Cluster, addresses: Vec<String>) -> Result<(Diagnosis, ExitCode), Failure> {
     // Without a quorum there is all the more to find. The others have the time of a look to come up.
-    let _ = cluster.client.wait_for_quorum(CONNECTING.min(cluster.timeout)).await;
-    let next = Instant::now().checked_add(PAUSE);
-    let first = findings(&look(&cluster, addresses.clone()).await);
+    let _ = cluster.client.wait_for_quorum(CONNECT_TIMEOUT.min(cluster.timeout)).await;
+    let next = Instant::now().checked_add(RECHECK_DELAY);
+    let first = findings(&observe(&cluster, addresses.clone()).await);
     let mut diagnosis = Diagnosis::new(first.clone());
     if !first.is_empty() {
         sleep_until(next.unwrap_or_else(Instant::now)).await;
-        let second = findings(&look(&cluster, addresses).await);
-        let lasts = |finding: &Finding| first.iter().any(|before| before.is_same(finding));
-        diagnosis = Diagnosis::new(second.into_iter().filter(lasts).collect());
+        let second = findings(&observe(&cluster, addresses).await);
+        let persists = |finding: &Finding| first.iter().any(|before| before.is_same(finding));
+        diagnosis = Diagnosis::new(second.into_iter().filter(persists).collect());
     }
     Ok(by_ok(diagnosis.ok, diagnosis))
 }
 
-async fn look(cluster: &Cluster, addresses: Vec<String>) -> Look {
-    let (reports, mut evidence) = tokio::join!(cluster.client.reports(GRACE), cluster.client.evidence(GRACE));
+async fn observe(cluster: &Cluster, addresses: Vec<String>) -> Observation {
+    let (reports, mut evidence) = tokio::join!(cluster.client.reports(REPORT_TIMEOUT), cluster.client.evidence(REPORT_TIMEOUT));
     let is_late = |(replica, report): &(ReplicaId, Option<ReplicaReport>)| {
         report.as_ref().is_some_and(|report| report.evidence > 0) && evidence.iter().all(|(of, _)| of != replica)
     };
     // Proofs may be large, and far away.
     if reports.iter().any(is_late) {
-        evidence = cluster.client.evidence(DISTANT.min(cluster.timeout)).await;
+        evidence = cluster.client.evidence(EVIDENCE_TIMEOUT.min(cluster.timeout)).await;
     }
     let authenticator = Authenticator::new(cluster.genesis.clone());
     let pieces = evidence.into_iter().flat_map(|(_, pieces)| pieces);
     let proven = pieces.filter(|piece| authenticator.verify_evidence(piece.clone()).is_ok());
-    Look {
+    Observation {
         genesis: cluster.genesis.clone(),
         addresses,
         reports: reports.into_iter().filter_map(|(id, report)| Some((id, report?))).collect(),
         problems: cluster.client.dial_problems(),
-        evidence: one_of_each(proven.collect()),
+        evidence: one_per_offence(proven.collect()),
     }
 }
 
-fn findings(look: &Look) -> Vec<Finding> {
-    let groups = [presence::find, progress::find, lies::find, votes::find, execution::find, links::find, clocks::find, hosts::find];
-    groups.iter().flat_map(|find| find(look)).collect()
+fn findings(observed: &Observation) -> Vec<Finding> {
+    let groups =
+        [availability::find, progress::find, evidence::find, voting::find, execution::find, links::find, clocks::find, hosts::find];
+    groups.iter().flat_map(|find| find(observed)).collect()
 }
 
 fn show(diagnosis: &Diagnosis) {

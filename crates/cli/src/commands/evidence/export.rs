@@ -1,7 +1,7 @@
 //! `pbft evidence export`.
 
 use super::list::collect;
-use super::{file, lie};
+use super::{describe, file};
 use crate::client_home::{ClientOptions, Cluster};
 use crate::failure::Failure;
 use crate::output::print_text;
@@ -22,7 +22,7 @@ pub struct Export {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     id: String,
     cluster_id: Digest,
@@ -30,37 +30,37 @@ struct Answer {
     kind: &'static str,
     file: PathBuf,
     #[serde(skip)]
-    lie: String,
+    description: String,
 }
 
 impl Export {
     pub fn run(self) -> ExitCode {
         let exported = self.options.run(|cluster| self.export(cluster));
-        self.options.format.end(exported.map(|answer| (answer, ExitCode::Yes)), |answer| {
-            print_text(&format!("{}: {}", answer.file.display(), answer.lie));
+        self.options.format.end(exported.map(|output| (output, ExitCode::Yes)), |output| {
+            print_text(&format!("{}: {}", output.file.display(), output.description));
         })
     }
 
-    async fn export(&self, cluster: Cluster) -> Result<Answer, Failure> {
+    async fn export(&self, cluster: Cluster) -> Result<Output, Failure> {
         let cluster_id = cluster.genesis.cluster_id();
         let found = collect(cluster).await?;
-        let evidence = chosen(&found, &self.id)?;
+        let evidence = find_by_id(&found, &self.id)?;
         file::write(&self.file, cluster_id, evidence)?;
-        Ok(Answer {
+        Ok(Output {
             ok: true,
             id: evidence.id().to_string(),
             cluster_id,
             accused: evidence.accused().0.0,
             kind: evidence.kind().name(),
             file: self.file.clone(),
-            lie: lie(evidence),
+            description: describe(evidence),
         })
     }
 }
 
-fn chosen<'a>(found: &'a [Evidence], id: &str) -> Result<&'a Evidence, Failure> {
-    let mut fitting = found.iter().filter(|evidence| evidence.id().to_string().starts_with(id));
-    match (fitting.next(), fitting.next()) {
+fn find_by_id<'a>(found: &'a [Evidence], id: &str) -> Result<&'a Evidence, Failure> {
+    let mut matching = found.iter().filter(|evidence| evidence.id().to_string().starts_with(id));
+    match (matching.next(), matching.next()) {
         (Some(evidence), None) => Ok(evidence),
         (None, _) => {
             let message = format!("no replica that can be reached holds evidence with the id {id}: see pbft evidence list");

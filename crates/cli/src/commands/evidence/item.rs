@@ -1,4 +1,4 @@
-use super::lie;
+use super::describe;
 use crate::output::print_table;
 use pbft_message::Evidence;
 use serde::Serialize;
@@ -16,7 +16,7 @@ pub struct Item {
     /// Null if none was asked for.
     file: Option<PathBuf>,
     #[serde(skip)]
-    lie: String,
+    description: String,
 }
 
 impl Item {
@@ -29,12 +29,12 @@ impl Item {
             view: view.0,
             sequence: sequence.map(|sequence| sequence.0),
             file,
-            lie: lie(evidence),
+            description: describe(evidence),
         }
     }
 }
 
 pub fn print_items(items: &[Item]) {
     let file = |item: &Item| item.file.as_ref().map_or_else(String::new, |file| file.display().to_string());
-    print_table(&["what is proven", "file"], items.iter().map(|item| [item.lie.clone(), file(item)]));
+    print_table(&["what is proven", "file"], items.iter().map(|item| [item.description.clone(), file(item)]));
 }

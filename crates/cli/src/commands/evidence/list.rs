@@ -26,7 +26,7 @@ impl List {
             let id = cluster.genesis.cluster_id();
             Ok((id, collect(cluster).await?))
         });
-        let found = found.and_then(|(id, evidence)| write_all(&folder, id, &one_of_each(evidence)));
+        let found = found.and_then(|(id, evidence)| write_all(&folder, id, &one_per_offence(evidence)));
         self.options.format.end(found.map(|items| (items, ExitCode::Yes)), |items| show(items))
     }
 }
@@ -58,7 +58,7 @@ pub async fn collect(cluster: Cluster) -> Result<Vec<Evidence>, Failure> {
 }
 
 /// One pair for each lie, though replicas may hold different ones: as each of them counts, and as `pbft status` shows.
-pub fn one_of_each(evidence: Vec<Evidence>) -> Vec<Evidence> {
+pub fn one_per_offence(evidence: Vec<Evidence>) -> Vec<Evidence> {
     let mut known: BTreeSet<Lie> = BTreeSet::new();
     evidence.into_iter().filter(|piece| known.insert(piece.lie())).collect()
 }

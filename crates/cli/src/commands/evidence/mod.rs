@@ -7,7 +7,7 @@ mod list;
 mod verify;
 
 pub use item::{Item, print_items};
-pub use list::one_of_each;
+pub use list::one_per_offence;
 
 use pbft_message::Evidence;
 use pbft_node::ExitCode;
@@ -53,7 +53,7 @@ impl EvidenceCommand {
 }
 
 /// What a piece of evidence proves, in one sentence.
-pub fn lie(evidence: &Evidence) -> String {
+pub fn describe(evidence: &Evidence) -> String {
     let (accused, view, sequence) = evidence.accused();
     let place = match sequence {
         Some(sequence) => format!("view {view}, sequence number {sequence}"),

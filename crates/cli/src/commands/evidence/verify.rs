@@ -1,7 +1,7 @@
 //! `pbft evidence verify`.
 
-use super::{file, lie};
-use crate::client_home::genesis_of;
+use super::{describe, file};
+use crate::client_home::find_genesis;
 use crate::failure::Failure;
 use crate::output::{FormatOption, by_ok, print_text};
 use pbft_crypto::Digest;
@@ -26,7 +26,7 @@ pub struct Verify {
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     /// The cluster that the file is about.
     cluster_id: Option<Digest>,
@@ -37,41 +37,41 @@ struct Answer {
 
 impl Verify {
     pub fn run(self) -> ExitCode {
-        self.output.format.end(self.verify().map(|answer| by_ok(answer.ok, answer)), show)
+        self.output.format.end(self.verify().map(|output| by_ok(output.ok, output)), show)
     }
 
-    fn verify(&self) -> Result<Answer, Failure> {
-        let genesis = genesis_of(self.genesis.as_deref(), self.home.as_deref())?;
-        Ok(judge(genesis, &file::read(&self.file)?))
+    fn verify(&self) -> Result<Output, Failure> {
+        let genesis = find_genesis(self.genesis.as_deref(), self.home.as_deref())?;
+        Ok(verify_bytes(genesis, &file::read(&self.file)?))
     }
 }
 
-fn judge(genesis: Genesis, bytes: &[u8]) -> Answer {
+fn verify_bytes(genesis: Genesis, bytes: &[u8]) -> Output {
     let (cluster, evidence) = match file::decode(bytes) {
         Ok(decoded) => decoded,
         Err(error) => {
             let reason = format!("the file is no evidence: {error}");
-            return Answer { ok: false, cluster_id: None, accused: None, kind: None, reason };
+            return Output { ok: false, cluster_id: None, accused: None, kind: None, reason };
         }
     };
     let (accused, kind) = (Some(evidence.accused().0.0), Some(evidence.kind().name()));
-    let answer = |ok, reason| Answer { ok, cluster_id: Some(cluster), accused, kind, reason };
+    let output = |ok, reason| Output { ok, cluster_id: Some(cluster), accused, kind, reason };
     let here = genesis.cluster_id();
     if cluster != here {
         let reason = format!("it is about the cluster {}, and this is the genesis of {}", cluster.short(), here.short());
-        return answer(false, reason);
+        return output(false, reason);
     }
-    let proven = lie(&evidence);
+    let proven = describe(&evidence);
     match Authenticator::new(Arc::new(genesis)).verify_evidence(evidence) {
-        Ok(_) => answer(true, proven),
-        Err(invalid) => answer(false, invalid.to_string()),
+        Ok(_) => output(true, proven),
+        Err(invalid) => output(false, invalid.to_string()),
     }
 }
 
-fn show(answer: &Answer) {
-    match answer.ok {
-        true => print_text(&format!("valid: {}", answer.reason)),
-        false => print_text(&format!("INVALID: {}", answer.reason)),
+fn show(output: &Output) {
+    match output.ok {
+        true => print_text(&format!("valid: {}", output.reason)),
+        false => print_text(&format!("INVALID: {}", output.reason)),
     }
 }
 
@@ -109,25 +109,25 @@ mod tests {
     }
 
     #[test]
-    fn r17_evidence_is_judged_with_the_genesis_alone() {
+    fn r17_evidence_is_verified_with_the_genesis_alone() {
         let evidence = Evidence::PrePrepares(pre_prepare(1), pre_prepare(2));
         let cluster = genesis("a").cluster_id();
         let bytes = file::encode(cluster, &evidence);
-        let valid = judge(genesis("a"), &bytes);
+        let valid = verify_bytes(genesis("a"), &bytes);
         assert_eq!((valid.ok, valid.accused, valid.kind), (true, Some(1), Some("two_pre_prepares")));
         assert!(valid.reason.contains("replica 1 signed two pre-prepares"), "{}", valid.reason);
 
-        let other_cluster = judge(genesis("b"), &bytes);
+        let other_cluster = verify_bytes(genesis("b"), &bytes);
         assert_eq!((other_cluster.ok, other_cluster.accused), (false, Some(1)));
         assert!(other_cluster.reason.contains("about the cluster"), "{}", other_cluster.reason);
-        let pretended = judge(genesis("b"), &file::encode(genesis("b").cluster_id(), &evidence));
-        assert_eq!((pretended.ok, pretended.accused), (false, Some(1)));
-        assert!(pretended.reason.contains("signature"), "{}", pretended.reason);
+        let relabelled = verify_bytes(genesis("b"), &file::encode(genesis("b").cluster_id(), &evidence));
+        assert_eq!((relabelled.ok, relabelled.accused), (false, Some(1)));
+        assert!(relabelled.reason.contains("signature"), "{}", relabelled.reason);
 
         let same_twice = file::encode(cluster, &Evidence::PrePrepares(pre_prepare(1), pre_prepare(1)));
-        assert!(!judge(genesis("a"), &same_twice).ok);
+        assert!(!verify_bytes(genesis("a"), &same_twice).ok);
 
-        let torn = judge(genesis("a"), bytes.get(..bytes.len() - 1).unwrap());
+        let torn = verify_bytes(genesis("a"), bytes.get(..bytes.len() - 1).unwrap());
         assert_eq!((torn.ok, torn.accused, torn.kind), (false, None, None));
     }
 }

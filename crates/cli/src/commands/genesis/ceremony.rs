@@ -1,6 +1,6 @@
 //! `pbft genesis add` and `finalise`: the key ceremony.
 
-use super::Answer;
+use super::Output;
 use crate::client_home::{read_genesis, read_toml};
 use crate::failure::Failure;
 use crate::output::{FormatOption, print_text};
@@ -19,7 +19,7 @@ pub struct Add {
     draft: PathBuf,
     /// Whose keys.
     #[arg(value_enum)]
-    who: Who,
+    who: Role,
     /// What `pbft keygen` printed there: the public halves of the keys.
     keys: PathBuf,
     #[command(flatten)]
@@ -27,7 +27,7 @@ pub struct Add {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Who {
+enum Role {
     /// Replicas are numbered from 0 in the order in which they are added.
     Replica,
     Client,
@@ -71,39 +71,39 @@ impl Add {
 
     fn add(&self) -> Result<usize, Failure> {
         let keys: PublicKeys = read_toml(&self.keys)?;
-        let mut draft: Genesis = if self.draft.exists() { read_toml(&self.draft)? } else { empty() };
+        let mut draft: Genesis = if self.draft.exists() { read_toml(&self.draft)? } else { empty_draft() };
         let failed = |problem: String| Failure::configuration(format!("{}: {problem}", self.keys.display()));
         for key in [keys.signing_key, keys.transport_key] {
             key.check().map_err(|_| failed(format!("{key} is no key that can be used")))?;
-            if holds(&draft, key) {
+            if contains_key(&draft, key) {
                 return Err(failed(format!("the key {key} is in {} already", self.draft.display())));
             }
         }
         let client = || ClientEntry { signing_key: ClientId(keys.signing_key), transport_key: keys.transport_key };
         let number = match self.who {
-            Who::Replica => {
+            Role::Replica => {
                 draft.replicas.push(ReplicaEntry { signing_key: keys.signing_key, transport_key: keys.transport_key });
                 draft.replicas.len()
             }
-            Who::Client => {
+            Role::Client => {
                 draft.clients.push(client());
                 draft.clients.len()
             }
-            Who::Operator => {
+            Role::Operator => {
                 draft.operators.push(client());
                 draft.operators.len()
             }
         };
-        replace(&self.draft, &draft)?;
+        write_atomically(&self.draft, &draft)?;
         Ok(number.saturating_sub(1))
     }
 }
 
 impl Finalise {
     pub fn run(self) -> ExitCode {
-        let made = self.finalise().map(|genesis| (Answer::from(&genesis), ExitCode::Yes));
-        self.output.format.end(made, |answer| {
-            super::print(answer);
+        let made = self.finalise().map(|genesis| (Output::from(&genesis), ExitCode::Yes));
+        self.output.format.end(made, |output| {
+            super::print(output);
             print_text("\nSend the file to all. Each compares the cluster id and its own fingerprints, by telephone, before the first start.");
         })
     }
@@ -118,12 +118,12 @@ impl Finalise {
             _ => Failure::io(format!("cannot write {}: {error}", self.genesis.display())),
         };
         let mut file = OpenOptions::new().write(true).create_new(true).open(&self.genesis).map_err(failed)?;
-        file.write_all(text(&genesis)?.as_bytes()).map_err(failed)?;
+        file.write_all(to_toml(&genesis)?.as_bytes()).map_err(failed)?;
         Ok(genesis)
     }
 }
 
-fn empty() -> Genesis {
+fn empty_draft() -> Genesis {
     Genesis {
         name: "cluster".to_owned(),
         test_network: false,
@@ -135,19 +135,19 @@ fn empty() -> Genesis {
     }
 }
 
-fn holds(genesis: &Genesis, key: PublicKey) -> bool {
+fn contains_key(genesis: &Genesis, key: PublicKey) -> bool {
     let replicas = genesis.replicas.iter().flat_map(|entry| [entry.signing_key, entry.transport_key]);
     let clients = genesis.clients.iter().chain(&genesis.operators).flat_map(|entry| [entry.signing_key.0, entry.transport_key]);
     replicas.chain(clients).any(|other| other == key)
 }
 
-fn text(genesis: &Genesis) -> Result<String, Failure> {
+fn to_toml(genesis: &Genesis) -> Result<String, Failure> {
     toml::to_string_pretty(genesis).map_err(Failure::configuration)
 }
 
 /// Whole or not at all: a draft holds what many have sent.
-fn replace(path: &Path, genesis: &Genesis) -> Result<(), Failure> {
+fn write_atomically(path: &Path, genesis: &Genesis) -> Result<(), Failure> {
     let failed = |error: std::io::Error| Failure::io(format!("cannot write {}: {error}", path.display()));
-    let aside = path.with_extension("new");
-    fs::write(&aside, text(genesis)?).and_then(|()| fs::rename(&aside, path)).map_err(failed)
+    let temporary = path.with_extension("new");
+    fs::write(&temporary, to_toml(genesis)?).and_then(|()| fs::rename(&temporary, path)).map_err(failed)
 }

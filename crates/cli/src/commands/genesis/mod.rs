@@ -4,7 +4,7 @@ mod ceremony;
 
 pub use ceremony::PublicKeys;
 
-use crate::client_home::genesis_of;
+use crate::client_home::find_genesis;
 use crate::output::{FormatOption, print_table, print_text};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{ClientEntry, Genesis, ReplicaEntry};
@@ -54,7 +54,7 @@ struct Show {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     cluster_id: Digest,
     name: String,
@@ -84,14 +84,14 @@ impl GenesisCommand {
             GenesisSubcommand::Add(add) => add.run(),
             GenesisSubcommand::Finalise(finalise) => finalise.run(),
             GenesisSubcommand::Show(show) => {
-                let genesis = genesis_of(show.file.as_deref(), show.home.as_deref());
-                show.output.format.end(genesis.map(|genesis| (Answer::from(&genesis), ExitCode::Yes)), print)
+                let genesis = find_genesis(show.file.as_deref(), show.home.as_deref());
+                show.output.format.end(genesis.map(|genesis| (Output::from(&genesis), ExitCode::Yes)), print)
             }
         }
     }
 }
 
-impl From<&Genesis> for Answer {
+impl From<&Genesis> for Output {
     fn from(genesis: &Genesis) -> Self {
         let replica = |(number, entry): (u32, &ReplicaEntry)| Keys::new(Some(number), entry.signing_key, entry.transport_key);
         let client = |entry: &ClientEntry| Keys::new(None, entry.signing_key.0, entry.transport_key);
@@ -129,17 +129,17 @@ fn grouped(digits: &str) -> String {
     digits.chunks(4).map(String::from_iter).collect::<Vec<_>>().join(" ")
 }
 
-fn print(answer: &Answer) {
-    let Answer { name, n, f, quorum, service, .. } = answer;
-    let network = if answer.test_network { "a TEST network: development keys and liars are allowed" } else { "not a test network" };
-    print_text(&format!("cluster id  {}", grouped(&answer.cluster_id.to_string())));
+fn print(output: &Output) {
+    let Output { name, n, f, quorum, service, .. } = output;
+    let network = if output.test_network { "a TEST network: development keys and liars are allowed" } else { "not a test network" };
+    print_text(&format!("cluster id  {}", grouped(&output.cluster_id.to_string())));
     print_text(&format!("name        {}, {network}", name.escape_debug()));
     print_text(&format!("replicas    n = {n}, f = {f} may lie, a quorum is {quorum}"));
     print_text(&format!("service     {}", service.escape_debug()));
-    let replicas = answer.replicas.iter().map(|keys| (format!("replica {}", keys.replica.unwrap_or_default()), keys));
-    let clients = answer.clients.iter().enumerate().map(|(number, keys)| (format!("client {number}"), keys));
+    let replicas = output.replicas.iter().map(|keys| (format!("replica {}", keys.replica.unwrap_or_default()), keys));
+    let clients = output.clients.iter().enumerate().map(|(number, keys)| (format!("client {number}"), keys));
     let row = |(who, keys): (String, &Keys)| [who, keys.signing_fingerprint.clone(), keys.transport_fingerprint.clone()];
-    let operators = answer.operators.iter().enumerate().map(|(number, keys)| (format!("operator {number}"), keys));
+    let operators = output.operators.iter().enumerate().map(|(number, keys)| (format!("operator {number}"), keys));
     print_table(&["who", "signing key", "transport key"], replicas.chain(clients).chain(operators).map(row));
 }
 

@@ -2,7 +2,7 @@
 
 use super::{read, record};
 use crate::failure::Failure;
-use crate::output::{Format, printed};
+use crate::output::{Format, record_write_error};
 use pbft_node::ExitCode;
 use std::io::{BufWriter, Write};
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ impl Dump {
                 written = writeln!(output, "{}", record::line(place, record));
             }
         });
-        printed(written.and_then(|()| output.flush()));
+        record_write_error(written.and_then(|()| output.flush()));
         match read {
             Ok(Ok(_)) => ExitCode::Yes,
             Ok(Err(damage)) => Format::Table.fail(&Failure::new(ExitCode::No, "Damaged", damage.reason)),

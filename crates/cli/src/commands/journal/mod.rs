@@ -59,17 +59,17 @@ struct Damage {
 
 /// Reads a journal and passes on each record with its place. Gives what it holds, or where it is damaged.
 fn read(directory: &Path, mut on_record: impl FnMut(Place<'_>, &Record)) -> Result<Result<Summary, Damage>, Failure> {
-    let mut alien = None;
+    let mut undecodable = None;
     let read = Journal::read(open_to_read(directory)?, |place, bytes| match codec::decode::<Record>(bytes) {
-        Ok(record) if alien.is_none() => on_record(place, &record),
+        Ok(record) if undecodable.is_none() => on_record(place, &record),
         Ok(_) => {}
         Err(error) => {
             let (file, offset) = (place.file, place.offset);
             let reason = format!("{file}, offset {offset}: the record is of another version of the program, or altered: {error}");
-            alien.get_or_insert(Damage { file: file.to_owned(), offset: Some(offset), reason });
+            undecodable.get_or_insert(Damage { file: file.to_owned(), offset: Some(offset), reason });
         }
     });
-    if let Some(damage) = alien {
+    if let Some(damage) = undecodable {
         return Ok(Err(damage));
     }
     let damaged =

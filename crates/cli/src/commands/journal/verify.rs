@@ -18,7 +18,7 @@ pub struct Verify {
 }
 
 #[derive(Debug, Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     /// Records that could be read.
     records: u64,
@@ -64,10 +64,10 @@ impl From<Summary> for Content {
 
 impl Verify {
     pub fn run(self) -> ExitCode {
-        self.output.format.end(self.verify().map(|answer| by_ok(answer.ok, answer)), show)
+        self.output.format.end(self.verify().map(|output| by_ok(output.ok, output)), show)
     }
 
-    fn verify(&self) -> Result<Answer, Failure> {
+    fn verify(&self) -> Result<Output, Failure> {
         let (mut records, mut newest_view) = (0u64, None);
         let read = read(&self.directory, |_, record| {
             records = records.saturating_add(1);
@@ -77,20 +77,20 @@ impl Verify {
             Ok(summary) => (Some(summary.into()), None),
             Err(damage) => (None, Some(damage)),
         };
-        Ok(Answer { ok: damage.is_none(), records, newest_view, content, damage })
+        Ok(Output { ok: damage.is_none(), records, newest_view, content, damage })
     }
 }
 
-fn show(answer: &Answer) {
-    let view = answer.newest_view.map_or_else(String::new, |view| format!(", newest view {view}"));
-    if let Some(damage) = &answer.damage {
+fn show(output: &Output) {
+    let view = output.newest_view.map_or_else(String::new, |view| format!(", newest view {view}"));
+    if let Some(damage) = &output.damage {
         print_text(&format!("DAMAGED: {}", damage.reason));
-        print_text(&format!("{} records before it{view}", answer.records));
+        print_text(&format!("{} records before it{view}", output.records));
     }
-    let Some(content) = &answer.content else { return };
+    let Some(content) = &output.content else { return };
     let Content { segments, frames, bytes, .. } = content;
     print_text(&format!("whole: replica {} of cluster {}", content.replica_key, content.cluster_id));
-    print_text(&format!("{segments} segments, {frames} frames, {} records, {bytes} bytes{view}", answer.records));
+    print_text(&format!("{segments} segments, {frames} frames, {} records, {bytes} bytes{view}", output.records));
     if let Some(Torn { file, offset, bytes }) = &content.torn_tail {
         print_text(&format!("torn tail, never acknowledged: {file}, offset {offset}, {bytes} bytes; the replica will cut it"));
     }

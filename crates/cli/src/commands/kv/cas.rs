@@ -1,7 +1,7 @@
 //! `pbft cas`.
 
-use super::text::{EntryText, line};
-use super::{MISMATCH, No, Place, RequestOptions, bytes, unexpected, value_bytes};
+use super::text::{EntryJson, line};
+use super::{ErrorBody, MISMATCH, Position, RequestOptions, bytes, unexpected, value_bytes};
 use crate::failure::Failure;
 use crate::output::{by_ok, print_text, tell};
 use pbft_node::ExitCode;
@@ -49,17 +49,17 @@ struct Expectation {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     revision: u64,
     swapped: bool,
     /// What was found instead; null if the key is absent, or the value was swapped.
     #[serde(rename = "current")]
-    text: Option<EntryText>,
+    text: Option<EntryJson>,
     #[serde(flatten)]
-    place: Place,
+    position: Position,
     #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<No>,
+    error: Option<ErrorBody>,
     #[serde(skip)]
     current: Option<Entry>,
 }
@@ -69,15 +69,15 @@ impl Cas {
         self.options.client.format.end(self.swap(), show)
     }
 
-    fn swap(&self) -> Result<(Answer, ExitCode), Failure> {
+    fn swap(&self) -> Result<(Output, ExitCode), Failure> {
         let key = bytes("KEY", &self.key, self.key_base64)?;
         let value = value_bytes(&self.value, self.value_base64)?;
         let expected = self.expectation.expected(self.value_base64)?;
-        let (result, place) = self.options.execute(&Operation::compare_and_swap(key, expected, value))?;
+        let (result, position) = self.options.execute(&Operation::compare_and_swap(key, expected, value))?;
         let KvResult::CompareAndSwap { revision, swapped, current } = result else { return Err(unexpected()) };
         let error = (!swapped).then_some(MISMATCH);
-        let text = current.as_ref().map(EntryText::from);
-        Ok(by_ok(swapped, Answer { ok: swapped, revision, swapped, text, place, error, current }))
+        let text = current.as_ref().map(EntryJson::from);
+        Ok(by_ok(swapped, Output { ok: swapped, revision, swapped, text, position, error, current }))
     }
 }
 
@@ -90,9 +90,9 @@ impl Expectation {
     }
 }
 
-fn show(answer: &Answer) {
-    let Some(error) = answer.error else { return print_text(&format!("swapped; revision {}", answer.revision)) };
-    let found = match &answer.current {
+fn show(output: &Output) {
+    let Some(error) = output.error else { return print_text(&format!("swapped; revision {}", output.revision)) };
+    let found = match &output.current {
         Some(entry) => format!("it is {} since revision {}", line(&entry.value), entry.mod_revision),
         None => "it is absent".to_owned(),
     };

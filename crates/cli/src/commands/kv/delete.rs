@@ -1,6 +1,6 @@
 //! `pbft delete`.
 
-use super::{No, Place, RequestOptions, bytes, unexpected};
+use super::{ErrorBody, Position, RequestOptions, bytes, unexpected};
 use crate::failure::Failure;
 use crate::output::{print_text, tell};
 use pbft_node::ExitCode;
@@ -23,14 +23,14 @@ pub struct Delete {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     revision: u64,
     deleted: u64,
     #[serde(flatten)]
-    place: Place,
+    position: Position,
     #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<No>,
+    error: Option<ErrorBody>,
 }
 
 impl Delete {
@@ -38,21 +38,21 @@ impl Delete {
         self.options.client.format.end(self.delete(), show)
     }
 
-    fn delete(&self) -> Result<(Answer, ExitCode), Failure> {
+    fn delete(&self) -> Result<(Output, ExitCode), Failure> {
         let key = bytes("KEY", &self.key, self.key_base64)?;
-        let (result, place) = self.options.execute(&Operation::delete(key))?;
+        let (result, position) = self.options.execute(&Operation::delete(key))?;
         let KvResult::Step(StepResult::Delete { revision, deleted }) = result else { return Err(unexpected()) };
         if deleted > 0 {
-            return Ok((Answer { ok: true, revision, deleted, place, error: None }, ExitCode::Yes));
+            return Ok((Output { ok: true, revision, deleted, position, error: None }, ExitCode::Yes));
         }
-        let error = Some(No { code: "NoSuchKey", message: "there is no such key: nothing was deleted" });
-        Ok((Answer { ok: false, revision, deleted, place, error }, ExitCode::No))
+        let error = Some(ErrorBody { code: "NoSuchKey", message: "there is no such key: nothing was deleted" });
+        Ok((Output { ok: false, revision, deleted, position, error }, ExitCode::No))
     }
 }
 
-fn show(answer: &Answer) {
-    match answer.error {
-        None => print_text(&format!("deleted; revision {}", answer.revision)),
+fn show(output: &Output) {
+    match output.error {
+        None => print_text(&format!("deleted; revision {}", output.revision)),
         Some(error) => tell(&format!("pbft: {}", error.message)),
     }
 }

@@ -1,7 +1,7 @@
 //! `pbft get`.
 
-use super::text::{EntryText, KeyText};
-use super::{No, Place, RequestOptions, bytes, unexpected};
+use super::text::{EntryJson, KeyJson};
+use super::{ErrorBody, Position, RequestOptions, bytes, unexpected};
 use crate::failure::Failure;
 use crate::output::{print_bytes, tell};
 use pbft_node::ExitCode;
@@ -28,25 +28,25 @@ pub struct Get {
 
 #[derive(Serialize)]
 #[serde(untagged)]
-enum Answer {
+enum Output {
     Found {
         ok: bool,
         #[serde(flatten)]
-        text: EntryText,
+        text: EntryJson,
         revision: u64,
         #[serde(flatten)]
-        place: Place,
+        position: Position,
         #[serde(skip)]
         entry: Entry,
     },
     Missing {
         ok: bool,
         #[serde(flatten)]
-        key: KeyText,
+        key: KeyJson,
         revision: u64,
         #[serde(flatten)]
-        place: Place,
-        error: No,
+        position: Position,
+        error: ErrorBody,
     },
 }
 
@@ -55,23 +55,23 @@ impl Get {
         self.options.client.format.end(self.get(), show)
     }
 
-    fn get(&self) -> Result<(Answer, ExitCode), Failure> {
+    fn get(&self) -> Result<(Output, ExitCode), Failure> {
         let key = bytes("KEY", &self.key, self.key_base64)?;
-        let (result, place) = self.options.execute(&Operation::get(&key))?;
+        let (result, position) = self.options.execute(&Operation::get(&key))?;
         let KvResult::Step(StepResult::Get { revision, entry }) = result else { return Err(unexpected()) };
         if let Some(entry) = entry {
-            let text = EntryText::from(&entry);
-            return Ok((Answer::Found { ok: true, text, revision, place, entry }, ExitCode::Yes));
+            let text = EntryJson::from(&entry);
+            return Ok((Output::Found { ok: true, text, revision, position, entry }, ExitCode::Yes));
         }
-        let error = No { code: "NoSuchKey", message: "there is no such key" };
-        let key = KeyText::from(key.as_slice());
-        Ok((Answer::Missing { ok: false, key, revision, place, error }, ExitCode::No))
+        let error = ErrorBody { code: "NoSuchKey", message: "there is no such key" };
+        let key = KeyJson::from(key.as_slice());
+        Ok((Output::Missing { ok: false, key, revision, position, error }, ExitCode::No))
     }
 }
 
-fn show(answer: &Answer) {
-    match answer {
-        Answer::Found { entry, .. } => print_bytes(&entry.value),
-        Answer::Missing { error, .. } => tell(&format!("pbft: {}", error.message)),
+fn show(output: &Output) {
+    match output {
+        Output::Found { entry, .. } => print_bytes(&entry.value),
+        Output::Missing { error, .. } => tell(&format!("pbft: {}", error.message)),
     }
 }

@@ -16,7 +16,7 @@ pub use range::Range;
 pub use text::result_json;
 pub use txn::Txn;
 
-use crate::client_home::{ClientOptions, Cluster, perhaps_sent};
+use crate::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
 use crate::failure::Failure;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -39,23 +39,24 @@ pub struct RequestOptions {
 
 /// Where a request was ordered.
 #[derive(Clone, Copy, Debug, Serialize)]
-struct Place {
+struct Position {
     sequence: u64,
     timestamp: u64,
 }
 
 /// Why the answer is no, in the form of errors.
 #[derive(Clone, Copy, Debug, Serialize)]
-struct No {
+struct ErrorBody {
     code: &'static str,
     message: &'static str,
 }
 
-const MISMATCH: No = No { code: "Mismatch", message: "the key is not as expected: nothing was changed" };
-const COMPARE_FAILED: No = No { code: "CompareFailed", message: "a comparison does not hold: the operations of failure were run" };
+const MISMATCH: ErrorBody = ErrorBody { code: "Mismatch", message: "the key is not as expected: nothing was changed" };
+const COMPARE_FAILED: ErrorBody =
+    ErrorBody { code: "CompareFailed", message: "a comparison does not hold: the operations of failure were run" };
 
 /// Why the command that sent an operation says no when it sees this result: a name and words.
-pub fn problem(result: &[u8]) -> Option<(&'static str, String)> {
+pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
     let no = match KvResult::decode(result).ok()? {
         KvResult::Error(error) => return Some((error_name(&error), error.to_string())),
         KvResult::CompareAndSwap { swapped: false, .. } => MISMATCH,
@@ -67,12 +68,12 @@ pub fn problem(result: &[u8]) -> Option<(&'static str, String)> {
 
 impl RequestOptions {
     /// Has an operation ordered and executed.
-    fn execute(&self, operation: &Operation) -> Result<(KvResult, Place), Failure> {
+    fn execute(&self, operation: &Operation) -> Result<(KvResult, Position), Failure> {
         let operations = vec![operation.encode()];
         self.client.run(|cluster| self.request(cluster, operations))
     }
 
-    async fn request(&self, cluster: Cluster, operations: Vec<Vec<u8>>) -> Result<(KvResult, Place), Failure> {
+    async fn request(&self, cluster: Cluster, operations: Vec<Vec<u8>>) -> Result<(KvResult, Position), Failure> {
         let service = &cluster.genesis.service.name;
         if service != "kv" {
             let message = format!("this cluster replicates the service {service:?}, not the key-value store (kv)");
@@ -84,16 +85,16 @@ impl RequestOptions {
         };
         let accepted = accepted.map_err(|error| {
             let mut failure = cluster.failure(&error);
-            if let Some(timestamp) = perhaps_sent(&error) {
+            if let Some(timestamp) = timestamp_if_possibly_sent(&error) {
                 failure.message.push_str(&format!("; the same command with `--timestamp {timestamp}` takes effect once at most"));
             }
             failure
         })?;
-        let place = Place { sequence: accepted.sequence.0, timestamp: accepted.timestamp.0 };
+        let position = Position { sequence: accepted.sequence.0, timestamp: accepted.timestamp.0 };
         let result = accepted.results.first().ok_or_else(unexpected)?;
         match KvResult::decode(result).map_err(|_| unexpected())? {
             KvResult::Error(error) => Err(Failure::new(ExitCode::Refused, error_name(&error), error)),
-            result => Ok((result, place)),
+            result => Ok((result, position)),
         }
     }
 }

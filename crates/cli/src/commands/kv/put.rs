@@ -1,6 +1,6 @@
 //! `pbft put`.
 
-use super::{Place, RequestOptions, bytes, unexpected, value_bytes};
+use super::{Position, RequestOptions, bytes, unexpected, value_bytes};
 use crate::failure::Failure;
 use crate::output::print_text;
 use pbft_node::ExitCode;
@@ -31,27 +31,27 @@ pub struct Put {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     revision: u64,
     /// The revision at which the replaced value was set; null if there was none.
     previous_revision: Option<u64>,
     #[serde(flatten)]
-    place: Place,
+    position: Position,
 }
 
 impl Put {
     pub fn run(self) -> ExitCode {
-        let found = self.put().map(|answer| (answer, ExitCode::Yes));
-        self.options.client.format.end(found, |answer| print_text(&format!("revision {}", answer.revision)))
+        let found = self.put().map(|output| (output, ExitCode::Yes));
+        self.options.client.format.end(found, |output| print_text(&format!("revision {}", output.revision)))
     }
 
-    fn put(&self) -> Result<Answer, Failure> {
+    fn put(&self) -> Result<Output, Failure> {
         let key = bytes("KEY", &self.key, self.key_base64)?;
         let value = value_bytes(&self.value, self.value_base64)?;
         match self.options.execute(&Operation::put(key, value))? {
-            (KvResult::Step(StepResult::Put { revision, previous }), place) => {
-                Ok(Answer { ok: true, revision, previous_revision: previous, place })
+            (KvResult::Step(StepResult::Put { revision, previous }), position) => {
+                Ok(Output { ok: true, revision, previous_revision: previous, position })
             }
             _ => Err(unexpected()),
         }

@@ -1,7 +1,7 @@
 //! `pbft range`.
 
-use super::text::{EntryText, cells};
-use super::{Place, RequestOptions, bytes, unexpected, usage};
+use super::text::{EntryJson, cells};
+use super::{Position, RequestOptions, bytes, unexpected, usage};
 use crate::failure::Failure;
 use crate::output::{print_table, print_text};
 use pbft_node::ExitCode;
@@ -39,35 +39,35 @@ pub struct Range {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
-    kvs: Vec<EntryText>,
+    kvs: Vec<EntryJson>,
     more: bool,
     revision: u64,
     #[serde(flatten)]
-    place: Place,
+    position: Position,
     #[serde(skip)]
     entries: Vec<Entry>,
 }
 
 impl Range {
     pub fn run(self) -> ExitCode {
-        let found = self.read().map(|answer| (answer, ExitCode::Yes));
+        let found = self.read().map(|output| (output, ExitCode::Yes));
         self.options.client.format.end(found, show)
     }
 
-    fn read(&self) -> Result<Answer, Failure> {
+    fn read(&self) -> Result<Output, Failure> {
         if self.start.is_none() && self.to.is_none() && !self.prefix && !self.all {
             return Err(usage("give START, the key to read, or --all for every key; --prefix and --to read some"));
         }
         let start = bytes("START", self.start.as_deref().unwrap_or_default(), self.key_base64)?;
         let operation = Operation::range(start, self.end()?, self.limit);
-        let (result, place) = self.options.execute(&operation)?;
+        let (result, position) = self.options.execute(&operation)?;
         let KvResult::Step(pbft_services::kv::StepResult::Range { revision, entries, more }) = result else {
             return Err(unexpected());
         };
-        let kvs = entries.iter().map(EntryText::from).collect();
-        Ok(Answer { ok: true, kvs, more, revision, place, entries })
+        let kvs = entries.iter().map(EntryJson::from).collect();
+        Ok(Output { ok: true, kvs, more, revision, position, entries })
     }
 
     fn end(&self) -> Result<RangeEnd, Failure> {
@@ -82,9 +82,9 @@ impl Range {
     }
 }
 
-fn show(answer: &Answer) {
-    print_table(&["key", "value", "create_revision", "mod_revision", "version"], answer.entries.iter().map(cells));
-    if answer.more {
+fn show(output: &Output) {
+    print_table(&["key", "value", "create_revision", "mod_revision", "version"], output.entries.iter().map(cells));
+    if output.more {
         print_text("There are more: go on after the last key.");
     }
 }

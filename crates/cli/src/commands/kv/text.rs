@@ -8,12 +8,12 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 /// The most characters of a key or value in a table.
-const WIDEST: usize = 40;
+const MAX_CELL_CHARS: usize = 40;
 
 /// A key: as text where it is UTF-8.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
-pub enum KeyText {
+pub enum KeyJson {
     Text { key: String },
     Bytes { key_base64: String },
 }
@@ -21,18 +21,18 @@ pub enum KeyText {
 /// A value: as text where it is UTF-8.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
-pub enum ValueText {
+pub enum ValueJson {
     Text { value: String },
     Bytes { value_base64: String },
 }
 
 /// An entry of the store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct EntryText {
+pub struct EntryJson {
     #[serde(flatten)]
-    key: KeyText,
+    key: KeyJson,
     #[serde(flatten)]
-    value: ValueText,
+    value: ValueJson,
     create_revision: u64,
     mod_revision: u64,
     version: u64,
@@ -41,14 +41,14 @@ pub struct EntryText {
 /// The answer to a step of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "op", rename_all = "snake_case")]
-pub enum StepText {
+pub enum StepJson {
     Put { revision: u64, previous_revision: Option<u64> },
-    Get { revision: u64, kv: Option<EntryText> },
+    Get { revision: u64, kv: Option<EntryJson> },
     Delete { revision: u64, deleted: u64 },
-    Range { revision: u64, kvs: Vec<EntryText>, more: bool },
+    Range { revision: u64, kvs: Vec<EntryJson>, more: bool },
 }
 
-impl From<&[u8]> for KeyText {
+impl From<&[u8]> for KeyJson {
     fn from(bytes: &[u8]) -> Self {
         match str::from_utf8(bytes) {
             Ok(text) => Self::Text { key: text.to_owned() },
@@ -57,7 +57,7 @@ impl From<&[u8]> for KeyText {
     }
 }
 
-impl From<&[u8]> for ValueText {
+impl From<&[u8]> for ValueJson {
     fn from(bytes: &[u8]) -> Self {
         match str::from_utf8(bytes) {
             Ok(text) => Self::Text { value: text.to_owned() },
@@ -66,7 +66,7 @@ impl From<&[u8]> for ValueText {
     }
 }
 
-impl From<&Entry> for EntryText {
+impl From<&Entry> for EntryJson {
     fn from(entry: &Entry) -> Self {
         Self {
             key: (&*entry.key).into(),
@@ -78,14 +78,14 @@ impl From<&Entry> for EntryText {
     }
 }
 
-impl From<&StepResult> for StepText {
+impl From<&StepResult> for StepJson {
     fn from(result: &StepResult) -> Self {
         match result {
             StepResult::Put { revision, previous } => Self::Put { revision: *revision, previous_revision: *previous },
-            StepResult::Get { revision, entry } => Self::Get { revision: *revision, kv: entry.as_ref().map(EntryText::from) },
+            StepResult::Get { revision, entry } => Self::Get { revision: *revision, kv: entry.as_ref().map(EntryJson::from) },
             StepResult::Delete { revision, deleted } => Self::Delete { revision: *revision, deleted: *deleted },
             StepResult::Range { revision, entries, more } => {
-                Self::Range { revision: *revision, kvs: entries.iter().map(EntryText::from).collect(), more: *more }
+                Self::Range { revision: *revision, kvs: entries.iter().map(EntryJson::from).collect(), more: *more }
             }
         }
     }
@@ -102,9 +102,9 @@ pub fn line(bytes: &[u8]) -> String {
 }
 
 /// The same, no longer than a table has room for.
-fn short(bytes: &[u8]) -> String {
+fn truncated(bytes: &[u8]) -> String {
     let text = line(bytes);
-    match text.char_indices().nth(WIDEST) {
+    match text.char_indices().nth(MAX_CELL_CHARS) {
         Some((end, _)) => format!("{}... ({} bytes)", text.get(..end).unwrap_or_default(), bytes.len()),
         None => text,
     }
@@ -114,7 +114,7 @@ fn short(bytes: &[u8]) -> String {
 pub fn cells(entry: &Entry) -> [String; 5] {
     let numbers = [entry.create_revision, entry.mod_revision, entry.version].map(|number| number.to_string());
     let [create, modified, version] = numbers;
-    [short(&entry.key), short(&entry.value), create, modified, version]
+    [truncated(&entry.key), truncated(&entry.value), create, modified, version]
 }
 
 /// A step's result for people.
@@ -134,12 +134,12 @@ pub fn step_line(result: &StepResult) -> String {
 /// Any result of the service as JSON; base64 for what is none.
 pub fn result_json(bytes: &[u8]) -> Value {
     match KvResult::decode(bytes) {
-        Ok(KvResult::Step(step)) => json!(StepText::from(&step)),
+        Ok(KvResult::Step(step)) => json!(StepJson::from(&step)),
         Ok(KvResult::CompareAndSwap { revision, swapped, current }) => {
-            json!({ "op": "cas", "revision": revision, "swapped": swapped, "current": current.as_ref().map(EntryText::from) })
+            json!({ "op": "cas", "revision": revision, "swapped": swapped, "current": current.as_ref().map(EntryJson::from) })
         }
         Ok(KvResult::Transaction { revision, succeeded, results }) => {
-            let results: Vec<StepText> = results.iter().map(StepText::from).collect();
+            let results: Vec<StepJson> = results.iter().map(StepJson::from).collect();
             json!({ "op": "txn", "revision": revision, "succeeded": succeeded, "results": results })
         }
         Ok(KvResult::Error(error)) => json!({ "error": { "code": error_name(&error), "message": error.to_string() } }),
@@ -156,8 +156,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_utf8_is_base64_under_another_name() {
-        let text = |entry: &Entry| json!(EntryText::from(entry));
+    fn non_utf8_bytes_use_the_base64_fields() {
+        let text = |entry: &Entry| json!(EntryJson::from(entry));
         assert_eq!(
             text(&entry(b"k", b"v\n")),
             json!({ "key": "k", "value": "v\n", "create_revision": 2, "mod_revision": 3, "version": 4 })
@@ -169,20 +169,20 @@ mod tests {
     }
 
     #[test]
-    fn what_people_see_cannot_control_their_terminal() {
+    fn control_characters_are_escaped() {
         assert_eq!(line("é\u{1b}[2J\n".as_bytes()), "é\\u{1b}[2J\\n");
         assert_eq!(line(&[0xff]), "base64:/w==");
     }
 
     #[test]
-    fn a_table_has_the_beginning_of_what_is_long() {
+    fn long_cells_are_truncated() {
         let [key, value, ..] = cells(&entry("é".repeat(40).as_bytes(), &[0xff; 3000]));
         assert_eq!(key, "é".repeat(40));
         assert_eq!(value, format!("base64:{}/... (3000 bytes)", "/".repeat(32)));
     }
 
     #[test]
-    fn results_of_a_request_are_told_by_their_operation() {
+    fn results_are_tagged_with_their_operation() {
         let put = KvResult::Step(StepResult::Put { revision: 5, previous: None });
         assert_eq!(result_json(&put.encode()), json!({ "op": "put", "revision": 5, "previous_revision": null }));
         assert_eq!(result_json(&[1]), json!({ "base64": "AQ==" }));

@@ -1,7 +1,7 @@
 //! `pbft txn`.
 
-use super::text::{StepText, step_line};
-use super::{COMPARE_FAILED, No, Place, RequestOptions, bytes, read_input, unexpected, usage};
+use super::text::{StepJson, step_line};
+use super::{COMPARE_FAILED, ErrorBody, Position, RequestOptions, bytes, read_input, unexpected, usage};
 use crate::failure::Failure;
 use crate::output::{by_ok, print_text, tell};
 use pbft_message::Blob;
@@ -38,26 +38,26 @@ key_base64, value_base64 and to_base64 stand for key, value and to where the byt
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-struct TxnText {
-    compare: Vec<CompareText>,
+struct TxnInput {
+    compare: Vec<CompareInput>,
     success: Vec<StepInput>,
     failure: Vec<StepInput>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct CompareText {
+struct CompareInput {
     key: Option<String>,
     key_base64: Option<String>,
-    target: TargetText,
-    op: RelationText,
+    target: TargetInput,
+    op: RelationInput,
     value: Option<Value>,
     value_base64: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum TargetText {
+enum TargetInput {
     Value,
     Version,
     #[serde(alias = "create")]
@@ -68,7 +68,7 @@ enum TargetText {
 
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum RelationText {
+enum RelationInput {
     #[serde(alias = "=", alias = "==")]
     Equal,
     #[serde(alias = "!=")]
@@ -81,7 +81,7 @@ enum RelationText {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum OpText {
+enum OpInput {
     Put,
     Get,
     Delete,
@@ -91,7 +91,7 @@ enum OpText {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct StepInput {
-    op: OpText,
+    op: OpInput,
     key: Option<String>,
     key_base64: Option<String>,
     value: Option<String>,
@@ -107,15 +107,15 @@ struct StepInput {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     revision: u64,
     succeeded: bool,
-    results: Vec<StepText>,
+    results: Vec<StepJson>,
     #[serde(flatten)]
-    place: Place,
+    position: Position,
     #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<No>,
+    error: Option<ErrorBody>,
     #[serde(skip)]
     steps: Vec<StepResult>,
 }
@@ -125,31 +125,31 @@ impl Txn {
         self.options.client.format.end(self.transact(), show)
     }
 
-    fn transact(&self) -> Result<(Answer, ExitCode), Failure> {
+    fn transact(&self) -> Result<(Output, ExitCode), Failure> {
         let operation = parse(&read_input(&self.file)?)?;
-        let (result, place) = self.options.execute(&operation)?;
+        let (result, position) = self.options.execute(&operation)?;
         let KvResult::Transaction { revision, succeeded, results: steps } = result else { return Err(unexpected()) };
-        let results = steps.iter().map(StepText::from).collect();
+        let results = steps.iter().map(StepJson::from).collect();
         let error = (!succeeded).then_some(COMPARE_FAILED);
-        Ok(by_ok(succeeded, Answer { ok: succeeded, revision, succeeded, results, place, error, steps }))
+        Ok(by_ok(succeeded, Output { ok: succeeded, revision, succeeded, results, position, error, steps }))
     }
 }
 
-fn show(answer: &Answer) {
-    for step in &answer.steps {
+fn show(output: &Output) {
+    for step in &output.steps {
         print_text(&step_line(step));
     }
-    print_text(&format!("{}; revision {}", if answer.succeeded { "succeeded" } else { "failed" }, answer.revision));
-    if let Some(error) = answer.error {
+    print_text(&format!("{}; revision {}", if output.succeeded { "succeeded" } else { "failed" }, output.revision));
+    if let Some(error) = output.error {
         tell(&format!("pbft: {}", error.message));
     }
 }
 
 fn parse(text: &[u8]) -> Result<Operation, Failure> {
-    let text: TxnText = serde_json::from_slice(text)
+    let text: TxnInput = serde_json::from_slice(text)
         .map_err(|error| usage(format!("the transaction is not valid: {error}; see pbft txn --help for its form")))?;
     let steps = |steps: Vec<StepInput>| steps.into_iter().map(StepInput::step).collect::<Result<Vec<_>, _>>();
-    let compare = text.compare.into_iter().map(CompareText::compare).collect::<Result<_, _>>()?;
+    let compare = text.compare.into_iter().map(CompareInput::compare).collect::<Result<_, _>>()?;
     Ok(Operation::Transaction { compare, success: steps(text.success)?, failure: steps(text.failure)? })
 }
 
@@ -163,24 +163,24 @@ fn field(name: &str, text: Option<&str>, base64: Option<&str>) -> Result<Option<
     }
 }
 
-fn needed(name: &str, text: Option<&str>, base64: Option<&str>) -> Result<Blob, Failure> {
+fn required_field(name: &str, text: Option<&str>, base64: Option<&str>) -> Result<Blob, Failure> {
     field(name, text, base64)?.ok_or_else(|| usage(format!("{name} is missing in the transaction")))
 }
 
-impl CompareText {
+impl CompareInput {
     fn compare(self) -> Result<Compare, Failure> {
-        let key = needed("key", self.key.as_deref(), self.key_base64.as_deref())?;
+        let key = required_field("key", self.key.as_deref(), self.key_base64.as_deref())?;
         let relation = match self.op {
-            RelationText::Equal => Relation::Equal,
-            RelationText::NotEqual => Relation::NotEqual,
-            RelationText::Greater => Relation::Greater,
-            RelationText::Less => Relation::Less,
+            RelationInput::Equal => Relation::Equal,
+            RelationInput::NotEqual => Relation::NotEqual,
+            RelationInput::Greater => Relation::Greater,
+            RelationInput::Less => Relation::Less,
         };
         let target = match self.target {
-            TargetText::Value => Target::Value(self.bytes()?),
-            TargetText::Version => Target::Version(self.number()?),
-            TargetText::CreateRevision => Target::CreateRevision(self.number()?),
-            TargetText::ModRevision => Target::ModRevision(self.number()?),
+            TargetInput::Value => Target::Value(self.bytes()?),
+            TargetInput::Version => Target::Version(self.number()?),
+            TargetInput::CreateRevision => Target::CreateRevision(self.number()?),
+            TargetInput::ModRevision => Target::ModRevision(self.number()?),
         };
         Ok(Compare { key, relation, target })
     }
@@ -191,7 +191,7 @@ impl CompareText {
             None => None,
             Some(_) => return Err(usage("the value of a comparison with target value must be a string")),
         };
-        needed("value", text, self.value_base64.as_deref())
+        required_field("value", text, self.value_base64.as_deref())
     }
 
     fn number(&self) -> Result<u64, Failure> {
@@ -205,11 +205,11 @@ impl StepInput {
         let key = field("key", self.key.as_deref(), self.key_base64.as_deref())?;
         let value = field("value", self.value.as_deref(), self.value_base64.as_deref())?;
         let to = field("to", self.to.as_deref(), self.to_base64.as_deref())?;
-        if value.is_some() != (self.op == OpText::Put) {
+        if value.is_some() != (self.op == OpInput::Put) {
             return Err(usage("value belongs to put, and to no other operation of a transaction"));
         }
         let ends = [to.is_some(), self.prefix, self.all];
-        if self.op != OpText::Range && (ends.contains(&true) || self.limit > 0) {
+        if self.op != OpInput::Range && (ends.contains(&true) || self.limit > 0) {
             return Err(usage("to, prefix, all and limit belong to range, and to no other operation of a transaction"));
         }
         if ends.into_iter().filter(|given| *given).count() > 1 {
@@ -221,15 +221,15 @@ impl StepInput {
             (None, _, true) => RangeEnd::Last,
             (None, false, false) => RangeEnd::Start,
         };
-        if self.op == OpText::Range && end != RangeEnd::Start {
+        if self.op == OpInput::Range && end != RangeEnd::Start {
             return Ok(Step::Range { start: key.unwrap_or_default(), end, limit: self.limit });
         }
         let key = key.ok_or_else(|| usage("key is missing in an operation of the transaction"))?;
         Ok(match self.op {
-            OpText::Put => Step::Put { key, value: value.unwrap_or_default() },
-            OpText::Get => Step::Get { key },
-            OpText::Delete => Step::Delete { key },
-            OpText::Range => Step::Range { start: key, end, limit: self.limit },
+            OpInput::Put => Step::Put { key, value: value.unwrap_or_default() },
+            OpInput::Get => Step::Get { key },
+            OpInput::Delete => Step::Delete { key },
+            OpInput::Range => Step::Range { start: key, end, limit: self.limit },
         })
     }
 }
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_transaction_is_wrong_use_and_says_why() {
+    fn an_invalid_transaction_is_a_usage_error_with_a_reason() {
         for (text, why) in [
             ("{", "not valid"),
             (r#"{"sucess": []}"#, "unknown field `sucess`"),

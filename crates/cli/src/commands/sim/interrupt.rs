@@ -8,22 +8,22 @@ pub struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
     pub fn listen() -> Result<Self, Failure> {
-        let came = Arc::new(AtomicBool::new(false));
-        let (told, runtime) = (Arc::clone(&came), tokio::runtime::Builder::new_current_thread().enable_io().build());
+        let received = Arc::new(AtomicBool::new(false));
+        let (flag, runtime) = (Arc::clone(&received), tokio::runtime::Builder::new_current_thread().enable_io().build());
         let runtime = runtime.map_err(Failure::io)?;
         std::thread::spawn(move || {
             runtime.block_on(async {
                 while tokio::signal::ctrl_c().await.is_ok() {
-                    if told.swap(true, Ordering::Relaxed) {
+                    if flag.swap(true, Ordering::Relaxed) {
                         std::process::exit(ExitCode::Interrupted as i32);
                     }
                 }
             });
         });
-        Ok(Self(came))
+        Ok(Self(received))
     }
 
-    pub fn came(&self) -> bool {
+    pub fn received(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 }

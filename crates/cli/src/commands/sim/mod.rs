@@ -1,22 +1,22 @@
 //! `pbft sim`: simulated clusters, each from one seed.
 
-mod answer;
-mod hook;
+mod failure_report;
 mod interrupt;
+mod panic_hook;
 mod progress;
-mod story;
+mod report;
 
 use super::strategies::strategies;
 use crate::client_home::parse_time;
 use crate::failure::Failure;
 use crate::output::{Format, FormatOption, print_text};
-use answer::Answer;
-use hook::Silence;
 use interrupt::Interrupt;
+use panic_hook::PanicCapture;
 use pbft_byzantine::{Lie, UnknownStrategy};
 use pbft_node::ExitCode;
 use pbft_simulator::{Extent, Fault, Options, Outcome, Summary, UnknownFault, run, run_all, run_twins};
 use progress::SeedProgress;
+use report::Report;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -26,11 +26,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// How many seeds, unless it is said.
-const SEEDS: u64 = 100;
+const DEFAULT_SEEDS: u64 = 100;
 /// After so many failures it ends early.
-const MOST_FAILURES: usize = 20;
+const MAX_FAILURES: usize = 20;
 /// Of so many failures the story is told.
-const STORIES: usize = 3;
+const MAX_FAILURE_REPORTS: usize = 3;
 
 /// Simulate whole clusters, with lies, crashes and bad networks, from seeds.
 ///
@@ -61,10 +61,10 @@ pub struct Sim {
     replicas: Option<u64>,
     /// How up to f replicas may lie: all ways, none, or some strategies.
     #[arg(long, value_name = "all|none|NAME,...", default_value = "all", value_parser = parse_lies)]
-    byzantine: Chosen<Vec<Lie>>,
+    byzantine: Selection<Vec<Lie>>,
     /// What the environment may do: all, none, or some faults.
     #[arg(long, value_name = "all|none|NAME,...", default_value = "all", value_parser = parse_faults)]
-    faults: Chosen<BTreeSet<Fault>>,
+    faults: Selection<BTreeSet<Fault>>,
     /// How many requests the clients send in total while there are faults and lies; 20 to 200, as the seed decides, if it is not
     /// given.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
@@ -81,9 +81,9 @@ pub struct Sim {
 
 /// What was chosen from a list, and how it was written.
 #[derive(Clone, Debug)]
-struct Chosen<T> {
+struct Selection<T> {
     text: String,
-    what: T,
+    value: T,
 }
 
 fn after_help() -> String {
@@ -92,65 +92,65 @@ fn after_help() -> String {
     format!("Faults: {faults}\n\n{}\n\n{examples}", strategies())
 }
 
-fn parse_lies(text: &str) -> Result<Chosen<Vec<Lie>>, UnknownStrategy> {
-    let what = match text {
+fn parse_lies(text: &str) -> Result<Selection<Vec<Lie>>, UnknownStrategy> {
+    let value = match text {
         "all" => Options::default().lies,
         "none" => Vec::new(),
         list => list.split(',').map(str::parse).collect::<Result<_, _>>()?,
     };
-    Ok(Chosen { text: text.to_owned(), what })
+    Ok(Selection { text: text.to_owned(), value })
 }
 
-fn parse_faults(text: &str) -> Result<Chosen<BTreeSet<Fault>>, UnknownFault> {
-    Ok(Chosen { text: text.to_owned(), what: Fault::parse_list(text)? })
+fn parse_faults(text: &str) -> Result<Selection<BTreeSet<Fault>>, UnknownFault> {
+    Ok(Selection { text: text.to_owned(), value: Fault::parse_list(text)? })
 }
 
 impl Sim {
     pub fn run(self) -> ExitCode {
         let format = self.format.format;
-        format.end(self.simulate(), |answer| print_text(&answer.to_string()))
+        format.end(self.simulate(), |report| print_text(&report.to_string()))
     }
 
-    fn simulate(&self) -> Result<(Answer, ExitCode), Failure> {
+    fn simulate(&self) -> Result<(Report, ExitCode), Failure> {
         // A long run is not to be lost for a file that cannot be written.
         let trace = self.trace.as_deref().map(create).transpose()?;
-        let silence = Silence::begin();
+        let panics = PanicCapture::begin();
         let interrupt = Interrupt::listen()?;
-        let (summary, hash) = self.play_all(&interrupt);
+        let (summary, hash) = self.run_seeds(&interrupt);
         let first = summary.failed.first().map_or(self.first(), |(seed, _)| *seed);
         if let Some((mut file, path)) = trace {
-            write(&mut file, &self.play(first, true)).map_err(|error| cannot_write(path, &error))?;
+            write(&mut file, &self.run_seed(first, true)).map_err(|error| cannot_write(path, &error))?;
         }
         if self.format.format == Format::Table {
-            for (seed, violation) in summary.failed.iter().take(STORIES) {
-                let again = self.play(*seed, true);
-                print_text(&story::tell(*seed, violation, &again.lines, silence.last_place(), &self.replay(*seed)));
+            for (seed, violation) in summary.failed.iter().take(MAX_FAILURE_REPORTS) {
+                let again = self.run_seed(*seed, true);
+                print_text(&failure_report::render(*seed, violation, &again.lines, panics.take_location(), &self.replay(*seed)));
             }
         }
-        let answer = Answer::new(&summary, self.seed.map(|_| hash), |seed| self.replay(seed));
-        let code = if interrupt.came() { ExitCode::Interrupted } else { answer.exit_code() };
-        Ok((answer, code))
+        let report = Report::new(&summary, self.seed.map(|_| hash), |seed| self.replay(seed));
+        let code = if interrupt.received() { ExitCode::Interrupted } else { report.exit_code() };
+        Ok((report, code))
     }
 
     /// What came of all, and the trace's hash of the last one.
-    fn play_all(&self, interrupt: &Interrupt) -> (Summary, u64) {
+    fn run_seeds(&self, interrupt: &Interrupt) -> (Summary, u64) {
         let count = self.seed.and(Some(1)).or(self.twins).or(self.seeds);
         let extent = Extent {
-            count: count.unwrap_or(if self.time.is_some() { u64::MAX } else { SEEDS }),
+            count: count.unwrap_or(if self.time.is_some() { u64::MAX } else { DEFAULT_SEEDS }),
             time: self.time.unwrap_or(Duration::MAX),
         };
         let processors = || std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         let threads = self.threads.map_or_else(processors, NonZeroUsize::get);
         let hash = AtomicU64::new(0);
-        let play = |seed| {
-            let outcome = self.play(seed, false);
+        let run_seed = |seed| {
+            let outcome = self.run_seed(seed, false);
             hash.store(outcome.hash, Ordering::Relaxed);
             outcome
         };
         let progress = SeedProgress::new(extent);
-        let summary = run_all(self.first(), extent, threads, play, |summary| {
-            progress.tell(summary);
-            summary.failed.len() < MOST_FAILURES && !interrupt.came()
+        let summary = run_all(self.first(), extent, threads, run_seed, |summary| {
+            progress.update(summary);
+            summary.failed.len() < MAX_FAILURES && !interrupt.received()
         });
         progress.end();
         (summary, hash.into_inner())
@@ -160,18 +160,18 @@ impl Sim {
         self.seed.unwrap_or(self.seed_start)
     }
 
-    fn play(&self, seed: u64, in_words: bool) -> Outcome {
+    fn run_seed(&self, seed: u64, keep_trace: bool) -> Outcome {
         match self.twins {
-            Some(_) => run_twins(seed, in_words),
-            None => run(seed, &self.options(), in_words),
+            Some(_) => run_twins(seed, keep_trace),
+            None => run(seed, &self.options(), keep_trace),
         }
     }
 
     fn options(&self) -> Options {
         Options {
             replicas: self.replicas,
-            lies: self.byzantine.what.clone(),
-            faults: self.faults.what.clone(),
+            lies: self.byzantine.value.clone(),
+            faults: self.faults.value.clone(),
             requests: self.requests,
         }
     }
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replay_has_all_options_that_decide_the_course_and_no_others() {
+    fn the_replay_command_keeps_only_options_that_affect_the_run() {
         assert_eq!(replayed("--seeds 9 --seed-start 3 --threads 2"), "pbft sim --seed 7");
         assert_eq!(replayed("--time 1m --byzantine all --faults all"), "pbft sim --seed 7");
         assert_eq!(replayed("--twins 100"), "pbft sim --twins 1 --seed-start 7");
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trace_ends_with_what_did_not_hold() {
+    fn a_trace_ends_with_the_violation() {
         let violation = Violation { invariant: Invariant::Agreement, detail: "two batches".to_owned() };
         let lines = vec!["first".to_owned(), "second".to_owned()];
         let outcome = Outcome { seed: 1, hash: 2, events: 2, violation: Some(violation), lines };
@@ -252,11 +252,11 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_is_silent_and_its_place_is_known() {
-        let silence = Silence::begin();
+    fn a_captured_panic_records_its_location() {
+        let panics = PanicCapture::begin();
         assert!(std::panic::catch_unwind(|| panic!("caught")).is_err());
-        let place = silence.last_place().unwrap();
-        assert!(place.contains("sim/mod.rs"), "{place}");
-        assert_eq!(silence.last_place(), None);
+        let location = panics.take_location().unwrap();
+        assert!(location.contains("sim/mod.rs"), "{location}");
+        assert_eq!(panics.take_location(), None);
     }
 }

@@ -7,18 +7,18 @@ pub struct SeedProgress {
     of: String,
     progress: Progress,
     /// How many failures were told.
-    told: AtomicUsize,
+    reported: AtomicUsize,
 }
 
 impl SeedProgress {
     pub fn new(extent: Extent) -> Self {
         let of = if extent.count == u64::MAX { String::new() } else { format!(" of {}", extent.count) };
-        Self { of, progress: Progress::new(), told: AtomicUsize::new(0) }
+        Self { of, progress: Progress::new(), reported: AtomicUsize::new(0) }
     }
 
-    pub fn tell(&self, summary: &Summary) {
+    pub fn update(&self, summary: &Summary) {
         let failures = summary.failed.len();
-        for (seed, violation) in summary.failed.iter().skip(self.told.swap(failures, Ordering::Relaxed)) {
+        for (seed, violation) in summary.failed.iter().skip(self.reported.swap(failures, Ordering::Relaxed)) {
             self.progress.note(&format!("seed {seed} failed: {}", violation.invariant.name()));
         }
         let (seeds, of, speed) = (summary.seeds, &self.of, summary.seeds_per_second());

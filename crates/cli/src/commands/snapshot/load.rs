@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Room in a request for what surrounds its operations, in bytes.
-const ENVELOPE: usize = 1024;
+const REQUEST_OVERHEAD: usize = 1024;
 
 #[derive(clap::Args)]
 pub struct Load {
@@ -29,7 +29,7 @@ pub struct Load {
 
 /// How many keys were put, and how many were there already.
 #[derive(Clone, Copy, Default, Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     loaded: u64,
     already_there: u64,
@@ -37,10 +37,10 @@ struct Answer {
 
 impl Load {
     pub fn run(self) -> ExitCode {
-        self.client.format.end(self.load().map(|answer| (answer, ExitCode::Yes)), show)
+        self.client.format.end(self.load().map(|output| (output, ExitCode::Yes)), show)
     }
 
-    fn load(&self) -> Result<Answer, Failure> {
+    fn load(&self) -> Result<Output, Failure> {
         let lost = Arc::new(read_genesis(&self.genesis)?);
         let store = self.store(&lost)?;
         self.client.run(|cluster| put_all(cluster, store, &lost.service))
@@ -52,14 +52,14 @@ impl Load {
             return Err(wrong_service(&lost.service.name));
         }
         let chunks = read_service_state(open(&self.file)?, &Authenticator::new(lost.clone())).map_err(failure)?;
-        let mut store = store_of(&lost.service);
+        let mut store = paging_store(&lost.service);
         store.restore(chunks).map_err(|error| Failure::new(ExitCode::No, "Invalid", error))?;
         Ok(store)
     }
 }
 
 /// A store for the keys of another. Reading in pages takes keys that are a byte longer than those.
-fn store_of(lost: &ServiceParameters) -> KeyValueStore {
+fn paging_store(lost: &ServiceParameters) -> KeyValueStore {
     KeyValueStore::new(&ServiceParameters { max_key_bytes: lost.max_key_bytes.saturating_add(1), ..lost.clone() })
 }
 
@@ -80,32 +80,33 @@ fn wrong_service(name: &str) -> Failure {
 }
 
 /// Puts every key that is not there yet, so that it may be begun again, and replaces nothing that is newer.
-async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParameters) -> Result<Answer, Failure> {
+async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParameters) -> Result<Output, Failure> {
     if cluster.genesis.service.name != "kv" {
         return Err(wrong_service(&cluster.genesis.service.name));
     }
-    let mut answer = Answer { ok: true, ..Answer::default() };
+    let mut output = Output { ok: true, ..Output::default() };
     let mut next = Some(Vec::new());
     while let Some(start) = next {
         let (entries, following) = page(&mut store, &start, lost)?;
         next = following;
-        for operations in requests(entries, &cluster.genesis) {
-            put(&cluster, operations, &mut answer).await?;
-            tell(&format!("pbft: {} keys are there", answer.loaded.saturating_add(answer.already_there)));
+        for operations in pack_requests(entries, &cluster.genesis) {
+            put(&cluster, operations, &mut output).await?;
+            tell(&format!("pbft: {} keys are there", output.loaded.saturating_add(output.already_there)));
         }
     }
-    Ok(answer)
+    Ok(output)
 }
 
 /// As many operations in each as fit.
-fn requests(entries: Vec<Entry>, genesis: &Genesis) -> Vec<Vec<Vec<u8>>> {
-    let (most, most_bytes) = (genesis.parameters.max_operations, genesis.parameters.max_request_bytes.saturating_sub(ENVELOPE));
+fn pack_requests(entries: Vec<Entry>, genesis: &Genesis) -> Vec<Vec<Vec<u8>>> {
+    let (max_operations, max_bytes) =
+        (genesis.parameters.max_operations, genesis.parameters.max_request_bytes.saturating_sub(REQUEST_OVERHEAD));
     let (mut requests, mut bytes) = (vec![Vec::new()], 0_usize);
     for Entry { key, value, .. } in entries {
         let operation = put_if_absent(&key, &value).encode();
         let size = operation.len().saturating_add(8);
         bytes = bytes.saturating_add(size);
-        match requests.last_mut().filter(|last| last.is_empty() || (bytes <= most_bytes && last.len() < most)) {
+        match requests.last_mut().filter(|last| last.is_empty() || (bytes <= max_bytes && last.len() < max_operations)) {
             Some(last) => last.push(operation),
             None => {
                 bytes = size;
@@ -123,12 +124,12 @@ fn put_if_absent(key: &[u8], value: &[u8]) -> Operation {
     Operation::Transaction { compare, success: vec![Step::put(key, value)], failure: vec![] }
 }
 
-async fn put(cluster: &Cluster, operations: Vec<Vec<u8>>, answer: &mut Answer) -> Result<(), Failure> {
+async fn put(cluster: &Cluster, operations: Vec<Vec<u8>>, output: &mut Output) -> Result<(), Failure> {
     let accepted = cluster.client.request(operations).await.map_err(|error| cluster.failure(&error))?;
     for result in &accepted.results {
         match KvResult::decode(result) {
-            Ok(KvResult::Transaction { succeeded: true, .. }) => answer.loaded = answer.loaded.saturating_add(1),
-            Ok(KvResult::Transaction { .. }) => answer.already_there = answer.already_there.saturating_add(1),
+            Ok(KvResult::Transaction { succeeded: true, .. }) => output.loaded = output.loaded.saturating_add(1),
+            Ok(KvResult::Transaction { .. }) => output.already_there = output.already_there.saturating_add(1),
             Ok(KvResult::Error(error)) => return Err(Failure::new(ExitCode::Refused, "Refused", error)),
             _ => return Err(Failure::new(ExitCode::Refused, "UnexpectedResult", "the cluster's answer is no result of a put")),
         }
@@ -136,8 +137,8 @@ async fn put(cluster: &Cluster, operations: Vec<Vec<u8>>, answer: &mut Answer) -
     Ok(())
 }
 
-fn show(answer: &Answer) {
-    let Answer { loaded, already_there, .. } = answer;
+fn show(output: &Output) {
+    let Output { loaded, already_there, .. } = output;
     print_text(&format!("{loaded} keys were put; {already_there} were there already and are as they were"));
 }
 
@@ -147,9 +148,9 @@ mod tests {
     use pbft_message::{Blob, Parameters};
 
     #[test]
-    fn keys_as_long_as_they_may_be_are_read_page_by_page() {
+    fn keys_of_maximum_length_are_read_page_by_page() {
         let lost = ServiceParameters { max_key_bytes: 2, max_range_entries: 1, ..ServiceParameters::default() };
-        let mut store = store_of(&lost);
+        let mut store = paging_store(&lost);
         for key in ["aa", "bb", "cc"] {
             store.apply(&Operation::put(key, "value"), lost.max_result_bytes);
         }
@@ -164,7 +165,7 @@ mod tests {
 
     #[test]
     fn a_request_holds_as_many_keys_as_fit_and_none_is_left_out() {
-        let mut genesis = crate::commands::doctor::fixture::look().genesis.as_ref().clone();
+        let mut genesis = crate::commands::doctor::fixture::healthy().genesis.as_ref().clone();
         genesis.parameters = Parameters { max_operations: 3, max_request_bytes: 4096, ..Parameters::default() };
         let entry = |number: u8, bytes| Entry {
             key: Blob::from(vec![number]),
@@ -175,7 +176,7 @@ mod tests {
             lease: 0,
         };
         let entries = (0..4).map(|number| entry(number, 10)).chain([entry(4, 2000), entry(5, 2000), entry(6, 10)]).collect();
-        let sizes: Vec<usize> = requests(entries, &genesis).iter().map(Vec::len).collect();
+        let sizes: Vec<usize> = pack_requests(entries, &genesis).iter().map(Vec::len).collect();
         assert_eq!(sizes, [3, 2, 2]);
     }
 }

@@ -25,7 +25,7 @@ pub struct Restore {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     replica: u32,
     sequence: u64,
@@ -35,10 +35,10 @@ struct Answer {
 
 impl Restore {
     pub fn run(self) -> ExitCode {
-        self.output.format.end(self.restore().map(|answer| (answer, ExitCode::Yes)), show)
+        self.output.format.end(self.restore().map(|output| (output, ExitCode::Yes)), show)
     }
 
-    fn restore(&self) -> Result<Answer, Failure> {
+    fn restore(&self) -> Result<Output, Failure> {
         let home = load(&self.home)?;
         let authenticator = Authenticator::new(home.genesis.clone());
         let (certificate, _) = verify_snapshot(open(&self.file)?, &authenticator).map_err(failure)?;
@@ -50,14 +50,14 @@ impl Restore {
         Journal::bind(disk.share(), &identity).map_err(Failure::io)?;
         let into = restore_snapshot((disk.share(), disk), &identity, open(&self.file)?, &certificate).map_err(failure)?;
         let learner = into == RestoredInto::NoJournal;
-        Ok(Answer { ok: true, replica: home.config.replica.0, sequence: certificate.sequence.0, learner })
+        Ok(Output { ok: true, replica: home.config.replica.0, sequence: certificate.sequence.0, learner })
     }
 }
 
-fn show(answer: &Answer) {
-    let Answer { replica, sequence, .. } = answer;
+fn show(output: &Output) {
+    let Output { replica, sequence, .. } = output;
     print_text(&format!("replica {replica} has the state at {sequence}"));
-    if answer.learner {
+    if output.learner {
         print_text("it has no journal, and must not vote: start it with pbftd start --rejoin");
     }
 }

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// A running replica's journal may begin anew while it is read: then it is read again, no more often than this.
-const ATTEMPTS: usize = 5;
+const MAX_ATTEMPTS: usize = 5;
 
 #[derive(clap::Args)]
 pub struct Save {
@@ -31,7 +31,7 @@ pub struct Save {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     cluster_id: Digest,
     sequence: u64,
@@ -41,20 +41,20 @@ struct Answer {
 
 impl Save {
     pub fn run(self) -> ExitCode {
-        self.output.format.end(self.save().map(|answer| (answer, ExitCode::Yes)), |answer| {
-            print_text(&format!("{}: the state at {}", answer.file.display(), answer.sequence));
+        self.output.format.end(self.save().map(|output| (output, ExitCode::Yes)), |output| {
+            print_text(&format!("{}: the state at {}", output.file.display(), output.sequence));
         })
     }
 
-    fn save(&self) -> Result<Answer, Failure> {
+    fn save(&self) -> Result<Output, Failure> {
         let genesis = Arc::new(read_genesis(&self.home.join("genesis.toml"))?);
         let (identity, (state, certificate)) = read(&data_directory(&self.home), &genesis)?;
         let (folder, name) = folder_and_name(&self.file)?;
         let mut folder = FileDisk::open_unlocked(folder).map_err(Failure::io)?;
-        let whose = (&identity, certificate.sequence.0);
-        write_snapshot(&mut folder, name, whose, &state.header(&certificate), state.chunks().map(Ok))
+        let label = (&identity, certificate.sequence.0);
+        write_snapshot(&mut folder, name, label, &state.header(&certificate), state.chunks().map(Ok))
             .map_err(|error| failure(error.into()))?;
-        Ok(Answer {
+        Ok(Output {
             ok: true,
             cluster_id: genesis.cluster_id(),
             sequence: certificate.sequence.0,
@@ -64,18 +64,18 @@ impl Save {
     }
 }
 
-type Found = (Identity, (FrozenState, StableCertificate));
+type StableState = (Identity, (FrozenState, StableCertificate));
 
 /// What a running replica changes meanwhile shows as a contradiction in its files; what comes of them in the end is the
 /// certified state, or nothing.
-fn read(data: &Path, genesis: &Arc<Genesis>) -> Result<Found, Failure> {
+fn read(data: &Path, genesis: &Arc<Genesis>) -> Result<StableState, Failure> {
     let named = |failure: Failure| Failure { message: format!("{}: {failure}", data.display()), ..failure };
     match FileDisk::open_to_read(data) {
         Ok(disk) => newest(disk, genesis).map_err(named),
         Err(LockError::Locked { .. }) => {
             let read = || newest(FileDisk::open_unlocked_to_read(data).map_err(Failure::io)?, genesis).map_err(named);
             let mut found = read();
-            for _ in 1..ATTEMPTS {
+            for _ in 1..MAX_ATTEMPTS {
                 found = found.or_else(|_| read());
             }
             found
@@ -84,7 +84,7 @@ fn read(data: &Path, genesis: &Arc<Genesis>) -> Result<Found, Failure> {
     }
 }
 
-fn newest(disk: FileDisk, genesis: &Arc<Genesis>) -> Result<Found, Failure> {
+fn newest(disk: FileDisk, genesis: &Arc<Genesis>) -> Result<StableState, Failure> {
     let authenticator = Authenticator::new(genesis.clone());
     let identity = Journal::read(disk.share(), |_, _| {}).map_err(|error| failure(error.into()))?.identity;
     if identity.cluster != genesis.cluster_id() {

@@ -24,7 +24,7 @@ pub struct Verify {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     cluster_id: Digest,
     sequence: u64,
@@ -35,17 +35,17 @@ struct Answer {
 
 impl Verify {
     pub fn run(self) -> ExitCode {
-        self.output.format.end(self.verify().map(|answer| (answer, ExitCode::Yes)), |answer| {
-            let Answer { sequence, signers, state_root, .. } = answer;
+        self.output.format.end(self.verify().map(|output| (output, ExitCode::Yes)), |output| {
+            let Output { sequence, signers, state_root, .. } = output;
             print_text(&format!("valid: the state at {sequence}, {}, certified by the replicas {signers:?}", state_root.short()));
         })
     }
 
-    fn verify(&self) -> Result<Answer, Failure> {
+    fn verify(&self) -> Result<Output, Failure> {
         let genesis = Arc::new(read_genesis(&self.genesis)?);
         let cluster_id = genesis.cluster_id();
         let (certificate, _) = verify_snapshot(open(&self.file)?, &Authenticator::new(genesis)).map_err(failure)?;
         let signers = certificate.checkpoints.iter().map(|(signer, _)| signer.0).collect();
-        Ok(Answer { ok: true, cluster_id, sequence: certificate.sequence.0, state_root: certificate.digest, signers })
+        Ok(Output { ok: true, cluster_id, sequence: certificate.sequence.0, state_root: certificate.digest, signers })
     }
 }

@@ -107,14 +107,14 @@ impl Report {
 }
 
 /// Why these replicas do not agree on a state with nothing beyond it; None if they do.
-pub fn unstable(reports: &[&ReplicaReport]) -> Option<String> {
+pub fn instability(reports: &[&ReplicaReport]) -> Option<String> {
     let first = reports.first()?;
     if let Some(busy) = reports.iter().find(|report| report.executed != report.stable_checkpoint) {
         let (executed, stable) = (busy.executed, busy.stable_checkpoint);
         return Some(format!("replica {} has executed {executed}, its stable checkpoint is {stable}", busy.replica));
     }
-    let place = |report: &ReplicaReport| (report.stable_checkpoint, report.state_root);
-    let other = reports.iter().find(|report| place(report) != place(first))?;
+    let state = |report: &ReplicaReport| (report.stable_checkpoint, report.state_root);
+    let other = reports.iter().find(|report| state(report) != state(first))?;
     let (one, two) = (first.replica, other.replica);
     let different = if first.stable_checkpoint == other.stable_checkpoint { "state roots" } else { "stable checkpoints" };
     Some(format!("replicas {one} and {two} have different {different}"))
@@ -123,7 +123,7 @@ pub fn unstable(reports: &[&ReplicaReport]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::doctor::fixture::look;
+    use crate::commands::doctor::fixture::healthy;
     use pbft_message::SequenceNumber;
 
     fn report(replica: u32, executed: u64, stable: u64, root: u8) -> ReplicaReport {
@@ -131,16 +131,16 @@ mod tests {
             executed: SequenceNumber(executed),
             stable_checkpoint: SequenceNumber(stable),
             state_root: Digest::from_bytes([root; 32]),
-            ..look().reports.remove(&ReplicaId(replica)).unwrap()
+            ..healthy().reports.remove(&ReplicaId(replica)).unwrap()
         }
     }
 
     fn why(reports: &[ReplicaReport]) -> Option<String> {
-        unstable(&reports.iter().collect::<Vec<_>>())
+        instability(&reports.iter().collect::<Vec<_>>())
     }
 
     #[test]
-    fn stable_is_the_same_root_at_the_same_number_and_nothing_beyond() {
+    fn stable_means_equal_checkpoints_and_nothing_executed_after_them() {
         assert_eq!(why(&[report(0, 64, 64, 7), report(1, 64, 64, 7)]), None);
         assert!(why(&[report(0, 64, 64, 7), report(1, 65, 64, 7)]).unwrap().contains("replica 1 has executed 65"));
         assert!(why(&[report(0, 64, 64, 7), report(1, 64, 64, 8)]).unwrap().contains("state roots"));
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_in_the_document_has_the_fields_of_the_issue() {
+    fn a_replica_status_serialises_with_its_json_keys() {
         let status = ReplicaStatus { replica: 2, reachable: false, report: None };
         assert_eq!(serde_json::to_value(&status).unwrap(), serde_json::json!({ "replica": 2, "reachable": false }));
         let text = serde_json::to_value(Report {

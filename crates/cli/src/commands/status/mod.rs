@@ -3,21 +3,21 @@
 mod document;
 
 use crate::client_home::{ClientOptions, Cluster};
-use crate::commands::doctor::look::votes;
+use crate::commands::doctor::observation::is_voting;
 use crate::failure::Failure;
 use crate::output::{print_table, print_text, tell};
 use comfy_table::{Cell, Color};
-use document::{ReplicaStatus, StatusDocument, unstable};
+use document::{ReplicaStatus, StatusDocument, instability};
 use pbft_message::{Genesis, ReplicaId, ReplicaReport};
 use pbft_node::ExitCode;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Those that are up answer within milliseconds; the others are waited for no longer than this once a quorum is up.
-pub const GRACE: Duration = Duration::from_secs(1);
+pub const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The pause between two looks with --wait-stable.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Show where every replica stands.
 ///
@@ -42,25 +42,25 @@ type Reports = Vec<(ReplicaId, Option<ReplicaReport>)>;
 
 impl Status {
     pub fn run(self) -> ExitCode {
-        let found = self.options.run(|cluster| self.look(cluster));
+        let found = self.options.run(|cluster| self.query(cluster));
         self.options.format.end(found, show)
     }
 
-    async fn look(&self, cluster: Cluster) -> Result<(StatusDocument, ExitCode), Failure> {
+    async fn query(&self, cluster: Cluster) -> Result<(StatusDocument, ExitCode), Failure> {
         let deadline = Instant::now().checked_add(cluster.timeout);
         match cluster.client.wait_for_quorum(cluster.timeout).await.map_err(|error| cluster.failure(&error)) {
             Err(failure) if failure.exit == ExitCode::Refused => return Err(failure),
             _ => {} // without a quorum there are reports to show all the same
         }
         loop {
-            let reports: Reports = cluster.client.reports(GRACE).await;
+            let reports: Reports = cluster.client.reports(REPORT_TIMEOUT).await;
             let problem = problem(&reports, &cluster.genesis, self.wait_stable);
-            let is_over = deadline.is_none_or(|deadline| Instant::now() >= deadline);
-            if problem.is_none() || !self.wait_stable || is_over {
+            let timed_out = deadline.is_none_or(|deadline| Instant::now() >= deadline);
+            if problem.is_none() || !self.wait_stable || timed_out {
                 let code = if problem.is_some() { ExitCode::Unknown } else { ExitCode::Yes };
                 return Ok((StatusDocument::new(&cluster.genesis, &reports, problem), code));
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -68,7 +68,7 @@ impl Status {
 /// What is missing for a yes: its name, and a sentence.
 fn problem(reports: &Reports, genesis: &Genesis, wait_stable: bool) -> Option<(&'static str, String)> {
     let reachable: Vec<&ReplicaReport> = reports.iter().filter_map(|(_, report)| report.as_ref()).collect();
-    let (quorum, voters) = (genesis.quorum(), reachable.iter().filter(|report| votes(report)).count());
+    let (quorum, voters) = (genesis.quorum(), reachable.iter().filter(|report| is_voting(report)).count());
     if voters < quorum {
         let message = match reachable.len() {
             found if found < quorum => format!("{found} replicas can be reached, {quorum} are needed"),
@@ -79,7 +79,7 @@ fn problem(reports: &Reports, genesis: &Genesis, wait_stable: bool) -> Option<(&
     if !wait_stable {
         return None;
     }
-    unstable(&reachable).map(|reason| ("NotStable", reason))
+    instability(&reachable).map(|reason| ("NotStable", reason))
 }
 
 fn show(document: &StatusDocument) {
@@ -128,19 +128,19 @@ fn row(status: &ReplicaStatus) -> Vec<Cell> {
 mod tests {
     use super::*;
     use crate::commands::doctor::fixture::without;
-    use crate::commands::doctor::look::Look;
+    use crate::commands::doctor::observation::Observation;
 
     #[test]
-    fn who_does_not_vote_makes_no_quorum() {
-        let mut look = without(&[2]);
-        let problem = |look: &Look, wait_stable| {
-            let reports = look.genesis.replica_ids().map(|id| (id, look.reports.get(&id).cloned())).collect();
-            problem(&reports, &look.genesis, wait_stable)
+    fn non_voting_replicas_do_not_count_towards_a_quorum() {
+        let mut observed = without(&[2]);
+        let problem = |observed: &Observation, wait_stable| {
+            let reports = observed.genesis.replica_ids().map(|id| (id, observed.reports.get(&id).cloned())).collect();
+            problem(&reports, &observed.genesis, wait_stable)
         };
-        assert_eq!(problem(&look, true), None);
-        look.reports.get_mut(&ReplicaId(0)).unwrap().condition.silence = Some("learner".to_owned());
+        assert_eq!(problem(&observed, true), None);
+        observed.reports.get_mut(&ReplicaId(0)).unwrap().condition.silence = Some("learner".to_owned());
         for wait_stable in [false, true] {
-            let (code, message) = problem(&look, wait_stable).unwrap();
+            let (code, message) = problem(&observed, wait_stable).unwrap();
             assert_eq!(code, "NoQuorum");
             assert!(message.starts_with("2 of the 3 replicas that can be reached vote, 3 must"), "{message}");
         }

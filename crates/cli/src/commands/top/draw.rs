@@ -25,8 +25,8 @@ pub fn draw(frame: &mut Frame<'_>, genesis: &Genesis, history: &History) {
     let delay = history.latency.back().copied().unwrap_or(0);
     let delay = format!("{}.{} ms from a request's arrival to its commit", delay / 1000, delay % 1000 / 100);
     sparkline(frame, latency, delay, &history.latency);
-    for (line, place) in said(genesis, history).into_iter().zip(rows(notes)) {
-        frame.render_widget(line, place);
+    for (line, area) in notices(genesis, history).into_iter().zip(rows(notes)) {
+        frame.render_widget(line, area);
     }
     frame.render_widget(Line::from("q: end   what a replica tells of itself is its own word; pbft doctor judges").dim(), help);
 }
@@ -36,9 +36,9 @@ fn rows(area: Rect) -> impl Iterator<Item = Rect> {
 }
 
 fn heading(genesis: &Genesis, history: &History) -> Line<'static> {
-    let (n, here, quorum) = (genesis.replica_count(), history.reports.len(), genesis.quorum());
-    let text = format!("{}: {here} of {n} replicas answer, a quorum is {quorum}", genesis.name.escape_debug());
-    if here < quorum { Line::from(text).red().bold() } else { Line::from(text).bold() }
+    let (n, responding, quorum) = (genesis.replica_count(), history.reports.len(), genesis.quorum());
+    let text = format!("{}: {responding} of {n} replicas answer, a quorum is {quorum}", genesis.name.escape_debug());
+    if responding < quorum { Line::from(text).red().bold() } else { Line::from(text).bold() }
 }
 
 fn replica_table(genesis: &Genesis, history: &History) -> Table<'static> {
@@ -88,14 +88,14 @@ fn short(word: &str) -> String {
 }
 
 fn sparkline(frame: &mut Frame<'_>, area: Rect, title: String, values: &std::collections::VecDeque<u64>) {
-    let [words, line] = Layout::vertical([Constraint::Length(1), Constraint::Min(1)]).areas(area);
-    frame.render_widget(Line::from(title), words);
+    let [text, line] = Layout::vertical([Constraint::Length(1), Constraint::Min(1)]).areas(area);
+    frame.render_widget(Line::from(title), text);
     let values: Vec<u64> = values.iter().copied().collect();
     frame.render_widget(Sparkline::default().data(values).style(Style::new().fg(Color::Cyan)), line);
 }
 
 /// What else is to be seen: who suspects whom, alarms, and what was refused most.
-fn said(genesis: &Genesis, history: &History) -> Vec<Line<'static>> {
+fn notices(genesis: &Genesis, history: &History) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     let reports = history.reports.values();
     for report in reports.clone() {
@@ -116,8 +116,8 @@ fn said(genesis: &Genesis, history: &History) -> Vec<Line<'static>> {
         }
     }
     for report in reports {
-        let most = report.refused.iter().max_by_key(|(_, count)| *count);
-        if let Some((reason, count)) = most {
+        let most_frequent = report.refused.iter().max_by_key(|(_, count)| *count);
+        if let Some((reason, count)) = most_frequent {
             lines.push(Line::from(format!("replica {} refused {count}: {}", report.replica, reason.escape_debug())).dim());
         }
     }
@@ -127,7 +127,7 @@ fn said(genesis: &Genesis, history: &History) -> Vec<Line<'static>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::doctor::fixture::look;
+    use crate::commands::doctor::fixture::healthy;
     use pbft_message::ReplicaId;
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
@@ -135,17 +135,17 @@ mod tests {
 
     fn drawn(history: &History) -> Vec<String> {
         let mut terminal = Terminal::new(TestBackend::new(80, 24)).unwrap();
-        terminal.draw(|frame| draw(frame, &look().genesis, history)).unwrap();
+        terminal.draw(|frame| draw(frame, &healthy().genesis, history)).unwrap();
         let buffer = terminal.backend().buffer();
         let line = |y| (0..80).map(|x| buffer[(x, y)].symbol()).collect::<String>().trim_end().to_owned();
         (0..24).map(line).collect()
     }
 
     #[test]
-    fn all_that_is_known_fits_on_80_by_24() {
+    fn the_screen_fits_in_80_by_24() {
         let mut history = History::default();
-        history.add(look().reports, Duration::ZERO);
-        let mut later = look().reports;
+        history.add(healthy().reports, Duration::ZERO);
+        let mut later = healthy().reports;
         later.remove(&ReplicaId(3));
         for report in later.values_mut() {
             report.requests_executed += 1_000;
@@ -157,7 +157,7 @@ mod tests {
         slow.refused = vec![("TooOld".to_owned(), 7)];
         history.add(later, Duration::from_secs(1));
         let lines = drawn(&history);
-        let shows = |words: &str| assert!(lines.iter().any(|line| line.contains(words)), "no {words:?} in {lines:#?}");
+        let shows = |text: &str| assert!(lines.iter().any(|line| line.contains(text)), "no {text:?} in {lines:#?}");
         shows("test: 3 of 4 replicas answer, a quorum is 3");
         shows("   role       view  executed lag   stable   high     peers left refused proofs");
         shows("0  primary    0     64       0     64       320      3     0    0       0");

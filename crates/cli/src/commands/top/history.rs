@@ -3,7 +3,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 /// So many looks are remembered: as many as a line of 80 characters shows.
-const LOOKS: usize = 72;
+const MAX_SAMPLES: usize = 72;
 
 /// What the replicas reported, now and before.
 #[derive(Clone, Debug, Default)]
@@ -23,14 +23,14 @@ impl History {
         // A replica that restarted counts from 0 again, and one that lags catches up in bursts: the middle one is right.
         let executed = pairs().map(|(before, now)| now.requests_executed.saturating_sub(before.requests_executed));
         let millis = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX).max(1);
-        let rate = middle(executed.collect()).saturating_mul(1000).checked_div(millis).unwrap_or(0);
+        let rate = median(executed.collect()).saturating_mul(1000).checked_div(millis).unwrap_or(0);
         let delays = pairs().filter_map(|(before, now)| mean_since(before.condition.commits, now.condition.commits));
-        let latency = middle(delays.collect());
+        let latency = median(delays.collect());
         let is_first = self.reports.is_empty();
         self.reports = reports;
         if !is_first {
-            remember(&mut self.throughput, rate);
-            remember(&mut self.latency, latency);
+            push_sample(&mut self.throughput, rate);
+            push_sample(&mut self.latency, latency);
         }
     }
 }
@@ -40,14 +40,14 @@ fn mean_since(before: (u64, u64), now: (u64, u64)) -> Option<u64> {
     now.1.saturating_sub(before.1).checked_div(now.0.saturating_sub(before.0))
 }
 
-fn middle(mut values: Vec<u64>) -> u64 {
+fn median(mut values: Vec<u64>) -> u64 {
     values.sort_unstable();
     values.get(values.len() / 2).copied().unwrap_or(0)
 }
 
-fn remember(values: &mut VecDeque<u64>, value: u64) {
+fn push_sample(values: &mut VecDeque<u64>, value: u64) {
     values.push_back(value);
-    if values.len() > LOOKS {
+    if values.len() > MAX_SAMPLES {
         values.pop_front();
     }
 }
@@ -55,14 +55,14 @@ fn remember(values: &mut VecDeque<u64>, value: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::doctor::fixture::look;
+    use crate::commands::doctor::fixture::healthy;
 
     #[test]
-    fn rates_are_of_the_middle_replica_and_of_the_time_between_two_looks() {
+    fn rates_are_the_median_over_replicas_per_sampling_interval() {
         let mut history = History::default();
-        history.add(look().reports, Duration::ZERO);
+        history.add(healthy().reports, Duration::ZERO);
         assert!(history.throughput.is_empty(), "one look tells no rate");
-        let mut later = look().reports;
+        let mut later = healthy().reports;
         for (id, executed) in [(0, 500), (1, 510), (2, 490), (3, 100_000)] {
             let report = later.get_mut(&ReplicaId(id)).unwrap();
             report.requests_executed += executed;
@@ -70,12 +70,12 @@ mod tests {
         }
         history.add(later, Duration::from_secs(2));
         assert_eq!((history.throughput.back(), history.latency.back()), (Some(&255), Some(&2_500)));
-        let restarted = look().reports;
+        let restarted = healthy().reports;
         history.add(restarted, Duration::from_secs(1));
         assert_eq!((history.throughput.back(), history.latency.back()), (Some(&0), Some(&0)));
         for _ in 0..100 {
-            history.add(look().reports, Duration::from_secs(1));
+            history.add(healthy().reports, Duration::from_secs(1));
         }
-        assert_eq!(history.throughput.len(), LOOKS);
+        assert_eq!(history.throughput.len(), MAX_SAMPLES);
     }
 }

@@ -13,7 +13,7 @@ use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 /// How long replicas may take to answer a look.
-const ANSWER: Duration = Duration::from_millis(400);
+const REPORT_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Watch a cluster in a terminal.
 ///
@@ -35,8 +35,8 @@ impl Top {
             let message = "pbft top needs a terminal; pbft status tells the same once, also with -o json";
             return self.options.format.fail(&Failure::new(ExitCode::Usage, "Usage", message));
         }
-        let ended = self.options.run(|cluster| self.watch(cluster));
-        match ended {
+        let result = self.options.run(|cluster| self.watch(cluster));
+        match result {
             Ok(()) => ExitCode::Yes,
             Err(failure) => Format::Table.fail(&failure),
         }
@@ -44,16 +44,16 @@ impl Top {
 
     async fn watch(&self, cluster: Cluster) -> Result<(), Failure> {
         let mut terminal = ratatui::try_init().map_err(Failure::io)?;
-        let ended = self.redraw(&cluster, &mut terminal).await;
+        let result = self.redraw(&cluster, &mut terminal).await;
         ratatui::restore();
-        ended
+        result
     }
 
     async fn redraw(&self, cluster: &Cluster, terminal: &mut ratatui::DefaultTerminal) -> Result<(), Failure> {
         let mut history = History::default();
         let mut before = Instant::now();
         loop {
-            let reports = cluster.client.reports(ANSWER.min(self.interval)).await;
+            let reports = cluster.client.reports(REPORT_TIMEOUT.min(self.interval)).await;
             let now = Instant::now();
             let reports = reports.into_iter().filter_map(|(id, report)| Some((id, report?))).collect();
             history.add(reports, now.saturating_duration_since(before));
@@ -61,7 +61,7 @@ impl Top {
             terminal.draw(|frame| draw::draw(frame, &cluster.genesis, &history)).map_err(Failure::io)?;
             let next = now.checked_add(self.interval);
             while next.is_some_and(|next| Instant::now() < next) {
-                if ends()? {
+                if quit_requested()? {
                     return Ok(());
                 }
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -71,7 +71,7 @@ impl Top {
 }
 
 /// Whether a key was pressed that ends it. In the terminal's raw mode Ctrl-C is a key too.
-fn ends() -> Result<bool, Failure> {
+fn quit_requested() -> Result<bool, Failure> {
     while event::poll(Duration::ZERO).map_err(Failure::io)? {
         let Event::Key(key) = event::read().map_err(Failure::io)? else { continue };
         let is_interrupt = key.code == KeyCode::Char('c') && key.modifiers.contains(KeyModifiers::CONTROL);

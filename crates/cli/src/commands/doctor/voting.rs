@@ -1,18 +1,18 @@
 //! Replicas that follow without voting.
 
 use super::finding::Finding;
-use super::look::{Look, reason, silence, words};
+use super::observation::{Observation, non_voting_reason, unready_message, unready_reason};
 use pbft_message::ReplicaReport;
 
-pub fn find(look: &Look) -> Vec<Finding> {
-    look.reports.values().filter_map(finding).collect()
+pub fn find(observed: &Observation) -> Vec<Finding> {
+    observed.reports.values().filter_map(finding).collect()
 }
 
 fn finding(report: &ReplicaReport) -> Option<Finding> {
     let id = report.replica;
     let warning =
         |code, message: &str, action: &str| Some(Finding::warning(code, Some(id.0), format!("replica {id} {message}"), action));
-    match silence(report) {
+    match non_voting_reason(report) {
         "learner" => warning(
             "Learner",
             "lost the journal of its votes: it follows, and never votes under this key again",
@@ -33,9 +33,9 @@ fn finding(report: &ReplicaReport) -> Option<Finding> {
             let action = "Copy its data/ before anything else, find the cause, then do what the alarm says";
             Some(Finding::critical("Halted", Some(id.0), format!("replica {id} stopped voting: {alarm}"), action))
         }
-        _ if reason(report) == "still" => {
+        _ if unready_reason(report) == "still" => {
             let action = "Look at its disk first, then at its log; then restart it";
-            Some(Finding::critical("Still", Some(id.0), format!("replica {id}: {}", words(report)), action))
+            Some(Finding::critical("Still", Some(id.0), format!("replica {id}: {}", unready_message(report)), action))
         }
         _ => None,
     }
@@ -43,20 +43,20 @@ fn finding(report: &ReplicaReport) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::{codes, look, unready};
+    use super::super::fixture::{codes, healthy, unready};
     use super::*;
     use pbft_message::ReplicaId;
 
     #[test]
-    fn each_silence_has_its_finding() {
-        assert_eq!(find(&look()), []);
+    fn each_non_voting_reason_has_a_finding() {
+        assert_eq!(find(&healthy()), []);
         let names = [("learner", "Learner"), ("repairing", "Repairing"), ("recovering", "Recovering"), ("halted", "Halted")];
         for (name, code) in names {
-            let mut look = look();
-            let report = look.reports.get_mut(&ReplicaId(2)).unwrap();
+            let mut observed = healthy();
+            let report = observed.reports.get_mut(&ReplicaId(2)).unwrap();
             report.condition.silence = Some(name.to_owned());
             report.alarm = Some("went\nastray".to_owned());
-            let found = find(&look);
+            let found = find(&observed);
             assert_eq!(codes(&found), [(code, Some(2))]);
             assert!(!found[0].message.contains('\n'), "no line of a replica's making: {}", found[0].message);
         }

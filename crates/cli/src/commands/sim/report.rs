@@ -5,7 +5,7 @@ use std::fmt;
 
 /// What came of it all, for programs; its `Display` is for people.
 #[derive(Debug, Serialize)]
-pub struct Answer {
+pub struct Report {
     ok: bool,
     seeds: u64,
     failed: Vec<Failed>,
@@ -27,7 +27,7 @@ struct Failed {
     replay: String,
 }
 
-impl Answer {
+impl Report {
     pub fn new(summary: &Summary, hash: Option<u64>, replay: impl Fn(u64) -> String) -> Self {
         let failed = |(seed, violation): &(u64, Violation)| Failed {
             seed: *seed,
@@ -53,7 +53,7 @@ impl Answer {
     }
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for Report {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         for failed in &self.failed {
             writeln!(formatter, "seed {} failed: {}, replay with {}", failed.seed, failed.invariant, failed.replay)?;
@@ -81,10 +81,10 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_failed_seed_is_named_with_what_it_broke_and_how_to_replay_it() {
+    fn a_failed_seed_lists_its_invariant_and_replay_command() {
         let violation = Violation { invariant: Invariant::NoPanic, detail: "index out of bounds".to_owned() };
         let summary = Summary { seeds: 4, events: 80, failed: vec![(43, violation)], elapsed: Duration::from_secs(2) };
-        let answer = Answer::new(&summary, None, |seed| format!("pbft sim --seed {seed}"));
+        let report = Report::new(&summary, None, |seed| format!("pbft sim --seed {seed}"));
         let document = json!({
             "ok": false, "seeds": 4, "events": 80, "elapsed_s": 2.0, "seeds_per_s": 2.0, "events_per_s": 40.0,
             "failed": [{
@@ -92,10 +92,10 @@ mod tests {
                 "detail": "index out of bounds", "replay": "pbft sim --seed 43",
             }],
         });
-        assert_eq!(serde_json::to_value(&answer).unwrap(), document);
-        assert_eq!(answer.exit_code(), ExitCode::No);
+        assert_eq!(serde_json::to_value(&report).unwrap(), document);
+        assert_eq!(report.exit_code(), ExitCode::No);
         assert_eq!(
-            answer.to_string(),
+            report.to_string(),
             "seed 43 failed: no-panic, replay with pbft sim --seed 43\n\
              4 seeds and 80 events in 2.0 s: 2.0 seeds/s, 40 events/s. 1 failed."
         );
