@@ -1,31 +1,33 @@
-//! `pbft drain`.
+//! `pbft drain`: stops a local replica with SIGTERM and waits for its process to exit.
 
 use super::replica::load;
 use crate::failure::Failure;
 use crate::output::{FormatOption, print_text};
 use pbft_node::ExitCode;
 use pbft_storage::{FileDisk, LockError};
-use rustix::event::{PollFd, PollFlags, poll};
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde::Serialize;
-use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-/// Stop a replica of this machine without a pause for its clients.
+/// Interval between checks for the process's exit when no pidfd is available.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Stop a replica on this machine without interrupting clients.
 ///
-/// Stop a replica of this machine. A primary hands over to the next one first, so that clients notice nothing; the command returns
-/// once the process has ended. SIGTERM does the same. Exit code 1 if the replica does not run.
+/// A primary first hands over to the next one. The command returns once the process has exited. Sending SIGTERM has the same
+/// effect. The exit code is 1 if the replica is not running.
 #[derive(clap::Args)]
-#[command(
-    after_help = "Example, a rolling restart; the next replica only once this one is ready:\n  pbft drain --home net/replica-0\n  pbftd start --home net/replica-0 &\n  until pbftd healthcheck --home net/replica-0; do sleep 1; done"
-)]
+#[command(after_help = "Example (in a rolling restart, wait until this replica is ready before draining the next):\
+        \n  pbft drain --home net/replica-0\
+        \n  pbftd start --home net/replica-0 &\
+        \n  until pbftd healthcheck --home net/replica-0; do sleep 1; done")]
 pub struct Drain {
-    /// The replica's folder.
+    /// The replica's home directory.
     #[arg(long, env = "PBFT_HOME")]
     home: PathBuf,
-    /// How long to wait for its end.
+    /// How long to wait for the process to exit.
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = crate::client_home::parse_time)]
     timeout: Duration,
     #[command(flatten)]
@@ -36,7 +38,7 @@ pub struct Drain {
 struct Output {
     ok: bool,
     replica: u32,
-    /// The process that was stopped; none if the replica did not run.
+    /// The process that was stopped, or `None` if the replica was not running.
     pid: Option<u32>,
 }
 
@@ -44,7 +46,7 @@ impl Drain {
     pub fn run(self) -> ExitCode {
         self.output.format.end(self.drain(), |output| match output.pid {
             Some(pid) => print_text(&format!("replica {} has stopped (process {pid})", output.replica)),
-            None => print_text(&format!("replica {} does not run", output.replica)),
+            None => print_text(&format!("replica {} is not running", output.replica)),
         })
     }
 
@@ -57,56 +59,150 @@ impl Drain {
         };
         let Some(pid) = holder else { return Ok((Output { ok: false, replica, pid: None }, ExitCode::No)) };
         if !terminate(pid, &home.data().join("LOCK"), self.timeout)? {
-            let message = format!("replica {replica} (process {pid}) has not stopped after {:?}: look at its log", self.timeout);
+            let message = format!("replica {replica} (process {pid}) has not stopped after {:?}: check its log", self.timeout);
             return Err(Failure::new(ExitCode::Unknown, "NotStopped", message));
         }
         Ok((Output { ok: true, replica, pid: Some(pid) }, ExitCode::Yes))
     }
 }
 
-/// SIGTERM to who holds the lock. Whether the process has ended in time: only then are its ports free, and may a service manager be
-/// asked to start it.
+/// Sends SIGTERM to the holder of `lock` and returns whether it exited in time.
+///
+/// Waiting for the lock is not enough: the ports are free, and a service manager can restart the replica, only after the exit.
 fn terminate(pid: u32, lock: &Path, timeout: Duration) -> Result<bool, Failure> {
     let process = i32::try_from(pid).ok().and_then(Pid::from_raw);
-    let process = process.ok_or_else(|| Failure::io(format!("data/LOCK names process {pid}, which cannot be")))?;
+    let process = process.ok_or_else(|| Failure::io(format!("data/LOCK contains the invalid process id {pid}")))?;
     let failed = |error| Failure::io(format!("cannot stop process {pid}: {error}"));
-    let process = pidfd_open(process, PidfdFlags::empty()).map_err(failed)?;
-    if !has_open(pid, lock) {
+    // Open the pidfd before checking the process, so that the signal cannot reach a later process with the same pid.
+    #[cfg(target_os = "linux")]
+    let pidfd = platform::open_pidfd(process).map_err(failed)?;
+    // A replica in a container writes its pid in that container, which is an unrelated process here.
+    if !platform::has_open(process, lock)? {
         let message = format!(
-            "data/LOCK names process {pid}, which here is another one, or another user's: stop a container's replica with its engine, as by \
-             `docker stop`, and another user's as that user"
+            "data/LOCK names process {pid}, which is not this replica or belongs to another user: stop a replica in a container \
+             with its engine (for example `docker stop`), or run this command as the replica's user"
         );
         return Err(Failure::new(ExitCode::Io, "NotOurs", message));
     }
-    let stopped = || {
-        pidfd_send_signal(&process, Signal::TERM)?;
-        let timeout = timeout.try_into().ok();
-        poll(&mut [PollFd::new(&process, PollFlags::IN)], timeout.as_ref())
-    };
-    Ok(stopped().map_err(failed)? > 0)
+    #[cfg(target_os = "linux")]
+    if let Some(pidfd) = pidfd {
+        return platform::terminate_by_pidfd(&pidfd, timeout).map_err(failed);
+    }
+    terminate_by_pid(process, timeout).map_err(failed)
 }
 
-/// A container's replica writes the number that it has in there.
-fn has_open(pid: u32, file: &Path) -> bool {
-    let place = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
-    let Ok(open) = fs::read_dir(format!("/proc/{pid}/fd")) else { return false };
-    place(file).is_some_and(|file| open.flatten().any(|one| place(&one.path()) == Some(file)))
+/// Fallback for systems without pidfd: sends SIGTERM by pid and polls until the process is gone or a zombie.
+fn terminate_by_pid(process: Pid, timeout: Duration) -> Result<bool, Errno> {
+    kill_process(process, Signal::TERM)?;
+    let start = Instant::now();
+    while test_kill_process(process).is_ok() && !platform::is_zombie(process) {
+        if start.elapsed() >= timeout {
+            return Ok(false);
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    Ok(true)
+}
+
+/// Process control through pidfd and `/proc`.
+#[cfg(target_os = "linux")]
+mod platform {
+    use crate::failure::Failure;
+    use rustix::event::{PollFd, PollFlags, poll};
+    use rustix::io::Errno;
+    use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+    use std::fs;
+    use std::os::fd::OwnedFd;
+    use std::os::unix::fs::MetadataExt;
+    use std::path::Path;
+    use std::time::Duration;
+
+    /// Returns `None` if the kernel does not support pidfd.
+    pub fn open_pidfd(process: Pid) -> Result<Option<OwnedFd>, Errno> {
+        match pidfd_open(process, PidfdFlags::empty()) {
+            Err(Errno::NOSYS) => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    /// Sends SIGTERM and returns whether the process exited in time.
+    pub fn terminate_by_pidfd(pidfd: &OwnedFd, timeout: Duration) -> Result<bool, Errno> {
+        pidfd_send_signal(pidfd, Signal::TERM)?;
+        let timeout = timeout.try_into().ok();
+        Ok(poll(&mut [PollFd::new(pidfd, PollFlags::IN)], timeout.as_ref())? > 0)
+    }
+
+    /// Whether the process has `file` open. False if its descriptors cannot be read.
+    pub fn has_open(process: Pid, file: &Path) -> Result<bool, Failure> {
+        let inode = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
+        let Ok(open) = fs::read_dir(format!("/proc/{}/fd", process.as_raw_nonzero())) else { return Ok(false) };
+        Ok(inode(file).is_some_and(|file| open.flatten().any(|entry| inode(&entry.path()) == Some(file))))
+    }
+
+    /// Whether all threads of the process have exited, but its parent has not reaped it yet.
+    pub fn is_zombie(process: Pid) -> bool {
+        let status = fs::read_to_string(format!("/proc/{}/status", process.as_raw_nonzero()));
+        status.is_ok_and(|status| status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n"))
+    }
+}
+
+/// Process inspection through `lsof` and `ps`, both of which macOS includes.
+#[cfg(not(target_os = "linux"))]
+mod platform {
+    use crate::failure::Failure;
+    use rustix::process::Pid;
+    use std::path::Path;
+    use std::process::Command;
+
+    /// Whether the process has `file` open. False if its descriptors cannot be read.
+    pub fn has_open(process: Pid, file: &Path) -> Result<bool, Failure> {
+        let pid = process.as_raw_nonzero().to_string();
+        let listed = Command::new("lsof").args(["-t", "-a", "-p", &pid, "--"]).arg(file).output();
+        let listed = listed.map_err(|error| Failure::io(format!("cannot run lsof to identify process {pid}: {error}")))?;
+        Ok(listed.stdout.trim_ascii() == pid.as_bytes())
+    }
+
+    /// Whether the process has exited, but its parent has not reaped it yet.
+    pub fn is_zombie(process: Pid) -> bool {
+        let state = Command::new("ps").args(["-o", "stat=", "-p", &process.as_raw_nonzero().to_string()]).output();
+        state.is_ok_and(|state| state.stdout.trim_ascii().starts_with(b"Z"))
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::io::Read;
+    use std::os::unix::process::ExitStatusExt;
+    use std::process::{Command, Stdio};
 
     #[test]
-    fn only_who_holds_the_lock_is_ended() {
+    fn a_process_that_does_not_hold_the_lock_is_not_signalled() {
         let folder = tempfile::tempdir().unwrap();
         let _held = FileDisk::open(folder.path()).unwrap();
-        let mut other = std::process::Command::new("sleep").arg("60").spawn().unwrap();
+        let mut other = Command::new("sleep").arg("60").spawn().unwrap();
         let lock = folder.path().join("LOCK");
-        assert!(has_open(std::process::id(), &lock));
+        assert_eq!(platform::has_open(rustix::process::getpid(), &lock), Ok(true));
         assert_eq!(terminate(other.id(), &lock, Duration::from_millis(100)).unwrap_err().code, "NotOurs");
-        assert!(other.try_wait().unwrap().is_none(), "it goes on");
+        assert!(other.try_wait().unwrap().is_none(), "the process is still running");
         other.kill().unwrap();
         other.wait().unwrap();
+    }
+
+    #[test]
+    fn the_fallback_detects_an_exit_before_the_process_is_reaped() {
+        let mut child = Command::new("sleep").arg("60").spawn().unwrap();
+        assert_eq!(terminate_by_pid(Pid::from_child(&child), Duration::from_secs(30)), Ok(true));
+        assert_eq!(child.wait().unwrap().signal(), Some(Signal::TERM.as_raw()));
+    }
+
+    #[test]
+    fn the_fallback_times_out_if_the_process_keeps_running() {
+        let script = "trap '' TERM; echo; exec sleep 60";
+        let mut child = Command::new("sh").args(["-c", script]).stdout(Stdio::piped()).spawn().unwrap();
+        child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap(); // SIGTERM is ignored from here on
+        assert_eq!(terminate_by_pid(Pid::from_child(&child), Duration::from_millis(100)), Ok(false));
+        child.kill().unwrap();
+        child.wait().unwrap();
     }
 }
