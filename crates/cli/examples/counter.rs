@@ -1,11 +1,11 @@
-//! A service of your own, whole: a counter that is added to (`add 5`) and read (`read`).
+//! A complete custom service: a counter with the operations `add NUMBER` and `read`.
 
 use pbft_crypto::SecretKey;
 use pbft_message::{ClientId, SequenceNumber};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use std::sync::Arc;
 
-/// The state.
+/// The replicated state: the current total.
 #[derive(Default)]
 pub struct Counter(u64);
 

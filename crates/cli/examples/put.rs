@@ -1,4 +1,4 @@
-//! A client of your own, whole: `put net/client-0`, where a key-value cluster of `pbft testnet` runs.
+//! A complete client program. Run it as `put net/client-0` against a key-value cluster created by `pbft testnet`.
 
 use pbft_client::{Client, ClientConfig};
 use pbft_services::kv::{KvResult, Operation};
@@ -13,19 +13,19 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let client = connect(Path::new(&folder))?;
     client.wait_for_quorum(Duration::from_secs(5)).await?;
 
-    // One request is executed once, whatever happens on the way; several may be in flight.
+    // Several requests may be in flight. Each is executed at most once, even if it is retransmitted.
     let put = |key| client.request(vec![Operation::put(key, "from a program").encode()]);
     let (one, other) = tokio::try_join!(put("colour"), put("shape"))?;
     println!("ordered at {} and {}", one.sequence, other.sequence);
 
     let read = client.request(vec![Operation::get("colour").encode()]).await?;
-    let result = read.results.first().ok_or("an answer without a result")?;
+    let result = read.results.first().ok_or("the reply contains no result")?;
     println!("{:?}", KvResult::decode(result)?);
     client.close().await;
     Ok(())
 }
 
-/// What `pbft testnet` or the key ceremony put into the client's folder.
+/// Connects with the genesis, addresses and keys in a client's home directory.
 fn connect(folder: &Path) -> Result<Client, Box<dyn Error>> {
     let read = |name: &str| std::fs::read_to_string(folder.join(name));
     let genesis = Arc::new(toml::from_str(&read("genesis.toml")?)?);

@@ -1,5 +1,4 @@
-//! A client's folder, and what all commands that speak to a cluster share: their options, how they connect, and what
-//! becomes of their errors.
+//! Loads a client's home directory, connects to its cluster, and maps client errors to exit codes and messages.
 
 use crate::failure::Failure;
 use crate::output::Format;
@@ -15,55 +14,55 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The file of a client's transport key, in `keys/`.
+/// File name of a client's transport key in `keys/`.
 const TRANSPORT_KEY: &str = "transport.key";
 
-/// How long the replicas may take to hear that a command is done.
+/// Time allowed for closing the connections cleanly when a command finishes.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Options of every command that speaks to a cluster.
+/// Options shared by all commands that connect to a cluster.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ClientOptions {
-    /// The client's folder, as `pbft testnet` makes it: config.toml, genesis.toml and keys/.
+    /// The client's home directory, containing config.toml, genesis.toml and keys/.
     #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
     pub home: PathBuf,
-    /// How long to wait for an answer, for example 500ms, 10s or 2m.
+    /// How long to wait for a reply, for example 500ms, 10s or 2m.
     #[arg(long, env = "PBFT_TIMEOUT", value_name = "TIME", default_value = "10s", value_parser = parse_time)]
     pub timeout: Duration,
-    /// How results look: a table for people, or one JSON document for programs.
+    /// Output format.
     #[arg(short = 'o', long = "format", value_enum, default_value_t)]
     pub format: Format,
 }
 
-/// A client's folder, read and checked.
+/// The validated contents of a client's home directory.
 #[derive(Debug)]
 pub struct ClientHome {
-    /// The cluster.
+    /// The cluster's genesis.
     pub genesis: Arc<Genesis>,
-    /// Where the replicas are, `host:port`, in the order of their numbers.
+    /// Replica addresses (`host:port`), indexed by replica id.
     pub addresses: Vec<String>,
     signing_key: SecretKey,
     transport_key: SecretKey,
 }
 
-/// A cluster that a client has begun to connect to.
+/// A command's handle to a cluster. The connections may not be established yet.
 pub struct Cluster {
-    /// What it is.
+    /// The cluster's genesis.
     pub genesis: Arc<Genesis>,
-    /// Speaks to it.
+    /// The client that sends the command's requests.
     pub client: Client,
-    /// How long the command may wait.
+    /// The value of `--timeout`.
     pub timeout: Duration,
 }
 
-/// Reads a time such as `300ms` or `10m`; not 0.
+/// Parses a non-zero duration such as `300ms` or `10m`.
 pub fn parse_time(text: &str) -> Result<Duration, String> {
     let time = humantime_serde::re::humantime::parse_duration(text).map_err(|error| error.to_string())?;
     if time.is_zero() { Err("it must be longer than 0".to_owned()) } else { Ok(time) }
 }
 
 impl ClientOptions {
-    /// Connects, does the work, and closes the connections again. Ctrl-C ends it.
+    /// Connects, runs `work`, and closes the connections. Ctrl-C cancels it.
     pub fn run<T, F>(&self, work: impl FnOnce(Cluster) -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Failure>>,
@@ -71,7 +70,7 @@ impl ClientOptions {
         self.run_with(TRANSPORT_KEY, work)
     }
 
-    /// The same, with another file in `keys/` for the transport key.
+    /// Like [`Self::run`], but reads the transport key from the given file in `keys/`.
     pub fn run_with<T, F>(&self, transport_key: &str, work: impl FnOnce(Cluster) -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Failure>>,
@@ -84,13 +83,13 @@ impl ClientOptions {
                 _ = tokio::signal::ctrl_c() => Err(interrupted()),
             }
         });
-        runtime.shutdown_background(); // a name that is still being resolved holds up nobody
+        runtime.shutdown_background(); // do not wait for pending DNS lookups
         result
     }
 }
 
 impl ClientHome {
-    /// Reads and checks a client's folder.
+    /// Reads and validates a client's home directory.
     pub fn load(path: &Path) -> Result<Self, Failure> {
         Self::load_with(path, TRANSPORT_KEY)
     }
@@ -99,14 +98,14 @@ impl ClientHome {
         let genesis_path = path.join("genesis.toml");
         let genesis = read_genesis(&genesis_path).map_err(|mut failure| {
             if !genesis_path.exists() {
-                failure.message.push_str("; is this a client's folder? It holds config.toml, genesis.toml and keys/");
+                failure.message.push_str("; a client's home must contain config.toml, genesis.toml and keys/");
             }
             failure
         })?;
         let config_path = path.join("config.toml");
         if read_toml::<toml::Table>(&config_path)?.contains_key("listen") {
             let path = path.display();
-            return Err(Failure::configuration(format!("{path} is a replica's home: give the folder of a client")));
+            return Err(Failure::configuration(format!("{path} is a replica's home: pass a client's home instead")));
         }
         let config: ClientConfig = read_toml(&config_path)?;
         if let Some(problem) = address_problem(&config.replicas, &genesis) {
@@ -127,7 +126,7 @@ impl ClientHome {
         result
     }
 
-    /// Starts to connect to the replicas, from within a tokio runtime. A request may take so long.
+    /// Starts connecting to the replicas, with `time` as the request timeout. Must be called inside a Tokio runtime.
     pub fn connect(&self, time: Duration) -> Result<Client, Failure> {
         let keys = (self.signing_key.clone(), self.transport_key.clone());
         let mut config = pbft_client::ClientConfig::new(self.genesis.clone(), keys.0, keys.1, &self.addresses);
@@ -137,14 +136,14 @@ impl ClientHome {
 }
 
 impl Cluster {
-    /// What an error means for the user: which exit code, and what to do.
+    /// Converts a client error to a failure, with advice on what to do next.
     pub fn failure(&self, error: &ClientError) -> Failure {
         let mut failure = failure(error);
         if let Some(timestamp) = timestamp_if_possibly_sent(error) {
-            failure.message.push_str(&format!(": ask `pbft request status {} {timestamp}`", self.client.id()));
+            failure.message.push_str(&format!(": check with `pbft request status {} {timestamp}`", self.client.id()));
         }
         if matches!(error, ClientError::NoQuorum { .. } | ClientError::OutcomeUnknown { .. }) && failure.exit == ExitCode::Unknown {
-            failure.message.push_str("; `pbft doctor` says what is wrong");
+            failure.message.push_str("; run `pbft doctor` to find the cause");
         }
         failure
     }
@@ -174,25 +173,25 @@ fn failure(error: &ClientError) -> Failure {
     Failure::new(exit, error.name(), error)
 }
 
-/// Nothing was sent, and a quorum refuses to be connected: so nothing ever will be.
+/// The failure when a quorum refuses the connection before anything was sent. Retrying cannot help.
 fn not_accepted() -> Failure {
-    let message = "the replicas refuse to speak to this client, so nothing was sent: they know no client with the transport key in \
-                   its home, or belong to another cluster than its genesis; `pbft doctor` says which";
+    let message = "the replicas refused this client's connection, so nothing was sent: either they do not know its transport \
+        key, or its genesis is for another cluster; run `pbft doctor` to find out which";
     Failure::new(ExitCode::Refused, "ConnectionRefused", message)
 }
 
 fn interrupted() -> Failure {
-    Failure::new(ExitCode::Interrupted, "Interrupted", "interrupted: a request that was under way may take effect all the same")
+    Failure::new(ExitCode::Interrupted, "Interrupted", "interrupted: a request that was already sent may still take effect")
 }
 
-/// Reads a genesis and checks that it describes a cluster.
+/// Reads and validates a genesis file.
 pub fn read_genesis(path: &Path) -> Result<Genesis, Failure> {
     let genesis: Genesis = read_toml(path)?;
     genesis.check().map_err(|error| Failure::configuration(format!("{}: {error}", path.display())))?;
     Ok(genesis)
 }
 
-/// Reads the genesis in this file, or else that in this home.
+/// Reads the genesis from `file` if given, otherwise from `home`.
 pub fn find_genesis(file: Option<&Path>, home: Option<&Path>) -> Result<Genesis, Failure> {
     let path = file.map(Path::to_owned).or_else(|| Some(home?.join("genesis.toml")));
     read_genesis(&path.ok_or_else(|| Failure::configuration("give a genesis file, or --home"))?)
@@ -218,7 +217,7 @@ fn read_key(home: &Path, name: &str, genesis: &Genesis) -> Result<SecretKey, Fai
     let key = read_secret_key(&path).map_err(Failure::configuration)?;
     if is_development_key(&key) && !genesis.test_network {
         let path = path.display();
-        let message = format!("{path} is a published development key, and this genesis is no test network: use pbft keygen");
+        let message = format!("{path} is a public development key, which only test networks accept: create keys with pbft keygen");
         return Err(Failure::new(ExitCode::Configuration, "DevelopmentKey", message));
     }
     Ok(key)
@@ -237,10 +236,10 @@ mod tests {
         assert_eq!(exit(ClientError::OutcomeUnknown { timestamp: Timestamp(7) }), ExitCode::Unknown);
         assert_eq!(exit(no_quorum(0, 0)), ExitCode::Unknown);
         assert_eq!(exit(no_quorum(2, 1)), ExitCode::Unknown);
-        assert_eq!(exit(no_quorum(0, 2)), ExitCode::Unknown, "two may lie, or two others be gone");
+        assert_eq!(exit(no_quorum(0, 2)), ExitCode::Unknown, "two refusals are not a quorum");
         assert_eq!(exit(no_quorum(0, 3)), ExitCode::Refused);
         let may_have_left = ClientError::NoQuorum { timestamp: Some(Timestamp(7)), connected: 0, quorum: 3, refused: 4 };
-        assert_eq!(exit(may_have_left), ExitCode::Unknown, "who refuses now may have had the request before");
+        assert_eq!(exit(may_have_left), ExitCode::Unknown, "a replica that refuses now may have received the request earlier");
         assert_eq!(exit(ClientError::AddressCount { found: 1, expected: 4 }), ExitCode::Configuration);
     }
 

@@ -1,14 +1,16 @@
+//! The error type shared by all commands.
+
 use pbft_node::ExitCode;
 
-/// Why a command did not do what it was asked: a name for programs, a sentence for people, an exit code for scripts.
+/// A failed command's exit code, error code and message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
     /// The exit code.
     pub exit: ExitCode,
-    /// A name that programs can rely on.
+    /// Stable identifier used in JSON output.
     pub code: &'static str,
-    /// What was wrong, where, and what to do.
+    /// The problem, its location and the suggested fix.
     pub message: String,
 }
 

@@ -1,3 +1,5 @@
+//! Prints results and failures as text or JSON, and turns write errors on standard output into an exit code.
+
 use crate::failure::Failure;
 use clap::ValueEnum;
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
@@ -6,13 +8,13 @@ use serde::Serialize;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::sync::OnceLock;
 
-/// Why standard output did not take what was printed. Commands print at many places, and `main` ends them all.
+/// The first error from writing to standard output. [`end`] reports it when the process exits.
 static STDOUT_ERROR: OnceLock<io::Error> = OnceLock::new();
 
-/// How results look.
+/// Output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// For people.
+    /// Human-readable text and tables.
     #[default]
     Table,
     /// One JSON document on standard output, errors included.
@@ -20,7 +22,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// Ends a command: what it found, as JSON or by `show`; or its failure, for people on standard error.
+    /// Prints a command's result, as JSON or with `show`, or reports its failure. Returns the exit code.
     pub fn end<T: Serialize>(self, result: Result<(T, ExitCode), Failure>, show: impl FnOnce(&T)) -> ExitCode {
         match result {
             Ok((found, code)) => {
@@ -34,7 +36,7 @@ impl Format {
         }
     }
 
-    /// Reports a failure.
+    /// Prints a failure to standard error, and in JSON mode also to standard output. Returns its exit code.
     pub fn fail(self, failure: &Failure) -> ExitCode {
         if self == Self::Json {
             print_json(&serde_json::json!({
@@ -47,20 +49,20 @@ impl Format {
     }
 }
 
-/// What was found, with its exit code: yes if all is well, else no.
+/// Pairs a result with exit code 0 if `ok`, otherwise 1.
 pub fn by_ok<T>(ok: bool, found: T) -> (T, ExitCode) {
     (found, if ok { ExitCode::Yes } else { ExitCode::No })
 }
 
-/// The option of commands that do not speak to a cluster.
+/// The `--format` option, for commands that do not connect to a cluster.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct FormatOption {
-    /// How results look: a table for people, or one JSON document for programs.
+    /// Output format.
     #[arg(short = 'o', long = "format", value_enum, default_value_t)]
     pub format: Format,
 }
 
-/// Tells people something beside the result. Standard error may be gone, or full: the exit code says enough.
+/// Prints a line to standard error. Write errors are ignored, since the exit code still reports the outcome.
 pub fn tell(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }
@@ -69,16 +71,16 @@ pub fn tell(line: &str) {
 pub fn print_json(value: &impl Serialize) {
     match serde_json::to_string(value) {
         Ok(text) => print_text(&text),
-        Err(error) => record_write_error(Err(error.into())), // such as a path that is no text
+        Err(error) => record_write_error(Err(error.into())), // for example, a path that is not UTF-8
     }
 }
 
-/// Prints lines for people.
+/// Prints text followed by a newline.
 pub fn print_text(text: &str) {
     print_with_suffix(text.as_bytes(), b"\n");
 }
 
-/// Prints bytes as they are; a terminal gets a line end too.
+/// Prints raw bytes, adding a newline only on a terminal.
 pub fn print_bytes(bytes: &[u8]) {
     print_with_suffix(bytes, if io::stdout().is_terminal() { b"\n" } else { b"" });
 }
@@ -88,7 +90,7 @@ fn print_with_suffix(bytes: &[u8], end: &[u8]) {
     record_write_error(output.write_all(bytes).and_then(|()| output.write_all(end)).and_then(|()| output.flush()));
 }
 
-/// Remembers that standard output did not take something, unless its reader is gone: that is the reader's business.
+/// Records a failed write to standard output. A broken pipe is ignored, because the reader chose to stop.
 pub fn record_write_error(result: io::Result<()>) {
     match result {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => drop(STDOUT_ERROR.set(error)),
@@ -96,7 +98,7 @@ pub fn record_write_error(result: io::Result<()>) {
     }
 }
 
-/// How the process ends. An answer that nobody can read is none; whatever else went wrong matters more.
+/// Returns the final exit code. Lost output turns exit codes 0 and 1 into an I/O error; other failures take precedence.
 pub fn end(code: ExitCode) -> ExitCode {
     match STDOUT_ERROR.get() {
         Some(error) if matches!(code, ExitCode::Yes | ExitCode::No) => {
@@ -106,7 +108,7 @@ pub fn end(code: ExitCode) -> ExitCode {
     }
 }
 
-/// Prints a table. Colour is for terminals, and for people who did not say NO_COLOR.
+/// Prints a table, in colour if standard output is a terminal and `NO_COLOR` is unset or empty.
 pub fn print_table<R: Into<comfy_table::Row>>(header: &[&str], rows: impl IntoIterator<Item = R>) {
     let mut table = Table::new();
     table.load_preset(UTF8_FULL_CONDENSED).set_header(header).add_rows(rows);

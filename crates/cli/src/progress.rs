@@ -1,13 +1,15 @@
+//! Progress reporting on standard error for long-running commands.
+
 use crate::output::tell;
 use indicatif::{ProgressBar, ProgressStyle};
 use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Between two lines where no terminal is.
+/// Minimum interval between progress lines when standard error is not a terminal.
 const PRINT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What is under way: one line that changes on a terminal, elsewhere a line now and then, all on standard error.
+/// A progress indicator: a spinner on a terminal, otherwise an occasional line.
 pub struct Progress {
     bar: ProgressBar,
     is_terminal: bool,
@@ -23,7 +25,7 @@ impl Progress {
         Self { bar, is_terminal: std::io::stderr().is_terminal(), last_printed: Mutex::new(Instant::now()) }
     }
 
-    /// What is under way from now on.
+    /// Sets the current progress message.
     pub fn tell(&self, message: impl Into<String>) {
         let line = message.into();
         if self.is_terminal {
@@ -38,12 +40,12 @@ impl Progress {
         }
     }
 
-    /// A line that stays.
+    /// Prints a permanent line above the spinner.
     pub fn note(&self, line: &str) {
         self.bar.suspend(|| tell(line));
     }
 
-    /// Nothing is under way any more.
+    /// Removes the spinner.
     pub fn end(&self) {
         self.bar.finish_and_clear();
     }

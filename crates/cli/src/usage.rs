@@ -1,9 +1,9 @@
-//! Wrong use of the command line, for people and for programs.
+//! Reports command-line usage errors as text and, if requested, as JSON.
 
 use crate::output::{print_json, record_write_error};
 use pbft_node::ExitCode;
 
-/// Ends the process for what clap did not accept; also for `--help` and `--version`, which it treats as errors.
+/// Prints a clap error and returns the exit code. Also handles `--help` and `--version`, which clap returns as errors.
 pub fn end(error: &clap::Error) -> ExitCode {
     let shown = error.print();
     if !error.use_stderr() {
@@ -20,7 +20,7 @@ pub fn end(error: &clap::Error) -> ExitCode {
     ExitCode::Usage
 }
 
-/// Whether arguments that clap refused ask for JSON.
+/// Whether the raw arguments ask for JSON output. Used when clap could not parse them.
 fn wants_json(arguments: impl Iterator<Item = String>) -> bool {
     let mut follows_option = false;
     for argument in arguments {

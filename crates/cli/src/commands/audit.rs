@@ -1,4 +1,4 @@
-//! `pbft audit`.
+//! `pbft audit`: compares replicas' journals offline to find conflicting signed messages.
 
 use super::data::open_to_read;
 use super::evidence::{Item, file, print_items};
@@ -15,26 +15,25 @@ use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Compare the journals of replicas, and name those that contradicted themselves.
+/// Compare journals to find replicas that signed conflicting messages.
 ///
-/// Compare the journals of several replicas, and name those that contradicted themselves, with the proof.
+/// The journals are only read, and need not come from honest replicas: every signature is verified, so an honest replica is
+/// never accused. A damaged journal is read up to the damage. A journal from another cluster or in another format is reported
+/// and ignored.
 ///
-/// Only reads. Whose journals they are does not matter, nor whether those replicas are honest: every signature is checked,
-/// and an honest replica is never named. A journal that is damaged is read up to the damage; one of another cluster or format is
-/// told and counts for nothing. Exit code 0 if nobody is named, 1 if somebody is, 6 if nobody is and not all of every journal could
-/// be read.
+/// Exit code 0 if no replica is accused, 1 if one is, 6 if none is but a journal could not be read completely.
 #[derive(clap::Args)]
-#[command(
-    after_help = "Examples:\n  pbft audit net/replica-1 net/replica-2 net/replica-3 --genesis net/genesis.toml\n  pbft audit copies/* --genesis net/genesis.toml --export proofs -o json"
-)]
+#[command(after_help = "Examples:\
+        \n  pbft audit net/replica-1 net/replica-2 net/replica-3 --genesis net/genesis.toml\
+        \n  pbft audit copies/* --genesis net/genesis.toml --export proofs -o json")]
 pub struct AuditCommand {
-    /// Homes or data directories of replicas that do not run, or copies of them.
+    /// Homes or data directories of stopped replicas, or copies of them.
     #[arg(required = true, value_name = "DIR")]
     directories: Vec<PathBuf>,
     /// The genesis of the cluster.
     #[arg(long, value_name = "FILE")]
     genesis: PathBuf,
-    /// Where the proofs are written, one file each, for `pbft evidence verify`.
+    /// Write each proof to a file in this directory, for `pbft evidence verify`.
     #[arg(long, value_name = "DIR")]
     export: Option<PathBuf>,
     #[command(flatten)]
@@ -43,14 +42,14 @@ pub struct AuditCommand {
 
 #[derive(Serialize)]
 struct Output {
-    /// Nobody is named, and all journals were read to their end.
+    /// True if no replica is accused and all journals were read completely.
     ok: bool,
     cluster_id: Digest,
     journals: Vec<Source>,
-    /// How many different signed statements were compared.
+    /// Number of distinct signed statements compared.
     statements: usize,
     lies: Vec<Item>,
-    /// Who signed two states for one checkpoint.
+    /// Replicas that signed two different states for one checkpoint.
     diverged: Vec<Divergence>,
 }
 
@@ -58,10 +57,10 @@ struct Output {
 #[derive(Serialize)]
 struct Source {
     directory: PathBuf,
-    /// Null if its owner is none of the cluster's replicas.
+    /// `None` if the journal's owner is not a replica of this cluster.
     replica: Option<u32>,
     records: u64,
-    /// Where and how it is damaged; null if it is whole.
+    /// Location and kind of the damage, or `None` if the journal is intact.
     damage: Option<String>,
 }
 
@@ -114,8 +113,8 @@ impl Output {
     }
 }
 
-/// A liar must not hinder the audit, whatever it gives for a journal: what stands before the damage counts. Only a directory that
-/// cannot be opened at all is the user's mistake.
+/// Feeds one journal to the audit. A faulty replica must not be able to block the audit with a bad journal, so damage is only
+/// recorded and the records before it are used. Fails only if the directory cannot be opened.
 fn read(directory: &Path, genesis: &Genesis, audit: &mut Audit) -> Result<Source, Failure> {
     let (mut undecoded, mut records) = (None, 0_u64);
     let read = Journal::read(open_to_read(directory)?, |place, bytes| match codec::decode::<Record>(bytes) {
@@ -133,7 +132,7 @@ fn read(directory: &Path, genesis: &Genesis, audit: &mut Audit) -> Result<Source
         }
     };
     let foreign = (summary.identity.cluster != genesis.cluster_id())
-        .then(|| format!("it is the journal of {}: another cluster, so nothing in it counts", summary.identity));
+        .then(|| format!("this journal is from another cluster and was ignored: it belongs to {}", summary.identity));
     let undecoded = undecoded.map(|at| format!("{at}: the record does not decode; it was written by another version, or altered"));
     let damage = foreign.or(undecoded);
     let owner = genesis.replica_ids().find(|id| genesis.replica(*id).is_some_and(|e| e.signing_key == summary.identity.owner));
@@ -143,17 +142,17 @@ fn read(directory: &Path, genesis: &Genesis, audit: &mut Audit) -> Result<Source
 fn show(output: &Output) {
     let records: u64 = output.journals.iter().fold(0, |sum, source| sum.saturating_add(source.records));
     let (journals, statements) = (output.journals.len(), output.statements);
-    print_text(&format!("{journals} journals, {records} records, {statements} different statements"));
+    print_text(&format!("{journals} journals, {records} records, {statements} distinct statements"));
     for source in &output.journals {
         if let Some(damage) = &source.damage {
             tell(&format!(
-                "pbft: {}: {damage}. What stands before that was read; ask for another copy.",
+                "pbft: {}: {damage}. Any records before that point were read; ask for another copy.",
                 source.directory.display()
             ));
         }
     }
     if !output.accuses_any() {
-        return print_text("nobody contradicted itself");
+        return print_text("no conflicting messages found");
     }
     if !output.lies.is_empty() {
         print_items(&output.lies);

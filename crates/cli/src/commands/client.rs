@@ -1,4 +1,4 @@
-//! `pbft client add|revoke|rotate|list`: an operator says who may use the cluster (R8).
+//! `pbft client add|revoke|rotate|list`: operator commands that manage the cluster's clients (R8).
 
 use super::genesis::PublicKeys;
 use super::key;
@@ -12,7 +12,7 @@ use pbft_node::ExitCode;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
-/// Say who may use the cluster: authorise, revoke and list clients and rotate their keys, as an operator of the genesis.
+/// Add, revoke and list clients, and rotate their keys (operators only).
 #[derive(clap::Args)]
 pub struct ClientCommand {
     #[command(subcommand)]
@@ -27,43 +27,43 @@ enum ClientSubcommand {
     List(List),
 }
 
-/// Authorise a client, from the next request on.
+/// Authorise a new client.
 ///
-/// Authorise a client, from the next request on, at all replicas. KEYS is what `pbft keygen` printed at the client's.
+/// The change takes effect at all replicas, starting with the next request.
 #[derive(clap::Args)]
-#[command(
-    after_help = "Examples:\n  pbft keygen --output new > new.toml\n  pbft client add new.toml --home net/operator\n  pbft client add --role read new.toml --home net/operator"
-)]
+#[command(after_help = "Examples:\
+        \n  pbft keygen --output new > new.toml\
+        \n  pbft client add new.toml --home net/operator\
+        \n  pbft client add --role read new.toml --home net/operator")]
 struct Add {
-    /// The public halves of the client's keys.
+    /// File with the client's public keys, as printed by `pbft keygen`.
     keys: PathBuf,
-    /// What it may do: read, or read and write.
+    /// The client's permissions: read (read only) or write (read and write).
     #[arg(long, value_enum, default_value = "write")]
     role: RoleName,
     #[command(flatten)]
     client: ClientOptions,
 }
 
-/// Revoke a client, from the next request on and for good.
+/// Revoke a client permanently.
 ///
-/// Revoke a client, from the next request on and for good: with other keys its owner can be added again.
+/// The change takes effect starting with the next request. To regain access, the client's owner must be added with new keys.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft client revoke SIGNING-KEY --home net/operator")]
 struct Revoke {
-    /// The client's signing key, all 64 digits, as `pbft client list` shows it.
+    /// The client's signing key: all 64 hexadecimal digits, as shown by `pbft client list`.
     signing_key: PublicKey,
     #[command(flatten)]
     client: ClientOptions,
 }
 
-/// Give a client or an operator another transport key, from the next request on.
+/// Replace the transport key of a client or operator.
 ///
-/// Give a client or an operator another transport key, from the next request on. KEYS is what `pbft key rotate-transport` printed there.
-/// Connections with the old key end.
+/// The change takes effect starting with the next request. Connections that use the old key are closed.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft client rotate new.toml --home net/operator")]
 struct Rotate {
-    /// Its signing key, and the public half of the new transport key.
+    /// File with the signing key and the new public transport key, as printed by `pbft key rotate-transport`.
     keys: PathBuf,
     #[command(flatten)]
     client: ClientOptions,
@@ -117,7 +117,7 @@ impl ClientCommand {
             ClientSubcommand::Rotate(rotate) => {
                 let shown = |done: &Done| {
                     print_text(&format!(
-                        "client {} has its new transport key; there, pbft key rotate-transport --finish takes it into use",
+                        "client {} has a new transport key; run `pbft key rotate-transport --finish` on that client to use it",
                         done.client
                     ))
                 };
@@ -153,7 +153,7 @@ impl Rotate {
     fn rotate(&self) -> Result<(Done, ExitCode), Failure> {
         let client = read_entry(&self.keys)?;
         let name = client.signing_key;
-        // From then on replicas answer to the new key alone: also the operator that rotated its own.
+        // An operator that rotates its own key is disconnected and may miss the reply. If the new key connects, it worked.
         submit(&self.client, &MembershipOperation::Rotate { client }).map(drop).or_else(|failure| match failure.exit {
             ExitCode::Unknown => key::check_next_key(&self.client).map_err(|_| failure),
             _ => Err(failure),
@@ -191,19 +191,19 @@ impl Row {
     }
 }
 
-/// What a client's owner gave an operator.
+/// Reads a client's public keys from a file.
 fn read_entry(file: &Path) -> Result<ClientEntry, Failure> {
     let keys: PublicKeys = read_toml(file)?;
     Ok(ClientEntry { signing_key: ClientId(keys.signing_key), transport_key: keys.transport_key })
 }
 
-/// Has an operator's operation ordered and executed.
+/// Submits a membership operation and waits for its result.
 fn submit(options: &ClientOptions, operation: &MembershipOperation) -> Result<MembershipResult, Failure> {
     let operations = vec![operation.encode()];
     options.run(|cluster| async move {
         let own = cluster.client.id();
         if !cluster.genesis.operators.iter().any(|operator| operator.signing_key == own) {
-            let message = "these keys are no operator's of the genesis: give an operator's folder (--home)";
+            let message = "this home's signing key is not an operator key in the genesis: pass an operator's home with --home";
             return Err(Failure::new(ExitCode::Configuration, "NotAnOperator", message));
         }
         let accepted = cluster.client.request(operations).await.map_err(|error| cluster.failure(&error))?;
@@ -215,7 +215,7 @@ fn submit(options: &ClientOptions, operation: &MembershipOperation) -> Result<Me
     })
 }
 
-/// Why an operator's operation had no effect, from its result: a name and words.
+/// The error code and message, if the encoded result is a refused membership operation.
 pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
     match MembershipResult::decode(result) {
         Ok(MembershipResult::Refused(error)) => Some((error_name(&error), error.to_string())),
@@ -223,7 +223,7 @@ pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
     }
 }
 
-/// The error's name, for programs.
+/// The stable error code used in JSON output.
 const fn error_name(error: &MembershipError) -> &'static str {
     match error {
         MembershipError::Malformed => "Malformed",
@@ -238,7 +238,7 @@ const fn error_name(error: &MembershipError) -> &'static str {
 }
 
 fn unexpected() -> Failure {
-    let message = "the cluster's answer is no result of this operation: compare `pbft version`";
+    let message = "the cluster's result does not match the operation: compare `pbft version` with the replicas' version";
     Failure::new(ExitCode::Refused, "UnexpectedResult", message)
 }
 

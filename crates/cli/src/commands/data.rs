@@ -1,23 +1,23 @@
-//! A replica's data directory, looked at from outside.
+//! Helpers for commands that open a replica's data directory directly.
 
 use crate::failure::Failure;
 use pbft_node::ExitCode;
 use pbft_storage::{FileDisk, LockError};
 use std::path::{Path, PathBuf};
 
-/// The data directory of a home, or the directory itself.
+/// Returns `given/data` if that directory exists, otherwise `given`.
 pub fn data_directory(given: &Path) -> PathBuf {
     let inside = given.join("data");
     if inside.is_dir() { inside } else { given.to_owned() }
 }
 
-/// Why a data directory does not open: a replica may use it.
+/// Converts an error from locking a data directory to a failure.
 pub fn lock_failure(error: LockError) -> Failure {
     let code = if matches!(error, LockError::Locked { .. }) { "Locked" } else { "Io" };
     Failure::new(ExitCode::Io, code, error)
 }
 
-/// The data directory of a replica that does not run, to be read only.
+/// Opens the data directory of a stopped replica read-only.
 pub fn open_to_read(given: &Path) -> Result<FileDisk, Failure> {
     FileDisk::open_to_read(&data_directory(given)).map_err(|error| match error {
         LockError::Locked { directory } => {

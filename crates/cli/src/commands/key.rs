@@ -1,4 +1,4 @@
-//! `pbft key rotate-transport`.
+//! `pbft key rotate-transport`: the client's side of a transport key rotation.
 
 use crate::client_home::{ClientHome, ClientOptions, Cluster};
 use crate::failure::Failure;
@@ -10,10 +10,10 @@ use serde::Serialize;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The new transport key, until the cluster knows it.
+/// File in `keys/` that holds the new transport key until the rotation is finished.
 const NEXT_KEY: &str = "transport.next.key";
 
-/// Change keys.
+/// Rotate a client's or operator's transport key.
 #[derive(clap::Args)]
 pub struct KeyCommand {
     #[command(subcommand)]
@@ -25,19 +25,20 @@ enum KeySubcommand {
     RotateTransport(RotateTransport),
 }
 
-/// Make a new transport key for a client or operator, or take it into use.
+/// Generate a new transport key for a client or operator, or switch to it.
 ///
-/// Make a new transport key for a client or operator, or take it into use. Its signing key, and so its name, stay.
+/// Without --finish, this creates keys/transport.next.key and prints the public keys. An operator then submits them with
+/// `pbft client rotate`, after which only the new key can connect. With --finish, this tests the new key against the cluster
+/// and replaces keys/transport.key with it. The signing key, which identifies the client, does not change.
 ///
-/// First it makes keys/transport.next.key and prints the public halves for an operator, who orders `pbft client rotate`. From then on
-/// only the new key connects; with --finish it is tried against the cluster, and replaces keys/transport.key. A replica's transport
-/// key is part of the genesis, whose hash names the cluster, and cannot change.
+/// A replica's transport key cannot be rotated: it is part of the genesis, whose hash is the cluster id.
 #[derive(clap::Args)]
-#[command(
-    after_help = "Examples:\n  pbft key rotate-transport --home net/client-0 > new.toml\n  pbft client rotate new.toml --home net/operator\n  pbft key rotate-transport --home net/client-0 --finish"
-)]
+#[command(after_help = "Examples:\
+        \n  pbft key rotate-transport --home net/client-0 > new.toml\
+        \n  pbft client rotate new.toml --home net/operator\
+        \n  pbft key rotate-transport --home net/client-0 --finish")]
 struct RotateTransport {
-    /// Take the new key into use, once an operator has ordered it.
+    /// Switch to the new key, after an operator has run `pbft client rotate`.
     #[arg(long)]
     finish: bool,
     #[command(flatten)]
@@ -49,9 +50,9 @@ struct Output {
     ok: bool,
     signing_key: PublicKey,
     transport_key: PublicKey,
-    /// Where the new key's secret half is.
+    /// The file that holds the new secret key.
     file: PathBuf,
-    /// Whether it is in use.
+    /// Whether the new key is in use.
     finished: bool,
 }
 
@@ -67,7 +68,7 @@ impl RotateTransport {
     fn rotate(self) -> Result<Output, Failure> {
         let home = self.client.home.clone();
         if home.join("data").is_dir() {
-            let message = "this is a replica's home: its transport key is part of the genesis, whose hash names the cluster, and cannot change";
+            let message = "this is a replica's home: a replica's transport key is part of the genesis and cannot be changed";
             return Err(Failure::new(ExitCode::Configuration, "Replica", message));
         }
         if self.finish { self.finish(&home) } else { begin(&home) }
@@ -76,7 +77,7 @@ impl RotateTransport {
     fn finish(self, home: &Path) -> Result<Output, Failure> {
         let (next, file) = (home.join("keys").join(NEXT_KEY), home.join("keys/transport.key"));
         if !next.exists() {
-            let message = format!("{} does not exist: begin without --finish", next.display());
+            let message = format!("{} does not exist: run this command without --finish first", next.display());
             return Err(Failure::new(ExitCode::Io, "NotBegun", message));
         }
         check_next_key(&self.client)?;
@@ -85,7 +86,7 @@ impl RotateTransport {
     }
 }
 
-/// Whether the cluster knows this home's new transport key.
+/// Checks that a quorum accepts connections with this home's new transport key.
 pub fn check_next_key(client: &ClientOptions) -> Result<(), Failure> {
     let timeout = client.timeout;
     client.run_with(NEXT_KEY, async move |cluster: Cluster| {
@@ -93,7 +94,7 @@ pub fn check_next_key(client: &ClientOptions) -> Result<(), Failure> {
     })
 }
 
-/// Begun twice, it is the same key: an operator may have it already.
+/// Creates the new key. An existing one is reused, because an operator may already have submitted it.
 fn begin(home: &Path) -> Result<Output, Failure> {
     ClientHome::load(home)?;
     let file = home.join("keys").join(NEXT_KEY);
@@ -114,6 +115,6 @@ fn show(output: &Output) {
         return print_text(&format!("transport key {} is in use", output.transport_key));
     }
     print_text(&format!("signing_key   = \"{}\"\ntransport_key = \"{}\"", output.signing_key, output.transport_key));
-    tell(&format!("The secret half is in {}: keep it private.", output.file.display()));
-    tell("Have an operator order `pbft client rotate` with these lines in a file, then give --finish.");
+    tell(&format!("The secret key is in {}: keep it private.", output.file.display()));
+    tell("Send these lines to an operator to submit with `pbft client rotate`, then run this command again with --finish.");
 }

@@ -1,4 +1,4 @@
-//! `pbft keygen`.
+//! `pbft keygen`: generates the signing and transport keys of a replica or client.
 
 use crate::failure::Failure;
 use crate::output::{FormatOption, print_text, tell};
@@ -8,24 +8,24 @@ use pbft_node::{ExitCode, initialise_data, is_development_key};
 use serde::Serialize;
 use std::path::PathBuf;
 
-/// Make a key pair.
+/// Generate the keys of a replica or client.
 ///
-/// Make the two secret keys of a replica or client, and print their public halves for the genesis: the signing key
-/// signs votes or requests, the transport key authenticates connections. The files are readable by their owner alone;
-/// an existing key is never overwritten.
+/// Writes two secret keys and prints their public keys for the genesis. The signing key signs votes or requests; the transport
+/// key authenticates connections. The files are readable only by their owner, and an existing key is never overwritten.
 #[derive(clap::Args)]
-#[command(
-    after_help = "Examples:\n  pbft keygen --output home\n  pbft keygen --replica --output replica-home\n  pbft keygen --output home -o json"
-)]
+#[command(after_help = "Examples:\
+        \n  pbft keygen --output home\
+        \n  pbft keygen --replica --output replica-home\
+        \n  pbft keygen --output home -o json")]
 pub struct Keygen {
-    /// The folder to make keys/signing.key and keys/transport.key in.
+    /// The directory in which to create keys/signing.key and keys/transport.key.
     #[arg(long, value_name = "DIR")]
     output: PathBuf,
-    /// For a replica: make data/ too, with the journal that belongs to the signing key. There is no other way to make it: a key whose
-    /// journal is lost never votes again. The first start binds it to the cluster of the genesis that is there then.
+    /// Also create data/ with the replica's journal. A journal can only be created together with its key, and a key whose journal
+    /// is lost never votes again. The first start binds the journal to the cluster in the home's genesis.
     #[arg(long)]
     replica: bool,
-    /// Make the published, insecure development keys of this number. Only test networks accept them.
+    /// Generate the insecure, publicly known development keys with this number. Only test networks accept them.
     #[arg(long, value_name = "NUMBER")]
     development: Option<u32>,
     #[command(flatten)]
@@ -61,7 +61,7 @@ impl Keygen {
         let data = self.output.join("data");
         if self.replica && data.exists() {
             let message =
-                format!("{} exists: a journal is made once, together with its key; choose another folder", data.display());
+                format!("{} exists: a journal is only created together with a new key; choose another folder", data.display());
             return Err(Failure::new(ExitCode::Io, "Exists", message));
         }
         for (file, key) in files.iter().zip([&signing, &transport]) {
@@ -76,7 +76,7 @@ impl Keygen {
     }
 }
 
-/// Every number stands for a pair of keys: seeds 2N and 2N + 1.
+/// Derives development key pair N from the seeds 2N and 2N + 1.
 fn development_keys(number: u32) -> [SecretKey; 2] {
     let first = u64::from(number).saturating_mul(2);
     [first, first.saturating_add(1)].map(|seed_number| {
@@ -91,9 +91,9 @@ fn development_keys(number: u32) -> [SecretKey; 2] {
 fn show(output: &Output) {
     let [signing, transport] = output.files.each_ref().map(|file| file.display());
     print_text(&format!("signing_key   = \"{}\"\ntransport_key = \"{}\"", output.signing_key, output.transport_key));
-    tell(&format!("The secret halves are in {signing} and {transport}: keep them private."));
+    tell(&format!("The secret keys are in {signing} and {transport}: keep them private."));
     if output.insecure {
-        tell("INSECURE: anyone can make these keys. Only test networks accept them.");
+        tell("INSECURE: anyone can generate these keys. Only test networks accept them.");
     }
 }
 

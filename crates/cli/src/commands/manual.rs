@@ -1,4 +1,4 @@
-//! `pbft man` and `pbft completions`: made of the same description of the command line that parses it.
+//! `pbft man` and `pbft completions`: generate man pages and shell completions from the clap definitions.
 
 use crate::failure::Failure;
 use crate::output::print_bytes;
@@ -12,20 +12,20 @@ use std::path::PathBuf;
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft man /usr/local/share/man/man1")]
 pub struct Man {
-    /// The folder for the pages; it is made if it does not exist.
+    /// The output directory. It is created if it does not exist.
     folder: PathBuf,
 }
 
 /// Print completions for a shell.
 #[derive(clap::Args)]
-#[command(
-    after_help = "Examples:\n  pbft completions bash > /etc/bash_completion.d/pbft\n  pbft completions bash pbftd > /etc/bash_completion.d/pbftd"
-)]
+#[command(after_help = "Examples:\
+        \n  pbft completions bash > /etc/bash_completion.d/pbft\
+        \n  pbft completions bash pbftd > /etc/bash_completion.d/pbftd")]
 pub struct Completions {
     /// The shell.
     #[arg(value_enum)]
     shell: Shell,
-    /// For which program.
+    /// The program to complete.
     #[arg(value_enum, default_value_t)]
     program: Program,
 }

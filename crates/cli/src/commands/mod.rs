@@ -1,4 +1,4 @@
-//! One file a command, or a family of commands.
+//! The subcommands of `pbft`, with one module per command or group of commands.
 
 pub mod audit;
 pub mod bench;

@@ -1,4 +1,4 @@
-//! `pbft replica` and `pbft byzantine`: one replica in the foreground.
+//! `pbft replica` and `pbft byzantine`: run one honest or Byzantine replica in the foreground.
 
 use super::strategies::strategies;
 use crate::failure::Failure;
@@ -11,42 +11,40 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// How long a replica may take to stop once standard input has ended.
+/// Time allowed for a clean shutdown after standard input closes.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Run one honest replica in the foreground, as pbftd does.
-///
-/// Run one honest replica in the foreground.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft replica --home net/replica-0")]
 pub struct Replica {
-    /// The replica's folder, as `pbft testnet` makes it.
+    /// The replica's home directory.
     #[arg(long, env = "PBFT_HOME")]
     home: PathBuf,
-    /// How log lines on standard error look: text or json.
+    /// Format of the log on standard error: text or json.
     #[arg(long, env = "PBFT_LOG_FORMAT", default_value = "text")]
     log_format: LogFormat,
-    /// End when standard input closes, as it does when the program that started this one is gone.
+    /// Stop when standard input closes, for example because the parent process has exited.
     #[arg(long, hide = true)]
     end_with_stdin: bool,
 }
 
-/// Run a lying replica in a test network.
+/// Run a Byzantine replica in a test network.
 ///
-/// Run a lying replica. Only a genesis that is marked as a test network is accepted.
+/// The genesis must be marked as a test network.
 #[derive(clap::Args)]
 #[command(after_help = format!("{}\n\nExample:\n  pbft byzantine --home net/replica-0 --strategy equivocate", strategies()))]
 pub struct Byzantine {
-    /// The replica's folder, as `pbft testnet` makes it.
+    /// The replica's home directory.
     #[arg(long, env = "PBFT_HOME")]
     home: PathBuf,
-    /// How it lies: NAME, or intermittent:NAME to lie only after a view change. The names are below.
+    /// The strategy: NAME, or intermittent:NAME to misbehave only after a view change. The names are listed below.
     #[arg(long, value_name = "NAME")]
     strategy: Lie,
-    /// How log lines on standard error look: text or json.
+    /// Format of the log on standard error: text or json.
     #[arg(long, env = "PBFT_LOG_FORMAT", default_value = "text")]
     log_format: LogFormat,
-    /// End when standard input closes, as it does when the program that started this one is gone.
+    /// Stop when standard input closes, for example because the parent process has exited.
     #[arg(long, hide = true)]
     end_with_stdin: bool,
 }
@@ -70,7 +68,7 @@ impl Byzantine {
 
 fn byzantine_outbound(home: &Home, lie: Lie) -> Result<Outbound, Failure> {
     if !home.genesis.test_network {
-        let message = "this genesis is not marked as a test network (test_network = true): no replica may lie in it";
+        let message = "this genesis is not marked as a test network (test_network = true), so Byzantine replicas are not allowed";
         return Err(Failure::new(ExitCode::Configuration, "NotATestNetwork", message));
     }
     let authenticator = Authenticator::new(home.genesis.clone());
@@ -80,7 +78,7 @@ fn byzantine_outbound(home: &Home, lie: Lie) -> Result<Outbound, Failure> {
     Ok(lie.outbound(&Context { authenticator, signer, seed }))
 }
 
-/// Reads and checks a replica's folder.
+/// Reads and validates a replica's home directory.
 pub fn load(path: &Path) -> Result<Home, Failure> {
     Home::load(path).map_err(|error| Failure::new(error.exit_code(), "Home", error))
 }
@@ -96,10 +94,10 @@ fn run_until_signal(home: Home, outbound: Option<Outbound>, end_with_stdin: bool
     result.map_err(Failure::io)?
 }
 
-/// Stops the replica when standard input ends. One that then does not stop ends all the same: nobody is left to kill it.
+/// Stops the replica when standard input closes. Exits the process if shutdown hangs, since no parent is left to kill it.
 fn watch_stdin(stop: CancellationToken) -> Result<(), Failure> {
     let watch = move || {
-        // An error is an end too.
+        // A read error counts as end of input.
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         stop.cancel();
         std::thread::sleep(STOP_TIMEOUT);

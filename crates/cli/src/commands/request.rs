@@ -1,4 +1,4 @@
-//! `pbft request status`.
+//! `pbft request status`: looks up the outcome of an earlier request.
 
 use super::kv::result_json;
 use super::{client, kv};
@@ -11,7 +11,7 @@ use pbft_node::ExitCode;
 use serde::Serialize;
 use serde_json::Value;
 
-/// Ask what became of a request.
+/// Look up the outcome of a request.
 #[derive(clap::Args)]
 pub struct RequestCommand {
     #[command(subcommand)]
@@ -20,19 +20,22 @@ pub struct RequestCommand {
 
 #[derive(clap::Subcommand)]
 enum RequestSubcommand {
-    /// Ask what became of a request whose answer was lost. What f + 1 replicas agree on is shown.
+    /// Look up the outcome of a request whose reply was lost.
     ///
-    /// Exit code 0 means that it was executed, and that the command which sent it would have exited with 0; 1 that it was not executed, or
-    /// not yet: replicas that lag behind say so too. To be sure, repeat that command with --timestamp: it takes effect once at most.
-    #[command(
-        after_help = "Examples:\n  pbft request status --home net/client-0 \\\n    3b6a27bcceb6a42d62a3a8d02a6f0d73653215771de243a63ac048a18b59da29 1763884800000000\n  pbft request status -o json CLIENT TIMESTAMP"
-    )]
+    /// Shows the outcome that f + 1 replicas agree on. Lagging replicas may report an executed request as not executed. To be
+    /// sure, repeat the original command with --timestamp: it takes effect at most once.
+    ///
+    /// Exit code 0 if the request was executed and succeeded, 1 if it failed or has not been executed.
+    #[command(after_help = "Examples:\
+            \n  pbft request status --home net/client-0 \\\
+            \n    3b6a27bcceb6a42d62a3a8d02a6f0d73653215771de243a63ac048a18b59da29 1763884800000000\
+            \n  pbft request status -o json CLIENT TIMESTAMP")]
     Status(Status),
 }
 
 #[derive(clap::Args)]
 struct Status {
-    /// The client: its public signing key, 64 hexadecimal digits.
+    /// The client's public signing key (64 hexadecimal digits).
     client: pbft_crypto::PublicKey,
     /// The request's timestamp.
     timestamp: u64,
@@ -51,7 +54,7 @@ struct Output {
     sequence: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     request: Option<Digest>,
-    /// One for each operation; null if they are no longer kept.
+    /// One result per operation. `None` if the results are no longer stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     results: Option<Vec<Value>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -82,7 +85,7 @@ impl Status {
     }
 }
 
-/// What a result says of why an operation had no success.
+/// Extracts the error code and message from the encoded result of a failed operation.
 type FailureReason = fn(&[u8]) -> Option<(&'static str, String)>;
 
 fn output(client: ClientId, timestamp: u64, state: &RequestState, failure_reason: FailureReason) -> Output {
@@ -97,9 +100,9 @@ fn output(client: ClientId, timestamp: u64, state: &RequestState, failure_reason
         error: Some(ErrorBody { code, message: message.to_owned() }),
     };
     match state {
-        RequestState::NotExecuted => no("not_executed", "NotExecuted", "it was not executed, and it still may be"),
+        RequestState::NotExecuted => no("not_executed", "NotExecuted", "the request has not been executed, but may still be"),
         RequestState::TooOld => {
-            no("too_old", "TooOld", "it is below the window of remembered requests: whether it was executed is not known any more")
+            no("too_old", "TooOld", "the request is older than those the replicas remember, so its outcome is unknown")
         }
         RequestState::UnknownClient => no("unknown_client", "UnknownClient", "the client is not authorised in this cluster"),
         RequestState::Executed { sequence, request, outcome } => {

@@ -1,28 +1,30 @@
+//! Help text and parsing for the options that select Byzantine strategies.
+
 use crate::failure::Failure;
 use pbft_byzantine::{Lie, Strategy, UnknownStrategy};
 use pbft_message::ReplicaId;
 use pbft_node::ExitCode;
 use std::collections::BTreeMap;
 
-/// All ways to lie, for `--help`.
+/// The list of strategies for `--help`.
 pub fn strategies() -> String {
     let line = |strategy: Strategy| format!("\n  {:<20}  {}", strategy.name(), strategy.summary());
     let lines: String = Strategy::ALL.into_iter().map(line).collect();
-    format!("Strategies, each also as intermittent:NAME, which is honest until it sees a view change:{lines}")
+    format!("Strategies (as intermittent:NAME, the replica is honest until it sees a view change):{lines}")
 }
 
-/// A replica that lies, and how: `ID=STRATEGY`.
+/// Parses one `--byzantine ID=STRATEGY` option.
 pub fn parse_liar(text: &str) -> Result<(ReplicaId, Lie), String> {
-    let (id, strategy) = text.split_once('=').ok_or("it is not ID=STRATEGY, as in 0=equivocate")?;
-    let id = id.parse().map_err(|_| format!("{id:?} is not the number of a replica"))?;
+    let (id, strategy) = text.split_once('=').ok_or("expected ID=STRATEGY, as in 0=equivocate")?;
+    let id = id.parse().map_err(|_| format!("{id:?} is not a replica id"))?;
     Ok((ReplicaId(id), strategy.parse().map_err(|error: UnknownStrategy| error.to_string())?))
 }
 
-/// What several `--byzantine` say together, in a cluster of so many replicas.
+/// Combines the `--byzantine` options, checking that each names a different replica below `replicas`.
 pub fn liars(named: &[(ReplicaId, Lie)], replicas: u32) -> Result<BTreeMap<ReplicaId, Lie>, Failure> {
     let usage = |message| Failure::new(ExitCode::Usage, "Usage", message);
     if let Some((id, _)) = named.iter().find(|(id, _)| id.0 >= replicas) {
-        return Err(usage(format!("--byzantine {id}: there are {replicas} replicas, from 0 on")));
+        return Err(usage(format!("--byzantine {id}: there are {replicas} replicas, numbered from 0")));
     }
     let liars: BTreeMap<_, _> = named.iter().copied().collect();
     if liars.len() < named.len() {

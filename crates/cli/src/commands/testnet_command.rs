@@ -1,4 +1,4 @@
-//! `pbft testnet`.
+//! `pbft testnet`: turns the command line into a plan for [`crate::testnet`], which writes the files.
 
 use crate::failure::Failure;
 use crate::output::{FormatOption, print_text};
@@ -9,39 +9,37 @@ use serde::Serialize;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-/// Make the files of a test network: genesis, and a home for each replica and client.
+/// Create the files of a test network: a genesis and a home for each replica and client.
 ///
-/// Make the files of a test network: one genesis, and a folder with configuration, keys and data for each replica and
-/// each client. Replica i uses UDP port base + i, and on 127.0.0.1
-/// the TCP port of that number to tell how it is.
+/// Each home holds its configuration, keys and data. Replica i uses UDP port base + i, and serves its HTTP monitoring
+/// endpoints on the same TCP port on 127.0.0.1.
 #[derive(clap::Args)]
-#[command(
-    after_help = "Examples:\n  pbft testnet --replicas 4 --clients 2 --output net\n  pbft testnet --replicas 7 --clients 1 --output net --host 'replica-{id}.example.org' --base-port 9000"
-)]
+#[command(after_help = "Examples:\
+        \n  pbft testnet --replicas 4 --clients 2 --output net\
+        \n  pbft testnet --replicas 7 --clients 1 --output net --host 'replica-{id}.example.org' --base-port 9000")]
 pub struct Testnet {
-    /// How many replicas; at least 4. Of n replicas (n - 1) / 3 may lie.
+    /// Number of replicas, at least 4. A cluster of n replicas tolerates (n - 1) / 3 faulty ones.
     #[arg(long, value_name = "N")]
     replicas: u32,
-    /// How many clients.
+    /// Number of clients.
     #[arg(long, value_name = "C", default_value_t = 1)]
     clients: u32,
-    /// The folder to make; it must not exist, or be empty.
+    /// The directory to create. It must be empty or not exist.
     #[arg(long, value_name = "DIR")]
     output: PathBuf,
-    /// Where replica {id} is reached. It listens there too if that is an IP address, otherwise at every address.
+    /// Host of each replica; {id} is replaced by its id. A replica listens on this IP address, or on all addresses for a name.
     #[arg(long, value_name = "PATTERN", default_value = "127.0.0.1")]
     host: String,
     /// The port of replica 0.
     #[arg(long, value_name = "P", default_value_t = 7100)]
     base_port: u16,
-    /// Give clients ports of their own: this one at replica 0, at replica i the one i above it. So firewalls can tell them from
-    /// replicas.
+    /// Serve clients on separate ports, P + i for replica i, so that firewalls can tell client and replica traffic apart.
     #[arg(long, value_name = "P")]
     client_base_port: Option<u16>,
-    /// Where clients reach replica {id}, if not where replicas do.
+    /// Host pattern that clients use, if it differs from --host.
     #[arg(long, value_name = "PATTERN", requires = "client_base_port")]
     client_host: Option<String>,
-    /// What is replicated.
+    /// The service to replicate.
     #[arg(long, value_enum, default_value_t)]
     service: Service,
     #[command(flatten)]
@@ -57,7 +55,7 @@ struct Output {
     clients: Vec<PathBuf>,
 }
 
-/// Where a replica listens, and where others reach it.
+/// A replica's listen address, and the address that others connect to.
 #[derive(Debug, PartialEq, Eq)]
 struct Endpoint {
     listen: SocketAddr,
@@ -70,7 +68,7 @@ impl Testnet {
     }
 
     fn make(&self) -> Result<Output, Failure> {
-        let count = self.replicas.min(u32::from(u16::MAX)); // the genesis refuses far fewer
+        let count = self.replicas.min(u32::from(u16::MAX)); // the genesis enforces a much lower limit
         let endpoints = |host: &str, port| (0..count).map(|replica| endpoint(host, port, replica)).collect::<Result<Vec<_>, _>>();
         let reach = |endpoints: &[Endpoint]| endpoints.iter().map(|endpoint| endpoint.reach.clone()).collect::<Vec<_>>();
         let listen = |endpoints: &[Endpoint]| endpoints.iter().map(|endpoint| endpoint.listen).collect::<Vec<_>>();
@@ -94,8 +92,9 @@ impl Testnet {
 fn endpoint(pattern: &str, base_port: u16, replica: u32) -> Result<Endpoint, Failure> {
     let usage = |message: String| Failure::new(ExitCode::Usage, "Usage", message);
     let port = u16::try_from(replica).ok().and_then(|replica| base_port.checked_add(replica)).filter(|port| *port > 0);
-    let port =
-        port.ok_or_else(|| usage(format!("there is no UDP port {base_port} + {replica}: choose a --base-port of at least 1 that leaves room for all replicas below 65536")))?;
+    let port = port.ok_or_else(|| {
+        usage(format!("{base_port} + {replica} is not a valid port: choose a base port that keeps all ports within 1 to 65535"))
+    })?;
     let host = pattern.replace("{id}", &replica.to_string());
     if let Ok(address) = host.parse::<IpAddr>() {
         let listen = SocketAddr::new(address, port);
@@ -103,7 +102,7 @@ fn endpoint(pattern: &str, base_port: u16, replica: u32) -> Result<Endpoint, Fai
     }
     let is_name = |char: char| char.is_ascii_alphanumeric() || matches!(char, '.' | '-' | '_');
     if host.is_empty() || !host.chars().all(is_name) {
-        return Err(usage(format!("--host {pattern:?} gives {host:?}, which is neither an IP address nor a name")));
+        return Err(usage(format!("--host {pattern:?} gives {host:?}, which is neither an IP address nor a host name")));
     }
     Ok(Endpoint { listen: SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)), reach: format!("{host}:{port}") })
 }
@@ -111,7 +110,7 @@ fn endpoint(pattern: &str, base_port: u16, replica: u32) -> Result<Endpoint, Fai
 fn show(output: &Output) {
     let Output { cluster_id, genesis, replicas, clients, .. } = output;
     print_text(&format!("cluster {cluster_id}\ngenesis {}", genesis.display()));
-    print_text("\nStart the replicas, each in a terminal or on a machine of its own:");
+    print_text("\nStart each replica in its own terminal or on its own machine:");
     for home in replicas {
         print_text(&format!("  pbftd start --home {}", home.display()));
     }

@@ -1,4 +1,4 @@
-//! `pbft version`.
+//! `pbft version`: prints the program, wire format and protocol versions.
 
 use crate::output::{FormatOption, print_text};
 use pbft_message::{PROTOCOL_VERSION, WIRE_VERSIONS};
@@ -7,8 +7,7 @@ use serde::Serialize;
 
 /// Show the versions of this program, its wire format and its protocol.
 ///
-/// Show the versions of this program, of its wire formats and of the protocol. Replicas and clients that have no wire format
-/// in common refuse each other.
+/// Replicas and clients that have no wire format in common refuse each other's connections.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft version\n  pbft version -o json")]
 pub struct Version {
@@ -20,7 +19,7 @@ pub struct Version {
 struct Output {
     ok: bool,
     version: &'static str,
-    /// The lowest and the highest that it speaks.
+    /// The lowest and highest supported wire versions.
     wire_versions: [u16; 2],
     protocol_version: u16,
 }

@@ -1,4 +1,4 @@
-//! Who is missing, and whether the others are enough.
+//! Finds unreachable replicas, loss of quorum, and more faults than the cluster tolerates.
 
 use super::finding::Finding;
 use super::observation::{Observation, name_replicas};
@@ -16,35 +16,35 @@ fn missing(observed: &Observation, id: ReplicaId) -> Finding {
     match observed.problems.get(&id) {
         Some(DialProblem::WrongKey) => warning(
             "WrongKey",
-            format!("who answers at {address} does not have the transport key that the genesis names for replica {id}"),
-            "Correct replicas in this client's config.toml; or its genesis.toml is another cluster's, or the replica there runs on \
-             another home: pbftd check",
+            format!("the server at {address} does not have the transport key that the genesis lists for replica {id}"),
+            "Check the `replicas` list in this client's config.toml, that its genesis.toml is for this cluster, and that the \
+             replica runs with the right home (pbftd check)",
         ),
         Some(DialProblem::Hello) => warning(
             "OtherCluster",
             format!("replica {id} at {address} belongs to another cluster than this client"),
-            "Compare the cluster id of both genesis files: pbft genesis show",
+            "Compare the cluster ids of both genesis files with pbft genesis show",
         ),
         Some(DialProblem::Refused) => warning(
             "RefusesClient",
             format!("replica {id} at {address} refuses this client's transport key"),
-            "Compare the genesis there and here (pbft genesis show); or an operator revoked the client (pbft client list), its new \
-             transport key is not in use yet (pbft key rotate-transport --finish), or that is the replica's port for replicas",
+            "Check that both use the same genesis (pbft genesis show), that the client is not revoked (pbft client list), that no \
+             key rotation is unfinished (pbft key rotate-transport --finish), and that the address is the replica's client port",
         ),
         Some(DialProblem::Version) => warning(
             "OtherWireVersion",
-            format!("replica {id} at {address} speaks no wire version that this program speaks"),
-            "Upgrade the older of both: pbft version, pbftd --version",
+            format!("replica {id} at {address} has no wire version in common with this program"),
+            "Upgrade the older of the two (see pbft version and pbftd --version)",
         ),
         Some(DialProblem::NoRoom) => warning(
             "NoRoomForClient",
-            format!("replica {id} at {address} has no room for another connection of this client"),
-            "End other processes that use this client's keys; or that replica has too many clients: limits.client_connections there",
+            format!("replica {id} at {address} refuses this client because a connection limit is reached"),
+            "Stop other processes that use this client's keys, or raise limits.client_connections on that replica",
         ),
         Some(DialProblem::Unresolved) if !observed.is_down(id) => warning(
             "UnresolvedName",
-            format!("this client cannot look up {address}, the address that it has for replica {id}"),
-            "Correct replicas in this client's config.toml, or the name server",
+            format!("this client cannot resolve {address}, its address for replica {id}"),
+            "Correct the `replicas` list in this client's config.toml, or fix DNS",
         ),
         Some(DialProblem::Unresolved | DialProblem::Unreachable | DialProblem::Failed) | None => unreachable(observed, id),
     }
@@ -54,24 +54,24 @@ fn unreachable(observed: &Observation, id: ReplicaId) -> Finding {
     let address = observed.address(id);
     let seen_by = observed.heard_by(id);
     if seen_by.is_empty() {
-        let message = format!("replica {id} does not answer at {address}, and no replica that answers hears it");
+        let message = format!("replica {id} does not answer at {address}, and no reachable replica hears from it");
         let action = match observed.problems.get(&id) {
-            // Where containers run, names go with them.
+            // A container's name stops resolving when the container stops.
             Some(DialProblem::Unresolved) => {
-                "Is its process running? That name cannot be looked up here: a stopped container has none, or replicas in this \
-                 client's config.toml is wrong"
+                "Check that it is running. Its host name does not resolve: either its container is stopped, or the `replicas` list \
+                 in this client's config.toml is wrong"
             }
-            _ => "Is its process running? Its log says why it ended; start it again",
+            _ => "Check that it is running. If it is not, look in its log for the cause and start it again",
         };
         return Finding::warning("Unreachable", Some(id.0), message, action);
     }
     let hear = if seen_by.len() == 1 { "hears" } else { "hear" };
-    let message = format!("replica {id} does not answer this client at {address}, but {} {hear} it", name_replicas(seen_by));
-    let action = "Look at the firewall between here and there, and at replicas in this client's config.toml";
+    let message = format!("replica {id} does not answer this client at {address}, but {} {hear} from it", name_replicas(seen_by));
+    let action = "Check the firewall between this client and the replica, and the `replicas` list in this client's config.toml";
     Finding::warning("Unreachable", Some(id.0), message, action)
 }
 
-/// Whether enough vote, or will as soon as they have heard each other. What this client cannot know is not held against anybody.
+/// Checks that a quorum is voting or recovering. Replicas whose state this client cannot determine are not counted as down.
 fn quorum(observed: &Observation) -> Option<Finding> {
     let (voters, quorum, undetermined) = (observed.voters(), observed.genesis.quorum(), observed.undetermined());
     let present: BTreeSet<ReplicaId> = voters.union(&observed.recovering()).copied().collect();
@@ -79,10 +79,8 @@ fn quorum(observed: &Observation) -> Option<Finding> {
         return None;
     }
     if present.len().saturating_add(undetermined.len()) >= quorum {
-        let tell = if undetermined.len() == 1 { "tells" } else { "tell" };
-        let message =
-            format!("this client cannot tell whether the cluster works: {} {tell} it nothing", name_replicas(undetermined));
-        let action = "Mend first what keeps this client from them; or ask as another client";
+        let message = format!("this client cannot tell whether the cluster works: no report from {}", name_replicas(undetermined));
+        let action = "Fix this client's connections to those replicas first, or run pbft doctor as another client";
         return Some(Finding::warning("CannotJudge", None, message, action));
     }
     let lacking = quorum.saturating_sub(present.len());
@@ -91,14 +89,15 @@ fn quorum(observed: &Observation) -> Option<Finding> {
         observed.genesis.replica_ids().filter(away).filter(|id| !observed.never_votes_again(*id)).collect();
     let named: Vec<String> = candidates.iter().map(|id| format!("{id}{}", observed.status_suffix(*id))).collect();
     let message = format!(
-        "there is no quorum: {} of {} replicas vote, {quorum} must; nothing is ordered, and nothing is lost",
+        "no quorum: {} of {} replicas vote, {quorum} are required; ordering has stopped, but no data is lost",
         voters.len(),
         observed.genesis.replica_count()
     );
     let action = if candidates.len() < lacking {
         let gone = observed.genesis.replica_ids().filter(|id| observed.never_votes_again(*id));
         format!(
-            "It takes {lacking} more, and {} will never vote again: see \"Losing more than f for good\" in the operator's guide",
+            "The quorum is short by {lacking}, and {} will never vote again: see \"Losing more than f for good\" in the \
+             operator's guide",
             name_replicas(gone)
         )
     } else {
@@ -117,10 +116,10 @@ fn faults(observed: &Observation) -> Option<Finding> {
         return None;
     }
     let named: Vec<String> = faulty.iter().map(|id| format!("{id}{}", observed.status_suffix(*id))).collect();
-    let message = format!("{} replicas are faulty, the cluster survives {f}: {}", faulty.len(), named.join(", "));
+    let message = format!("{} replicas are faulty, but the cluster tolerates only {f}: {}", faulty.len(), named.join(", "));
     let action = match observed.proven_faulty().len() > f {
-        true => "More lie than the cluster survives: trust no answer. Keep all data/, and compare them: pbft audit",
-        false => "Bring back those that are only missing or silent; those that lie count as faulty until they are replaced",
+        true => "More than f replicas are Byzantine, so no result can be trusted. Keep every data/ directory and run pbft audit",
+        false => "Bring back the replicas that are down or not voting; Byzantine replicas count as faulty until they are replaced",
     };
     Some(Finding::critical("TooManyFaults", None, message, action))
 }
@@ -161,7 +160,7 @@ mod tests {
     fn an_unresolved_name_is_reported_only_if_the_replica_is_up() {
         let mut observed = without(&[3]);
         observed.problems.insert(ReplicaId(3), DialProblem::Unresolved);
-        assert!(find(&observed)[0].action.contains("a stopped container has none"));
+        assert!(find(&observed)[0].action.contains("its container is stopped"));
         let peers = observed.reports.values_mut().flat_map(|report| &mut report.condition.peers);
         peers.for_each(|peer| (peer.up, peer.silent) = (true, Some(100)));
         assert_eq!(codes(&find(&observed)), [("UnresolvedName", Some(3))]);
@@ -172,10 +171,10 @@ mod tests {
         let mut observed = without(&[2]);
         let peers = &mut observed.reports.get_mut(&ReplicaId(0)).unwrap().condition.peers;
         peers.iter_mut().for_each(|peer| peer.silent = Some(100));
-        assert!(find(&observed)[0].message.contains("no replica that answers hears it"), "it was stopped just now");
+        assert!(find(&observed)[0].message.contains("no reachable replica hears from it"), "it has only just stopped");
         let peers = &mut observed.reports.get_mut(&ReplicaId(0)).unwrap().condition.peers;
         peers.iter_mut().for_each(|peer| peer.up = true);
-        assert!(find(&observed)[0].message.contains("but replica 0 hears it"));
+        assert!(find(&observed)[0].message.contains("but replica 0 hears from it"));
     }
 
     #[test]

@@ -1,14 +1,14 @@
-//! Clocks against the bound on proposed time (R3).
+//! Finds replicas whose clock skew approaches the limit on proposed timestamps (R3).
 
 use super::finding::Finding;
 use super::observation::Observation;
 use pbft_message::ReplicaReport;
 
-/// Half of the bound is worth a warning, as for the alert `PbftClocksDiffer`. The clocks were read within a round trip.
+/// Warns at half of the limit, like the `PbftClocksDiffer` alert. All clocks were read within one round trip.
 pub fn find(observed: &Observation) -> Vec<Finding> {
     let mut clocks: Vec<u64> = observed.reports.values().map(|report| report.condition.clock).collect();
     clocks.sort_unstable();
-    // Of a quorum's clocks the middle one is not beyond all correct ones, whatever f of them say.
+    // With a quorum of reports, f faulty replicas cannot move the median outside the range of the correct clocks.
     let Some(median) = clocks.get(clocks.len() / 2).copied() else { return Vec::new() };
     observed.reports.values().filter_map(|report| skewed(report, median)).collect()
 }
@@ -20,16 +20,20 @@ fn skewed(report: &ReplicaReport, median: u64) -> Option<Finding> {
         return None;
     }
     let (direction, harm) = match clock > median {
-        true => ("ahead of", "as primary its proposals have to wait, and it is replaced"),
-        false => ("behind", "it cannot vote for what the others propose"),
+        true => ("ahead of", "its proposals as primary are delayed, and it is replaced"),
+        false => ("behind", "it cannot vote for the other replicas' proposals"),
     };
     let message = format!(
         "the clock of replica {id} is {:.1} s {direction} the others'; beyond {:.1} s (timing.clock_drift) {harm}",
         skew as f64 / 1e6,
         bound as f64 / 1e6
     );
-    let finding =
-        Finding::warning("ClockSkew", Some(id.0), message, "Set its clock, and keep it by NTP (chrony, systemd-timesyncd)");
+    let finding = Finding::warning(
+        "ClockSkew",
+        Some(id.0),
+        message,
+        "Correct its clock and synchronise it with NTP (chrony, systemd-timesyncd)",
+    );
     Some(finding)
 }
 

@@ -1,4 +1,4 @@
-//! Proofs of lies (R17).
+//! Reports replicas against which there is verified evidence of misbehaviour (R17).
 
 use super::finding::Finding;
 use super::observation::Observation;
@@ -6,10 +6,14 @@ use crate::commands::evidence::describe;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
     let finding = |id: pbft_message::ReplicaId| {
-        let lies: Vec<String> = observed.evidence.iter().filter(|evidence| evidence.accused().0 == id).map(describe).collect();
-        let message =
-            format!("replica {id} is proven to have lied, {} times: {}", lies.len(), lies.first().map_or("", String::as_str));
-        let action = "Ask who runs it: it lies, or its disk was rolled back. pbft evidence list writes the proofs into files";
+        let proofs: Vec<String> = observed.evidence.iter().filter(|evidence| evidence.accused().0 == id).map(describe).collect();
+        let message = format!(
+            "replica {id} is proven to have lied; proof 1 of {}: {}",
+            proofs.len(),
+            proofs.first().map_or("", String::as_str)
+        );
+        let action =
+            "Contact its operator: the replica is Byzantine, or its disk was rolled back. Save the proofs with pbft evidence list";
         Finding::critical("Evidence", Some(id.0), message, action)
     };
     observed.proven_faulty().into_iter().map(finding).collect()

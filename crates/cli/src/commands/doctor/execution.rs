@@ -1,4 +1,4 @@
-//! Who is behind, and states that do not fit together.
+//! Finds lagging replicas, full logs, and replicas that report different states.
 
 use super::finding::Finding;
 use super::observation::{Observation, name_replicas, unready_message, unready_reason};
@@ -14,18 +14,19 @@ fn behind(report: &ReplicaReport) -> Option<Finding> {
     let id = report.replica;
     match unready_reason(report) {
         "transferring" => {
-            let action = "Wait; limits.transfer_bytes_per_second of the others bounds how long it takes";
+            let action =
+                "Wait for the state transfer; its speed is capped by limits.transfer_bytes_per_second on the other replicas";
             Some(Finding::warning("Transferring", Some(id.0), format!("replica {id} is {}", unready_message(report)), action))
         }
         "behind" => {
-            let action = "Wait; if it lasts, see its log, its connections and its load";
+            let action = "Wait for it to catch up; if it does not, check its log, connections and load";
             Some(Finding::warning("Behind", Some(id.0), format!("replica {id} is {}", unready_message(report)), action))
         }
         _ => None,
     }
 }
 
-/// The log is full, and no checkpoint lets it go on.
+/// Reports a log that is full because the next checkpoint has not become stable.
 fn checkpoint(observed: &Observation) -> Option<Finding> {
     let awaited = observed.reports.values().find_map(|report| match report.condition.awaited {
         Some(Awaited::Checkpoints(sequence, received)) => Some((report.replica, sequence, received)),
@@ -33,18 +34,19 @@ fn checkpoint(observed: &Observation) -> Option<Finding> {
     });
     let (id, sequence, received) = awaited?;
     let message = format!(
-        "the log of replica {id} is full: the checkpoint at {sequence} has {received} of {} CHECKPOINTs that match, so nothing more is ordered",
+        "the log of replica {id} is full, so ordering has stopped: the checkpoint at {sequence} has {received} of {} \
+         CHECKPOINTs that match",
         observed.genesis.quorum()
     );
     Some(Finding::critical(
         "NoStableCheckpoint",
         Some(id.0),
         message,
-        "Bring missing replicas back; if none is missing, their states differ: pbft status",
+        "Bring back any missing replicas; if none is missing, their states differ: compare them with pbft status",
     ))
 }
 
-/// Two certified states at one number would mean that more than f lie; or one who reports does.
+/// Reports different state roots at one stable checkpoint. Either a report is false or more than f replicas are faulty.
 fn states(observed: &Observation) -> Option<Finding> {
     let mut roots: BTreeMap<(SequenceNumber, Digest), Vec<ReplicaId>> = BTreeMap::new();
     for report in observed.reports.values() {
@@ -58,14 +60,14 @@ fn states(observed: &Observation) -> Option<Finding> {
         name_replicas(few.iter().copied()),
         name_replicas(many.iter().copied())
     );
-    // One of f + 1 is correct, and its certificate says what the state is.
+    // A group of f + 1 includes a correct replica, so the larger group has the certified state.
     if few.len() <= observed.genesis.max_faulty() && many.len() > observed.genesis.max_faulty() {
         let action =
-            format!("The cluster goes on. Ask who runs {}: that side lies, or its report does", name_replicas(few.iter().copied()));
+            format!("The cluster still works. Contact the operator of {}: its report is false", name_replicas(few.iter().copied()));
         return Some(Finding::warning("StatesDiffer", None, message, action));
     }
-    let action =
-        "One side lies, or more than f replicas are faulty. Stop the replicas, keep all data/, and compare them: pbft audit";
+    let action = "One side's reports are false, or more than f replicas are faulty. Stop the replicas, keep every data/ \
+        directory, and compare them with pbft audit";
     Some(Finding::critical("StatesDiffer", None, message, action))
 }
 
@@ -85,11 +87,11 @@ mod tests {
         let mut differing = healthy();
         differing.reports.get_mut(&ReplicaId(3)).unwrap().state_root = Digest::from_bytes([9; 32]);
         assert_eq!(codes(&find(&differing)), [("StatesDiffer", None)]);
-        assert!(find(&differing)[0].action.contains("Ask who runs replica 3"), "one alone may lie, and stops nobody");
+        assert!(find(&differing)[0].action.contains("operator of replica 3"), "one false report is no reason to stop the cluster");
         differing.reports.get_mut(&ReplicaId(2)).unwrap().state_root = Digest::from_bytes([9; 32]);
         assert!(find(&differing)[0].action.contains("Stop the replicas"));
         differing.reports.get_mut(&ReplicaId(2)).unwrap().stable_checkpoint = SequenceNumber(128);
         differing.reports.get_mut(&ReplicaId(3)).unwrap().stable_checkpoint = SequenceNumber(128);
-        assert_eq!(find(&differing), [], "at another number another state is no wonder");
+        assert_eq!(find(&differing), [], "states may differ at different checkpoints");
     }
 }

@@ -1,27 +1,29 @@
+//! The types that `pbft doctor` reports: findings and their severities.
+
 use serde::Serialize;
 
-/// How bad it is.
+/// Severity of a finding, in increasing order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
     Ok,
-    /// The cluster works, and survives less than it should.
+    /// The cluster works, but tolerates fewer faults than it should.
     Warning,
-    /// It does not work, or somebody must look at it now.
+    /// The cluster does not work, or needs attention now.
     Critical,
 }
 
-/// One thing that is wrong.
+/// One problem and its remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     pub severity: Severity,
-    /// A name that programs can rely on.
+    /// Stable identifier for scripts.
     pub code: &'static str,
-    /// The replica that it is about, if it is about one.
+    /// The affected replica, if the finding concerns a single one.
     pub replica: Option<u32>,
-    /// What is wrong.
+    /// Description of the problem.
     pub message: String,
-    /// What to do.
+    /// Recommended action.
     pub action: String,
 }
 
@@ -34,19 +36,19 @@ impl Finding {
         Self { severity: Severity::Critical, ..Self::warning(code, replica, message, action) }
     }
 
-    /// Whether another look found the same, whatever its numbers are by now.
+    /// Whether both findings describe the same problem. Messages are ignored because their figures change over time.
     pub fn is_same(&self, other: &Self) -> bool {
         (self.code, self.replica) == (other.code, other.replica)
     }
 }
 
-/// `pbft doctor -o json`.
+/// The output of `pbft doctor`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Diagnosis {
-    /// Whether nothing was found.
+    /// True if there are no findings.
     pub ok: bool,
     pub severity: Severity,
-    /// The gravest first.
+    /// Sorted by severity, most severe first.
     pub findings: Vec<Finding>,
 }
 

@@ -1,4 +1,4 @@
-//! A cluster in order, to be spoilt.
+//! Test fixtures: observations of a four-replica cluster, healthy or with one kind of problem.
 
 use super::finding::Finding;
 use super::observation::Observation;
@@ -7,7 +7,7 @@ use pbft_message::*;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Four replicas in view 0, with nothing wrong.
+/// Four healthy replicas in view 0.
 pub fn healthy() -> Observation {
     let key = |number: u8| SecretKey::from_seed(&[number; 32]).public();
     let genesis = Genesis {
@@ -58,7 +58,7 @@ fn report(replica: ReplicaId, genesis: &Genesis) -> ReplicaReport {
     }
 }
 
-/// Without these replicas, of which the others know.
+/// A cluster in which the given replicas are down and the others have noticed.
 pub fn without(missing: &[u32]) -> Observation {
     let mut observed = healthy();
     let is_missing = |id: &ReplicaId| missing.contains(&id.0);
@@ -72,7 +72,7 @@ pub fn without(missing: &[u32]) -> Observation {
     observed
 }
 
-/// With a replica that is not ready for this reason.
+/// A cluster in which one replica is not ready, for the reason `name`.
 pub fn unready(replica: u32, name: &str) -> Observation {
     let mut observed = healthy();
     let condition = observed.reports.get_mut(&ReplicaId(replica)).map(|report| &mut report.condition);

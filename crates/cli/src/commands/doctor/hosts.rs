@@ -1,11 +1,11 @@
-//! Disks and versions.
+//! Finds full or nearly full disks, and replicas that run different versions.
 
 use super::finding::Finding;
 use super::observation::{Observation, name_replicas};
 use pbft_message::{ReplicaId, ReplicaReport};
 use std::collections::BTreeMap;
 
-/// Bytes of room with which a large disk is not about to be full, however small a part of it they are.
+/// A disk with this much free space is not reported, even if that is less than a tenth of its size.
 const AMPLE_FREE_BYTES: u64 = 10 << 30;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
@@ -15,12 +15,12 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
 fn disk(report: &ReplicaReport) -> Option<Finding> {
     let id = report.replica;
     if report.disk_full {
-        let message = format!("the disk of replica {id} is full: it cannot vote, or save snapshots, until there is room");
+        let message = format!("the disk of replica {id} is full: it cannot vote or save snapshots until space is freed");
         return Some(Finding::critical(
             "DiskFull",
             Some(id.0),
             message,
-            "Make room outside of data/; the replica goes on by itself",
+            "Free up space without deleting anything in data/; the replica resumes automatically",
         ));
     }
     let (free, size) = report.condition.disk?;
@@ -28,7 +28,7 @@ fn disk(report: &ReplicaReport) -> Option<Finding> {
         return None;
     }
     let message = format!("the disk of replica {id} has {} MiB left of {} MiB", free >> 20, size >> 20);
-    Some(Finding::warning("DiskFills", Some(id.0), message, "Make room before it is full: a replica without room does not vote"))
+    Some(Finding::warning("DiskFills", Some(id.0), message, "Free up space: a replica stops voting when its disk is full"))
 }
 
 fn versions(observed: &Observation) -> Option<Finding> {
@@ -39,13 +39,13 @@ fn versions(observed: &Observation) -> Option<Finding> {
     }
     let named: Vec<String> = versions
         .iter()
-        .map(|(version, ids)| format!("{} run {}", name_replicas(ids.iter().copied()), version.escape_debug()))
+        .map(|(version, ids)| format!("version {} on {}", version.escape_debug(), name_replicas(ids.iter().copied())))
         .collect();
     Some(Finding::warning(
         "VersionsDiffer",
         None,
         named.join(", "),
-        "Finish the upgrade: restart the older ones with the new version, one after the other",
+        "Finish the upgrade: restart the older replicas with the new version, one at a time",
     ))
 }
 
@@ -70,6 +70,6 @@ mod tests {
         upgrade.reports.get_mut(&ReplicaId(0)).unwrap().version = "0.2.0".to_owned();
         let found = find(&upgrade);
         assert_eq!(codes(&found), [("VersionsDiffer", None)]);
-        assert_eq!(found[0].message, "replicas 1, 2 and 3 run 0.1.0, replica 0 run 0.2.0");
+        assert_eq!(found[0].message, "version 0.1.0 on replicas 1, 2 and 3, version 0.2.0 on replica 0");
     }
 }

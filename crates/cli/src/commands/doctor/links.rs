@@ -1,4 +1,4 @@
-//! Connections between replicas, as both ends see them.
+//! Finds broken or misconfigured connections between replicas, using the reports from both ends.
 
 use super::finding::Finding;
 use super::observation::Observation;
@@ -18,12 +18,12 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
     found
 }
 
-/// A container that was stopped cannot be looked up; that it is gone is told already.
+/// A stopped container's name no longer resolves. The replica is already reported as unreachable, so this is not reported.
 fn is_unresolved_because_down(observed: &Observation, peer: &PeerReport) -> bool {
     observed.is_down(peer.replica) && peer.problem.as_deref() == Some(DialProblem::Unresolved.name())
 }
 
-/// This client reaches it and others, and it is connected to none of them.
+/// Whether the replica has no peer connections, although this client reaches it and at least two others.
 fn is_isolated(observed: &Observation, id: ReplicaId) -> bool {
     let peers = observed.reports.get(&id).map_or(&[][..], |report| &report.condition.peers);
     let others = observed.reports.len().saturating_sub(1);
@@ -32,43 +32,47 @@ fn is_isolated(observed: &Observation, id: ReplicaId) -> bool {
 
 fn isolated(id: ReplicaId) -> Finding {
     let message = format!("replica {id} is connected to no other replica, though this client reaches it");
-    let action = format!("Compare listen in its config.toml with what the others have for replica {id}, and open that UDP port");
+    let action = format!(
+        "Check that `listen` in its config.toml matches the other replicas' address for replica {id}, and open that UDP port"
+    );
     Finding::warning("Disconnected", Some(id.0), message, action)
 }
 
-/// Of two replicas the one with the lower number dials: it has the address, and knows what is wrong.
+/// Reports a configuration error. Only the replica with the lower id dials, so only it reports why the connection failed.
 fn misconfigured(id: ReplicaId, peer: &PeerReport) -> Option<Finding> {
     let other = peer.replica;
     let problem = peer.problem.as_deref()?;
     let (code, message, action) = if problem == DialProblem::WrongKey.name() {
         (
             "WrongAddress",
-            format!("at the address that replica {id} has for replica {other} answers somebody with another key"),
-            format!("Correct replicas in config.toml of replica {id}"),
+            format!("the server at the address that replica {id} has for replica {other} presents a different transport key"),
+            format!("Correct the `replicas` list in config.toml of replica {id}"),
         )
     } else if problem == DialProblem::Refused.name() || problem == DialProblem::Hello.name() {
         (
             "DifferentGenesis",
-            format!(
-                "replica {other} refuses replica {id}: they do not have the same genesis, or the address is its port for clients"
-            ),
-            "Compare the cluster id of both (pbft genesis show), then the ports".to_owned(),
+            format!("replica {other} refuses replica {id}: their genesis files differ, or the address is its client port"),
+            "Compare their cluster ids (pbft genesis show), then check the ports".to_owned(),
         )
     } else if problem == DialProblem::Unresolved.name() {
         (
             "UnresolvedName",
-            format!("replica {id} cannot look up the name that it has for replica {other}"),
-            format!("Correct replicas in config.toml of replica {id}, or its name server"),
+            format!("replica {id} cannot resolve the host name that it has for replica {other}"),
+            format!("Correct the `replicas` list in config.toml of replica {id}, or fix its DNS"),
         )
     } else if problem == DialProblem::Version.name() {
-        ("OtherWireVersion", format!("replicas {id} and {other} speak no common wire version"), "Upgrade the older one".to_owned())
+        (
+            "OtherWireVersion",
+            format!("replicas {id} and {other} have no wire version in common"),
+            "Upgrade the older one".to_owned(),
+        )
     } else {
         return None;
     };
     Some(Finding::warning(code, Some(id.0), message, action))
 }
 
-/// Both are up, and do not reach each other. Told once for both.
+/// Reports two running replicas that cannot reach each other, once per pair.
 fn broken_link(observed: &Observation, id: ReplicaId, other: ReplicaId) -> Option<Finding> {
     let theirs = observed.reports.get(&other)?;
     if is_isolated(observed, id) || is_isolated(observed, other) {
@@ -80,7 +84,7 @@ fn broken_link(observed: &Observation, id: ReplicaId, other: ReplicaId) -> Optio
     let message = format!("replicas {id} and {other} have no connection to each other, though this client reaches both");
     let dialler = id.min(other);
     let action = format!(
-        "Open the UDP ports between them, and compare replicas in config.toml of replica {dialler} with listen of the other"
+        "Open the UDP ports between them, and check `replicas` in config.toml of replica {dialler} against `listen` of the other"
     );
     Some(Finding::warning("Disconnected", Some(dialler.0), message, action))
 }

@@ -1,4 +1,4 @@
-//! `pbft doctor`: what is wrong, and what to do. One file a group of findings, each a pure function of a look.
+//! `pbft doctor`: diagnoses a cluster. Each check module has a pure `find` function from an [`Observation`] to findings.
 
 mod availability;
 mod clocks;
@@ -25,20 +25,22 @@ use pbft_node::ExitCode;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// For so long a quorum is waited for: longer than it takes to connect to one that is there.
+/// Time to wait for a quorum of connections. Enough to connect to replicas that are up.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// So long proofs may take that did not come at once.
+/// Timeout of the second attempt to fetch evidence that did not arrive with the reports.
 const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(5);
-/// From one look to the next, of which both must find what is to be told. A view change takes less.
+/// Delay between the two observations; only findings present in both are reported. A normal view change is shorter.
 const RECHECK_DELAY: Duration = Duration::from_secs(1);
 
-/// Say what is wrong with a cluster, and what to do.
+/// Diagnose a cluster and suggest fixes.
 ///
-/// In plain sentences: which replicas are missing or behind, whether there is a quorum, why nothing is ordered, clocks, versions,
-/// disks, proofs of lies, keys and addresses that do not fit.
+/// Checks for missing or lagging replicas, loss of quorum, stalled ordering, clock skew, mixed versions, low disk space,
+/// evidence of misbehaviour, and wrong keys or addresses.
 ///
-/// It looks twice, a second apart: what passes by itself is no finding. What a replica says of itself is its own word, and
-/// may be a lie. Exit code 0 if nothing is wrong, 1 otherwise.
+/// A problem is reported only if it is still present a second later. Findings rely on the replicas' own reports, which a
+/// faulty replica can falsify.
+///
+/// Exit code 0 if nothing is wrong, 1 otherwise.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft doctor --home net/client-0\n  pbft doctor -o json | jq -r '.findings[].code'")]
 pub struct Doctor {
@@ -55,7 +57,7 @@ impl Doctor {
 }
 
 async fn examine(cluster: Cluster, addresses: Vec<String>) -> Result<(Diagnosis, ExitCode), Failure> {
-    // Without a quorum there is all the more to find. The others have the time of a look to come up.
+    // Continue without a quorum: that is a finding too. Slower replicas can still connect during the observation.
     let _ = cluster.client.wait_for_quorum(CONNECT_TIMEOUT.min(cluster.timeout)).await;
     let next = Instant::now().checked_add(RECHECK_DELAY);
     let first = findings(&observe(&cluster, addresses.clone()).await);
@@ -74,7 +76,7 @@ async fn observe(cluster: &Cluster, addresses: Vec<String>) -> Observation {
     let is_late = |(replica, report): &(ReplicaId, Option<ReplicaReport>)| {
         report.as_ref().is_some_and(|report| report.evidence > 0) && evidence.iter().all(|(of, _)| of != replica)
     };
-    // Proofs may be large, and far away.
+    // Proofs can be large, so retry with a longer timeout for slow links.
     if reports.iter().any(is_late) {
         evidence = cluster.client.evidence(EVIDENCE_TIMEOUT.min(cluster.timeout)).await;
     }
@@ -98,7 +100,7 @@ fn findings(observed: &Observation) -> Vec<Finding> {
 
 fn show(diagnosis: &Diagnosis) {
     if diagnosis.findings.is_empty() {
-        return print_text("all is well: every replica answers, votes and keeps up");
+        return print_text("no problems found: every replica answers, votes and is up to date");
     }
     for Finding { severity, code, message, action, .. } in &diagnosis.findings {
         let severity = if *severity == Severity::Critical { "CRITICAL" } else { "warning" };

@@ -1,22 +1,24 @@
+//! The input to `pbft doctor`'s checks, and helpers for reading replica reports.
+
 use pbft_message::{Evidence, Genesis, PeerReport, ReplicaId, ReplicaReport};
 use pbft_network::DialProblem;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A replica that says nothing for so long counts as away, in milliseconds.
+/// A peer that has been silent for this long is considered down.
 const MAX_SILENCE_MS: u64 = 3_000;
 
-/// What there is to judge by: each replica's own word, and what this client saw itself.
+/// One observation of a cluster: the replicas' unverified reports and this client's connection errors.
 #[derive(Clone, Debug)]
 pub struct Observation {
     pub genesis: Arc<Genesis>,
-    /// Where this client reaches each replica, in the order of their numbers.
+    /// This client's address for each replica, indexed by replica id.
     pub addresses: Vec<String>,
-    /// Of those that answered.
+    /// Reports of the replicas that answered.
     pub reports: BTreeMap<ReplicaId, ReplicaReport>,
-    /// Why this client could not connect.
+    /// The reason for each failed connection from this client.
     pub problems: BTreeMap<ReplicaId, DialProblem>,
-    /// Proofs that hold, one of each lie.
+    /// Verified evidence, one proof per offence.
     pub evidence: Vec<Evidence>,
 }
 
@@ -30,25 +32,25 @@ impl Observation {
         self.genesis.replica_ids().filter(|id| !self.reports.contains_key(id))
     }
 
-    /// The replicas that vote, by their own word.
+    /// The replicas that report that they vote.
     pub fn voters(&self) -> BTreeSet<ReplicaId> {
         self.reports.iter().filter(|(_, report)| is_voting(report)).map(|(id, _)| *id).collect()
     }
 
-    /// Those that will vote as soon as a quorum has told them what they signed.
+    /// The replicas that will vote once a quorum has reported their earlier votes.
     pub fn recovering(&self) -> BTreeSet<ReplicaId> {
         self.reports.iter().filter(|(_, report)| non_voting_reason(report) == "recovering").map(|(id, _)| *id).collect()
     }
 
-    /// Those that gave this client no report, and of which it does not follow that they do not vote: others hear them, or they
-    /// want to hear nothing of this client.
+    /// The replicas that gave no report but may still be voting: other replicas hear from them, or the connection problem may be
+    /// on this client's side.
     pub fn undetermined(&self) -> BTreeSet<ReplicaId> {
         self.missing()
             .filter(|id| !self.heard_by(*id).is_empty() || self.problems.get(id).is_some_and(may_be_client_side))
             .collect()
     }
 
-    /// The replicas that hear this one. Who lost the connection heard it a moment ago at best.
+    /// The replicas that are connected to `replica` and have heard from it recently.
     pub fn heard_by(&self, replica: ReplicaId) -> Vec<ReplicaId> {
         let hears_it =
             |peer: &PeerReport| peer.replica == replica && peer.up && peer.silent.is_some_and(|silent| silent < MAX_SILENCE_MS);
@@ -56,36 +58,36 @@ impl Observation {
         hearing.map(|report| report.replica).collect()
     }
 
-    /// It answers neither this client nor any replica that does.
+    /// Whether neither this client nor any reporting replica hears from `replica`.
     pub fn is_down(&self, replica: ReplicaId) -> bool {
         !self.reports.contains_key(&replica) && self.heard_by(replica).is_empty()
     }
 
-    /// Those that lied, provably.
+    /// The replicas accused by verified evidence.
     pub fn proven_faulty(&self) -> BTreeSet<ReplicaId> {
         self.evidence.iter().map(|evidence| evidence.accused().0).collect()
     }
 
-    /// A learner, or halted for good: nothing brings its votes back.
+    /// Whether the replica is a learner or has halted, so that restarting it does not restore its vote.
     pub fn never_votes_again(&self, replica: ReplicaId) -> bool {
         self.reports.get(&replica).is_some_and(|report| matches!(non_voting_reason(report), "learner" | "halted"))
     }
 
-    /// Why a replica is not to be counted on, in brackets behind its name; nothing if it is.
+    /// A note in parentheses to print after the id of an unhealthy replica. Empty for a healthy one.
     pub fn status_suffix(&self, replica: ReplicaId) -> &'static str {
         match self.reports.get(&replica) {
             None => " (does not answer)",
             Some(report) if non_voting_reason(report) == "learner" => " (a learner)",
             Some(report) if non_voting_reason(report) == "halted" => " (stopped voting)",
             Some(report) if unready_reason(report) == "disk_full" => " (its disk is full)",
-            Some(report) if !is_voting(report) => " (does not vote now)",
-            Some(_) if self.proven_faulty().contains(&replica) => " (a liar)",
+            Some(report) if !is_voting(report) => " (not voting)",
+            Some(_) if self.proven_faulty().contains(&replica) => " (proven faulty)",
             Some(_) => "",
         }
     }
 }
 
-/// Whether what keeps this client from a replica may be this client's own fault.
+/// Whether a connection problem may be caused by this client's configuration or keys.
 const fn may_be_client_side(problem: &DialProblem) -> bool {
     matches!(
         problem,
@@ -98,27 +100,27 @@ const fn may_be_client_side(problem: &DialProblem) -> bool {
     )
 }
 
-/// The name of the reason why a replica is not ready; empty if it is.
+/// The name of the reason why a replica is not ready. Empty if it is ready.
 pub fn unready_reason(report: &ReplicaReport) -> &str {
     report.condition.unready.as_ref().map_or("", |(name, _)| name)
 }
 
-/// Why a replica is not ready, in its own words, which may be anything.
+/// The replica's explanation of why it is not ready, escaped because it is untrusted.
 pub fn unready_message(report: &ReplicaReport) -> String {
     report.condition.unready.as_ref().map(|(_, words)| words.escape_debug().to_string()).unwrap_or_default()
 }
 
-/// Whether a replica votes, by its own word.
+/// Whether a replica reports that it votes.
 pub fn is_voting(report: &ReplicaReport) -> bool {
     report.condition.silence.is_none() && !["starting", "disk_full", "still"].contains(&unready_reason(report))
 }
 
-/// Why a replica follows without voting; empty if it votes.
+/// The name of the reason why a replica does not vote. Empty if it reports none.
 pub fn non_voting_reason(report: &ReplicaReport) -> &str {
     report.condition.silence.as_deref().unwrap_or_default()
 }
 
-/// "replica 1", "replicas 1 and 3", "replicas 0, 1 and 3".
+/// Formats ids as "replica 1", "replicas 1 and 3" or "replicas 0, 1 and 3".
 pub fn name_replicas(ids: impl IntoIterator<Item = ReplicaId>) -> String {
     let names: Vec<String> = ids.into_iter().map(|id| id.to_string()).collect();
     match names.split_last() {
@@ -128,7 +130,7 @@ pub fn name_replicas(ids: impl IntoIterator<Item = ReplicaId>) -> String {
     }
 }
 
-/// A time for people.
+/// Formats milliseconds as seconds with one decimal, such as "1.2 s".
 pub fn format_seconds(milliseconds: u64) -> String {
     format!("{}.{} s", milliseconds / 1000, milliseconds % 1000 / 100)
 }

@@ -1,18 +1,18 @@
-//! Why nothing is ordered: whose view, which timer, which certificate is missing.
+//! Finds out why ordering has stalled: pending view changes, overdue requests and suspected primaries.
 
 use super::finding::Finding;
 use super::observation::{Observation, format_seconds, name_replicas};
 use pbft_message::{Awaited, ReplicaId, ReplicaReport, View};
 use std::collections::BTreeMap;
 
-/// A request that is owed for longer than any primary takes.
+/// A request is overdue once it has waited longer than both this and twice the replica's current timeout.
 const MIN_OVERDUE_MS: u64 = 2_000;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
     view_changes(observed).into_iter().chain(overdue_request(observed)).chain(suspected(observed)).collect()
 }
 
-/// Views that are wanted and not entered.
+/// Reports view changes that have started but not completed.
 fn view_changes(observed: &Observation) -> Vec<Finding> {
     let voters = observed.voters();
     let voting = || observed.reports.values().filter(|report| voters.contains(&report.replica));
@@ -24,17 +24,18 @@ fn view_changes(observed: &Observation) -> Vec<Finding> {
         let primary = observed.genesis.primary(*view);
         let missing: Vec<String> = reports.iter().filter_map(|report| waiting_for(observed, report)).take(1).collect();
         let message = format!(
-            "{} want to enter view {view}, whose primary is replica {primary}{}: {}",
+            "{} cannot yet enter view {view}, whose primary is replica {primary}{}: {}",
             name_replicas(reports.iter().map(|report| report.replica)),
             observed.status_suffix(primary),
             missing.join("")
         );
         let action = match reports.first().and_then(|report| report.condition.awaited) {
             Some(Awaited::ViewChanges(_)) => {
-                "A quorum must want the view: bring replicas back, and look at the connections between them"
+                "A view change needs a quorum: bring back missing replicas and check the connections between replicas"
             }
             _ => {
-                "Wait for the time-out: the next view has another primary. If views go on changing, look at the network between replicas"
+                "Wait for the timeout: the next view has a different primary. If views keep changing, check the network \
+                 between replicas"
             }
         };
         match has_active_quorum {
@@ -45,28 +46,28 @@ fn view_changes(observed: &Observation) -> Vec<Finding> {
     wanted.iter().map(finding).collect()
 }
 
-/// Requests that the primary owes.
+/// Reports the overdue request that has waited longest for the primary to order it.
 fn overdue_request(observed: &Observation) -> Option<Finding> {
     let late = |report: &&ReplicaReport| report.condition.owed > MIN_OVERDUE_MS.max(report.condition.timeout.saturating_mul(2));
     let worst = observed.reports.values().filter(late).max_by_key(|report| report.condition.owed)?;
     let (id, view) = (worst.replica, worst.view);
     let primary = observed.genesis.primary(view);
-    let missing = waiting_for(observed, worst).unwrap_or_else(|| "it does not say what is missing".to_owned());
+    let missing = waiting_for(observed, worst).unwrap_or_else(|| "the replica does not report what it is waiting for".to_owned());
     let message = format!(
         "replica {id} has waited {} for a request to be ordered in view {view}, whose primary is replica {primary}{}: {missing}",
         format_seconds(worst.condition.owed),
         observed.status_suffix(primary)
     );
     let action = match observed.voters().len() < observed.genesis.quorum() {
-        true => "Bring back a quorum: what waits is then ordered, or its client sends it again",
+        true => "Bring back a quorum: waiting requests are then ordered, or retransmitted by their clients",
         false => {
-            "The primary is going to be replaced. If it lasts, look at the network and at the load (pbft_queue_length) of the replicas"
+            "Wait for the primary to be replaced. If this persists, check the network and the replicas' load (pbft_queue_length)"
         }
     };
     Some(Finding::critical("RequestOwed", None, message, action))
 }
 
-/// Who suspects whom.
+/// Reports each primary that a replica suspects.
 fn suspected(observed: &Observation) -> Vec<Finding> {
     let mut by_view: BTreeMap<View, Vec<&ReplicaReport>> = BTreeMap::new();
     for report in observed.reports.values().filter(|report| report.active && report.condition.suspicion.is_some()) {
@@ -77,7 +78,7 @@ fn suspected(observed: &Observation) -> Vec<Finding> {
         let why = reports.first().and_then(|report| report.condition.suspicion.as_deref()).unwrap_or_default();
         let who: Vec<ReplicaId> = reports.iter().map(|report| report.replica).collect();
         let message = format!(
-            "replica {primary}, the primary of view {view}, is suspected by {}: {}; it takes {} to replace it",
+            "replica {primary}, the primary of view {view}, is suspected by {}: {}; it is replaced once {} replicas suspect it",
             name_replicas(who),
             why.escape_debug(),
             observed.genesis.weak_quorum()
@@ -86,25 +87,27 @@ fn suspected(observed: &Observation) -> Vec<Finding> {
             "Suspected",
             Some(primary.0),
             message,
-            "Look at that primary's connections to those who suspect it, and at its load",
+            "Check the primary's load and its connections to the replicas that suspect it",
         )
     };
     by_view.into_iter().map(finding).collect()
 }
 
-/// What a replica's agreement lacks, and what happens then.
+/// Describes what a replica needs in order to make progress, and its most relevant running timer.
 fn waiting_for(observed: &Observation, report: &ReplicaReport) -> Option<String> {
     let quorum = observed.genesis.quorum();
     let missing = match report.condition.awaited? {
-        Awaited::ViewChanges(received) => format!("{received} of {quorum} VIEW-CHANGEs are there"),
-        Awaited::NewView => "its NEW-VIEW is missing".to_owned(),
-        Awaited::PrePrepare(sequence) => format!("the primary does not propose number {sequence}"),
-        Awaited::Batch(sequence) => format!("the batch of number {sequence} is missing"),
-        Awaited::Time(sequence) => format!("number {sequence} proposes a time too far ahead of replica {}'s clock", report.replica),
-        Awaited::Prepares(sequence, received) => {
-            format!("number {sequence} has {received} of {quorum} PREPAREs, the proposal among them")
+        Awaited::ViewChanges(received) => format!("{received} of {quorum} VIEW-CHANGEs received"),
+        Awaited::NewView => "the primary's NEW-VIEW has not arrived".to_owned(),
+        Awaited::PrePrepare(sequence) => format!("the primary has not proposed sequence number {sequence}"),
+        Awaited::Batch(sequence) => format!("the batch for sequence number {sequence} is missing"),
+        Awaited::Time(sequence) => {
+            format!("the time proposed for sequence number {sequence} is too far ahead of replica {}'s clock", report.replica)
         }
-        Awaited::Commits(sequence, received) => format!("number {sequence} has {received} of {quorum} COMMITs"),
+        Awaited::Prepares(sequence, received) => {
+            format!("sequence number {sequence} has {received} of {quorum} PREPAREs, counting the proposal")
+        }
+        Awaited::Commits(sequence, received) => format!("sequence number {sequence} has {received} of {quorum} COMMITs"),
         Awaited::Checkpoints(sequence, received) => {
             format!("the checkpoint at {sequence} has {received} of {quorum} CHECKPOINTs that match")
         }
@@ -134,13 +137,13 @@ mod tests {
         wants(&mut stuck, 2, 5, Awaited::ViewChanges(2));
         let found = find(&stuck);
         assert_eq!(codes(&found), [("ViewChange", None)]);
-        let words = "replicas 0 and 2 want to enter view 5, whose primary is replica 1 (does not answer): 2 of 3 VIEW-CHANGEs are \
-                     there; the timer new_view expires in 1.2 s";
-        assert_eq!(found[0].message, words);
+        let expected = "replicas 0 and 2 cannot yet enter view 5, whose primary is replica 1 (does not answer): 2 of 3 \
+            VIEW-CHANGEs received; the timer new_view expires in 1.2 s";
+        assert_eq!(found[0].message, expected);
         let mut alone = healthy();
         wants(&mut alone, 3, 1, Awaited::ViewChanges(1));
         let found = find(&alone);
-        assert_eq!(codes(&found), [("ViewChange", Some(3))], "the others go on without it");
+        assert_eq!(codes(&found), [("ViewChange", Some(3))], "the other replicas continue without it");
         assert_eq!(found[0].severity, super::super::finding::Severity::Warning);
     }
 
@@ -160,7 +163,7 @@ mod tests {
     #[test]
     fn a_suspicion_names_who_suspects_whom() {
         let mut observed = healthy();
-        observed.reports.get_mut(&ReplicaId(3)).unwrap().condition.suspicion = Some("the primary shows no life".to_owned());
+        observed.reports.get_mut(&ReplicaId(3)).unwrap().condition.suspicion = Some("the primary is silent".to_owned());
         let found = find(&observed);
         assert_eq!(codes(&found), [("Suspected", Some(0))]);
         assert!(found[0].message.contains("suspected by replica 3"));

@@ -1,4 +1,4 @@
-//! Replicas that follow without voting.
+//! Finds replicas that are running but not voting.
 
 use super::finding::Finding;
 use super::observation::{Observation, non_voting_reason, unready_message, unready_reason};
@@ -15,26 +15,26 @@ fn finding(report: &ReplicaReport) -> Option<Finding> {
     match non_voting_reason(report) {
         "learner" => warning(
             "Learner",
-            "lost the journal of its votes: it follows, and never votes under this key again",
-            "Let it follow; the cluster has one replica less to lose, and keys cannot be changed yet",
+            "lost its journal: it follows the cluster as a learner and never votes under this key again",
+            "Leave it running. The cluster now tolerates one fault fewer; replica keys cannot be replaced",
         ),
         "repairing" => warning(
             "Repairing",
-            "is being repaired: it does not vote until a certified state is on its disk",
-            "Wait; the others must make a stable checkpoint",
+            "is being repaired: it does not vote until it has stored a certified state",
+            "Wait for the other replicas to reach a stable checkpoint",
         ),
         "recovering" => warning(
             "Recovering",
-            "came back from its disk, and has not heard from a quorum what it holds of its votes",
-            "Wait; it takes a quorum of replicas that run and reach it: see their connections if it lasts",
+            "has restarted and has not heard from a quorum about its earlier votes",
+            "Wait for a quorum of replicas to reach it; if this persists, check their connections",
         ),
         "halted" => {
             let alarm = report.alarm.as_deref().unwrap_or_default().escape_debug();
-            let action = "Copy its data/ before anything else, find the cause, then do what the alarm says";
+            let action = "Copy its data/ directory first, then find the cause and follow the advice in the alarm";
             Some(Finding::critical("Halted", Some(id.0), format!("replica {id} stopped voting: {alarm}"), action))
         }
         _ if unready_reason(report) == "still" => {
-            let action = "Look at its disk first, then at its log; then restart it";
+            let action = "Check its disk first, then its log; then restart it";
             Some(Finding::critical("Still", Some(id.0), format!("replica {id}: {}", unready_message(report)), action))
         }
         _ => None,
@@ -58,7 +58,7 @@ mod tests {
             report.alarm = Some("went\nastray".to_owned());
             let found = find(&observed);
             assert_eq!(codes(&found), [(code, Some(2))]);
-            assert!(!found[0].message.contains('\n'), "no line of a replica's making: {}", found[0].message);
+            assert!(!found[0].message.contains('\n'), "a replica must not be able to inject lines: {}", found[0].message);
         }
         assert_eq!(codes(&find(&unready(2, "still"))), [("Still", Some(2))]);
     }

@@ -1,4 +1,4 @@
-//! `pbft evidence export`.
+//! `pbft evidence export`: fetches one proof from the cluster and writes it to a file.
 
 use super::list::collect;
 use super::{describe, file};
@@ -13,9 +13,9 @@ use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Export {
-    /// Which piece: the beginning of an id that `pbft evidence list` shows.
+    /// The id shown by `pbft evidence list`, or a unique prefix of it.
     id: String,
-    /// The file to be written.
+    /// The file to write.
     file: PathBuf,
     #[command(flatten)]
     options: ClientOptions,
@@ -63,11 +63,11 @@ fn find_by_id<'a>(found: &'a [Evidence], id: &str) -> Result<&'a Evidence, Failu
     match (matching.next(), matching.next()) {
         (Some(evidence), None) => Ok(evidence),
         (None, _) => {
-            let message = format!("no replica that can be reached holds evidence with the id {id}: see pbft evidence list");
+            let message = format!("no reachable replica holds evidence with the id {id}: see pbft evidence list");
             Err(Failure::new(ExitCode::No, "NoSuchEvidence", message))
         }
         (Some(_), Some(_)) => {
-            Err(Failure::new(ExitCode::Usage, "Ambiguous", format!("several ids begin with {id}: give more of it")))
+            Err(Failure::new(ExitCode::Usage, "Ambiguous", format!("several ids begin with {id}: give a longer prefix")))
         }
     }
 }

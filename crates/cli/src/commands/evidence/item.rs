@@ -1,19 +1,21 @@
+//! One row of the evidence listings of `pbft evidence list` and `pbft audit`.
+
 use super::describe;
 use crate::output::print_table;
 use pbft_message::Evidence;
 use serde::Serialize;
 use std::path::PathBuf;
 
-/// A lie that is proven, and the file with the proof.
+/// A proven offence and the file that holds its proof.
 #[derive(Serialize)]
 pub struct Item {
     id: String,
     accused: u32,
     kind: &'static str,
     view: u64,
-    /// Null where the lie is about no single number.
+    /// `None` if the offence does not concern a single sequence number.
     sequence: Option<u64>,
-    /// Null if none was asked for.
+    /// `None` if the proof was not exported.
     file: Option<PathBuf>,
     #[serde(skip)]
     description: String,
@@ -36,5 +38,5 @@ impl Item {
 
 pub fn print_items(items: &[Item]) {
     let file = |item: &Item| item.file.as_ref().map_or_else(String::new, |file| file.display().to_string());
-    print_table(&["what is proven", "file"], items.iter().map(|item| [item.description.clone(), file(item)]));
+    print_table(&["offence", "file"], items.iter().map(|item| [item.description.clone(), file(item)]));
 }

@@ -1,4 +1,4 @@
-//! `pbft evidence list`.
+//! `pbft evidence list`: fetches and verifies the replicas' evidence, and saves it to files.
 
 use super::{Item, file, print_items};
 use crate::client_home::{ClientOptions, Cluster};
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 #[derive(clap::Args)]
 pub struct List {
-    /// Where the files are written; `evidence` in the client's folder if it is left out.
+    /// Directory for the evidence files. Defaults to `evidence` in the client's home.
     #[arg(long, value_name = "DIR")]
     output_dir: Option<PathBuf>,
     #[command(flatten)]
@@ -31,15 +31,15 @@ impl List {
     }
 }
 
-/// The evidence that holds, of all replicas that can be reached, without repetitions.
+/// Fetches evidence from all reachable replicas and returns the distinct valid proofs.
 pub async fn collect(cluster: Cluster) -> Result<Vec<Evidence>, Failure> {
     match cluster.client.wait_for_quorum(cluster.timeout).await {
         Err(error) if cluster.client.connected().is_empty() => return Err(cluster.failure(&error)),
-        _ => {} // a proof holds, whoever has it
+        _ => {} // proofs are verified locally, so one replica is enough
     }
     let authenticator = Authenticator::new(cluster.genesis.clone());
     let mut found = BTreeMap::new();
-    // A proof may be as large as a batch, and whoever has it far away.
+    // Allow the full timeout: a proof can be as large as a batch, and the link may be slow.
     for (replica, pieces) in cluster.client.evidence(cluster.timeout).await {
         for piece in pieces {
             let id = piece.id();
@@ -48,7 +48,7 @@ pub async fn collect(cluster: Cluster) -> Result<Vec<Evidence>, Failure> {
             }
             match authenticator.verify_evidence(piece.clone()) {
                 Ok(_) => drop(found.insert(id, piece)),
-                Err(invalid) => tell(&format!("pbft: replica {replica} sent evidence that proves nothing: {invalid}")),
+                Err(invalid) => tell(&format!("pbft: replica {replica} sent invalid evidence: {invalid}")),
             }
         }
     }
@@ -57,7 +57,7 @@ pub async fn collect(cluster: Cluster) -> Result<Vec<Evidence>, Failure> {
     Ok(evidence)
 }
 
-/// One pair for each lie, though replicas may hold different ones: as each of them counts, and as `pbft status` shows.
+/// Keeps one proof per offence, matching the count in `pbft status`. Replicas may hold different proofs of the same offence.
 pub fn one_per_offence(evidence: Vec<Evidence>) -> Vec<Evidence> {
     let mut known: BTreeSet<Lie> = BTreeSet::new();
     evidence.into_iter().filter(|piece| known.insert(piece.lie())).collect()
@@ -69,7 +69,7 @@ fn write_all(folder: &Path, cluster: Digest, evidence: &[Evidence]) -> Result<Ve
 
 fn show(items: &[Item]) {
     if items.is_empty() {
-        return print_text("no evidence: no replica that can be reached has caught another one lying");
+        return print_text("no evidence: no reachable replica has detected misbehaviour");
     }
     print_items(items);
 }

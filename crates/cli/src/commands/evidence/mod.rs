@@ -1,4 +1,4 @@
-//! `pbft evidence`: proofs that a replica lied. Anyone can check them with the genesis alone.
+//! `pbft evidence`: lists, exports and verifies proofs that a replica misbehaved. Verification needs only the genesis.
 
 mod export;
 pub mod file;
@@ -12,9 +12,7 @@ pub use list::one_per_offence;
 use pbft_message::Evidence;
 use pbft_node::ExitCode;
 
-/// Show and verify the proofs of lies.
-///
-/// Show and verify the proofs that a replica lied.
+/// List, export and verify proofs that a replica misbehaved.
 #[derive(clap::Args)]
 pub struct EvidenceCommand {
     #[command(subcommand)]
@@ -25,20 +23,20 @@ pub struct EvidenceCommand {
 enum EvidenceSubcommand {
     /// Collect the evidence that the replicas hold.
     ///
-    /// Each piece is verified here, with the genesis, and written to a file of its own; what proves nothing is left out.
+    /// Each proof is verified against the genesis and written to its own file. Invalid proofs are skipped.
     #[command(after_help = "Examples:\n  pbft evidence list --home net/client-0\n  pbft evidence list --output-dir proofs -o json")]
     List(list::List),
-    /// Write one piece of evidence to a file.
+    /// Write one proof to a file.
     ///
-    /// With the genesis, the file is all that a third party needs to verify it: it names the cluster and holds both messages.
+    /// The file contains the cluster id and the signed messages. A third party needs only this file and the genesis to verify it.
     #[command(after_help = "Example:\n  pbft evidence export 3f9a proof.evidence --home net/client-0")]
     Export(export::Export),
-    /// Verify a piece of evidence offline, with the genesis alone.
+    /// Verify an evidence file offline, using only the genesis.
     ///
-    /// Exit code 0 if it proves that the accused replica lied, 1 if it does not.
-    #[command(
-        after_help = "Examples:\n  pbft evidence verify --home net/client-0 net/client-0/evidence/ID.evidence\n  pbft evidence verify ID.evidence --genesis net/genesis.toml -o json"
-    )]
+    /// Exit code 0 if the file proves that the accused replica misbehaved, 1 if it does not.
+    #[command(after_help = "Examples:\
+            \n  pbft evidence verify --home net/client-0 net/client-0/evidence/ID.evidence\
+            \n  pbft evidence verify ID.evidence --genesis net/genesis.toml -o json")]
     Verify(verify::Verify),
 }
 
@@ -52,7 +50,7 @@ impl EvidenceCommand {
     }
 }
 
-/// What a piece of evidence proves, in one sentence.
+/// Describes the proven offence in one sentence.
 pub fn describe(evidence: &Evidence) -> String {
     let (accused, view, sequence) = evidence.accused();
     let place = match sequence {
@@ -63,11 +61,11 @@ pub fn describe(evidence: &Evidence) -> String {
         Evidence::PrePrepares(..) => "two pre-prepares with different digests",
         Evidence::Prepares(..) => "two prepares with different digests",
         Evidence::Commits(..) => "two commits with different digests",
-        Evidence::ViewChanges(..) => "two different view-changes",
-        Evidence::NewViews(..) => "two different new-views",
-        Evidence::HiddenPrepared(..) => "a commit, and a later view-change that hides what the commit rests on",
+        Evidence::ViewChanges(..) => "two different view change messages",
+        Evidence::NewViews(..) => "two different new-view messages",
+        Evidence::HiddenPrepared(..) => "a commit, and a later view change message that omits its prepared certificate",
         Evidence::InvalidBatch(..) => "a pre-prepare of an invalid batch",
-        Evidence::FalseNewView(..) => "a new-view whose pre-prepares do not follow from its view-changes",
+        Evidence::FalseNewView(..) => "a new-view message whose pre-prepares do not follow from its view change messages",
     };
     format!("replica {accused} signed {what}, for {place}")
 }

@@ -1,4 +1,4 @@
-//! `pbft evidence verify`.
+//! `pbft evidence verify`: checks an evidence file offline against a genesis.
 
 use super::{describe, file};
 use crate::client_home::find_genesis;
@@ -13,12 +13,12 @@ use std::sync::Arc;
 
 #[derive(clap::Args)]
 pub struct Verify {
-    /// The evidence: the file that `pbft evidence list`, `pbft evidence export` or `pbft audit` wrote.
+    /// An evidence file written by `pbft evidence list`, `pbft evidence export` or `pbft audit`.
     file: PathBuf,
     /// The genesis of the cluster.
     #[arg(long, value_name = "FILE", required_unless_present = "home")]
     genesis: Option<PathBuf>,
-    /// A folder with the cluster's genesis.toml.
+    /// A directory that contains the cluster's genesis.toml.
     #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
     home: Option<PathBuf>,
     #[command(flatten)]
@@ -28,7 +28,7 @@ pub struct Verify {
 #[derive(Debug, PartialEq, Eq, Serialize)]
 struct Output {
     ok: bool,
-    /// The cluster that the file is about.
+    /// The cluster id in the file.
     cluster_id: Option<Digest>,
     accused: Option<u32>,
     kind: Option<&'static str>,
@@ -50,7 +50,7 @@ fn verify_bytes(genesis: Genesis, bytes: &[u8]) -> Output {
     let (cluster, evidence) = match file::decode(bytes) {
         Ok(decoded) => decoded,
         Err(error) => {
-            let reason = format!("the file is no evidence: {error}");
+            let reason = format!("not an evidence file: {error}");
             return Output { ok: false, cluster_id: None, accused: None, kind: None, reason };
         }
     };
@@ -58,7 +58,7 @@ fn verify_bytes(genesis: Genesis, bytes: &[u8]) -> Output {
     let output = |ok, reason| Output { ok, cluster_id: Some(cluster), accused, kind, reason };
     let here = genesis.cluster_id();
     if cluster != here {
-        let reason = format!("it is about the cluster {}, and this is the genesis of {}", cluster.short(), here.short());
+        let reason = format!("the evidence is for cluster {}, but the genesis is for cluster {}", cluster.short(), here.short());
         return output(false, reason);
     }
     let proven = describe(&evidence);
@@ -119,7 +119,7 @@ mod tests {
 
         let other_cluster = verify_bytes(genesis("b"), &bytes);
         assert_eq!((other_cluster.ok, other_cluster.accused), (false, Some(1)));
-        assert!(other_cluster.reason.contains("about the cluster"), "{}", other_cluster.reason);
+        assert!(other_cluster.reason.contains("the evidence is for cluster"), "{}", other_cluster.reason);
         let relabelled = verify_bytes(genesis("b"), &file::encode(genesis("b").cluster_id(), &evidence));
         assert_eq!((relabelled.ok, relabelled.accused), (false, Some(1)));
         assert!(relabelled.reason.contains("signature"), "{}", relabelled.reason);

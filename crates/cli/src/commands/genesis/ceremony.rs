@@ -1,4 +1,4 @@
-//! `pbft genesis add` and `finalise`: the key ceremony.
+//! `pbft genesis add` and `finalise`: the key ceremony, which builds a genesis from the participants' public keys.
 
 use super::Output;
 use crate::client_home::{read_genesis, read_toml};
@@ -15,12 +15,12 @@ use std::path::{Path, PathBuf};
 
 #[derive(clap::Args)]
 pub struct Add {
-    /// The draft; it is made if it does not exist.
+    /// The draft genesis. It is created if it does not exist.
     draft: PathBuf,
-    /// Whose keys.
-    #[arg(value_enum)]
+    /// The role of the keys' owner.
+    #[arg(value_enum, value_name = "ROLE")]
     who: Role,
-    /// What `pbft keygen` printed there: the public halves of the keys.
+    /// File with the public keys, as printed by `pbft keygen`.
     keys: PathBuf,
     #[command(flatten)]
     output: FormatOption,
@@ -31,21 +31,21 @@ enum Role {
     /// Replicas are numbered from 0 in the order in which they are added.
     Replica,
     Client,
-    /// Authorises and revokes clients: `pbft client`.
+    /// An operator can add and revoke clients with `pbft client`.
     Operator,
 }
 
 #[derive(clap::Args)]
 pub struct Finalise {
-    /// The draft.
+    /// The draft genesis.
     draft: PathBuf,
-    /// The genesis to make; it must not exist.
+    /// The genesis file to create. It must not exist.
     genesis: PathBuf,
     #[command(flatten)]
     output: FormatOption,
 }
 
-/// What `pbft keygen` prints.
+/// The public keys that `pbft keygen` prints.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PublicKeys {
@@ -56,7 +56,7 @@ pub struct PublicKeys {
 #[derive(Serialize)]
 struct Added {
     ok: bool,
-    /// A replica's number; the place of a client or operator in their list.
+    /// Index of the new entry in its list. For a replica, this is its id.
     number: usize,
 }
 
@@ -74,7 +74,7 @@ impl Add {
         let mut draft: Genesis = if self.draft.exists() { read_toml(&self.draft)? } else { empty_draft() };
         let failed = |problem: String| Failure::configuration(format!("{}: {problem}", self.keys.display()));
         for key in [keys.signing_key, keys.transport_key] {
-            key.check().map_err(|_| failed(format!("{key} is no key that can be used")))?;
+            key.check().map_err(|_| failed(format!("{key} is not a valid public key")))?;
             if contains_key(&draft, key) {
                 return Err(failed(format!("the key {key} is in {} already", self.draft.display())));
             }
@@ -104,7 +104,10 @@ impl Finalise {
         let made = self.finalise().map(|genesis| (Output::from(&genesis), ExitCode::Yes));
         self.output.format.end(made, |output| {
             super::print(output);
-            print_text("\nSend the file to all. Each compares the cluster id and its own fingerprints, by telephone, before the first start.");
+            print_text(
+                "\nSend this file to every participant. Before the first start, each should confirm the cluster id and its own \
+                 fingerprints over a separate channel, such as a phone call.",
+            );
         })
     }
 
@@ -112,7 +115,7 @@ impl Finalise {
         let genesis = read_genesis(&self.draft)?;
         let failed = |error: std::io::Error| match error.kind() {
             std::io::ErrorKind::AlreadyExists => {
-                let message = format!("{} exists: a genesis is made once; choose another name", self.genesis.display());
+                let message = format!("{} exists: a genesis is never overwritten; choose another name", self.genesis.display());
                 Failure::new(ExitCode::Io, "Exists", message)
             }
             _ => Failure::io(format!("cannot write {}: {error}", self.genesis.display())),
@@ -145,7 +148,7 @@ fn to_toml(genesis: &Genesis) -> Result<String, Failure> {
     toml::to_string_pretty(genesis).map_err(Failure::configuration)
 }
 
-/// Whole or not at all: a draft holds what many have sent.
+/// Writes through a temporary file, so that a failed write cannot destroy the keys collected so far.
 fn write_atomically(path: &Path, genesis: &Genesis) -> Result<(), Failure> {
     let failed = |error: std::io::Error| Failure::io(format!("cannot write {}: {error}", path.display()));
     let temporary = path.with_extension("new");

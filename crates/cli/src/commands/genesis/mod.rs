@@ -1,4 +1,4 @@
-//! `pbft genesis`: make one together, and look at it.
+//! `pbft genesis`: creates and inspects genesis files.
 
 mod ceremony;
 
@@ -12,9 +12,7 @@ use pbft_node::ExitCode;
 use serde::Serialize;
 use std::path::PathBuf;
 
-/// Make a genesis with others, and look at it: what organisations compare by telephone.
-///
-/// Make a genesis from the public keys of many organisations, and look at it: what they compare by telephone.
+/// Create a genesis from the participants' public keys, or inspect one.
 #[derive(clap::Args)]
 pub struct GenesisCommand {
     #[command(subcommand)]
@@ -25,18 +23,19 @@ pub struct GenesisCommand {
 enum GenesisSubcommand {
     /// Add the public keys of a replica, client or operator to a draft.
     ///
-    /// Each party makes its own keys and sends what `pbft keygen` printed. Replicas get their numbers in the order in which they
-    /// are added. The draft is a text file: name and parameters may be edited until it is finalised.
-    #[command(
-        after_help = "Examples:\n  pbft keygen --replica --output home > alpha.toml\n  pbft genesis add draft.toml replica alpha.toml\n  pbft genesis add draft.toml client shop.toml"
-    )]
+    /// Each participant generates its own keys and sends the output of `pbft keygen`. Replicas are numbered in the order in which
+    /// they are added. The draft is a TOML file; its name and parameters can be edited until it is finalised.
+    #[command(after_help = "Examples:\
+            \n  pbft keygen --replica --output home > alpha.toml\
+            \n  pbft genesis add draft.toml replica alpha.toml\
+            \n  pbft genesis add draft.toml client shop.toml")]
     Add(ceremony::Add),
-    /// Make the genesis of a draft: checks that it describes a cluster, and shows what all are to compare.
+    /// Validate a draft, write the final genesis, and show the values that participants should compare.
     #[command(after_help = "Example:\n  pbft genesis finalise draft.toml genesis.toml")]
     Finalise(ceremony::Finalise),
-    /// Show the cluster id, how many liars the cluster survives, and the fingerprints of all keys.
+    /// Show the cluster id, the number of faults tolerated, and the fingerprints of all keys.
     ///
-    /// The cluster id is a hash of the whole document: those for whom it is the same have the same genesis.
+    /// The cluster id is a hash of the whole genesis, so participants with the same id have the same genesis.
     #[command(after_help = "Examples:\n  pbft genesis show net/genesis.toml\n  pbft genesis show --home net/client-0 -o json")]
     Show(Show),
 }
@@ -46,7 +45,7 @@ struct Show {
     /// The genesis file.
     #[arg(required_unless_present = "home")]
     file: Option<PathBuf>,
-    /// A replica's or client's folder with a genesis.toml.
+    /// A replica's or client's home that contains genesis.toml.
     #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
     home: Option<PathBuf>,
     #[command(flatten)]
@@ -118,7 +117,7 @@ impl Keys {
     }
 }
 
-/// The first half of a key in groups that can be read aloud: 128 bits are enough that nobody finds another such key.
+/// The first 128 bits of a key, in groups that can be read aloud. Finding another key with the same prefix is infeasible.
 fn fingerprint(key: PublicKey) -> String {
     let digits = key.to_string();
     grouped(digits.get(..32).unwrap_or(&digits))
@@ -131,16 +130,20 @@ fn grouped(digits: &str) -> String {
 
 fn print(output: &Output) {
     let Output { name, n, f, quorum, service, .. } = output;
-    let network = if output.test_network { "a TEST network: development keys and liars are allowed" } else { "not a test network" };
+    let network = if output.test_network {
+        "a TEST network: development keys and Byzantine replicas are allowed"
+    } else {
+        "not a test network"
+    };
     print_text(&format!("cluster id  {}", grouped(&output.cluster_id.to_string())));
     print_text(&format!("name        {}, {network}", name.escape_debug()));
-    print_text(&format!("replicas    n = {n}, f = {f} may lie, a quorum is {quorum}"));
+    print_text(&format!("replicas    n = {n}, f = {f} may be faulty, a quorum is {quorum}"));
     print_text(&format!("service     {}", service.escape_debug()));
     let replicas = output.replicas.iter().map(|keys| (format!("replica {}", keys.replica.unwrap_or_default()), keys));
     let clients = output.clients.iter().enumerate().map(|(number, keys)| (format!("client {number}"), keys));
     let row = |(who, keys): (String, &Keys)| [who, keys.signing_fingerprint.clone(), keys.transport_fingerprint.clone()];
     let operators = output.operators.iter().enumerate().map(|(number, keys)| (format!("operator {number}"), keys));
-    print_table(&["who", "signing key", "transport key"], replicas.chain(clients).chain(operators).map(row));
+    print_table(&["member", "signing key", "transport key"], replicas.chain(clients).chain(operators).map(row));
 }
 
 #[cfg(test)]

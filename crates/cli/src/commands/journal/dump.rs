@@ -1,4 +1,4 @@
-//! `pbft journal dump`.
+//! `pbft journal dump`: prints a journal's records as JSON lines.
 
 use super::{read, record};
 use crate::failure::Failure;
@@ -9,14 +9,14 @@ use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Dump {
-    /// A replica's folder, or the `data` in it.
+    /// A replica's home, or its data directory.
     directory: PathBuf,
 }
 
 impl Dump {
     pub fn run(self) -> ExitCode {
         let mut output = BufWriter::new(std::io::stdout().lock());
-        // Once a line cannot be written, there is no use in more of them.
+        // Stop writing after the first error.
         let mut written = Ok(());
         let read = read(&self.directory, |place, record| {
             if written.is_ok() {

@@ -1,4 +1,4 @@
-//! `pbft journal`: what a replica has promised, read from its disk.
+//! `pbft journal`: read-only inspection of a stopped replica's journal.
 
 mod dump;
 mod record;
@@ -13,9 +13,7 @@ use pbft_storage::{Journal, OpenError, Place, Summary};
 use serde::Serialize;
 use std::path::Path;
 
-/// Read the journal of a stopped replica: is it whole, what did it promise.
-///
-/// Read the journal of a stopped replica. Nothing is changed.
+/// Verify or print the journal of a stopped replica, without changing it.
 #[derive(clap::Args)]
 pub struct JournalCommand {
     #[command(subcommand)]
@@ -24,18 +22,21 @@ pub struct JournalCommand {
 
 #[derive(clap::Subcommand)]
 enum JournalSubcommand {
-    /// Check that the journal is whole, and say what it holds.
+    /// Check that the journal is intact, and summarise its contents.
     ///
-    /// Exit code 0 if the replica can go on from it, 1 if something that it promised is damaged or missing: then it says where.
-    /// Signatures are checked when the replica starts, not here.
+    /// Signatures are not checked here; the replica checks them when it starts.
+    ///
+    /// Exit code 0 if the replica can resume from the journal, 1 if acknowledged records are damaged or missing (the output
+    /// gives the location).
     #[command(after_help = "Examples:\n  pbft journal verify net/replica-0\n  pbft journal verify net/replica-0/data -o json")]
     Verify(verify::Verify),
-    /// Print the records, oldest first: one JSON object a line, with the segment's file and the offset in it.
+    /// Print the records, oldest first, as one JSON object per line with the segment file and offset.
     ///
-    /// What is before a damaged place is printed; the damage is told on standard error, with exit code 1.
-    #[command(
-        after_help = "Examples:\n  pbft journal dump net/replica-0\n  pbft journal dump net/replica-0 | jq 'select(.kind == \"commit\")'"
-    )]
+    /// If the journal is damaged, the records before the damage are printed, the damage is reported on standard error, and the
+    /// exit code is 1.
+    #[command(after_help = "Examples:\
+            \n  pbft journal dump net/replica-0\
+            \n  pbft journal dump net/replica-0 | jq 'select(.kind == \"commit\")'")]
     Dump(dump::Dump),
 }
 
@@ -48,16 +49,16 @@ impl JournalCommand {
     }
 }
 
-/// Where a journal is not what was written.
+/// Location and description of damage in a journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Damage {
     file: String,
-    /// Null if the whole file is missing.
+    /// `None` if the whole file is missing or belongs to another journal.
     offset: Option<u64>,
     reason: String,
 }
 
-/// Reads a journal and passes on each record with its place. Gives what it holds, or where it is damaged.
+/// Calls `on_record` for each record of a journal. The inner result is the journal's summary, or the first damage found.
 fn read(directory: &Path, mut on_record: impl FnMut(Place<'_>, &Record)) -> Result<Result<Summary, Damage>, Failure> {
     let mut undecodable = None;
     let read = Journal::read(open_to_read(directory)?, |place, bytes| match codec::decode::<Record>(bytes) {
@@ -65,7 +66,7 @@ fn read(directory: &Path, mut on_record: impl FnMut(Place<'_>, &Record)) -> Resu
         Ok(_) => {}
         Err(error) => {
             let (file, offset) = (place.file, place.offset);
-            let reason = format!("{file}, offset {offset}: the record is of another version of the program, or altered: {error}");
+            let reason = format!("{file}, offset {offset}: the record was written by another version, or altered: {error}");
             undecodable.get_or_insert(Damage { file: file.to_owned(), offset: Some(offset), reason });
         }
     });

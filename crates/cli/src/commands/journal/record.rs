@@ -1,4 +1,4 @@
-//! A record in words that programs read.
+//! Converts journal records to JSON.
 
 use pbft_crypto::Digest;
 use pbft_message::{SequenceNumber, SignatureList, View, batch_digest};
@@ -6,7 +6,7 @@ use pbft_protocol::agreement::Record;
 use pbft_storage::Place;
 use serde_json::{Map, Value, json};
 
-/// The highest view that a record names, if it names one.
+/// The view that a record refers to, if any.
 pub fn view(record: &Record) -> Option<View> {
     match record {
         Record::Opened(view) => Some(*view),
@@ -22,7 +22,7 @@ pub fn view(record: &Record) -> Option<View> {
     }
 }
 
-/// A record as one JSON object: where it stands, its kind, and its fields.
+/// A record as one JSON object with its location, kind and fields.
 pub fn line(place: Place<'_>, record: &Record) -> Value {
     let (kind, fields) = fields(record);
     let mut line = Map::from_iter([

@@ -1,4 +1,4 @@
-//! `pbft journal verify`.
+//! `pbft journal verify`: checks a journal for damage and summarises it.
 
 use super::{Damage, read, record};
 use crate::failure::Failure;
@@ -11,7 +11,7 @@ use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Verify {
-    /// A replica's folder, or the `data` in it.
+    /// A replica's home, or its data directory.
     directory: PathBuf,
     #[command(flatten)]
     output: FormatOption,
@@ -20,16 +20,16 @@ pub struct Verify {
 #[derive(Debug, Serialize)]
 struct Output {
     ok: bool,
-    /// Records that could be read.
+    /// Number of records read.
     records: u64,
-    /// The highest view that a record names.
+    /// The highest view in any record.
     newest_view: Option<u64>,
     #[serde(flatten)]
     content: Option<Content>,
     damage: Option<Damage>,
 }
 
-/// Of a journal that is whole.
+/// Summary of an intact journal.
 #[derive(Debug, Serialize)]
 struct Content {
     cluster_id: Digest,
@@ -40,7 +40,7 @@ struct Content {
     torn_tail: Option<Torn>,
 }
 
-/// The rest of a write that a crash cut short. It was never acknowledged, and the replica's start removes it.
+/// A write that a crash cut short. It was never acknowledged, and the replica removes it when it starts.
 #[derive(Debug, Serialize)]
 struct Torn {
     file: String,
@@ -85,13 +85,15 @@ fn show(output: &Output) {
     let view = output.newest_view.map_or_else(String::new, |view| format!(", newest view {view}"));
     if let Some(damage) = &output.damage {
         print_text(&format!("DAMAGED: {}", damage.reason));
-        print_text(&format!("{} records before it{view}", output.records));
+        print_text(&format!("{} records before the damage{view}", output.records));
     }
     let Some(content) = &output.content else { return };
     let Content { segments, frames, bytes, .. } = content;
-    print_text(&format!("whole: replica {} of cluster {}", content.replica_key, content.cluster_id));
+    print_text(&format!("intact: replica {} of cluster {}", content.replica_key, content.cluster_id));
     print_text(&format!("{segments} segments, {frames} frames, {} records, {bytes} bytes{view}", output.records));
     if let Some(Torn { file, offset, bytes }) = &content.torn_tail {
-        print_text(&format!("torn tail, never acknowledged: {file}, offset {offset}, {bytes} bytes; the replica will cut it"));
+        print_text(&format!(
+            "torn tail, never acknowledged: {file}, offset {offset}, {bytes} bytes; the replica removes it at startup"
+        ));
     }
 }

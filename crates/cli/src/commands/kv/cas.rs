@@ -1,4 +1,4 @@
-//! `pbft cas`.
+//! `pbft cas`: atomic compare-and-swap of one key.
 
 use super::text::{EntryJson, line};
 use super::{ErrorBody, MISMATCH, Position, RequestOptions, bytes, unexpected, value_bytes};
@@ -8,14 +8,14 @@ use pbft_node::ExitCode;
 use pbft_services::kv::{Entry, Expected, KvResult, Operation};
 use serde::Serialize;
 
-/// Set a key only if it still is as expected.
+/// Set a key only if it has the expected value or revision (compare-and-swap).
 ///
-/// Compare and swap: set a key only if it still is as expected, in one step that nothing comes between. If it is not,
-/// nothing changes, and the answer is no: exit code 1, and what was found instead.
+/// The comparison and the write are atomic. On a mismatch nothing changes, the current value is shown, and the exit code is 1.
 #[derive(clap::Args)]
-#[command(
-    after_help = "Examples:\n  pbft cas --home net/client-0 lock alice --expect-absent\n  pbft cas colour red --expect-value blue\n  pbft cas -o json colour red --expect-revision 17"
-)]
+#[command(after_help = "Examples:\
+        \n  pbft cas --home net/client-0 lock alice --expect-absent\
+        \n  pbft cas colour red --expect-value blue\
+        \n  pbft cas -o json colour red --expect-revision 17")]
 pub struct Cas {
     /// The key.
     key: String,
@@ -24,10 +24,10 @@ pub struct Cas {
     value: String,
     #[command(flatten)]
     expectation: Expectation,
-    /// KEY is base64 of the bytes that are meant.
+    /// Decode KEY from base64.
     #[arg(long)]
     key_base64: bool,
-    /// VALUE, and that of --expect-value, are base64 of the bytes that are meant.
+    /// Decode VALUE and --expect-value from base64.
     #[arg(long)]
     value_base64: bool,
     #[command(flatten)]
@@ -37,13 +37,13 @@ pub struct Cas {
 #[derive(clap::Args)]
 #[group(required = true, multiple = false)]
 struct Expectation {
-    /// Swap only if this value stands there.
+    /// Swap only if the key has this value.
     #[arg(long, value_name = "V", allow_hyphen_values = true)]
     expect_value: Option<String>,
-    /// Swap only if there is no such key.
+    /// Swap only if the key does not exist.
     #[arg(long)]
     expect_absent: bool,
-    /// Swap only if the key was last changed at this revision (its mod_revision); 0 is an absent key.
+    /// Swap only if the key was last changed at this revision (its mod_revision); 0 means that it does not exist.
     #[arg(long, value_name = "R")]
     expect_revision: Option<u64>,
 }
@@ -53,7 +53,7 @@ struct Output {
     ok: bool,
     revision: u64,
     swapped: bool,
-    /// What was found instead; null if the key is absent, or the value was swapped.
+    /// The current entry on a mismatch. `None` if the key is absent or the swap succeeded.
     #[serde(rename = "current")]
     text: Option<EntryJson>,
     #[serde(flatten)]
@@ -93,7 +93,7 @@ impl Expectation {
 fn show(output: &Output) {
     let Some(error) = output.error else { return print_text(&format!("swapped; revision {}", output.revision)) };
     let found = match &output.current {
-        Some(entry) => format!("it is {} since revision {}", line(&entry.value), entry.mod_revision),
+        Some(entry) => format!("its value is {}, set at revision {}", line(&entry.value), entry.mod_revision),
         None => "it is absent".to_owned(),
     };
     tell(&format!("pbft: {} ({found})", error.message));

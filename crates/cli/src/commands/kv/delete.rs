@@ -1,4 +1,4 @@
-//! `pbft delete`.
+//! `pbft delete`: removes one key.
 
 use super::{ErrorBody, Position, RequestOptions, bytes, unexpected};
 use crate::failure::Failure;
@@ -9,13 +9,13 @@ use serde::Serialize;
 
 /// Delete a key.
 ///
-/// If there was no such key nothing changes, and the answer is no: exit code 1.
+/// The exit code is 1 if the key does not exist.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft delete --home net/client-0 colour\n  pbft delete -o json colour")]
 pub struct Delete {
     /// The key.
     key: String,
-    /// KEY is base64 of the bytes that are meant.
+    /// Decode KEY from base64.
     #[arg(long)]
     key_base64: bool,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `pbft get`.
+//! `pbft get`: reads one key.
 
 use super::text::{EntryJson, KeyJson};
 use super::{ErrorBody, Position, RequestOptions, bytes, unexpected};
@@ -10,8 +10,8 @@ use serde::Serialize;
 
 /// Read a key.
 ///
-/// The read is ordered like a write, so it sees every write that was answered before it. A missing key is the answer no:
-/// exit code 1.
+/// The read is ordered like a write, so it sees every write that completed before it. The exit code is 1 if the key does not
+/// exist.
 #[derive(clap::Args)]
 #[command(
     after_help = "Examples:\n  pbft get --home net/client-0 colour\n  pbft get colour > picture.png\n  pbft get -o json colour"
@@ -19,7 +19,7 @@ use serde::Serialize;
 pub struct Get {
     /// The key.
     key: String,
-    /// KEY is base64 of the bytes that are meant.
+    /// Decode KEY from base64.
     #[arg(long)]
     key_base64: bool,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! The commands of the key-value service: one request with one operation, and what came of it.
+//! The key-value commands and their shared code. Each command sends one request that contains one operation.
 
 mod cas;
 mod delete;
@@ -27,24 +27,24 @@ use serde::Serialize;
 use std::fs;
 use std::io::Read;
 
-/// Options of every command that has something ordered.
+/// Options shared by the key-value commands.
 #[derive(Clone, Debug, clap::Args)]
 pub struct RequestOptions {
     #[command(flatten)]
     client: ClientOptions,
-    /// Repeat the request that had this timestamp: it takes effect once at most. Give the same arguments as before.
+    /// Retry the request with this timestamp; it takes effect at most once. Pass the same arguments as before.
     #[arg(long, value_name = "T")]
     timestamp: Option<u64>,
 }
 
-/// Where a request was ordered.
+/// The sequence number at which a request was ordered, and the request's timestamp.
 #[derive(Clone, Copy, Debug, Serialize)]
 struct Position {
     sequence: u64,
     timestamp: u64,
 }
 
-/// Why the answer is no, in the form of errors.
+/// The `error` object in the JSON output of an operation that was executed but did not succeed.
 #[derive(Clone, Copy, Debug, Serialize)]
 struct ErrorBody {
     code: &'static str,
@@ -53,9 +53,9 @@ struct ErrorBody {
 
 const MISMATCH: ErrorBody = ErrorBody { code: "Mismatch", message: "the key is not as expected: nothing was changed" };
 const COMPARE_FAILED: ErrorBody =
-    ErrorBody { code: "CompareFailed", message: "a comparison does not hold: the operations of failure were run" };
+    ErrorBody { code: "CompareFailed", message: "a comparison failed, so the `failure` operations were run" };
 
-/// Why the command that sent an operation says no when it sees this result: a name and words.
+/// The error code and message, if the encoded result is an error or a failed comparison.
 pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
     let no = match KvResult::decode(result).ok()? {
         KvResult::Error(error) => return Some((error_name(&error), error.to_string())),
@@ -67,7 +67,7 @@ pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
 }
 
 impl RequestOptions {
-    /// Has an operation ordered and executed.
+    /// Submits an operation and waits for its result.
     fn execute(&self, operation: &Operation) -> Result<(KvResult, Position), Failure> {
         let operations = vec![operation.encode()];
         self.client.run(|cluster| self.request(cluster, operations))
@@ -86,7 +86,7 @@ impl RequestOptions {
         let accepted = accepted.map_err(|error| {
             let mut failure = cluster.failure(&error);
             if let Some(timestamp) = timestamp_if_possibly_sent(&error) {
-                failure.message.push_str(&format!("; the same command with `--timestamp {timestamp}` takes effect once at most"));
+                failure.message.push_str(&format!("; to retry safely, repeat the command with `--timestamp {timestamp}`"));
             }
             failure
         })?;
@@ -99,7 +99,7 @@ impl RequestOptions {
     }
 }
 
-/// The error's name, for programs.
+/// The stable error code used in JSON output.
 const fn error_name(error: &KvError) -> &'static str {
     match error {
         KvError::Malformed => "Malformed",
@@ -109,12 +109,12 @@ const fn error_name(error: &KvError) -> &'static str {
     }
 }
 
-/// The replicas agree on a result that is none of the operation's.
+/// The failure when the replicas agree on a result of the wrong type for the operation.
 fn unexpected() -> Failure {
     Failure::new(
         ExitCode::Refused,
         "UnexpectedResult",
-        "the cluster's answer is no result of this operation: compare `pbft version`",
+        "the cluster's result does not match the operation: compare `pbft version` with the replicas' version",
     )
 }
 
@@ -122,7 +122,7 @@ fn usage(message: impl ToString) -> Failure {
     Failure::new(ExitCode::Usage, "Usage", message)
 }
 
-/// The bytes that an argument stands for.
+/// The bytes of an argument, decoded from base64 if requested. `name` is used in the error message.
 fn bytes(name: &str, text: &str, is_base64: bool) -> Result<Vec<u8>, Failure> {
     if !is_base64 {
         return Ok(text.as_bytes().to_vec());
@@ -143,7 +143,7 @@ fn value_bytes(text: &str, is_base64: bool) -> Result<Vec<u8>, Failure> {
     bytes("standard input", text.trim(), true)
 }
 
-/// A file's content, or standard input's for `-`.
+/// Reads a file, or standard input if `path` is `-`.
 fn read_input(path: &str) -> Result<Vec<u8>, Failure> {
     if path != "-" {
         return fs::read(path).map_err(|error| Failure::io(format!("cannot read {path}: {error}")));

@@ -1,4 +1,4 @@
-//! `pbft put`.
+//! `pbft put`: writes one key.
 
 use super::{Position, RequestOptions, bytes, unexpected, value_bytes};
 use crate::failure::Failure;
@@ -7,23 +7,24 @@ use pbft_node::ExitCode;
 use pbft_services::kv::{KvResult, Operation, StepResult};
 use serde::Serialize;
 
-/// Set a key.
+/// Set a key to a value.
 ///
-/// Set a key to a value. The answer is accepted once f + 1 replicas, so at least one honest one, agree on it.
+/// The result is accepted once f + 1 replicas, and therefore at least one honest replica, agree on it.
 #[derive(clap::Args)]
-#[command(
-    after_help = "Examples:\n  pbft put --home net/client-0 colour blue\n  pbft put colour - < picture.png\n  pbft put -o json colour blue"
-)]
+#[command(after_help = "Examples:\
+        \n  pbft put --home net/client-0 colour blue\
+        \n  pbft put colour - < picture.png\
+        \n  pbft put -o json colour blue")]
 pub struct Put {
     /// The key.
     key: String,
     /// The value; `-` reads it from standard input.
     #[arg(allow_hyphen_values = true)]
     value: String,
-    /// KEY is base64 of the bytes that are meant.
+    /// Decode KEY from base64.
     #[arg(long)]
     key_base64: bool,
-    /// VALUE is base64 of the bytes that are meant.
+    /// Decode VALUE from base64.
     #[arg(long)]
     value_base64: bool,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `pbft range`.
+//! `pbft range`: reads a range of keys.
 
 use super::text::{EntryJson, cells};
 use super::{Position, RequestOptions, bytes, unexpected, usage};
@@ -8,30 +8,31 @@ use pbft_node::ExitCode;
 use pbft_services::kv::{Entry, KvResult, Operation, RangeEnd};
 use serde::Serialize;
 
-/// Read many keys.
+/// Read a range of keys.
 ///
-/// Read many keys, in the order of their bytes and as of one moment. The cluster limits how many come at once: with
-/// `more`, go on after the last key. The table cuts long keys and values short; `-o json` has all of them.
+/// Keys are returned in byte order from one consistent state. The cluster limits the size of a reply: if `more` is set,
+/// continue after the last key. The table truncates long keys and values; `-o json` does not.
 #[derive(clap::Args)]
-#[command(
-    after_help = "Examples:\n  pbft range --home net/client-0 --all\n  pbft range user/ --prefix --limit 10\n  pbft range -o json a --to n"
-)]
+#[command(after_help = "Examples:\
+        \n  pbft range --home net/client-0 --all\
+        \n  pbft range user/ --prefix --limit 10\
+        \n  pbft range -o json a --to n")]
 pub struct Range {
-    /// The first key, or the prefix; from the very first if it is left out. Without --prefix, --to or --all, this key alone.
+    /// The first key or the prefix; defaults to the lowest key. Without --prefix, --to or --all, only this key is read.
     start: Option<String>,
-    /// All keys that begin with START.
+    /// Read all keys that begin with START.
     #[arg(long, conflicts_with_all = ["to", "all"])]
     prefix: bool,
-    /// From START up to this key, which is not included.
+    /// Read from START up to, but not including, this key.
     #[arg(long, value_name = "END", conflicts_with = "all")]
     to: Option<String>,
-    /// From START to the last key of all.
+    /// Read from START to the last key.
     #[arg(long)]
     all: bool,
-    /// The most entries; 0 for as many as the cluster gives at once.
+    /// Maximum number of entries; 0 uses the cluster's limit.
     #[arg(long, value_name = "N", default_value_t = 0)]
     limit: u64,
-    /// START and END are base64 of the bytes that are meant.
+    /// Decode START and END from base64.
     #[arg(long)]
     key_base64: bool,
     #[command(flatten)]
@@ -58,7 +59,7 @@ impl Range {
 
     fn read(&self) -> Result<Output, Failure> {
         if self.start.is_none() && self.to.is_none() && !self.prefix && !self.all {
-            return Err(usage("give START, the key to read, or --all for every key; --prefix and --to read some"));
+            return Err(usage("no keys selected: give START, --prefix, --to, or --all for every key"));
         }
         let start = bytes("START", self.start.as_deref().unwrap_or_default(), self.key_base64)?;
         let operation = Operation::range(start, self.end()?, self.limit);
@@ -85,6 +86,6 @@ impl Range {
 fn show(output: &Output) {
     print_table(&["key", "value", "create_revision", "mod_revision", "version"], output.entries.iter().map(cells));
     if output.more {
-        print_text("There are more: go on after the last key.");
+        print_text("There are more keys: continue after the last one.");
     }
 }

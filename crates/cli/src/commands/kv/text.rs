@@ -1,4 +1,4 @@
-//! How keys, values and results look, for programs and for people.
+//! Formats keys, values and results as JSON and as terminal text.
 
 use super::error_name;
 use base64::Engine;
@@ -7,10 +7,10 @@ use pbft_services::kv::{Entry, KvResult, StepResult};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-/// The most characters of a key or value in a table.
+/// Maximum number of characters of a key or value shown in a table.
 const MAX_CELL_CHARS: usize = 40;
 
-/// A key: as text where it is UTF-8.
+/// A key in JSON: `key` if it is UTF-8, otherwise `key_base64`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum KeyJson {
@@ -18,7 +18,7 @@ pub enum KeyJson {
     Bytes { key_base64: String },
 }
 
-/// A value: as text where it is UTF-8.
+/// A value in JSON: `value` if it is UTF-8, otherwise `value_base64`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum ValueJson {
@@ -26,7 +26,7 @@ pub enum ValueJson {
     Bytes { value_base64: String },
 }
 
-/// An entry of the store.
+/// A store entry in JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct EntryJson {
     #[serde(flatten)]
@@ -38,7 +38,7 @@ pub struct EntryJson {
     version: u64,
 }
 
-/// The answer to a step of a transaction.
+/// The result of a transaction step in JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "op", rename_all = "snake_case")]
 pub enum StepJson {
@@ -91,7 +91,7 @@ impl From<&StepResult> for StepJson {
     }
 }
 
-/// Bytes on one line for people: control characters escaped, base64 where they are not UTF-8.
+/// Formats bytes as one line: text with control characters escaped, or base64 if they are not UTF-8.
 pub fn line(bytes: &[u8]) -> String {
     match str::from_utf8(bytes) {
         Ok(text) => {
@@ -101,7 +101,7 @@ pub fn line(bytes: &[u8]) -> String {
     }
 }
 
-/// The same, no longer than a table has room for.
+/// Like [`line()`], but truncated to [`MAX_CELL_CHARS`].
 fn truncated(bytes: &[u8]) -> String {
     let text = line(bytes);
     match text.char_indices().nth(MAX_CELL_CHARS) {
@@ -110,14 +110,14 @@ fn truncated(bytes: &[u8]) -> String {
     }
 }
 
-/// An entry's cells for people: key, value, create_revision, mod_revision, version.
+/// An entry's table cells: key, value, create_revision, mod_revision, version.
 pub fn cells(entry: &Entry) -> [String; 5] {
     let numbers = [entry.create_revision, entry.mod_revision, entry.version].map(|number| number.to_string());
     let [create, modified, version] = numbers;
     [truncated(&entry.key), truncated(&entry.value), create, modified, version]
 }
 
-/// A step's result for people.
+/// Formats a step's result as one line.
 pub fn step_line(result: &StepResult) -> String {
     match result {
         StepResult::Put { revision, .. } => format!("put: revision {revision}"),
@@ -131,7 +131,7 @@ pub fn step_line(result: &StepResult) -> String {
     }
 }
 
-/// Any result of the service as JSON; base64 for what is none.
+/// Converts an encoded result to JSON, falling back to base64 if it is not a key-value result.
 pub fn result_json(bytes: &[u8]) -> Value {
     match KvResult::decode(bytes) {
         Ok(KvResult::Step(step)) => json!(StepJson::from(&step)),

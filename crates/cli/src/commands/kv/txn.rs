@@ -1,4 +1,4 @@
-//! `pbft txn`.
+//! `pbft txn`: parses a transaction from JSON and runs it.
 
 use super::text::{StepJson, step_line};
 use super::{COMPARE_FAILED, ErrorBody, Position, RequestOptions, bytes, read_input, unexpected, usage};
@@ -10,10 +10,10 @@ use pbft_services::kv::{Compare, KvResult, Operation, RangeEnd, Relation, Step, 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// Run a transaction: compare, then one list of operations or another.
+/// Run a conditional transaction.
 ///
-/// Run a transaction: if all comparisons hold, the operations of `success`, otherwise those of `failure`; all of them
-/// or none, with nothing in between. If a comparison does not hold the answer is no: exit code 1.
+/// If all comparisons hold, the `success` operations run; otherwise the `failure` operations run and the exit code is 1. The
+/// whole transaction is atomic.
 #[derive(clap::Args)]
 #[command(after_help = FORMAT)]
 pub struct Txn {
@@ -31,10 +31,10 @@ const FORMAT: &str = r#"Examples:
    "failure": [{"op": "get", "key": "alice"}]}
   END
 
-compare: target is value, version, create_revision or mod_revision; op is =, !=, > or <. The numbers of an absent key are 0.
+compare: target is value, version, create_revision or mod_revision; op is =, !=, > or <. An absent key has version and revisions 0.
 operations: {"op": "put", "key", "value"}, {"op": "get", "key"}, {"op": "delete", "key"}, and {"op": "range", "key"} with
   "prefix": true, "to": END or "all": true, and "limit": N.
-key_base64, value_base64 and to_base64 stand for key, value and to where the bytes are not text."#;
+For binary data, use key_base64, value_base64 and to_base64 instead of key, value and to."#;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -147,13 +147,13 @@ fn show(output: &Output) {
 
 fn parse(text: &[u8]) -> Result<Operation, Failure> {
     let text: TxnInput = serde_json::from_slice(text)
-        .map_err(|error| usage(format!("the transaction is not valid: {error}; see pbft txn --help for its form")))?;
+        .map_err(|error| usage(format!("the transaction is not valid: {error}; see pbft txn --help for the format")))?;
     let steps = |steps: Vec<StepInput>| steps.into_iter().map(StepInput::step).collect::<Result<Vec<_>, _>>();
     let compare = text.compare.into_iter().map(CompareInput::compare).collect::<Result<_, _>>()?;
     Ok(Operation::Transaction { compare, success: steps(text.success)?, failure: steps(text.failure)? })
 }
 
-/// The bytes that one of two fields gives.
+/// The bytes of a field that may be given as either `name` or `name_base64`.
 fn field(name: &str, text: Option<&str>, base64: Option<&str>) -> Result<Option<Blob>, Failure> {
     match (text, base64) {
         (Some(_), Some(_)) => Err(usage(format!("{name} and {name}_base64 cannot both be given"))),
@@ -206,11 +206,11 @@ impl StepInput {
         let value = field("value", self.value.as_deref(), self.value_base64.as_deref())?;
         let to = field("to", self.to.as_deref(), self.to_base64.as_deref())?;
         if value.is_some() != (self.op == OpInput::Put) {
-            return Err(usage("value belongs to put, and to no other operation of a transaction"));
+            return Err(usage("value is required for put and not allowed for other operations"));
         }
         let ends = [to.is_some(), self.prefix, self.all];
         if self.op != OpInput::Range && (ends.contains(&true) || self.limit > 0) {
-            return Err(usage("to, prefix, all and limit belong to range, and to no other operation of a transaction"));
+            return Err(usage("to, prefix, all and limit are only allowed for range"));
         }
         if ends.into_iter().filter(|given| *given).count() > 1 {
             return Err(usage("only one of to, prefix and all can be given"));
@@ -270,10 +270,10 @@ mod tests {
         for (text, why) in [
             ("{", "not valid"),
             (r#"{"sucess": []}"#, "unknown field `sucess`"),
-            (r#"{"success": [{"op": "put", "key": "a"}]}"#, "value belongs to put"),
-            (r#"{"success": [{"op": "get", "key": "a", "value": "b"}]}"#, "value belongs to put"),
+            (r#"{"success": [{"op": "put", "key": "a"}]}"#, "value is required for put"),
+            (r#"{"success": [{"op": "get", "key": "a", "value": "b"}]}"#, "not allowed for other operations"),
             (r#"{"success": [{"op": "get"}]}"#, "key is missing"),
-            (r#"{"success": [{"op": "get", "key": "a", "limit": 1}]}"#, "belong to range"),
+            (r#"{"success": [{"op": "get", "key": "a", "limit": 1}]}"#, "only allowed for range"),
             (r#"{"success": [{"op": "range", "key": "a", "all": true, "prefix": true}]}"#, "only one of"),
             (r#"{"compare": [{"key": "a", "target": "version", "op": "=", "value": "x"}]}"#, "must be a number"),
             (r#"{"compare": [{"key": "a", "target": "value", "op": "=", "value": 1}]}"#, "must be a string"),

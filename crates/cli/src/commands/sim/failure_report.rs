@@ -1,29 +1,31 @@
+//! Formats the detailed explanation of a failed seed.
+
 use pbft_simulator::Violation;
 
-/// How many lines before the end are told.
+/// Number of lines shown from the end of the trace.
 const TAIL_LINES: usize = 40;
-/// Of the plan, what says most.
+/// The plan fields included in the report.
 const KEY_PLAN_FIELDS: [&str; 8] = ["replicas", "parameters", "liars", "lost", "lying_clients", "network", "trouble", "safety"];
 
-/// A failure for people: what did not hold, what the seed decided, how it ended, and how to see all of it. `place` is
-/// where a panic was.
+/// Formats the violated invariant, the seed's plan, the last events and the replay command. `location` is the source location
+/// of a panic, if there was one.
 pub fn render(seed: u64, violation: &Violation, lines: &[String], location: Option<String>, replay: &str) -> String {
     let mut text = vec![format!("Seed {seed} failed: {}", violation.invariant.name())];
-    text.push(format!("  must hold  {}", violation.invariant));
-    text.push(format!("  seen       {}", violation.detail));
+    text.push(format!("  invariant  {}", violation.invariant));
+    text.push(format!("  observed   {}", violation.detail));
     text.extend(location.map(|location| format!("  panicked   {location}")));
     let (plan, events) = lines.split_first().map_or(("", lines), |(plan, events)| (plan.as_str(), events));
-    text.push("\nWhat the seed decided, in part:".to_owned());
+    text.push("\nPlan for this seed (main fields):".to_owned());
     text.extend(summarise_plan(plan).into_iter().map(|field| format!("  {field}")));
     let relevant: Vec<&String> = events.iter().filter(|line| !line.contains("  heartbeat ") && !line.ends_with(" wakes")).collect();
     let before = relevant.len().saturating_sub(TAIL_LINES);
-    text.push(format!("\nHow it ended, without heartbeats, and {before} lines before that:"));
+    text.push(format!("\nLast events (heartbeats and {before} earlier lines omitted):"));
     text.extend(relevant.into_iter().skip(before).cloned());
-    text.push(format!("\nReplay it:        {replay}\nThe whole story:  {replay} --trace FILE\n"));
+    text.push(format!("\nReplay:      {replay}\nFull trace:  {replay} --trace FILE\n"));
     text.join("\n")
 }
 
-/// The important fields of a plan that was printed over many lines, each in one line. What has one line stays.
+/// Extracts the key fields from a pretty-printed plan, one line per field. A single-line plan is returned whole.
 fn summarise_plan(plan: &str) -> Vec<String> {
     if plan.lines().count() == 1 {
         return vec![plan.trim_start().to_owned()];
@@ -51,7 +53,8 @@ mod tests {
     use super::*;
     use pbft_simulator::Invariant;
 
-    const PLAN: &str = "0.000 ms  Plan {\n    replicas: 4,\n    keys: 3,\n    liars: {\n        2: Lie {\n            strategy: Mute,\n        },\n    },\n    network: (\n        1,\n        9,\n    ),\n    safety: 1.5s,\n}";
+    const PLAN: &str = "0.000 ms  Plan {\n    replicas: 4,\n    keys: 3,\n    liars: {\n        2: Lie {\
+        \n            strategy: Mute,\n        },\n    },\n    network: (\n        1,\n        9,\n    ),\n    safety: 1.5s,\n}";
 
     #[test]
     fn the_report_has_the_plan_the_last_events_and_the_replay_command() {
@@ -62,12 +65,12 @@ mod tests {
         let text = render(43, &violation, &lines, Some("replica.rs:7:9".to_owned()), "pbft sim --seed 43 --replicas 4");
         for part in [
             "Seed 43 failed: agreement\n",
-            "for one number, all correct replicas commit the same batch",
+            &violation.invariant.to_string(),
             "replica 1 has a, another one b",
             "panicked   replica.rs:7:9\n",
             "  replicas: 4\n  liars: { 2: Lie { strategy: Mute } }\n  network: (1, 9)\n  safety: 1.5s\n",
-            "and 60 lines before that:\nline 61\n",
-            "\nline 100\n\nReplay it:        pbft sim --seed 43 --replicas 4\n",
+            "and 60 earlier lines omitted):\nline 61\n",
+            "\nline 100\n\nReplay:      pbft sim --seed 43 --replicas 4\n",
             "  pbft sim --seed 43 --replicas 4 --trace FILE\n",
         ] {
             assert!(text.contains(part), "{part:?} is not in {text}");

@@ -1,9 +1,11 @@
+//! Ctrl-C handling for `pbft sim`.
+
 use crate::failure::Failure;
 use pbft_node::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Ctrl-C: the first one ends a run after the seeds that are under way, the second one at once.
+/// Records Ctrl-C. The first one stops the run after the seeds in progress; the second exits immediately.
 pub struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {

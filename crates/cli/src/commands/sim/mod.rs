@@ -1,4 +1,4 @@
-//! `pbft sim`: simulated clusters, each from one seed.
+//! `pbft sim`: runs the deterministic simulator over a range of seeds and reports failures.
 
 mod failure_report;
 mod interrupt;
@@ -25,61 +25,60 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// How many seeds, unless it is said.
+/// Number of seeds run when no option sets it.
 const DEFAULT_SEEDS: u64 = 100;
-/// After so many failures it ends early.
+/// The run stops early after this many failures.
 const MAX_FAILURES: usize = 20;
-/// Of so many failures the story is told.
+/// Number of failures that are explained in detail.
 const MAX_FAILURE_REPORTS: usize = 3;
 
-/// Simulate whole clusters, with lies, crashes and bad networks, from seeds.
+/// Simulate clusters with Byzantine replicas, crashes and network faults.
 ///
-/// Simulate whole clusters, each from one seed: replicas that lie, crash and lose messages, and clients, in one process
-/// and in a time of its own. Whatever must hold is checked all the while; a seed that fails is told, and can be replayed.
+/// Each seed determines one run of a whole cluster and its clients, in a single process on simulated time. Invariants are
+/// checked throughout. A failing seed is reported with the command that replays it.
 #[derive(clap::Args)]
 #[command(after_help = after_help())]
 pub struct Sim {
-    /// One seed, run twice to see that both runs are the same.
+    /// Run one seed, twice, to check that it is deterministic.
     #[arg(long, value_name = "N", conflicts_with_all = ["seeds", "seed_start", "time"])]
     seed: Option<u64>,
-    /// How many seeds; 100 unless --seed or --time is given. Every 16th is run twice.
+    /// Number of seeds; defaults to 100 unless --seed or --time is given. Every 16th seed is run twice.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
     seeds: Option<u64>,
     /// The first seed.
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=u64::MAX / 2))]
     seed_start: u64,
-    /// As many seeds as fit into this time, as in 10m; one at least. With --seeds or --twins no more than that.
+    /// Run seeds for this long, for example 10m. At least one is run; --seeds and --twins still limit the count.
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     time: Option<Duration>,
-    /// Instead of seeds: so many Twins scenarios, from --seed-start on. One or two replicas run as two honest processes
-    /// with one key, and the network splits in enumerated ways.
+    /// Run this many Twins scenarios instead of seeds, starting at --seed-start. One or two replicas each run as two honest
+    /// processes that share a key, under enumerated network partitions.
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["seed", "seeds", "replicas", "byzantine", "faults", "requests"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     twins: Option<u64>,
-    /// How many replicas; from 4 to 10, as the seed decides, if it is not given.
+    /// Number of replicas. By default the seed picks 4 to 10.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(4..=100))]
     replicas: Option<u64>,
-    /// How up to f replicas may lie: all ways, none, or some strategies.
+    /// Strategies that up to f Byzantine replicas may use.
     #[arg(long, value_name = "all|none|NAME,...", default_value = "all", value_parser = parse_lies)]
     byzantine: Selection<Vec<Lie>>,
-    /// What the environment may do: all, none, or some faults.
+    /// Faults that the simulator may inject.
     #[arg(long, value_name = "all|none|NAME,...", default_value = "all", value_parser = parse_faults)]
     faults: Selection<BTreeSet<Fault>>,
-    /// How many requests the clients send in total while there are faults and lies; 20 to 200, as the seed decides, if it is not
-    /// given.
+    /// Total number of requests that clients send while faults are active. By default the seed picks 20 to 200.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     requests: Option<u64>,
-    /// On how many threads; as many as there are processors if it is not given.
+    /// Number of threads. Defaults to the number of processors.
     #[arg(long, value_name = "N")]
     threads: Option<NonZeroUsize>,
-    /// A file for the whole trace: of the first seed that fails, else of the first one.
+    /// Write the full trace of the first failing seed to this file, or of the first seed if none fails.
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
     #[command(flatten)]
     format: FormatOption,
 }
 
-/// What was chosen from a list, and how it was written.
+/// A parsed list option with its original text, which the replay command repeats.
 #[derive(Clone, Debug)]
 struct Selection<T> {
     text: String,
@@ -88,7 +87,14 @@ struct Selection<T> {
 
 fn after_help() -> String {
     let faults = Fault::ALL.map(Fault::name).join(", ");
-    let examples = "Examples:\n  pbft sim\n  pbft sim --time 10m\n  pbft sim --twins 20000\n  pbft sim --seed 7 --trace seed-7.txt\n  pbft sim --seeds 1000 --replicas 4 --byzantine equivocate,intermittent:mute --faults crash,partition -o json\n\nCtrl-C ends it early, and tells what came of it until then.\n\nExits 0 only if all held, 1 if a seed failed, 130 if it was interrupted.";
+    let examples = "Examples:\
+        \n  pbft sim\
+        \n  pbft sim --time 10m\
+        \n  pbft sim --twins 20000\
+        \n  pbft sim --seed 7 --trace seed-7.txt\
+        \n  pbft sim --seeds 1000 --replicas 4 --byzantine equivocate,intermittent:mute --faults crash,partition -o json\
+        \n\nCtrl-C stops the run early and prints the results so far.\
+        \n\nExit code 0 if all seeds passed, 1 if a seed failed, 130 if interrupted.";
     format!("Faults: {faults}\n\n{}\n\n{examples}", strategies())
 }
 
@@ -112,7 +118,7 @@ impl Sim {
     }
 
     fn simulate(&self) -> Result<(Report, ExitCode), Failure> {
-        // A long run is not to be lost for a file that cannot be written.
+        // Create the trace file first, so that a bad path fails before a long run.
         let trace = self.trace.as_deref().map(create).transpose()?;
         let panics = PanicCapture::begin();
         let interrupt = Interrupt::listen()?;
@@ -132,7 +138,7 @@ impl Sim {
         Ok((report, code))
     }
 
-    /// What came of all, and the trace's hash of the last one.
+    /// Runs all seeds. Returns the summary and the trace hash of the last seed to finish.
     fn run_seeds(&self, interrupt: &Interrupt) -> (Summary, u64) {
         let count = self.seed.and(Some(1)).or(self.twins).or(self.seeds);
         let extent = Extent {
@@ -176,7 +182,7 @@ impl Sim {
         }
     }
 
-    /// The command that runs this seed again, with whatever decides its course.
+    /// The command that replays this seed, including every option that affects the run.
     fn replay(&self, seed: u64) -> String {
         if self.twins.is_some() {
             return format!("pbft sim --twins 1 --seed-start {seed}");

@@ -1,9 +1,11 @@
+//! A panic hook that records the location of a panic instead of printing it.
+
 use std::panic::PanicHookInfo;
 use std::sync::{Arc, Mutex, PoisonError};
 
 type Hook = Box<dyn Fn(&PanicHookInfo<'_>) + Send + Sync>;
 
-/// While this lives, a panic prints nothing: the simulator reports it as a violation. Where it was is kept.
+/// Suppresses panic output until dropped, because the simulator reports panics as violations.
 pub struct PanicCapture {
     before: Option<Hook>,
     location: Arc<Mutex<Option<String>>>,
@@ -20,7 +22,7 @@ impl PanicCapture {
         Self { before, location }
     }
 
-    /// Where the last panic was, if there was one since the last question.
+    /// Takes the location of the latest panic since the previous call, if any.
     pub fn take_location(&self) -> Option<String> {
         self.location.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
@@ -28,7 +30,7 @@ impl PanicCapture {
 
 impl Drop for PanicCapture {
     fn drop(&mut self) {
-        // Hooks cannot be changed by a thread that panics.
+        // `set_hook` must not be called from a panicking thread.
         if let (Some(before), false) = (self.before.take(), std::thread::panicking()) {
             std::panic::set_hook(before);
         }

@@ -1,12 +1,14 @@
+//! Progress display for `pbft sim`.
+
 use crate::progress::Progress;
 use pbft_simulator::{Extent, Summary};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// How many seeds are done, and at once those that failed.
+/// Shows the number of finished seeds, and prints each failure as it occurs.
 pub struct SeedProgress {
     of: String,
     progress: Progress,
-    /// How many failures were told.
+    /// Number of failures already printed.
     reported: AtomicUsize,
 }
 

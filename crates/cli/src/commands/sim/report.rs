@@ -1,9 +1,11 @@
+//! The final summary of a `pbft sim` run.
+
 use pbft_node::ExitCode;
 use pbft_simulator::{Summary, Violation};
 use serde::Serialize;
 use std::fmt;
 
-/// What came of it all, for programs; its `Display` is for people.
+/// The summary, serialised for `-o json` and printed through `Display` otherwise.
 #[derive(Debug, Serialize)]
 pub struct Report {
     ok: bool,
@@ -13,7 +15,7 @@ pub struct Report {
     events: u64,
     events_per_s: f64,
     elapsed_s: f64,
-    /// Of one seed.
+    /// Present only with `--seed`.
     #[serde(skip_serializing_if = "Option::is_none")]
     trace_hash: Option<String>,
 }

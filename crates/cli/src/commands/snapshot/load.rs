@@ -1,4 +1,4 @@
-//! `pbft snapshot load`.
+//! `pbft snapshot load`: copies the keys and values in a lost cluster's snapshot into another cluster.
 
 use super::{failure, open};
 use crate::client_home::{ClientOptions, Cluster, read_genesis};
@@ -13,12 +13,12 @@ use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Room in a request for what surrounds its operations, in bytes.
+/// Bytes reserved in each request for everything other than its operations.
 const REQUEST_OVERHEAD: usize = 1024;
 
 #[derive(clap::Args)]
 pub struct Load {
-    /// The file that `pbft snapshot save` wrote, of any replica of the lost cluster.
+    /// A file written by `pbft snapshot save` from any replica of the lost cluster.
     file: PathBuf,
     /// The genesis of the lost cluster.
     #[arg(long, value_name = "FILE")]
@@ -27,7 +27,7 @@ pub struct Load {
     client: ClientOptions,
 }
 
-/// How many keys were put, and how many were there already.
+/// Counts of keys that were written and keys that already existed.
 #[derive(Clone, Copy, Default, Serialize)]
 struct Output {
     ok: bool,
@@ -46,7 +46,7 @@ impl Load {
         self.client.run(|cluster| put_all(cluster, store, &lost.service))
     }
 
-    /// The store of the certified state: every chunk is verified before it counts.
+    /// Restores a store from the snapshot, verifying every chunk against the certificate.
     fn store(&self, lost: &Arc<Genesis>) -> Result<KeyValueStore, Failure> {
         if lost.service.name != "kv" {
             return Err(wrong_service(&lost.service.name));
@@ -58,17 +58,17 @@ impl Load {
     }
 }
 
-/// A store for the keys of another. Reading in pages takes keys that are a byte longer than those.
+/// An empty store with the lost cluster's limits, plus one byte of key length: [`page`] appends a byte to continue after a key.
 fn paging_store(lost: &ServiceParameters) -> KeyValueStore {
     KeyValueStore::new(&ServiceParameters { max_key_bytes: lost.max_key_bytes.saturating_add(1), ..lost.clone() })
 }
 
-/// The entries from a key on, as many as one answer holds, and where the next ones begin.
+/// Reads one page of entries from `start`. Also returns the start of the next page, if there is one.
 fn page(store: &mut KeyValueStore, start: &[u8], lost: &ServiceParameters) -> Result<(Vec<Entry>, Option<Vec<u8>>), Failure> {
-    // By the limits that the store was made with, an entry always fits.
+    // The lost cluster's limits guarantee that at least one entry fits.
     let range = Operation::range(start, RangeEnd::Last, lost.max_range_entries as u64);
     let KvResult::Step(StepResult::Range { entries, more, .. }) = store.apply(&range, lost.max_result_bytes) else {
-        return Err(Failure::new(ExitCode::No, "Invalid", "the snapshot's state cannot be read as a whole"));
+        return Err(Failure::new(ExitCode::No, "Invalid", "the snapshot's state cannot be read completely"));
     };
     let next = entries.last().filter(|_| more).map(|last| [&last.key[..], &[0]].concat());
     Ok((entries, next))
@@ -79,7 +79,7 @@ fn wrong_service(name: &str) -> Failure {
     Failure::new(ExitCode::Configuration, "WrongService", message)
 }
 
-/// Puts every key that is not there yet, so that it may be begun again, and replaces nothing that is newer.
+/// Writes every key that does not exist yet, so the command can be repeated and never overwrites newer data.
 async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParameters) -> Result<Output, Failure> {
     if cluster.genesis.service.name != "kv" {
         return Err(wrong_service(&cluster.genesis.service.name));
@@ -91,13 +91,13 @@ async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParam
         next = following;
         for operations in pack_requests(entries, &cluster.genesis) {
             put(&cluster, operations, &mut output).await?;
-            tell(&format!("pbft: {} keys are there", output.loaded.saturating_add(output.already_there)));
+            tell(&format!("pbft: {} keys processed", output.loaded.saturating_add(output.already_there)));
         }
     }
     Ok(output)
 }
 
-/// As many operations in each as fit.
+/// Packs one operation per entry into requests that respect the cluster's limits on operations and bytes.
 fn pack_requests(entries: Vec<Entry>, genesis: &Genesis) -> Vec<Vec<Vec<u8>>> {
     let (max_operations, max_bytes) =
         (genesis.parameters.max_operations, genesis.parameters.max_request_bytes.saturating_sub(REQUEST_OVERHEAD));
@@ -118,7 +118,7 @@ fn pack_requests(entries: Vec<Entry>, genesis: &Genesis) -> Vec<Vec<Vec<u8>>> {
     requests
 }
 
-/// A transaction, as it does not answer with the value that is there: together those may be more than an answer holds.
+/// Uses a transaction because compare-and-swap returns the existing value, and many of those could exceed the reply limit.
 fn put_if_absent(key: &[u8], value: &[u8]) -> Operation {
     let compare = vec![Compare::new(key, Relation::Equal, Target::Version(0))];
     Operation::Transaction { compare, success: vec![Step::put(key, value)], failure: vec![] }
@@ -131,7 +131,13 @@ async fn put(cluster: &Cluster, operations: Vec<Vec<u8>>, output: &mut Output) -
             Ok(KvResult::Transaction { succeeded: true, .. }) => output.loaded = output.loaded.saturating_add(1),
             Ok(KvResult::Transaction { .. }) => output.already_there = output.already_there.saturating_add(1),
             Ok(KvResult::Error(error)) => return Err(Failure::new(ExitCode::Refused, "Refused", error)),
-            _ => return Err(Failure::new(ExitCode::Refused, "UnexpectedResult", "the cluster's answer is no result of a put")),
+            _ => {
+                return Err(Failure::new(
+                    ExitCode::Refused,
+                    "UnexpectedResult",
+                    "the cluster's result does not match the operation",
+                ));
+            }
         }
     }
     Ok(())
@@ -139,7 +145,7 @@ async fn put(cluster: &Cluster, operations: Vec<Vec<u8>>, output: &mut Output) -
 
 fn show(output: &Output) {
     let Output { loaded, already_there, .. } = output;
-    print_text(&format!("{loaded} keys were put; {already_there} were there already and are as they were"));
+    print_text(&format!("{loaded} keys were loaded; {already_there} already existed and were left unchanged"));
 }
 
 #[cfg(test)]

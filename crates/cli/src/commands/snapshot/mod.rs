@@ -1,4 +1,4 @@
-//! `pbft snapshot`: backup and restore.
+//! `pbft snapshot`: saves, verifies and restores backups of a replica's state.
 
 mod load;
 mod restore;
@@ -11,9 +11,7 @@ use pbft_replica::BackupError;
 use pbft_storage::{FileDisk, SnapshotReader};
 use std::path::Path;
 
-/// Back up a replica's state, verify a backup, restore it.
-///
-/// Back up a replica's state to one file, verify such a file, and restore it.
+/// Save, verify and restore backups of a replica's state.
 #[derive(clap::Args)]
 pub struct SnapshotCommand {
     #[command(subcommand)]
@@ -24,24 +22,24 @@ pub struct SnapshotCommand {
 enum SnapshotSubcommand {
     /// Write the newest stable state of a replica, with its certificate, to one file.
     ///
-    /// Only reads the replica's data, and may be used while it runs.
+    /// This only reads the replica's data, so the replica can keep running.
     #[command(after_help = "Example:\n  pbft snapshot save net/replica-0 backup.snapshot")]
     Save(save::Save),
-    /// Verify a snapshot offline, with the genesis alone.
+    /// Verify a snapshot offline, using only the genesis.
     ///
-    /// Exit code 0 if the file is whole and holds the state that a quorum certified, 1 if not.
+    /// Exit code 0 if the file is intact and holds a state certified by a quorum, 1 otherwise.
     #[command(after_help = "Example:\n  pbft snapshot verify backup.snapshot --genesis net/genesis.toml")]
     Verify(verify::Verify),
-    /// Put a snapshot into the data of a replica that does not run.
+    /// Restore a snapshot into the data directory of a stopped replica.
     ///
-    /// With its own journal it goes on voting from the snapshot. A home without a journal may come back as a learner only:
-    /// a replica must not vote when it does not know what it has signed.
+    /// A replica that still has its journal resumes voting from the snapshot. Without its journal it can only rejoin as a learner,
+    /// because it no longer knows which votes it has signed.
     #[command(after_help = "Example:\n  pbft snapshot restore backup.snapshot --home net/replica-3")]
     Restore(restore::Restore),
-    /// Put the keys and values of a lost cluster's snapshot into another cluster.
+    /// Load the keys and values from a lost cluster's snapshot into another cluster.
     ///
-    /// For when more than f replicas are gone for good. The snapshot is verified with the lost cluster's genesis. Each key is put
-    /// by this client, unless it is there already: nothing is replaced, and after an error the command may be repeated. Revisions are new.
+    /// Use this when more than f replicas are permanently lost. The snapshot is verified against the lost cluster's genesis.
+    /// Existing keys are never overwritten, so the command can be repeated after an error. Loaded keys get new revisions.
     #[command(after_help = "Example:\n  pbft snapshot load backup.snapshot --genesis lost/genesis.toml --home net/client-0")]
     Load(load::Load),
 }
@@ -57,10 +55,10 @@ impl SnapshotCommand {
     }
 }
 
-/// The folder of a snapshot's file, and its name there.
+/// Splits a snapshot's path into its directory and file name.
 fn folder_and_name(path: &Path) -> Result<(&Path, &str), Failure> {
     let name = path.file_name().and_then(|name| name.to_str());
-    let name = name.ok_or_else(|| Failure::io(format!("{} names no file", path.display())))?;
+    let name = name.ok_or_else(|| Failure::io(format!("{} is not a valid file name", path.display())))?;
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     Ok((folder, name))
 }
@@ -71,7 +69,7 @@ fn open(path: &Path) -> Result<SnapshotReader<FileDisk>, Failure> {
     SnapshotReader::open(folder, name).map_err(|error| failure(error.into()))
 }
 
-/// Disks and locks fail with 6; all else is an answer: this is not what it should be.
+/// Maps a backup error to an exit code, distinguishing I/O errors, the wrong cluster or replica, and invalid data.
 fn failure(error: BackupError) -> Failure {
     use pbft_storage::{JournalError, OpenError, SnapshotError};
     let (exit, code) = match &error {
@@ -79,8 +77,7 @@ fn failure(error: BackupError) -> Failure {
         | BackupError::Journal(OpenError::Disk(_))
         | BackupError::Write(JournalError::Disk(_)) => (ExitCode::Io, "Io"),
         BackupError::Snapshot(SnapshotError::Foreign { file, found }) => {
-            let message =
-                format!("{file} is of {found}: not of this genesis's cluster, or of another replica than the data around it");
+            let message = format!("{file} belongs to {found}, which does not match this genesis or this replica's data directory");
             return Failure::new(ExitCode::Configuration, "Foreign", message);
         }
         BackupError::Journal(OpenError::Foreign { .. }) => (ExitCode::Configuration, "Foreign"),

@@ -1,4 +1,4 @@
-//! `pbft snapshot restore`.
+//! `pbft snapshot restore`: installs a verified snapshot in a stopped replica's data directory.
 
 use super::{failure, open};
 use crate::commands::data::lock_failure;
@@ -15,7 +15,7 @@ use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Restore {
-    /// The file that `pbft snapshot save` wrote, of any replica of the cluster.
+    /// A file written by `pbft snapshot save` from any replica of the cluster.
     file: PathBuf,
     /// The replica's home.
     #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
@@ -29,7 +29,7 @@ struct Output {
     ok: bool,
     replica: u32,
     sequence: u64,
-    /// There is no journal: the replica may come back as a learner only (R16).
+    /// True if the replica has no journal and can therefore only rejoin as a learner (R16).
     learner: bool,
 }
 
@@ -46,7 +46,7 @@ impl Restore {
         make_folder(&data)?;
         let disk = FileDisk::open(&data).map_err(lock_failure)?;
         let identity = Identity { cluster: home.genesis.cluster_id(), owner: home.signing_key.public() };
-        // One that was never started is of no cluster yet.
+        // The journal of a replica that has never started is not bound to a cluster yet.
         Journal::bind(disk.share(), &identity).map_err(Failure::io)?;
         let into = restore_snapshot((disk.share(), disk), &identity, open(&self.file)?, &certificate).map_err(failure)?;
         let learner = into == RestoredInto::NoJournal;
@@ -56,8 +56,8 @@ impl Restore {
 
 fn show(output: &Output) {
     let Output { replica, sequence, .. } = output;
-    print_text(&format!("replica {replica} has the state at {sequence}"));
+    print_text(&format!("restored the state at sequence number {sequence} to replica {replica}"));
     if output.learner {
-        print_text("it has no journal, and must not vote: start it with pbftd start --rejoin");
+        print_text("it has no journal and must not vote: start it as a learner with pbftd start --rejoin");
     }
 }

@@ -1,4 +1,4 @@
-//! `pbft snapshot save`.
+//! `pbft snapshot save`: writes a replica's newest stable state and its certificate to a file.
 
 use super::{failure, folder_and_name};
 use crate::client_home::read_genesis;
@@ -16,7 +16,7 @@ use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A running replica's journal may begin anew while it is read: then it is read again, no more often than this.
+/// Maximum number of reads of a running replica's data, since it may compact its journal during a read.
 const MAX_ATTEMPTS: usize = 5;
 
 #[derive(clap::Args)]
@@ -24,7 +24,7 @@ pub struct Save {
     /// The replica's home.
     #[arg(value_name = "DIR")]
     home: PathBuf,
-    /// The file to be written.
+    /// The file to write.
     file: PathBuf,
     #[command(flatten)]
     output: FormatOption,
@@ -42,7 +42,7 @@ struct Output {
 impl Save {
     pub fn run(self) -> ExitCode {
         self.output.format.end(self.save().map(|output| (output, ExitCode::Yes)), |output| {
-            print_text(&format!("{}: the state at {}", output.file.display(), output.sequence));
+            print_text(&format!("{}: saved the state at sequence number {}", output.file.display(), output.sequence));
         })
     }
 
@@ -66,8 +66,8 @@ impl Save {
 
 type StableState = (Identity, (FrozenState, StableCertificate));
 
-/// What a running replica changes meanwhile shows as a contradiction in its files; what comes of them in the end is the
-/// certified state, or nothing.
+/// Reads the newest stable state. A running replica's files are read without the lock: a concurrent change causes an error
+/// and a retry, never a wrong state, because the result is checked against its certificate.
 fn read(data: &Path, genesis: &Arc<Genesis>) -> Result<StableState, Failure> {
     let named = |failure: Failure| Failure { message: format!("{}: {failure}", data.display()), ..failure };
     match FileDisk::open_to_read(data) {
@@ -88,13 +88,17 @@ fn newest(disk: FileDisk, genesis: &Arc<Genesis>) -> Result<StableState, Failure
     let authenticator = Authenticator::new(genesis.clone());
     let identity = Journal::read(disk.share(), |_, _| {}).map_err(|error| failure(error.into()))?.identity;
     if identity.cluster != genesis.cluster_id() {
-        return Err(Failure::configuration(format!("the journal is of {identity}, not of the cluster of this genesis")));
+        return Err(Failure::configuration(format!("the journal belongs to {identity}, which does not match this genesis")));
     }
     let disks = (disk.share(), disk);
     let found: Result<_, BackupError> = match genesis.service.name.as_str() {
         "kv" => newest_stable_state(disks, KeyValueStore::new(&genesis.service), &authenticator),
         "null" => newest_stable_state(disks, NullService, &authenticator),
-        other => return Err(Failure::configuration(format!("the genesis names the service {other}: kv and null are built in"))),
+        other => {
+            return Err(Failure::configuration(format!(
+                "the genesis names the service {other}, but only kv and null are built in"
+            )));
+        }
     };
     Ok((identity, found.map_err(failure)?))
 }

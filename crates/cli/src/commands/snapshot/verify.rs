@@ -1,4 +1,4 @@
-//! `pbft snapshot verify`.
+//! `pbft snapshot verify`: checks a snapshot file offline against a genesis.
 
 use super::{failure, open};
 use crate::client_home::read_genesis;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 #[derive(clap::Args)]
 pub struct Verify {
-    /// The file that `pbft snapshot save` wrote.
+    /// A file written by `pbft snapshot save`.
     file: PathBuf,
     /// The genesis of the cluster.
     #[arg(long, value_name = "FILE")]
@@ -29,7 +29,7 @@ struct Output {
     cluster_id: Digest,
     sequence: u64,
     state_root: Digest,
-    /// Whose signatures certify the state.
+    /// The replicas whose signatures certify the state.
     signers: Vec<u32>,
 }
 
@@ -37,7 +37,10 @@ impl Verify {
     pub fn run(self) -> ExitCode {
         self.output.format.end(self.verify().map(|output| (output, ExitCode::Yes)), |output| {
             let Output { sequence, signers, state_root, .. } = output;
-            print_text(&format!("valid: the state at {sequence}, {}, certified by the replicas {signers:?}", state_root.short()));
+            print_text(&format!(
+                "valid: state {} at sequence number {sequence}, certified by replicas {signers:?}",
+                state_root.short()
+            ));
         })
     }
 

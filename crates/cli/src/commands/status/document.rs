@@ -1,11 +1,11 @@
-//! What `pbft status` tells programs.
+//! The JSON output of `pbft status`, and the check behind `--wait-stable`.
 
 use pbft_crypto::Digest;
 use pbft_message::{Genesis, ReplicaId, ReplicaReport};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// `pbft status -o json`.
+/// The output of `pbft status -o json`.
 #[derive(Debug, Serialize)]
 pub struct StatusDocument {
     pub ok: bool,
@@ -18,14 +18,14 @@ pub struct StatusDocument {
     pub error: Option<StatusError>,
 }
 
-/// Why the answer is not yes.
+/// The reason why `ok` is false.
 #[derive(Debug, Serialize)]
 pub struct StatusError {
     pub code: &'static str,
     pub message: String,
 }
 
-/// One replica. Of one that cannot be reached nothing else is told.
+/// The status of one replica. An unreachable replica has no report.
 #[derive(Debug, Serialize)]
 pub struct ReplicaStatus {
     pub replica: u32,
@@ -34,14 +34,14 @@ pub struct ReplicaStatus {
     pub report: Option<Report>,
 }
 
-/// A replica's own word.
+/// A replica's own, unverified report.
 #[derive(Debug, Serialize)]
 pub struct Report {
     pub pid: u32,
     pub version: String,
     /// primary, backup, learner, or halted.
     pub role: &'static str,
-    /// Why it stopped voting for good.
+    /// The reason why it halted, if it did.
     pub alarm: Option<String>,
     pub view: u64,
     pub active: bool,
@@ -49,7 +49,7 @@ pub struct Report {
     pub stable_checkpoint: u64,
     /// The root at the stable checkpoint.
     pub state_root: Digest,
-    /// How many other replicas it is connected to.
+    /// Number of other replicas that it is connected to.
     pub peers_up: usize,
     pub view_changes: u64,
     pub requests_executed: u64,
@@ -59,7 +59,7 @@ pub struct Report {
 }
 
 impl StatusDocument {
-    /// The document of what the replicas reported, and of what is missing for a yes.
+    /// Builds the document. `problem` is the error code and message, if the status is not ok.
     pub fn new(genesis: &Genesis, reports: &[(ReplicaId, Option<ReplicaReport>)], problem: Option<(&'static str, String)>) -> Self {
         let replica = |(id, report): &(ReplicaId, Option<ReplicaReport>)| ReplicaStatus {
             replica: id.0,
@@ -106,12 +106,12 @@ impl Report {
     }
 }
 
-/// Why these replicas do not agree on a state with nothing beyond it; None if they do.
+/// Returns `None` if all replicas have the same stable checkpoint and executed nothing after it, otherwise the reason.
 pub fn instability(reports: &[&ReplicaReport]) -> Option<String> {
     let first = reports.first()?;
     if let Some(busy) = reports.iter().find(|report| report.executed != report.stable_checkpoint) {
         let (executed, stable) = (busy.executed, busy.stable_checkpoint);
-        return Some(format!("replica {} has executed {executed}, its stable checkpoint is {stable}", busy.replica));
+        return Some(format!("replica {} has executed {executed}, but its stable checkpoint is {stable}", busy.replica));
     }
     let state = |report: &ReplicaReport| (report.stable_checkpoint, report.state_root);
     let other = reports.iter().find(|report| state(report) != state(first))?;

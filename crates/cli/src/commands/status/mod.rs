@@ -1,4 +1,4 @@
-//! `pbft status`.
+//! `pbft status`: collects a report from every replica and prints them as a table or as JSON.
 
 mod document;
 
@@ -13,31 +13,33 @@ use pbft_node::ExitCode;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Those that are up answer within milliseconds; the others are waited for no longer than this once a quorum is up.
+/// Time to wait for the replicas' reports. Running replicas normally answer within milliseconds.
 pub const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The pause between two looks with --wait-stable.
+/// Interval between polls with `--wait-stable`.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Show where every replica stands.
+/// Show the status of every replica.
 ///
-/// Show where every replica stands, by its own word: its view and role, what it has executed, its stable checkpoint and
-/// the root of the state there. `evidence` is how many proofs of lies it holds, whoever lied: `pbft evidence list` names the liars.
-/// `refused` is what it refused, by reason. Exit code 5 if fewer replicas than a quorum can be reached and vote.
+/// Each row is the replica's own report: role, view, last executed sequence number, stable checkpoint and its state root.
+/// `evidence` counts the proofs that it holds against any replica; `pbft evidence list` shows the accused. `refused` counts
+/// its refusals by reason.
+///
+/// The exit code is 5 if fewer than a quorum of replicas are reachable and voting.
 #[derive(clap::Args)]
 #[command(
     after_help = "Examples:\n  pbft status --home net/client-0\n  pbft status -o json\n  pbft status --wait-stable --timeout 30s"
 )]
 pub struct Status {
-    /// Wait until all replicas that can be reached, at least a quorum, agree on the state, with nothing executed beyond
-    /// the stable checkpoint. Exit code 5 if they do not in time.
+    /// Wait until all reachable replicas (at least a quorum) agree on the stable checkpoint and have executed nothing after it.
+    /// The exit code is 5 on timeout.
     #[arg(long)]
     wait_stable: bool,
     #[command(flatten)]
     options: ClientOptions,
 }
 
-/// Where each replica stands; None for those that cannot be reached.
+/// Each replica's report, or `None` if it is unreachable.
 type Reports = Vec<(ReplicaId, Option<ReplicaReport>)>;
 
 impl Status {
@@ -50,7 +52,7 @@ impl Status {
         let deadline = Instant::now().checked_add(cluster.timeout);
         match cluster.client.wait_for_quorum(cluster.timeout).await.map_err(|error| cluster.failure(&error)) {
             Err(failure) if failure.exit == ExitCode::Refused => return Err(failure),
-            _ => {} // without a quorum there are reports to show all the same
+            _ => {} // show the available reports even without a quorum
         }
         loop {
             let reports: Reports = cluster.client.reports(REPORT_TIMEOUT).await;
@@ -65,16 +67,16 @@ impl Status {
     }
 }
 
-/// What is missing for a yes: its name, and a sentence.
+/// The error code and message if there is no quorum or, with `wait_stable`, no stable state.
 fn problem(reports: &Reports, genesis: &Genesis, wait_stable: bool) -> Option<(&'static str, String)> {
     let reachable: Vec<&ReplicaReport> = reports.iter().filter_map(|(_, report)| report.as_ref()).collect();
     let (quorum, voters) = (genesis.quorum(), reachable.iter().filter(|report| is_voting(report)).count());
     if voters < quorum {
         let message = match reachable.len() {
-            found if found < quorum => format!("{found} replicas can be reached, {quorum} are needed"),
-            found => format!("{voters} of the {found} replicas that can be reached vote, {quorum} must: nothing is ordered"),
+            found if found < quorum => format!("no quorum: {found} of {quorum} required replicas are reachable"),
+            found => format!("no quorum: {voters} of the {found} reachable replicas vote, {quorum} are required"),
         };
-        return Some(("NoQuorum", format!("{message}; `pbft doctor` says what is wrong")));
+        return Some(("NoQuorum", format!("{message}; run `pbft doctor` to find the cause")));
     }
     if !wait_stable {
         return None;
@@ -142,7 +144,7 @@ mod tests {
         for wait_stable in [false, true] {
             let (code, message) = problem(&observed, wait_stable).unwrap();
             assert_eq!(code, "NoQuorum");
-            assert!(message.starts_with("2 of the 3 replicas that can be reached vote, 3 must"), "{message}");
+            assert!(message.starts_with("no quorum: 2 of the 3 reachable replicas vote, 3 are required"), "{message}");
         }
     }
 }

@@ -1,3 +1,5 @@
+//! Draws the `pbft top` screen.
+
 use super::history::History;
 use pbft_message::{Genesis, ReplicaReport};
 use ratatui::Frame;
@@ -6,7 +8,7 @@ use ratatui::style::{Color, Style, Stylize};
 use ratatui::text::Line;
 use ratatui::widgets::{Row, Sparkline, Table};
 
-/// Draws what is known on a terminal of at least 80x24. More replicas than fit are cut off at the bottom.
+/// Draws one frame on a terminal of at least 80x24. Replicas that do not fit are cut off at the bottom.
 pub fn draw(frame: &mut Frame<'_>, genesis: &Genesis, history: &History) {
     let replicas = u16::try_from(genesis.replica_count()).unwrap_or(u16::MAX);
     let heights = [
@@ -21,18 +23,14 @@ pub fn draw(frame: &mut Frame<'_>, genesis: &Genesis, history: &History) {
     frame.render_widget(heading(genesis, history), title);
     frame.render_widget(replica_table(genesis, history), table);
     let rate = history.throughput.back().copied().unwrap_or(0);
-    sparkline(frame, throughput, format!("{rate} requests a second"), &history.throughput);
+    sparkline(frame, throughput, format!("throughput: {rate} requests/s"), &history.throughput);
     let delay = history.latency.back().copied().unwrap_or(0);
-    let delay = format!("{}.{} ms from a request's arrival to its commit", delay / 1000, delay % 1000 / 100);
+    let delay = format!("latency: {}.{} ms from arrival to commit", delay / 1000, delay % 1000 / 100);
     sparkline(frame, latency, delay, &history.latency);
-    for (line, area) in notices(genesis, history).into_iter().zip(rows(notes)) {
+    for (line, area) in notices(genesis, history).into_iter().zip(notes.rows()) {
         frame.render_widget(line, area);
     }
-    frame.render_widget(Line::from("q: end   what a replica tells of itself is its own word; pbft doctor judges").dim(), help);
-}
-
-fn rows(area: Rect) -> impl Iterator<Item = Rect> {
-    area.rows()
+    frame.render_widget(Line::from("q: quit   figures are self-reported; run pbft doctor for a diagnosis").dim(), help);
 }
 
 fn heading(genesis: &Genesis, history: &History) -> Line<'static> {
@@ -42,7 +40,7 @@ fn heading(genesis: &Genesis, history: &History) -> Line<'static> {
 }
 
 fn replica_table(genesis: &Genesis, history: &History) -> Table<'static> {
-    let header = ["", "role", "view", "executed", "lag", "stable", "high", "peers", "left", "refused", "proofs"];
+    let header = ["", "role", "view", "executed", "lag", "stable", "high", "peers", "VC", "refused", "proofs"];
     let widths = [2, 10, 5, 8, 5, 8, 8, 5, 4, 7, 6].map(Constraint::Length);
     let newest = history.reports.values().map(|report| report.executed.0).max().unwrap_or(0);
     let rows = genesis.replica_ids().map(|id| match history.reports.get(&id) {
@@ -82,7 +80,7 @@ fn role(genesis: &Genesis, report: &ReplicaReport) -> (String, Style) {
     }
 }
 
-/// A word of a replica, which may be anything.
+/// Escapes and truncates untrusted text from a replica to fit the role column.
 fn short(word: &str) -> String {
     word.escape_debug().take(10).collect()
 }
@@ -94,7 +92,7 @@ fn sparkline(frame: &mut Frame<'_>, area: Rect, title: String, values: &std::col
     frame.render_widget(Sparkline::default().data(values).style(Style::new().fg(Color::Cyan)), line);
 }
 
-/// What else is to be seen: who suspects whom, alarms, and what was refused most.
+/// The lines below the charts: alarms, suspected primaries, and each replica's most frequent refusal reason.
 fn notices(genesis: &Genesis, history: &History) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     let reports = history.reports.values();
@@ -153,20 +151,20 @@ mod tests {
         }
         let slow = later.get_mut(&ReplicaId(2)).unwrap();
         slow.executed.0 -= 8;
-        slow.condition.suspicion = Some("the primary shows no life".to_owned());
+        slow.condition.suspicion = Some("the primary is silent".to_owned());
         slow.refused = vec![("TooOld".to_owned(), 7)];
         history.add(later, Duration::from_secs(1));
         let lines = drawn(&history);
         let shows = |text: &str| assert!(lines.iter().any(|line| line.contains(text)), "no {text:?} in {lines:#?}");
         shows("test: 3 of 4 replicas answer, a quorum is 3");
-        shows("   role       view  executed lag   stable   high     peers left refused proofs");
+        shows("   role       view  executed lag   stable   high     peers VC   refused proofs");
         shows("0  primary    0     64       0     64       320      3     0    0       0");
         shows("2  backup     0     56       8");
         shows("3  no answer");
-        shows("1000 requests a second");
-        shows("4.2 ms from a request's arrival to its commit");
-        shows("replica 2 suspects 0, primary of view 0: the primary shows no life");
+        shows("throughput: 1000 requests/s");
+        shows("latency: 4.2 ms from arrival to commit");
+        shows("replica 2 suspects 0, primary of view 0: the primary is silent");
         shows("replica 2 refused 7: TooOld");
-        shows("q: end");
+        shows("q: quit");
     }
 }

@@ -1,26 +1,28 @@
+//! Derives recent throughput and latency samples from successive replica reports.
+
 use pbft_message::{ReplicaId, ReplicaReport};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// So many looks are remembered: as many as a line of 80 characters shows.
+/// Number of samples kept, chosen to fit an 80-column terminal.
 const MAX_SAMPLES: usize = 72;
 
-/// What the replicas reported, now and before.
+/// The latest reports and the recent samples.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// The newest reports, of those that answered.
+    /// The latest report of each replica that answered.
     pub reports: BTreeMap<ReplicaId, ReplicaReport>,
-    /// Requests a second, at each look.
+    /// Requests per second, oldest sample first.
     pub throughput: VecDeque<u64>,
-    /// From a request's arrival at a replica until it was committed there, on average, in microseconds, at each look.
+    /// Mean time from a request's arrival at a replica to its commit there, in microseconds, oldest sample first.
     pub latency: VecDeque<u64>,
 }
 
 impl History {
-    /// Takes a look, so long after the one before.
+    /// Adds a sample from reports taken `elapsed` after the previous ones.
     pub fn add(&mut self, reports: BTreeMap<ReplicaId, ReplicaReport>, elapsed: Duration) {
         let pairs = || reports.iter().filter_map(|(id, now)| Some((self.reports.get(id)?, now)));
-        // A replica that restarted counts from 0 again, and one that lags catches up in bursts: the middle one is right.
+        // Use the median: a restarted replica counts from 0 again, and a lagging one catches up in bursts.
         let executed = pairs().map(|(before, now)| now.requests_executed.saturating_sub(before.requests_executed));
         let millis = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX).max(1);
         let rate = median(executed.collect()).saturating_mul(1000).checked_div(millis).unwrap_or(0);
@@ -35,7 +37,7 @@ impl History {
     }
 }
 
-/// The mean of what was added since, of a count and a sum.
+/// The mean of the values added between two `(count, sum)` readings.
 fn mean_since(before: (u64, u64), now: (u64, u64)) -> Option<u64> {
     now.1.saturating_sub(before.1).checked_div(now.0.saturating_sub(before.0))
 }
@@ -61,7 +63,7 @@ mod tests {
     fn rates_are_the_median_over_replicas_per_sampling_interval() {
         let mut history = History::default();
         history.add(healthy().reports, Duration::ZERO);
-        assert!(history.throughput.is_empty(), "one look tells no rate");
+        assert!(history.throughput.is_empty(), "a rate needs two samples");
         let mut later = healthy().reports;
         for (id, executed) in [(0, 500), (1, 510), (2, 490), (3, 100_000)] {
             let report = later.get_mut(&ReplicaId(id)).unwrap();

@@ -12,17 +12,19 @@ use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
-/// How long replicas may take to answer a look.
+/// Time to wait for the replicas' reports on each refresh.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Watch a cluster in a terminal.
 ///
-/// Each replica's role, view, watermarks and lag, throughput and latency, who suspects whom, what
-/// is refused. 80x24 is enough; q ends it.
+/// Shows throughput, latency, suspected primaries, refusals, and each replica's role, view and progress. In the table, `stable`
+/// and `high` are the watermarks, `VC` counts view changes, and `?` marks a view that has not been entered yet.
+///
+/// Needs a terminal of at least 80x24. Press q to quit.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft top --home net/client-0\n  pbft top --interval 2s")]
 pub struct Top {
-    /// How often it looks.
+    /// Refresh interval.
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = crate::client_home::parse_time)]
     interval: Duration,
     #[command(flatten)]
@@ -32,7 +34,7 @@ pub struct Top {
 impl Top {
     pub fn run(self) -> ExitCode {
         if !std::io::stdout().is_terminal() {
-            let message = "pbft top needs a terminal; pbft status tells the same once, also with -o json";
+            let message = "pbft top needs a terminal: use pbft status for one-off or JSON output";
             return self.options.format.fail(&Failure::new(ExitCode::Usage, "Usage", message));
         }
         let result = self.options.run(|cluster| self.watch(cluster));
@@ -70,7 +72,7 @@ impl Top {
     }
 }
 
-/// Whether a key was pressed that ends it. In the terminal's raw mode Ctrl-C is a key too.
+/// Whether q, Esc or Ctrl-C was pressed. In raw mode, Ctrl-C arrives as a key instead of a signal.
 fn quit_requested() -> Result<bool, Failure> {
     while event::poll(Duration::ZERO).map_err(Failure::io)? {
         let Event::Key(key) = event::read().map_err(Failure::io)? else { continue };
