@@ -1,4 +1,4 @@
-//! `pbft request status`.
+//! `pbft request status`: looks up the outcome of an earlier request.
 
 use super::kv::result_json;
 use super::{client, kv};
@@ -11,7 +11,7 @@ use pbft_node::ExitCode;
 use serde::Serialize;
 use serde_json::Value;
 
-/// Ask what became of a request.
+/// Look up the outcome of a request.
 #[derive(clap::Args)]
 pub struct RequestCommand {
     #[command(subcommand)]
@@ -20,19 +20,22 @@ pub struct RequestCommand {
 
 #[derive(clap::Subcommand)]
 enum RequestSubcommand {
-    /// Ask what became of a request whose answer was lost. What f + 1 replicas agree on is shown.
+    /// Look up the outcome of a request whose reply was lost.
     ///
-    /// Exit code 0 means that it was executed, and that the command which sent it would have exited with 0; 1 that it was not executed, or
-    /// not yet: replicas that lag behind say so too. To be sure, repeat that command with --timestamp: it takes effect once at most.
-    #[command(
-        after_help = "Examples:\n  pbft request status --home net/client-0 \\\n    3b6a27bcceb6a42d62a3a8d02a6f0d73653215771de243a63ac048a18b59da29 1763884800000000\n  pbft request status -o json CLIENT TIMESTAMP"
-    )]
+    /// Shows the outcome that f + 1 replicas agree on. Lagging replicas may report an executed request as not executed. To be
+    /// sure, repeat the original command with --timestamp: it takes effect at most once.
+    ///
+    /// Exit code 0 if the request was executed and succeeded, 1 if it failed or has not been executed.
+    #[command(after_help = "Examples:\
+            \n  pbft request status --home net/client-0 \\\
+            \n    3b6a27bcceb6a42d62a3a8d02a6f0d73653215771de243a63ac048a18b59da29 1763884800000000\
+            \n  pbft request status -o json CLIENT TIMESTAMP")]
     Status(Status),
 }
 
 #[derive(clap::Args)]
 struct Status {
-    /// The client: its public signing key, 64 hexadecimal digits.
+    /// The client's public signing key (64 hexadecimal digits).
     client: pbft_crypto::PublicKey,
     /// The request's timestamp.
     timestamp: u64,
@@ -41,7 +44,7 @@ struct Status {
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     client: String,
     timestamp: u64,
@@ -51,15 +54,15 @@ struct Answer {
     sequence: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     request: Option<Digest>,
-    /// One for each operation; null if they are no longer kept.
+    /// One result per operation. `None` if the results are no longer stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     results: Option<Vec<Value>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<No>,
+    error: Option<ErrorBody>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
-struct No {
+struct ErrorBody {
     code: &'static str,
     message: String,
 }
@@ -67,26 +70,26 @@ struct No {
 impl RequestCommand {
     pub fn run(self) -> ExitCode {
         let RequestSubcommand::Status(status) = self.command;
-        let answer = status.options.run(|cluster| status.ask(cluster));
-        status.options.format.end(answer.map(|answer| by_ok(answer.ok, answer)), show)
+        let output = status.options.run(|cluster| status.ask(cluster));
+        status.options.format.end(output.map(|output| by_ok(output.ok, output)), show)
     }
 }
 
 impl Status {
-    async fn ask(&self, cluster: Cluster) -> Result<Answer, Failure> {
+    async fn ask(&self, cluster: Cluster) -> Result<Output, Failure> {
         let client = ClientId(self.client);
         let state = cluster.client.request_state(client, Timestamp(self.timestamp), cluster.timeout).await;
         let is_operator = cluster.genesis.operators.iter().any(|operator| operator.signing_key == client);
-        let problem = if is_operator { client::problem } else { kv::problem };
-        Ok(answer(client, self.timestamp, &state.map_err(|error| cluster.failure(&error))?, problem))
+        let failure_reason = if is_operator { client::failure_reason } else { kv::failure_reason };
+        Ok(output(client, self.timestamp, &state.map_err(|error| cluster.failure(&error))?, failure_reason))
     }
 }
 
-/// What a result says of why an operation had no success.
-type Problem = fn(&[u8]) -> Option<(&'static str, String)>;
+/// Extracts the error code and message from the encoded result of a failed operation.
+type FailureReason = fn(&[u8]) -> Option<(&'static str, String)>;
 
-fn answer(client: ClientId, timestamp: u64, state: &RequestState, problem: Problem) -> Answer {
-    let no = |state: &'static str, code: &'static str, message: &str| Answer {
+fn output(client: ClientId, timestamp: u64, state: &RequestState, failure_reason: FailureReason) -> Output {
+    let no = |state: &'static str, code: &'static str, message: &str| Output {
         ok: false,
         client: client.to_string(),
         timestamp,
@@ -94,24 +97,24 @@ fn answer(client: ClientId, timestamp: u64, state: &RequestState, problem: Probl
         sequence: None,
         request: None,
         results: None,
-        error: Some(No { code, message: message.to_owned() }),
+        error: Some(ErrorBody { code, message: message.to_owned() }),
     };
     match state {
-        RequestState::NotExecuted => no("not_executed", "NotExecuted", "it was not executed, and it still may be"),
+        RequestState::NotExecuted => no("not_executed", "NotExecuted", "the request has not been executed, but may still be"),
         RequestState::TooOld => {
-            no("too_old", "TooOld", "it is below the window of remembered requests: whether it was executed is not known any more")
+            no("too_old", "TooOld", "the request is older than those the replicas remember, so its outcome is unknown")
         }
         RequestState::UnknownClient => no("unknown_client", "UnknownClient", "the client is not authorised in this cluster"),
         RequestState::Executed { sequence, request, outcome } => {
             let (state, results, error) = match outcome {
                 Outcome::Executed(results) => {
-                    let no = results.each().find_map(problem).map(|(code, message)| No { code, message });
+                    let no = results.each().find_map(failure_reason).map(|(code, message)| ErrorBody { code, message });
                     ("executed", Some(results_json(results)), no)
                 }
                 Outcome::ExecutedResultGone => ("executed", None, None),
                 Outcome::Refused(refusal) => ("refused", None, Some(refused(refusal))),
             };
-            Answer {
+            Output {
                 ok: error.is_none(),
                 client: client.to_string(),
                 timestamp,
@@ -125,21 +128,21 @@ fn answer(client: ClientId, timestamp: u64, state: &RequestState, problem: Probl
     }
 }
 
-fn refused(refusal: &RequestRefusal) -> No {
-    No { code: refusal.name(), message: refusal.to_string() }
+fn refused(refusal: &RequestRefusal) -> ErrorBody {
+    ErrorBody { code: refusal.name(), message: refusal.to_string() }
 }
 
 fn results_json(results: &Blobs) -> Vec<Value> {
     results.each().map(result_json).collect()
 }
 
-fn show(answer: &Answer) {
-    let place = answer.sequence.map(|sequence| format!(" at sequence number {sequence}")).unwrap_or_default();
-    print_text(&format!("{}{place}", answer.state.replace('_', " ")));
-    for result in answer.results.iter().flatten() {
+fn show(output: &Output) {
+    let place = output.sequence.map(|sequence| format!(" at sequence number {sequence}")).unwrap_or_default();
+    print_text(&format!("{}{place}", output.state.replace('_', " ")));
+    for result in output.results.iter().flatten() {
         print_text(&result.to_string());
     }
-    if let Some(error) = &answer.error {
+    if let Some(error) = &output.error {
         tell(&format!("pbft: {}", error.message));
     }
 }
@@ -152,12 +155,12 @@ mod tests {
     use pbft_services::kv::{KvError, KvResult};
 
     fn of(state: RequestState) -> (bool, &'static str, Option<usize>) {
-        let answer = answer(ClientId(PublicKey::from_bytes([7; 32])), 5, &state, kv::problem);
-        (answer.ok, answer.state, answer.results.map(|results| results.len()))
+        let output = output(ClientId(PublicKey::from_bytes([7; 32])), 5, &state, kv::failure_reason);
+        (output.ok, output.state, output.results.map(|results| results.len()))
     }
 
     #[test]
-    fn what_was_executed_without_success_is_a_no() {
+    fn an_executed_operation_that_failed_is_not_ok() {
         let swap = |swapped| KvResult::CompareAndSwap { revision: 4, swapped, current: None };
         let transaction = |succeeded| KvResult::Transaction { revision: 4, succeeded, results: vec![] };
         let is_yes = |result: KvResult| {
@@ -168,12 +171,12 @@ mod tests {
         assert!(!is_yes(swap(false)) && !is_yes(transaction(false)) && !is_yes(KvResult::Error(KvError::EmptyKey)));
 
         let refused = MembershipResult::Refused(MembershipError::Malformed).encode();
-        assert_eq!(client::problem(&refused).unwrap().0, "Malformed");
-        assert_eq!(client::problem(&MembershipResult::Done.encode()), None);
+        assert_eq!(client::failure_reason(&refused).unwrap().0, "Malformed");
+        assert_eq!(client::failure_reason(&MembershipResult::Done.encode()), None);
     }
 
     #[test]
-    fn only_what_took_effect_is_a_yes() {
+    fn only_executed_requests_are_ok() {
         let executed = |outcome| RequestState::Executed { sequence: SequenceNumber(3), request: Digest::ZERO, outcome };
         assert_eq!(of(executed(Outcome::Executed(Blobs::new(&[b""])))), (true, "executed", Some(1)));
         assert_eq!(of(executed(Outcome::ExecutedResultGone)), (true, "executed", None));

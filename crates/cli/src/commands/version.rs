@@ -1,4 +1,4 @@
-//! `pbft version`.
+//! `pbft version`: prints the program, wire format and protocol versions.
 
 use crate::output::{FormatOption, print_text};
 use pbft_message::{PROTOCOL_VERSION, WIRE_VERSIONS};
@@ -7,8 +7,7 @@ use serde::Serialize;
 
 /// Show the versions of this program, its wire format and its protocol.
 ///
-/// Show the versions of this program, of its wire formats and of the protocol. Replicas and clients that have no wire format
-/// in common refuse each other.
+/// Replicas and clients that have no wire format in common refuse each other's connections.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft version\n  pbft version -o json")]
 pub struct Version {
@@ -17,10 +16,10 @@ pub struct Version {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     version: &'static str,
-    /// The lowest and the highest that it speaks.
+    /// The lowest and highest supported wire versions.
     wire_versions: [u16; 2],
     protocol_version: u16,
 }
@@ -28,9 +27,9 @@ struct Answer {
 impl Version {
     pub fn run(self) -> ExitCode {
         let wire_versions = [*WIRE_VERSIONS.start(), *WIRE_VERSIONS.end()];
-        let answer = Answer { ok: true, version: pbft_node::VERSION, wire_versions, protocol_version: PROTOCOL_VERSION };
-        self.output.format.end(Ok((answer, ExitCode::Yes)), |answer| {
-            let Answer { version, wire_versions: [first, last], protocol_version, .. } = answer;
+        let output = Output { ok: true, version: pbft_node::VERSION, wire_versions, protocol_version: PROTOCOL_VERSION };
+        self.output.format.end(Ok((output, ExitCode::Yes)), |output| {
+            let Output { version, wire_versions: [first, last], protocol_version, .. } = output;
             print_text(&format!("pbft {version} (wire formats {first} to {last}, protocol {protocol_version})"));
         })
     }

@@ -1,73 +1,75 @@
-//! Disks and versions.
+//! Finds full or nearly full disks, and replicas that run different versions.
 
 use super::finding::Finding;
-use super::look::{Look, replicas};
+use super::observation::{Observation, name_replicas};
 use pbft_message::{ReplicaId, ReplicaReport};
 use std::collections::BTreeMap;
 
-/// Bytes of room with which a large disk is not about to be full, however small a part of it they are.
-const AMPLE_ROOM: u64 = 10 << 30;
+/// A disk with this much free space is not reported, even if that is less than a tenth of its size.
+const AMPLE_FREE_BYTES: u64 = 10 << 30;
 
-pub fn find(look: &Look) -> Vec<Finding> {
-    look.reports.values().filter_map(disk).chain(versions(look)).collect()
+pub fn find(observed: &Observation) -> Vec<Finding> {
+    observed.reports.values().filter_map(disk).chain(versions(observed)).collect()
 }
 
 fn disk(report: &ReplicaReport) -> Option<Finding> {
     let id = report.replica;
     if report.disk_full {
-        let message = format!("the disk of replica {id} is full: it cannot vote, or save snapshots, until there is room");
+        let message = format!("the disk of replica {id} is full: it cannot vote or save snapshots until space is freed");
         return Some(Finding::critical(
             "DiskFull",
             Some(id.0),
             message,
-            "Make room outside of data/; the replica goes on by itself",
+            "Free up space without deleting anything in data/; the replica resumes automatically",
         ));
     }
     let (free, size) = report.condition.disk?;
-    if free >= (size / 10).min(AMPLE_ROOM) {
+    if free >= (size / 10).min(AMPLE_FREE_BYTES) {
         return None;
     }
     let message = format!("the disk of replica {id} has {} MiB left of {} MiB", free >> 20, size >> 20);
-    Some(Finding::warning("DiskFills", Some(id.0), message, "Make room before it is full: a replica without room does not vote"))
+    Some(Finding::warning("DiskFills", Some(id.0), message, "Free up space: a replica stops voting when its disk is full"))
 }
 
-fn versions(look: &Look) -> Option<Finding> {
+fn versions(observed: &Observation) -> Option<Finding> {
     let mut versions: BTreeMap<&str, Vec<ReplicaId>> = BTreeMap::new();
-    look.reports.values().for_each(|report| versions.entry(&report.version).or_default().push(report.replica));
+    observed.reports.values().for_each(|report| versions.entry(&report.version).or_default().push(report.replica));
     if versions.len() < 2 {
         return None;
     }
-    let named: Vec<String> =
-        versions.iter().map(|(version, ids)| format!("{} run {}", replicas(ids.iter().copied()), version.escape_debug())).collect();
+    let named: Vec<String> = versions
+        .iter()
+        .map(|(version, ids)| format!("version {} on {}", version.escape_debug(), name_replicas(ids.iter().copied())))
+        .collect();
     Some(Finding::warning(
         "VersionsDiffer",
         None,
         named.join(", "),
-        "Finish the upgrade: restart the older ones with the new version, one after the other",
+        "Finish the upgrade: restart the older replicas with the new version, one at a time",
     ))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::{codes, look};
+    use super::super::fixture::{codes, healthy};
     use super::*;
 
     #[test]
-    fn a_full_disk_one_that_fills_and_versions_are_found() {
-        assert_eq!(find(&look()), []);
-        let mut full = look();
+    fn low_disk_space_and_mixed_versions_are_reported() {
+        assert_eq!(find(&healthy()), []);
+        let mut full = healthy();
         full.reports.get_mut(&ReplicaId(2)).unwrap().disk_full = true;
         assert_eq!(codes(&find(&full)), [("DiskFull", Some(2))]);
-        let mut fills = look();
+        let mut fills = healthy();
         fills.reports.get_mut(&ReplicaId(2)).unwrap().condition.disk = Some((99, 1_000));
         assert_eq!(codes(&find(&fills)), [("DiskFills", Some(2))]);
-        let mut large = look();
-        large.reports.get_mut(&ReplicaId(2)).unwrap().condition.disk = Some((AMPLE_ROOM, AMPLE_ROOM * 100));
+        let mut large = healthy();
+        large.reports.get_mut(&ReplicaId(2)).unwrap().condition.disk = Some((AMPLE_FREE_BYTES, AMPLE_FREE_BYTES * 100));
         assert_eq!(find(&large), []);
-        let mut upgrade = look();
+        let mut upgrade = healthy();
         upgrade.reports.get_mut(&ReplicaId(0)).unwrap().version = "0.2.0".to_owned();
         let found = find(&upgrade);
         assert_eq!(codes(&found), [("VersionsDiffer", None)]);
-        assert_eq!(found[0].message, "replicas 1, 2 and 3 run 0.1.0, replica 0 run 0.2.0");
+        assert_eq!(found[0].message, "version 0.1.0 on replicas 1, 2 and 3, version 0.2.0 on replica 0");
     }
 }

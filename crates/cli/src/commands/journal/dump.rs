@@ -1,29 +1,29 @@
-//! `pbft journal dump`.
+//! `pbft journal dump`: prints a journal's records as JSON lines.
 
 use super::{read, record};
 use crate::failure::Failure;
-use crate::output::{Format, printed};
+use crate::output::{Format, record_write_error};
 use pbft_node::ExitCode;
 use std::io::{BufWriter, Write};
 use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Dump {
-    /// A replica's folder, or the `data` in it.
+    /// A replica's home, or its data directory.
     directory: PathBuf,
 }
 
 impl Dump {
     pub fn run(self) -> ExitCode {
         let mut output = BufWriter::new(std::io::stdout().lock());
-        // Once a line cannot be written, there is no use in more of them.
+        // Stop writing after the first error.
         let mut written = Ok(());
         let read = read(&self.directory, |place, record| {
             if written.is_ok() {
                 written = writeln!(output, "{}", record::line(place, record));
             }
         });
-        printed(written.and_then(|()| output.flush()));
+        record_write_error(written.and_then(|()| output.flush()));
         match read {
             Ok(Ok(_)) => ExitCode::Yes,
             Ok(Err(damage)) => Format::Table.fail(&Failure::new(ExitCode::No, "Damaged", damage.reason)),

@@ -1,4 +1,4 @@
-//! The commands of the key-value service: one request with one operation, and what came of it.
+//! The key-value commands and their shared code. Each command sends one request that contains one operation.
 
 mod cas;
 mod delete;
@@ -16,7 +16,7 @@ pub use range::Range;
 pub use text::result_json;
 pub use txn::Txn;
 
-use crate::client_home::{ClientOptions, Cluster, perhaps_sent};
+use crate::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
 use crate::failure::Failure;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -27,35 +27,36 @@ use serde::Serialize;
 use std::fs;
 use std::io::Read;
 
-/// Options of every command that has something ordered.
+/// Options shared by the key-value commands.
 #[derive(Clone, Debug, clap::Args)]
 pub struct RequestOptions {
     #[command(flatten)]
     client: ClientOptions,
-    /// Repeat the request that had this timestamp: it takes effect once at most. Give the same arguments as before.
+    /// Retry the request with this timestamp; it takes effect at most once. Pass the same arguments as before.
     #[arg(long, value_name = "T")]
     timestamp: Option<u64>,
 }
 
-/// Where a request was ordered.
+/// The sequence number at which a request was ordered, and the request's timestamp.
 #[derive(Clone, Copy, Debug, Serialize)]
-struct Place {
+struct Position {
     sequence: u64,
     timestamp: u64,
 }
 
-/// Why the answer is no, in the form of errors.
+/// The `error` object in the JSON output of an operation that was executed but did not succeed.
 #[derive(Clone, Copy, Debug, Serialize)]
-struct No {
+struct ErrorBody {
     code: &'static str,
     message: &'static str,
 }
 
-const MISMATCH: No = No { code: "Mismatch", message: "the key is not as expected: nothing was changed" };
-const COMPARE_FAILED: No = No { code: "CompareFailed", message: "a comparison does not hold: the operations of failure were run" };
+const MISMATCH: ErrorBody = ErrorBody { code: "Mismatch", message: "the key is not as expected: nothing was changed" };
+const COMPARE_FAILED: ErrorBody =
+    ErrorBody { code: "CompareFailed", message: "a comparison failed, so the `failure` operations were run" };
 
-/// Why the command that sent an operation says no when it sees this result: a name and words.
-pub fn problem(result: &[u8]) -> Option<(&'static str, String)> {
+/// The error code and message, if the encoded result is an error or a failed comparison.
+pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
     let no = match KvResult::decode(result).ok()? {
         KvResult::Error(error) => return Some((error_name(&error), error.to_string())),
         KvResult::CompareAndSwap { swapped: false, .. } => MISMATCH,
@@ -66,13 +67,13 @@ pub fn problem(result: &[u8]) -> Option<(&'static str, String)> {
 }
 
 impl RequestOptions {
-    /// Has an operation ordered and executed.
-    fn execute(&self, operation: &Operation) -> Result<(KvResult, Place), Failure> {
+    /// Submits an operation and waits for its result.
+    fn execute(&self, operation: &Operation) -> Result<(KvResult, Position), Failure> {
         let operations = vec![operation.encode()];
         self.client.run(|cluster| self.request(cluster, operations))
     }
 
-    async fn request(&self, cluster: Cluster, operations: Vec<Vec<u8>>) -> Result<(KvResult, Place), Failure> {
+    async fn request(&self, cluster: Cluster, operations: Vec<Vec<u8>>) -> Result<(KvResult, Position), Failure> {
         let service = &cluster.genesis.service.name;
         if service != "kv" {
             let message = format!("this cluster replicates the service {service:?}, not the key-value store (kv)");
@@ -84,21 +85,21 @@ impl RequestOptions {
         };
         let accepted = accepted.map_err(|error| {
             let mut failure = cluster.failure(&error);
-            if let Some(timestamp) = perhaps_sent(&error) {
-                failure.message.push_str(&format!("; the same command with `--timestamp {timestamp}` takes effect once at most"));
+            if let Some(timestamp) = timestamp_if_possibly_sent(&error) {
+                failure.message.push_str(&format!("; to retry safely, repeat the command with `--timestamp {timestamp}`"));
             }
             failure
         })?;
-        let place = Place { sequence: accepted.sequence.0, timestamp: accepted.timestamp.0 };
+        let position = Position { sequence: accepted.sequence.0, timestamp: accepted.timestamp.0 };
         let result = accepted.results.first().ok_or_else(unexpected)?;
         match KvResult::decode(result).map_err(|_| unexpected())? {
             KvResult::Error(error) => Err(Failure::new(ExitCode::Refused, error_name(&error), error)),
-            result => Ok((result, place)),
+            result => Ok((result, position)),
         }
     }
 }
 
-/// The error's name, for programs.
+/// The stable error code used in JSON output.
 const fn error_name(error: &KvError) -> &'static str {
     match error {
         KvError::Malformed => "Malformed",
@@ -108,12 +109,12 @@ const fn error_name(error: &KvError) -> &'static str {
     }
 }
 
-/// The replicas agree on a result that is none of the operation's.
+/// The failure when the replicas agree on a result of the wrong type for the operation.
 fn unexpected() -> Failure {
     Failure::new(
         ExitCode::Refused,
         "UnexpectedResult",
-        "the cluster's answer is no result of this operation: compare `pbft version`",
+        "the cluster's result does not match the operation: compare `pbft version` with the replicas' version",
     )
 }
 
@@ -121,7 +122,7 @@ fn usage(message: impl ToString) -> Failure {
     Failure::new(ExitCode::Usage, "Usage", message)
 }
 
-/// The bytes that an argument stands for.
+/// The bytes of an argument, decoded from base64 if requested. `name` is used in the error message.
 fn bytes(name: &str, text: &str, is_base64: bool) -> Result<Vec<u8>, Failure> {
     if !is_base64 {
         return Ok(text.as_bytes().to_vec());
@@ -142,7 +143,7 @@ fn value_bytes(text: &str, is_base64: bool) -> Result<Vec<u8>, Failure> {
     bytes("standard input", text.trim(), true)
 }
 
-/// A file's content, or standard input's for `-`.
+/// Reads a file, or standard input if `path` is `-`.
 fn read_input(path: &str) -> Result<Vec<u8>, Failure> {
     if path != "-" {
         return fs::read(path).map_err(|error| Failure::io(format!("cannot read {path}: {error}")));

@@ -1,29 +1,31 @@
+//! Ctrl-C handling for `pbft sim`.
+
 use crate::failure::Failure;
 use pbft_node::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Ctrl-C: the first one ends a run after the seeds that are under way, the second one at once.
+/// Records Ctrl-C. The first one stops the run after the seeds in progress; the second exits immediately.
 pub struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
     pub fn listen() -> Result<Self, Failure> {
-        let came = Arc::new(AtomicBool::new(false));
-        let (told, runtime) = (Arc::clone(&came), tokio::runtime::Builder::new_current_thread().enable_io().build());
+        let received = Arc::new(AtomicBool::new(false));
+        let (flag, runtime) = (Arc::clone(&received), tokio::runtime::Builder::new_current_thread().enable_io().build());
         let runtime = runtime.map_err(Failure::io)?;
         std::thread::spawn(move || {
             runtime.block_on(async {
                 while tokio::signal::ctrl_c().await.is_ok() {
-                    if told.swap(true, Ordering::Relaxed) {
+                    if flag.swap(true, Ordering::Relaxed) {
                         std::process::exit(ExitCode::Interrupted as i32);
                     }
                 }
             });
         });
-        Ok(Self(came))
+        Ok(Self(received))
     }
 
-    pub fn came(&self) -> bool {
+    pub fn received(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 }

@@ -1,22 +1,22 @@
-//! `pbft sim`: simulated clusters, each from one seed.
+//! `pbft sim`: runs the deterministic simulator over a range of seeds and reports failures.
 
-mod answer;
-mod hook;
+mod failure_report;
 mod interrupt;
+mod panic_hook;
 mod progress;
-mod story;
+mod report;
 
 use super::strategies::strategies;
 use crate::client_home::parse_time;
 use crate::failure::Failure;
 use crate::output::{Format, FormatOption, print_text};
-use answer::Answer;
-use hook::Silence;
 use interrupt::Interrupt;
+use panic_hook::PanicCapture;
 use pbft_byzantine::{Lie, UnknownStrategy};
 use pbft_node::ExitCode;
 use pbft_simulator::{Extent, Fault, Options, Outcome, Summary, UnknownFault, run, run_all, run_twins};
 use progress::SeedProgress;
+use report::Report;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -25,132 +25,138 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// How many seeds, unless it is said.
-const SEEDS: u64 = 100;
-/// After so many failures it ends early.
-const MOST_FAILURES: usize = 20;
-/// Of so many failures the story is told.
-const STORIES: usize = 3;
+/// Number of seeds run when no option sets it.
+const DEFAULT_SEEDS: u64 = 100;
+/// The run stops early after this many failures.
+const MAX_FAILURES: usize = 20;
+/// Number of failures that are explained in detail.
+const MAX_FAILURE_REPORTS: usize = 3;
 
-/// Simulate whole clusters, with lies, crashes and bad networks, from seeds.
+/// Simulate clusters with Byzantine replicas, crashes and network faults.
 ///
-/// Simulate whole clusters, each from one seed: replicas that lie, crash and lose messages, and clients, in one process
-/// and in a time of its own. Whatever must hold is checked all the while; a seed that fails is told, and can be replayed.
+/// Each seed determines one run of a whole cluster and its clients, in a single process on simulated time. Invariants are
+/// checked throughout. A failing seed is reported with the command that replays it.
 #[derive(clap::Args)]
 #[command(after_help = after_help())]
 pub struct Sim {
-    /// One seed, run twice to see that both runs are the same.
+    /// Run one seed, twice, to check that it is deterministic.
     #[arg(long, value_name = "N", conflicts_with_all = ["seeds", "seed_start", "time"])]
     seed: Option<u64>,
-    /// How many seeds; 100 unless --seed or --time is given. Every 16th is run twice.
+    /// Number of seeds; defaults to 100 unless --seed or --time is given. Every 16th seed is run twice.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
     seeds: Option<u64>,
     /// The first seed.
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=u64::MAX / 2))]
     seed_start: u64,
-    /// As many seeds as fit into this time, as in 10m; one at least. With --seeds or --twins no more than that.
+    /// Run seeds for this long, for example 10m. At least one is run; --seeds and --twins still limit the count.
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     time: Option<Duration>,
-    /// Instead of seeds: so many Twins scenarios, from --seed-start on. One or two replicas run as two honest processes
-    /// with one key, and the network splits in enumerated ways.
+    /// Run this many Twins scenarios instead of seeds, starting at --seed-start. One or two replicas each run as two honest
+    /// processes that share a key, under enumerated network partitions.
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["seed", "seeds", "replicas", "byzantine", "faults", "requests"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     twins: Option<u64>,
-    /// How many replicas; from 4 to 10, as the seed decides, if it is not given.
+    /// Number of replicas. By default the seed picks 4 to 10.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(4..=100))]
     replicas: Option<u64>,
-    /// How up to f replicas may lie: all ways, none, or some strategies.
+    /// Strategies that up to f Byzantine replicas may use.
     #[arg(long, value_name = "all|none|NAME,...", default_value = "all", value_parser = parse_lies)]
-    byzantine: Chosen<Vec<Lie>>,
-    /// What the environment may do: all, none, or some faults.
+    byzantine: Selection<Vec<Lie>>,
+    /// Faults that the simulator may inject.
     #[arg(long, value_name = "all|none|NAME,...", default_value = "all", value_parser = parse_faults)]
-    faults: Chosen<BTreeSet<Fault>>,
-    /// How many requests the clients send in total while there are faults and lies; 20 to 200, as the seed decides, if it is not
-    /// given.
+    faults: Selection<BTreeSet<Fault>>,
+    /// Total number of requests that clients send while faults are active. By default the seed picks 20 to 200.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     requests: Option<u64>,
-    /// On how many threads; as many as there are processors if it is not given.
+    /// Number of threads. Defaults to the number of processors.
     #[arg(long, value_name = "N")]
     threads: Option<NonZeroUsize>,
-    /// A file for the whole trace: of the first seed that fails, else of the first one.
+    /// Write the full trace of the first failing seed to this file, or of the first seed if none fails.
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
     #[command(flatten)]
     format: FormatOption,
 }
 
-/// What was chosen from a list, and how it was written.
+/// A parsed list option with its original text, which the replay command repeats.
 #[derive(Clone, Debug)]
-struct Chosen<T> {
+struct Selection<T> {
     text: String,
-    what: T,
+    value: T,
 }
 
 fn after_help() -> String {
     let faults = Fault::ALL.map(Fault::name).join(", ");
-    let examples = "Examples:\n  pbft sim\n  pbft sim --time 10m\n  pbft sim --twins 20000\n  pbft sim --seed 7 --trace seed-7.txt\n  pbft sim --seeds 1000 --replicas 4 --byzantine equivocate,intermittent:mute --faults crash,partition -o json\n\nCtrl-C ends it early, and tells what came of it until then.\n\nExits 0 only if all held, 1 if a seed failed, 130 if it was interrupted.";
+    let examples = "Examples:\
+        \n  pbft sim\
+        \n  pbft sim --time 10m\
+        \n  pbft sim --twins 20000\
+        \n  pbft sim --seed 7 --trace seed-7.txt\
+        \n  pbft sim --seeds 1000 --replicas 4 --byzantine equivocate,intermittent:mute --faults crash,partition -o json\
+        \n\nCtrl-C stops the run early and prints the results so far.\
+        \n\nExit code 0 if all seeds passed, 1 if a seed failed, 130 if interrupted.";
     format!("Faults: {faults}\n\n{}\n\n{examples}", strategies())
 }
 
-fn parse_lies(text: &str) -> Result<Chosen<Vec<Lie>>, UnknownStrategy> {
-    let what = match text {
+fn parse_lies(text: &str) -> Result<Selection<Vec<Lie>>, UnknownStrategy> {
+    let value = match text {
         "all" => Options::default().lies,
         "none" => Vec::new(),
         list => list.split(',').map(str::parse).collect::<Result<_, _>>()?,
     };
-    Ok(Chosen { text: text.to_owned(), what })
+    Ok(Selection { text: text.to_owned(), value })
 }
 
-fn parse_faults(text: &str) -> Result<Chosen<BTreeSet<Fault>>, UnknownFault> {
-    Ok(Chosen { text: text.to_owned(), what: Fault::parse_list(text)? })
+fn parse_faults(text: &str) -> Result<Selection<BTreeSet<Fault>>, UnknownFault> {
+    Ok(Selection { text: text.to_owned(), value: Fault::parse_list(text)? })
 }
 
 impl Sim {
     pub fn run(self) -> ExitCode {
         let format = self.format.format;
-        format.end(self.simulate(), |answer| print_text(&answer.to_string()))
+        format.end(self.simulate(), |report| print_text(&report.to_string()))
     }
 
-    fn simulate(&self) -> Result<(Answer, ExitCode), Failure> {
-        // A long run is not to be lost for a file that cannot be written.
+    fn simulate(&self) -> Result<(Report, ExitCode), Failure> {
+        // Create the trace file first, so that a bad path fails before a long run.
         let trace = self.trace.as_deref().map(create).transpose()?;
-        let silence = Silence::begin();
+        let panics = PanicCapture::begin();
         let interrupt = Interrupt::listen()?;
-        let (summary, hash) = self.play_all(&interrupt);
+        let (summary, hash) = self.run_seeds(&interrupt);
         let first = summary.failed.first().map_or(self.first(), |(seed, _)| *seed);
         if let Some((mut file, path)) = trace {
-            write(&mut file, &self.play(first, true)).map_err(|error| cannot_write(path, &error))?;
+            write(&mut file, &self.run_seed(first, true)).map_err(|error| cannot_write(path, &error))?;
         }
         if self.format.format == Format::Table {
-            for (seed, violation) in summary.failed.iter().take(STORIES) {
-                let again = self.play(*seed, true);
-                print_text(&story::tell(*seed, violation, &again.lines, silence.last_place(), &self.replay(*seed)));
+            for (seed, violation) in summary.failed.iter().take(MAX_FAILURE_REPORTS) {
+                let again = self.run_seed(*seed, true);
+                print_text(&failure_report::render(*seed, violation, &again.lines, panics.take_location(), &self.replay(*seed)));
             }
         }
-        let answer = Answer::new(&summary, self.seed.map(|_| hash), |seed| self.replay(seed));
-        let code = if interrupt.came() { ExitCode::Interrupted } else { answer.exit_code() };
-        Ok((answer, code))
+        let report = Report::new(&summary, self.seed.map(|_| hash), |seed| self.replay(seed));
+        let code = if interrupt.received() { ExitCode::Interrupted } else { report.exit_code() };
+        Ok((report, code))
     }
 
-    /// What came of all, and the trace's hash of the last one.
-    fn play_all(&self, interrupt: &Interrupt) -> (Summary, u64) {
+    /// Runs all seeds. Returns the summary and the trace hash of the last seed to finish.
+    fn run_seeds(&self, interrupt: &Interrupt) -> (Summary, u64) {
         let count = self.seed.and(Some(1)).or(self.twins).or(self.seeds);
         let extent = Extent {
-            count: count.unwrap_or(if self.time.is_some() { u64::MAX } else { SEEDS }),
+            count: count.unwrap_or(if self.time.is_some() { u64::MAX } else { DEFAULT_SEEDS }),
             time: self.time.unwrap_or(Duration::MAX),
         };
         let processors = || std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         let threads = self.threads.map_or_else(processors, NonZeroUsize::get);
         let hash = AtomicU64::new(0);
-        let play = |seed| {
-            let outcome = self.play(seed, false);
+        let run_seed = |seed| {
+            let outcome = self.run_seed(seed, false);
             hash.store(outcome.hash, Ordering::Relaxed);
             outcome
         };
         let progress = SeedProgress::new(extent);
-        let summary = run_all(self.first(), extent, threads, play, |summary| {
-            progress.tell(summary);
-            summary.failed.len() < MOST_FAILURES && !interrupt.came()
+        let summary = run_all(self.first(), extent, threads, run_seed, |summary| {
+            progress.update(summary);
+            summary.failed.len() < MAX_FAILURES && !interrupt.received()
         });
         progress.end();
         (summary, hash.into_inner())
@@ -160,23 +166,23 @@ impl Sim {
         self.seed.unwrap_or(self.seed_start)
     }
 
-    fn play(&self, seed: u64, in_words: bool) -> Outcome {
+    fn run_seed(&self, seed: u64, keep_trace: bool) -> Outcome {
         match self.twins {
-            Some(_) => run_twins(seed, in_words),
-            None => run(seed, &self.options(), in_words),
+            Some(_) => run_twins(seed, keep_trace),
+            None => run(seed, &self.options(), keep_trace),
         }
     }
 
     fn options(&self) -> Options {
         Options {
             replicas: self.replicas,
-            lies: self.byzantine.what.clone(),
-            faults: self.faults.what.clone(),
+            lies: self.byzantine.value.clone(),
+            faults: self.faults.value.clone(),
             requests: self.requests,
         }
     }
 
-    /// The command that runs this seed again, with whatever decides its course.
+    /// The command that replays this seed, including every option that affects the run.
     fn replay(&self, seed: u64) -> String {
         if self.twins.is_some() {
             return format!("pbft sim --twins 1 --seed-start {seed}");
@@ -233,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replay_has_all_options_that_decide_the_course_and_no_others() {
+    fn the_replay_command_keeps_only_options_that_affect_the_run() {
         assert_eq!(replayed("--seeds 9 --seed-start 3 --threads 2"), "pbft sim --seed 7");
         assert_eq!(replayed("--time 1m --byzantine all --faults all"), "pbft sim --seed 7");
         assert_eq!(replayed("--twins 100"), "pbft sim --twins 1 --seed-start 7");
@@ -242,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trace_ends_with_what_did_not_hold() {
+    fn a_trace_ends_with_the_violation() {
         let violation = Violation { invariant: Invariant::Agreement, detail: "two batches".to_owned() };
         let lines = vec!["first".to_owned(), "second".to_owned()];
         let outcome = Outcome { seed: 1, hash: 2, events: 2, violation: Some(violation), lines };
@@ -252,11 +258,11 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_is_silent_and_its_place_is_known() {
-        let silence = Silence::begin();
+    fn a_captured_panic_records_its_location() {
+        let panics = PanicCapture::begin();
         assert!(std::panic::catch_unwind(|| panic!("caught")).is_err());
-        let place = silence.last_place().unwrap();
-        assert!(place.contains("sim/mod.rs"), "{place}");
-        assert_eq!(silence.last_place(), None);
+        let location = panics.take_location().unwrap();
+        assert!(location.contains("sim/mod.rs"), "{location}");
+        assert_eq!(panics.take_location(), None);
     }
 }

@@ -1,4 +1,4 @@
-//! `pbft snapshot load`.
+//! `pbft snapshot load`: copies the keys and values in a lost cluster's snapshot into another cluster.
 
 use super::{failure, open};
 use crate::client_home::{ClientOptions, Cluster, read_genesis};
@@ -13,12 +13,12 @@ use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Room in a request for what surrounds its operations, in bytes.
-const ENVELOPE: usize = 1024;
+/// Bytes reserved in each request for everything other than its operations.
+const REQUEST_OVERHEAD: usize = 1024;
 
 #[derive(clap::Args)]
 pub struct Load {
-    /// The file that `pbft snapshot save` wrote, of any replica of the lost cluster.
+    /// A file written by `pbft snapshot save` from any replica of the lost cluster.
     file: PathBuf,
     /// The genesis of the lost cluster.
     #[arg(long, value_name = "FILE")]
@@ -27,9 +27,9 @@ pub struct Load {
     client: ClientOptions,
 }
 
-/// How many keys were put, and how many were there already.
+/// Counts of keys that were written and keys that already existed.
 #[derive(Clone, Copy, Default, Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     loaded: u64,
     already_there: u64,
@@ -37,38 +37,38 @@ struct Answer {
 
 impl Load {
     pub fn run(self) -> ExitCode {
-        self.client.format.end(self.load().map(|answer| (answer, ExitCode::Yes)), show)
+        self.client.format.end(self.load().map(|output| (output, ExitCode::Yes)), show)
     }
 
-    fn load(&self) -> Result<Answer, Failure> {
+    fn load(&self) -> Result<Output, Failure> {
         let lost = Arc::new(read_genesis(&self.genesis)?);
         let store = self.store(&lost)?;
         self.client.run(|cluster| put_all(cluster, store, &lost.service))
     }
 
-    /// The store of the certified state: every chunk is verified before it counts.
+    /// Restores a store from the snapshot, verifying every chunk against the certificate.
     fn store(&self, lost: &Arc<Genesis>) -> Result<KeyValueStore, Failure> {
         if lost.service.name != "kv" {
             return Err(wrong_service(&lost.service.name));
         }
         let chunks = read_service_state(open(&self.file)?, &Authenticator::new(lost.clone())).map_err(failure)?;
-        let mut store = store_of(&lost.service);
+        let mut store = paging_store(&lost.service);
         store.restore(chunks).map_err(|error| Failure::new(ExitCode::No, "Invalid", error))?;
         Ok(store)
     }
 }
 
-/// A store for the keys of another. Reading in pages takes keys that are a byte longer than those.
-fn store_of(lost: &ServiceParameters) -> KeyValueStore {
+/// An empty store with the lost cluster's limits, plus one byte of key length: [`page`] appends a byte to continue after a key.
+fn paging_store(lost: &ServiceParameters) -> KeyValueStore {
     KeyValueStore::new(&ServiceParameters { max_key_bytes: lost.max_key_bytes.saturating_add(1), ..lost.clone() })
 }
 
-/// The entries from a key on, as many as one answer holds, and where the next ones begin.
+/// Reads one page of entries from `start`. Also returns the start of the next page, if there is one.
 fn page(store: &mut KeyValueStore, start: &[u8], lost: &ServiceParameters) -> Result<(Vec<Entry>, Option<Vec<u8>>), Failure> {
-    // By the limits that the store was made with, an entry always fits.
+    // The lost cluster's limits guarantee that at least one entry fits.
     let range = Operation::range(start, RangeEnd::Last, lost.max_range_entries as u64);
     let KvResult::Step(StepResult::Range { entries, more, .. }) = store.apply(&range, lost.max_result_bytes) else {
-        return Err(Failure::new(ExitCode::No, "Invalid", "the snapshot's state cannot be read as a whole"));
+        return Err(Failure::new(ExitCode::No, "Invalid", "the snapshot's state cannot be read completely"));
     };
     let next = entries.last().filter(|_| more).map(|last| [&last.key[..], &[0]].concat());
     Ok((entries, next))
@@ -79,33 +79,34 @@ fn wrong_service(name: &str) -> Failure {
     Failure::new(ExitCode::Configuration, "WrongService", message)
 }
 
-/// Puts every key that is not there yet, so that it may be begun again, and replaces nothing that is newer.
-async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParameters) -> Result<Answer, Failure> {
+/// Writes every key that does not exist yet, so the command can be repeated and never overwrites newer data.
+async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParameters) -> Result<Output, Failure> {
     if cluster.genesis.service.name != "kv" {
         return Err(wrong_service(&cluster.genesis.service.name));
     }
-    let mut answer = Answer { ok: true, ..Answer::default() };
+    let mut output = Output { ok: true, ..Output::default() };
     let mut next = Some(Vec::new());
     while let Some(start) = next {
         let (entries, following) = page(&mut store, &start, lost)?;
         next = following;
-        for operations in requests(entries, &cluster.genesis) {
-            put(&cluster, operations, &mut answer).await?;
-            tell(&format!("pbft: {} keys are there", answer.loaded.saturating_add(answer.already_there)));
+        for operations in pack_requests(entries, &cluster.genesis) {
+            put(&cluster, operations, &mut output).await?;
+            tell(&format!("pbft: {} keys processed", output.loaded.saturating_add(output.already_there)));
         }
     }
-    Ok(answer)
+    Ok(output)
 }
 
-/// As many operations in each as fit.
-fn requests(entries: Vec<Entry>, genesis: &Genesis) -> Vec<Vec<Vec<u8>>> {
-    let (most, most_bytes) = (genesis.parameters.max_operations, genesis.parameters.max_request_bytes.saturating_sub(ENVELOPE));
+/// Packs one operation per entry into requests that respect the cluster's limits on operations and bytes.
+fn pack_requests(entries: Vec<Entry>, genesis: &Genesis) -> Vec<Vec<Vec<u8>>> {
+    let (max_operations, max_bytes) =
+        (genesis.parameters.max_operations, genesis.parameters.max_request_bytes.saturating_sub(REQUEST_OVERHEAD));
     let (mut requests, mut bytes) = (vec![Vec::new()], 0_usize);
     for Entry { key, value, .. } in entries {
         let operation = put_if_absent(&key, &value).encode();
         let size = operation.len().saturating_add(8);
         bytes = bytes.saturating_add(size);
-        match requests.last_mut().filter(|last| last.is_empty() || (bytes <= most_bytes && last.len() < most)) {
+        match requests.last_mut().filter(|last| last.is_empty() || (bytes <= max_bytes && last.len() < max_operations)) {
             Some(last) => last.push(operation),
             None => {
                 bytes = size;
@@ -117,28 +118,34 @@ fn requests(entries: Vec<Entry>, genesis: &Genesis) -> Vec<Vec<Vec<u8>>> {
     requests
 }
 
-/// A transaction, as it does not answer with the value that is there: together those may be more than an answer holds.
+/// Uses a transaction because compare-and-swap returns the existing value, and many of those could exceed the reply limit.
 fn put_if_absent(key: &[u8], value: &[u8]) -> Operation {
     let compare = vec![Compare::new(key, Relation::Equal, Target::Version(0))];
     Operation::Transaction { compare, success: vec![Step::put(key, value)], failure: vec![] }
 }
 
-async fn put(cluster: &Cluster, operations: Vec<Vec<u8>>, answer: &mut Answer) -> Result<(), Failure> {
+async fn put(cluster: &Cluster, operations: Vec<Vec<u8>>, output: &mut Output) -> Result<(), Failure> {
     let accepted = cluster.client.request(operations).await.map_err(|error| cluster.failure(&error))?;
     for result in &accepted.results {
         match KvResult::decode(result) {
-            Ok(KvResult::Transaction { succeeded: true, .. }) => answer.loaded = answer.loaded.saturating_add(1),
-            Ok(KvResult::Transaction { .. }) => answer.already_there = answer.already_there.saturating_add(1),
+            Ok(KvResult::Transaction { succeeded: true, .. }) => output.loaded = output.loaded.saturating_add(1),
+            Ok(KvResult::Transaction { .. }) => output.already_there = output.already_there.saturating_add(1),
             Ok(KvResult::Error(error)) => return Err(Failure::new(ExitCode::Refused, "Refused", error)),
-            _ => return Err(Failure::new(ExitCode::Refused, "UnexpectedResult", "the cluster's answer is no result of a put")),
+            _ => {
+                return Err(Failure::new(
+                    ExitCode::Refused,
+                    "UnexpectedResult",
+                    "the cluster's result does not match the operation",
+                ));
+            }
         }
     }
     Ok(())
 }
 
-fn show(answer: &Answer) {
-    let Answer { loaded, already_there, .. } = answer;
-    print_text(&format!("{loaded} keys were put; {already_there} were there already and are as they were"));
+fn show(output: &Output) {
+    let Output { loaded, already_there, .. } = output;
+    print_text(&format!("{loaded} keys were loaded; {already_there} already existed and were left unchanged"));
 }
 
 #[cfg(test)]
@@ -147,9 +154,9 @@ mod tests {
     use pbft_message::{Blob, Parameters};
 
     #[test]
-    fn keys_as_long_as_they_may_be_are_read_page_by_page() {
+    fn keys_of_maximum_length_are_read_page_by_page() {
         let lost = ServiceParameters { max_key_bytes: 2, max_range_entries: 1, ..ServiceParameters::default() };
-        let mut store = store_of(&lost);
+        let mut store = paging_store(&lost);
         for key in ["aa", "bb", "cc"] {
             store.apply(&Operation::put(key, "value"), lost.max_result_bytes);
         }
@@ -164,7 +171,7 @@ mod tests {
 
     #[test]
     fn a_request_holds_as_many_keys_as_fit_and_none_is_left_out() {
-        let mut genesis = crate::commands::doctor::fixture::look().genesis.as_ref().clone();
+        let mut genesis = crate::commands::doctor::fixture::healthy().genesis.as_ref().clone();
         genesis.parameters = Parameters { max_operations: 3, max_request_bytes: 4096, ..Parameters::default() };
         let entry = |number: u8, bytes| Entry {
             key: Blob::from(vec![number]),
@@ -175,7 +182,7 @@ mod tests {
             lease: 0,
         };
         let entries = (0..4).map(|number| entry(number, 10)).chain([entry(4, 2000), entry(5, 2000), entry(6, 10)]).collect();
-        let sizes: Vec<usize> = requests(entries, &genesis).iter().map(Vec::len).collect();
+        let sizes: Vec<usize> = pack_requests(entries, &genesis).iter().map(Vec::len).collect();
         assert_eq!(sizes, [3, 2, 2]);
     }
 }

@@ -1,4 +1,4 @@
-//! `pbft snapshot restore`.
+//! `pbft snapshot restore`: installs a verified snapshot in a stopped replica's data directory.
 
 use super::{failure, open};
 use crate::commands::data::lock_failure;
@@ -15,7 +15,7 @@ use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Restore {
-    /// The file that `pbft snapshot save` wrote, of any replica of the cluster.
+    /// A file written by `pbft snapshot save` from any replica of the cluster.
     file: PathBuf,
     /// The replica's home.
     #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
@@ -25,20 +25,20 @@ pub struct Restore {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     replica: u32,
     sequence: u64,
-    /// There is no journal: the replica may come back as a learner only (R16).
+    /// True if the replica has no journal and can therefore only rejoin as a learner (R16).
     learner: bool,
 }
 
 impl Restore {
     pub fn run(self) -> ExitCode {
-        self.output.format.end(self.restore().map(|answer| (answer, ExitCode::Yes)), show)
+        self.output.format.end(self.restore().map(|output| (output, ExitCode::Yes)), show)
     }
 
-    fn restore(&self) -> Result<Answer, Failure> {
+    fn restore(&self) -> Result<Output, Failure> {
         let home = load(&self.home)?;
         let authenticator = Authenticator::new(home.genesis.clone());
         let (certificate, _) = verify_snapshot(open(&self.file)?, &authenticator).map_err(failure)?;
@@ -46,18 +46,18 @@ impl Restore {
         make_folder(&data)?;
         let disk = FileDisk::open(&data).map_err(lock_failure)?;
         let identity = Identity { cluster: home.genesis.cluster_id(), owner: home.signing_key.public() };
-        // One that was never started is of no cluster yet.
+        // The journal of a replica that has never started is not bound to a cluster yet.
         Journal::bind(disk.share(), &identity).map_err(Failure::io)?;
         let into = restore_snapshot((disk.share(), disk), &identity, open(&self.file)?, &certificate).map_err(failure)?;
         let learner = into == RestoredInto::NoJournal;
-        Ok(Answer { ok: true, replica: home.config.replica.0, sequence: certificate.sequence.0, learner })
+        Ok(Output { ok: true, replica: home.config.replica.0, sequence: certificate.sequence.0, learner })
     }
 }
 
-fn show(answer: &Answer) {
-    let Answer { replica, sequence, .. } = answer;
-    print_text(&format!("replica {replica} has the state at {sequence}"));
-    if answer.learner {
-        print_text("it has no journal, and must not vote: start it with pbftd start --rejoin");
+fn show(output: &Output) {
+    let Output { replica, sequence, .. } = output;
+    print_text(&format!("restored the state at sequence number {sequence} to replica {replica}"));
+    if output.learner {
+        print_text("it has no journal and must not vote: start it as a learner with pbftd start --rejoin");
     }
 }

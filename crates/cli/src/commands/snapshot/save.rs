@@ -1,4 +1,4 @@
-//! `pbft snapshot save`.
+//! `pbft snapshot save`: writes a replica's newest stable state and its certificate to a file.
 
 use super::{failure, folder_and_name};
 use crate::client_home::read_genesis;
@@ -16,22 +16,22 @@ use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A running replica's journal may begin anew while it is read: then it is read again, no more often than this.
-const ATTEMPTS: usize = 5;
+/// Maximum number of reads of a running replica's data, since it may compact its journal during a read.
+const MAX_ATTEMPTS: usize = 5;
 
 #[derive(clap::Args)]
 pub struct Save {
     /// The replica's home.
     #[arg(value_name = "DIR")]
     home: PathBuf,
-    /// The file to be written.
+    /// The file to write.
     file: PathBuf,
     #[command(flatten)]
     output: FormatOption,
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     cluster_id: Digest,
     sequence: u64,
@@ -41,20 +41,20 @@ struct Answer {
 
 impl Save {
     pub fn run(self) -> ExitCode {
-        self.output.format.end(self.save().map(|answer| (answer, ExitCode::Yes)), |answer| {
-            print_text(&format!("{}: the state at {}", answer.file.display(), answer.sequence));
+        self.output.format.end(self.save().map(|output| (output, ExitCode::Yes)), |output| {
+            print_text(&format!("{}: saved the state at sequence number {}", output.file.display(), output.sequence));
         })
     }
 
-    fn save(&self) -> Result<Answer, Failure> {
+    fn save(&self) -> Result<Output, Failure> {
         let genesis = Arc::new(read_genesis(&self.home.join("genesis.toml"))?);
         let (identity, (state, certificate)) = read(&data_directory(&self.home), &genesis)?;
         let (folder, name) = folder_and_name(&self.file)?;
         let mut folder = FileDisk::open_unlocked(folder).map_err(Failure::io)?;
-        let whose = (&identity, certificate.sequence.0);
-        write_snapshot(&mut folder, name, whose, &state.header(&certificate), state.chunks().map(Ok))
+        let label = (&identity, certificate.sequence.0);
+        write_snapshot(&mut folder, name, label, &state.header(&certificate), state.chunks().map(Ok))
             .map_err(|error| failure(error.into()))?;
-        Ok(Answer {
+        Ok(Output {
             ok: true,
             cluster_id: genesis.cluster_id(),
             sequence: certificate.sequence.0,
@@ -64,18 +64,18 @@ impl Save {
     }
 }
 
-type Found = (Identity, (FrozenState, StableCertificate));
+type StableState = (Identity, (FrozenState, StableCertificate));
 
-/// What a running replica changes meanwhile shows as a contradiction in its files; what comes of them in the end is the
-/// certified state, or nothing.
-fn read(data: &Path, genesis: &Arc<Genesis>) -> Result<Found, Failure> {
+/// Reads the newest stable state. A running replica's files are read without the lock: a concurrent change causes an error
+/// and a retry, never a wrong state, because the result is checked against its certificate.
+fn read(data: &Path, genesis: &Arc<Genesis>) -> Result<StableState, Failure> {
     let named = |failure: Failure| Failure { message: format!("{}: {failure}", data.display()), ..failure };
     match FileDisk::open_to_read(data) {
         Ok(disk) => newest(disk, genesis).map_err(named),
         Err(LockError::Locked { .. }) => {
             let read = || newest(FileDisk::open_unlocked_to_read(data).map_err(Failure::io)?, genesis).map_err(named);
             let mut found = read();
-            for _ in 1..ATTEMPTS {
+            for _ in 1..MAX_ATTEMPTS {
                 found = found.or_else(|_| read());
             }
             found
@@ -84,17 +84,21 @@ fn read(data: &Path, genesis: &Arc<Genesis>) -> Result<Found, Failure> {
     }
 }
 
-fn newest(disk: FileDisk, genesis: &Arc<Genesis>) -> Result<Found, Failure> {
+fn newest(disk: FileDisk, genesis: &Arc<Genesis>) -> Result<StableState, Failure> {
     let authenticator = Authenticator::new(genesis.clone());
     let identity = Journal::read(disk.share(), |_, _| {}).map_err(|error| failure(error.into()))?.identity;
     if identity.cluster != genesis.cluster_id() {
-        return Err(Failure::configuration(format!("the journal is of {identity}, not of the cluster of this genesis")));
+        return Err(Failure::configuration(format!("the journal belongs to {identity}, which does not match this genesis")));
     }
     let disks = (disk.share(), disk);
     let found: Result<_, BackupError> = match genesis.service.name.as_str() {
         "kv" => newest_stable_state(disks, KeyValueStore::new(&genesis.service), &authenticator),
         "null" => newest_stable_state(disks, NullService, &authenticator),
-        other => return Err(Failure::configuration(format!("the genesis names the service {other}: kv and null are built in"))),
+        other => {
+            return Err(Failure::configuration(format!(
+                "the genesis names the service {other}, but only kv and null are built in"
+            )));
+        }
     };
     Ok((identity, found.map_err(failure)?))
 }

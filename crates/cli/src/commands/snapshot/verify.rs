@@ -1,4 +1,4 @@
-//! `pbft snapshot verify`.
+//! `pbft snapshot verify`: checks a snapshot file offline against a genesis.
 
 use super::{failure, open};
 use crate::client_home::read_genesis;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 #[derive(clap::Args)]
 pub struct Verify {
-    /// The file that `pbft snapshot save` wrote.
+    /// A file written by `pbft snapshot save`.
     file: PathBuf,
     /// The genesis of the cluster.
     #[arg(long, value_name = "FILE")]
@@ -24,28 +24,31 @@ pub struct Verify {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Output {
     ok: bool,
     cluster_id: Digest,
     sequence: u64,
     state_root: Digest,
-    /// Whose signatures certify the state.
+    /// The replicas whose signatures certify the state.
     signers: Vec<u32>,
 }
 
 impl Verify {
     pub fn run(self) -> ExitCode {
-        self.output.format.end(self.verify().map(|answer| (answer, ExitCode::Yes)), |answer| {
-            let Answer { sequence, signers, state_root, .. } = answer;
-            print_text(&format!("valid: the state at {sequence}, {}, certified by the replicas {signers:?}", state_root.short()));
+        self.output.format.end(self.verify().map(|output| (output, ExitCode::Yes)), |output| {
+            let Output { sequence, signers, state_root, .. } = output;
+            print_text(&format!(
+                "valid: state {} at sequence number {sequence}, certified by replicas {signers:?}",
+                state_root.short()
+            ));
         })
     }
 
-    fn verify(&self) -> Result<Answer, Failure> {
+    fn verify(&self) -> Result<Output, Failure> {
         let genesis = Arc::new(read_genesis(&self.genesis)?);
         let cluster_id = genesis.cluster_id();
         let (certificate, _) = verify_snapshot(open(&self.file)?, &Authenticator::new(genesis)).map_err(failure)?;
         let signers = certificate.checkpoints.iter().map(|(signer, _)| signer.0).collect();
-        Ok(Answer { ok: true, cluster_id, sequence: certificate.sequence.0, state_root: certificate.digest, signers })
+        Ok(Output { ok: true, cluster_id, sequence: certificate.sequence.0, state_root: certificate.digest, signers })
     }
 }

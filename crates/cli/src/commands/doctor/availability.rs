@@ -1,0 +1,216 @@
+//! Finds unreachable replicas, loss of quorum, and more faults than the cluster tolerates.
+
+use super::finding::Finding;
+use super::observation::{Observation, name_replicas};
+use pbft_message::ReplicaId;
+use pbft_network::DialProblem;
+use std::collections::BTreeSet;
+
+pub fn find(observed: &Observation) -> Vec<Finding> {
+    observed.missing().map(|id| missing(observed, id)).chain(quorum(observed)).chain(faults(observed)).collect()
+}
+
+fn missing(observed: &Observation, id: ReplicaId) -> Finding {
+    let address = observed.address(id);
+    let warning = |code, message: String, action: &str| Finding::warning(code, Some(id.0), message, action);
+    match observed.problems.get(&id) {
+        Some(DialProblem::WrongKey) => warning(
+            "WrongKey",
+            format!("the server at {address} does not have the transport key that the genesis lists for replica {id}"),
+            "Check the `replicas` list in this client's config.toml, that its genesis.toml is for this cluster, and that the \
+             replica runs with the right home (pbftd check)",
+        ),
+        Some(DialProblem::Hello) => warning(
+            "OtherCluster",
+            format!("replica {id} at {address} belongs to another cluster than this client"),
+            "Compare the cluster ids of both genesis files with pbft genesis show",
+        ),
+        Some(DialProblem::Refused) => warning(
+            "RefusesClient",
+            format!("replica {id} at {address} refuses this client's transport key"),
+            "Check that both use the same genesis (pbft genesis show), that the client is not revoked (pbft client list), that no \
+             key rotation is unfinished (pbft key rotate-transport --finish), and that the address is the replica's client port",
+        ),
+        Some(DialProblem::Version) => warning(
+            "OtherWireVersion",
+            format!("replica {id} at {address} has no wire version in common with this program"),
+            "Upgrade the older of the two (see pbft version and pbftd --version)",
+        ),
+        Some(DialProblem::NoRoom) => warning(
+            "NoRoomForClient",
+            format!("replica {id} at {address} refuses this client because a connection limit is reached"),
+            "Stop other processes that use this client's keys, or raise limits.client_connections on that replica",
+        ),
+        Some(DialProblem::Unresolved) if !observed.is_down(id) => warning(
+            "UnresolvedName",
+            format!("this client cannot resolve {address}, its address for replica {id}"),
+            "Correct the `replicas` list in this client's config.toml, or fix DNS",
+        ),
+        Some(DialProblem::Unresolved | DialProblem::Unreachable | DialProblem::Failed) | None => unreachable(observed, id),
+    }
+}
+
+fn unreachable(observed: &Observation, id: ReplicaId) -> Finding {
+    let address = observed.address(id);
+    let seen_by = observed.heard_by(id);
+    if seen_by.is_empty() {
+        let message = format!("replica {id} does not answer at {address}, and no reachable replica hears from it");
+        let action = match observed.problems.get(&id) {
+            // A container's name stops resolving when the container stops.
+            Some(DialProblem::Unresolved) => {
+                "Check that it is running. Its host name does not resolve: either its container is stopped, or the `replicas` list \
+                 in this client's config.toml is wrong"
+            }
+            _ => "Check that it is running. If it is not, look in its log for the cause and start it again",
+        };
+        return Finding::warning("Unreachable", Some(id.0), message, action);
+    }
+    let hear = if seen_by.len() == 1 { "hears" } else { "hear" };
+    let message = format!("replica {id} does not answer this client at {address}, but {} {hear} from it", name_replicas(seen_by));
+    let action = "Check the firewall between this client and the replica, and the `replicas` list in this client's config.toml";
+    Finding::warning("Unreachable", Some(id.0), message, action)
+}
+
+/// Checks that a quorum is voting or recovering. Replicas whose state this client cannot determine are not counted as down.
+fn quorum(observed: &Observation) -> Option<Finding> {
+    let (voters, quorum, undetermined) = (observed.voters(), observed.genesis.quorum(), observed.undetermined());
+    let present: BTreeSet<ReplicaId> = voters.union(&observed.recovering()).copied().collect();
+    if present.len() >= quorum {
+        return None;
+    }
+    if present.len().saturating_add(undetermined.len()) >= quorum {
+        let message = format!("this client cannot tell whether the cluster works: no report from {}", name_replicas(undetermined));
+        let action = "Fix this client's connections to those replicas first, or run pbft doctor as another client";
+        return Some(Finding::warning("CannotJudge", None, message, action));
+    }
+    let lacking = quorum.saturating_sub(present.len());
+    let away = |id: &ReplicaId| !present.contains(id);
+    let candidates: Vec<ReplicaId> =
+        observed.genesis.replica_ids().filter(away).filter(|id| !observed.never_votes_again(*id)).collect();
+    let named: Vec<String> = candidates.iter().map(|id| format!("{id}{}", observed.status_suffix(*id))).collect();
+    let message = format!(
+        "no quorum: {} of {} replicas vote, {quorum} are required; ordering has stopped, but no data is lost",
+        voters.len(),
+        observed.genesis.replica_count()
+    );
+    let action = if candidates.len() < lacking {
+        let gone = observed.genesis.replica_ids().filter(|id| observed.never_votes_again(*id));
+        format!(
+            "The quorum is short by {lacking}, and {} will never vote again: see \"Losing more than f for good\" in the \
+             operator's guide",
+            name_replicas(gone)
+        )
+    } else {
+        format!("Bring back {lacking} of these: {}. No other step is needed", named.join(", "))
+    };
+    Some(Finding::critical("NoQuorum", None, message, action))
+}
+
+fn faults(observed: &Observation) -> Option<Finding> {
+    let (voters, recovering, undetermined) = (observed.voters(), observed.recovering(), observed.undetermined());
+    let not_faulty = |id: &ReplicaId| voters.contains(id) || recovering.contains(id) || undetermined.contains(id);
+    let silent = observed.genesis.replica_ids().filter(|id| !not_faulty(id));
+    let faulty: BTreeSet<ReplicaId> = silent.chain(observed.proven_faulty()).collect();
+    let f = observed.genesis.max_faulty();
+    if faulty.len() <= f {
+        return None;
+    }
+    let named: Vec<String> = faulty.iter().map(|id| format!("{id}{}", observed.status_suffix(*id))).collect();
+    let message = format!("{} replicas are faulty, but the cluster tolerates only {f}: {}", faulty.len(), named.join(", "));
+    let action = match observed.proven_faulty().len() > f {
+        true => "More than f replicas are Byzantine, so no result can be trusted. Keep every data/ directory and run pbft audit",
+        false => "Bring back the replicas that are down or not voting; Byzantine replicas count as faulty until they are replaced",
+    };
+    Some(Finding::critical("TooManyFaults", None, message, action))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fixture::{codes, healthy, without};
+    use super::*;
+
+    #[test]
+    fn one_missing_replica_is_a_warning_and_two_are_no_quorum() {
+        assert_eq!(codes(&find(&healthy())), [("Unreachable", None); 0]);
+        assert_eq!(codes(&find(&without(&[2]))), [("Unreachable", Some(2))]);
+        let found = find(&without(&[1, 2]));
+        let expected = [("Unreachable", Some(1)), ("Unreachable", Some(2)), ("NoQuorum", None), ("TooManyFaults", None)];
+        assert_eq!(codes(&found), expected);
+        assert!(found[2].action.contains("Bring back 1 of these: 1 (does not answer), 2 (does not answer)"), "{:?}", found[2]);
+    }
+
+    #[test]
+    fn each_dial_problem_maps_to_a_finding() {
+        for (problem, code) in [
+            (DialProblem::WrongKey, "WrongKey"),
+            (DialProblem::Hello, "OtherCluster"),
+            (DialProblem::Refused, "RefusesClient"),
+            (DialProblem::Version, "OtherWireVersion"),
+            (DialProblem::NoRoom, "NoRoomForClient"),
+            (DialProblem::Unresolved, "Unreachable"),
+            (DialProblem::Unreachable, "Unreachable"),
+        ] {
+            let mut observed = without(&[3]);
+            observed.problems.insert(ReplicaId(3), problem);
+            assert_eq!(codes(&find(&observed)), [(code, Some(3))]);
+        }
+    }
+
+    #[test]
+    fn an_unresolved_name_is_reported_only_if_the_replica_is_up() {
+        let mut observed = without(&[3]);
+        observed.problems.insert(ReplicaId(3), DialProblem::Unresolved);
+        assert!(find(&observed)[0].action.contains("its container is stopped"));
+        let peers = observed.reports.values_mut().flat_map(|report| &mut report.condition.peers);
+        peers.for_each(|peer| (peer.up, peer.silent) = (true, Some(100)));
+        assert_eq!(codes(&find(&observed)), [("UnresolvedName", Some(3))]);
+    }
+
+    #[test]
+    fn a_replica_that_others_hear_is_behind_a_firewall() {
+        let mut observed = without(&[2]);
+        let peers = &mut observed.reports.get_mut(&ReplicaId(0)).unwrap().condition.peers;
+        peers.iter_mut().for_each(|peer| peer.silent = Some(100));
+        assert!(find(&observed)[0].message.contains("no reachable replica hears from it"), "it has only just stopped");
+        let peers = &mut observed.reports.get_mut(&ReplicaId(0)).unwrap().condition.peers;
+        peers.iter_mut().for_each(|peer| peer.up = true);
+        assert!(find(&observed)[0].message.contains("but replica 0 hears from it"));
+    }
+
+    #[test]
+    fn learners_and_halted_replicas_cannot_restore_the_quorum() {
+        let mut observed = without(&[2]);
+        observed.reports.get_mut(&ReplicaId(0)).unwrap().condition.silence = Some("learner".to_owned());
+        let found = find(&observed);
+        assert_eq!(codes(&found), [("Unreachable", Some(2)), ("NoQuorum", None), ("TooManyFaults", None)]);
+        assert!(found[1].action.contains("Bring back 1 of these: 2 (does not answer)."), "{:?}", found[1]);
+        observed.reports.get_mut(&ReplicaId(1)).unwrap().condition.silence = Some("halted".to_owned());
+        let found = find(&observed);
+        assert!(found[1].action.contains("replicas 0 and 1 will never vote again"), "{:?}", found[1]);
+    }
+
+    #[test]
+    fn recovering_replicas_count_towards_restoring_the_quorum() {
+        let mut observed = without(&[2, 3]);
+        observed.reports.values_mut().for_each(|report| report.condition.silence = Some("recovering".to_owned()));
+        let found = find(&observed);
+        assert!(found[2].message.contains("0 of 4 replicas vote"), "{:?}", found[2]);
+        assert!(found[2].action.contains("Bring back 1 of these: 2 (does not answer), 3 (does not answer)."), "{:?}", found[2]);
+    }
+
+    #[test]
+    fn client_side_problems_are_not_cluster_faults() {
+        let mut revoked = without(&[0, 1, 2, 3]);
+        revoked.problems.extend((0..4).map(|id| (ReplicaId(id), DialProblem::Refused)));
+        let mut expected: Vec<_> = (0..4).map(|id| ("RefusesClient", Some(id))).collect();
+        expected.push(("CannotJudge", None));
+        assert_eq!(codes(&find(&revoked)), expected);
+        let mut crowded = without(&[0, 1, 2, 3]);
+        crowded.problems.extend((0..4).map(|id| (ReplicaId(id), DialProblem::NoRoom)));
+        assert_eq!(codes(&find(&crowded)).last(), Some(&("CannotJudge", None)));
+        let mut firewalled = without(&[2, 3]);
+        let peers = firewalled.reports.values_mut().flat_map(|report| &mut report.condition.peers);
+        peers.for_each(|peer| (peer.up, peer.silent) = (true, Some(100)));
+        assert_eq!(codes(&find(&firewalled)), [("Unreachable", Some(2)), ("Unreachable", Some(3)), ("CannotJudge", None)]);
+    }
+}

@@ -1,0 +1,136 @@
+//! The input to `pbft doctor`'s checks, and helpers for reading replica reports.
+
+use pbft_message::{Evidence, Genesis, PeerReport, ReplicaId, ReplicaReport};
+use pbft_network::DialProblem;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// A peer that has been silent for this long is considered down.
+const MAX_SILENCE_MS: u64 = 3_000;
+
+/// One observation of a cluster: the replicas' unverified reports and this client's connection errors.
+#[derive(Clone, Debug)]
+pub struct Observation {
+    pub genesis: Arc<Genesis>,
+    /// This client's address for each replica, indexed by replica id.
+    pub addresses: Vec<String>,
+    /// Reports of the replicas that answered.
+    pub reports: BTreeMap<ReplicaId, ReplicaReport>,
+    /// The reason for each failed connection from this client.
+    pub problems: BTreeMap<ReplicaId, DialProblem>,
+    /// Verified evidence, one proof per offence.
+    pub evidence: Vec<Evidence>,
+}
+
+impl Observation {
+    pub fn address(&self, replica: ReplicaId) -> &str {
+        self.addresses.get(replica.0 as usize).map_or("", String::as_str)
+    }
+
+    /// The replicas that gave no report.
+    pub fn missing(&self) -> impl Iterator<Item = ReplicaId> {
+        self.genesis.replica_ids().filter(|id| !self.reports.contains_key(id))
+    }
+
+    /// The replicas that report that they vote.
+    pub fn voters(&self) -> BTreeSet<ReplicaId> {
+        self.reports.iter().filter(|(_, report)| is_voting(report)).map(|(id, _)| *id).collect()
+    }
+
+    /// The replicas that will vote once a quorum has reported their earlier votes.
+    pub fn recovering(&self) -> BTreeSet<ReplicaId> {
+        self.reports.iter().filter(|(_, report)| non_voting_reason(report) == "recovering").map(|(id, _)| *id).collect()
+    }
+
+    /// The replicas that gave no report but may still be voting: other replicas hear from them, or the connection problem may be
+    /// on this client's side.
+    pub fn undetermined(&self) -> BTreeSet<ReplicaId> {
+        self.missing()
+            .filter(|id| !self.heard_by(*id).is_empty() || self.problems.get(id).is_some_and(may_be_client_side))
+            .collect()
+    }
+
+    /// The replicas that are connected to `replica` and have heard from it recently.
+    pub fn heard_by(&self, replica: ReplicaId) -> Vec<ReplicaId> {
+        let hears_it =
+            |peer: &PeerReport| peer.replica == replica && peer.up && peer.silent.is_some_and(|silent| silent < MAX_SILENCE_MS);
+        let hearing = self.reports.values().filter(|report| report.condition.peers.iter().any(hears_it));
+        hearing.map(|report| report.replica).collect()
+    }
+
+    /// Whether neither this client nor any reporting replica hears from `replica`.
+    pub fn is_down(&self, replica: ReplicaId) -> bool {
+        !self.reports.contains_key(&replica) && self.heard_by(replica).is_empty()
+    }
+
+    /// The replicas accused by verified evidence.
+    pub fn proven_faulty(&self) -> BTreeSet<ReplicaId> {
+        self.evidence.iter().map(|evidence| evidence.accused().0).collect()
+    }
+
+    /// Whether the replica is a learner or has halted, so that restarting it does not restore its vote.
+    pub fn never_votes_again(&self, replica: ReplicaId) -> bool {
+        self.reports.get(&replica).is_some_and(|report| matches!(non_voting_reason(report), "learner" | "halted"))
+    }
+
+    /// A note in parentheses to print after the id of an unhealthy replica. Empty for a healthy one.
+    pub fn status_suffix(&self, replica: ReplicaId) -> &'static str {
+        match self.reports.get(&replica) {
+            None => " (does not answer)",
+            Some(report) if non_voting_reason(report) == "learner" => " (a learner)",
+            Some(report) if non_voting_reason(report) == "halted" => " (stopped voting)",
+            Some(report) if unready_reason(report) == "disk_full" => " (its disk is full)",
+            Some(report) if !is_voting(report) => " (not voting)",
+            Some(_) if self.proven_faulty().contains(&replica) => " (proven faulty)",
+            Some(_) => "",
+        }
+    }
+}
+
+/// Whether a connection problem may be caused by this client's configuration or keys.
+const fn may_be_client_side(problem: &DialProblem) -> bool {
+    matches!(
+        problem,
+        DialProblem::WrongKey
+            | DialProblem::Hello
+            | DialProblem::Refused
+            | DialProblem::Version
+            | DialProblem::Unresolved
+            | DialProblem::NoRoom
+    )
+}
+
+/// The name of the reason why a replica is not ready. Empty if it is ready.
+pub fn unready_reason(report: &ReplicaReport) -> &str {
+    report.condition.unready.as_ref().map_or("", |(name, _)| name)
+}
+
+/// The replica's explanation of why it is not ready, escaped because it is untrusted.
+pub fn unready_message(report: &ReplicaReport) -> String {
+    report.condition.unready.as_ref().map(|(_, words)| words.escape_debug().to_string()).unwrap_or_default()
+}
+
+/// Whether a replica reports that it votes.
+pub fn is_voting(report: &ReplicaReport) -> bool {
+    report.condition.silence.is_none() && !["starting", "disk_full", "still"].contains(&unready_reason(report))
+}
+
+/// The name of the reason why a replica does not vote. Empty if it reports none.
+pub fn non_voting_reason(report: &ReplicaReport) -> &str {
+    report.condition.silence.as_deref().unwrap_or_default()
+}
+
+/// Formats ids as "replica 1", "replicas 1 and 3" or "replicas 0, 1 and 3".
+pub fn name_replicas(ids: impl IntoIterator<Item = ReplicaId>) -> String {
+    let names: Vec<String> = ids.into_iter().map(|id| id.to_string()).collect();
+    match names.split_last() {
+        None => "no replica".to_owned(),
+        Some((last, [])) => format!("replica {last}"),
+        Some((last, others)) => format!("replicas {} and {last}", others.join(", ")),
+    }
+}
+
+/// Formats milliseconds as seconds with one decimal, such as "1.2 s".
+pub fn format_seconds(milliseconds: u64) -> String {
+    format!("{}.{} s", milliseconds / 1000, milliseconds % 1000 / 100)
+}

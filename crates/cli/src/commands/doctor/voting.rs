@@ -1,0 +1,65 @@
+//! Finds replicas that are running but not voting.
+
+use super::finding::Finding;
+use super::observation::{Observation, non_voting_reason, unready_message, unready_reason};
+use pbft_message::ReplicaReport;
+
+pub fn find(observed: &Observation) -> Vec<Finding> {
+    observed.reports.values().filter_map(finding).collect()
+}
+
+fn finding(report: &ReplicaReport) -> Option<Finding> {
+    let id = report.replica;
+    let warning =
+        |code, message: &str, action: &str| Some(Finding::warning(code, Some(id.0), format!("replica {id} {message}"), action));
+    match non_voting_reason(report) {
+        "learner" => warning(
+            "Learner",
+            "lost its journal: it follows the cluster as a learner and never votes under this key again",
+            "Leave it running. The cluster now tolerates one fault fewer; replica keys cannot be replaced",
+        ),
+        "repairing" => warning(
+            "Repairing",
+            "is being repaired: it does not vote until it has stored a certified state",
+            "Wait for the other replicas to reach a stable checkpoint",
+        ),
+        "recovering" => warning(
+            "Recovering",
+            "has restarted and has not heard from a quorum about its earlier votes",
+            "Wait for a quorum of replicas to reach it; if this persists, check their connections",
+        ),
+        "halted" => {
+            let alarm = report.alarm.as_deref().unwrap_or_default().escape_debug();
+            let action = "Copy its data/ directory first, then find the cause and follow the advice in the alarm";
+            Some(Finding::critical("Halted", Some(id.0), format!("replica {id} stopped voting: {alarm}"), action))
+        }
+        _ if unready_reason(report) == "still" => {
+            let action = "Check its disk first, then its log; then restart it";
+            Some(Finding::critical("Still", Some(id.0), format!("replica {id}: {}", unready_message(report)), action))
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fixture::{codes, healthy, unready};
+    use super::*;
+    use pbft_message::ReplicaId;
+
+    #[test]
+    fn each_non_voting_reason_has_a_finding() {
+        assert_eq!(find(&healthy()), []);
+        let names = [("learner", "Learner"), ("repairing", "Repairing"), ("recovering", "Recovering"), ("halted", "Halted")];
+        for (name, code) in names {
+            let mut observed = healthy();
+            let report = observed.reports.get_mut(&ReplicaId(2)).unwrap();
+            report.condition.silence = Some(name.to_owned());
+            report.alarm = Some("went\nastray".to_owned());
+            let found = find(&observed);
+            assert_eq!(codes(&found), [(code, Some(2))]);
+            assert!(!found[0].message.contains('\n'), "a replica must not be able to inject lines: {}", found[0].message);
+        }
+        assert_eq!(codes(&find(&unready(2, "still"))), [("Still", Some(2))]);
+    }
+}
