@@ -4,8 +4,10 @@ use crate::budget::Budget;
 use crate::endpoint::Shared;
 use crate::fault::Fault;
 use crate::frame::{Assembler, ChunkReader, coalesce};
+use crate::inbound::Inbound;
+use crate::lane::Lane;
 use crate::table::Link;
-use crate::{Inbound, Lane, tls};
+use crate::tls;
 use bytes::Bytes;
 use pbft_crypto::PublicKey;
 use quinn::VarInt;
@@ -23,7 +25,7 @@ struct Session {
     link: Arc<Link>,
     budget: Budget,
     /// The peer's hello was accepted.
-    greeted: SetOnce<()>,
+    hello_accepted: SetOnce<()>,
     /// The peer's hello was delivered: frames may follow.
     up: SetOnce<Instant>,
     /// Lanes that the peer has opened.
@@ -44,7 +46,7 @@ pub(crate) async fn run(shared: &Arc<Shared>, connection: quinn::Connection, sto
     let Some((peer, class)) = known else {
         return refuse(shared, &connection, Fault::UnknownKey);
     };
-    let Some(place) = shared.table.admit(peer, class, &shared.settings, shared.budget(class)) else {
+    let Some(slot) = shared.table.admit(peer, class, &shared.settings, shared.budget(class)) else {
         return refuse(shared, &connection, Fault::TooManyConnections);
     };
     let window = shared.settings.of(class).window;
@@ -52,13 +54,13 @@ pub(crate) async fn run(shared: &Arc<Shared>, connection: quinn::Connection, sto
     connection.set_send_window(u64::from(window));
 
     let id = shared.table.next_id();
-    let link = Link::new(id, connection.clone(), (peer, class), &shared.settings, &place.budget);
+    let link = Link::new(id, connection.clone(), (peer, class), &shared.settings, &slot.budget);
     let session = Arc::new(Session {
         shared: shared.clone(),
         connection,
         link: Arc::new(link),
-        budget: place.budget.clone(),
-        greeted: SetOnce::new(),
+        budget: slot.budget.clone(),
+        hello_accepted: SetOnce::new(),
         up: SetOnce::new(),
         opened: Mutex::default(),
     });
@@ -89,7 +91,7 @@ struct Tasks {
 impl Session {
     /// Starts the tasks and waits for the first fault.
     async fn supervise(self: &Arc<Self>, tasks: &mut Tasks, stop: &CancellationToken) -> Fault {
-        let greeting = self.shared.greeter.greeting(self.link.class);
+        let greeting = self.shared.handshake.greeting(self.link.class);
         if greeting.is_empty() || !self.link.queue(Lane::Votes).push(greeting) {
             return Fault::Closed("our own hello is empty or longer than the queue".into());
         }
@@ -106,8 +108,8 @@ impl Session {
                     }
                     Err(error) => Fault::Lost(error),
                 },
-                Some(ended) = tasks.readers.join_next() => fault_of(ended),
-                Some(ended) = tasks.others.join_next() => fault_of(ended),
+                Some(ended) = tasks.readers.join_next() => task_fault(ended),
+                Some(ended) = tasks.others.join_next() => task_fault(ended),
                 fault = self.link.closing.wait() => fault.clone(),
                 () = stop.cancelled() => Fault::Stopped,
             };
@@ -116,7 +118,7 @@ impl Session {
             }
             // The peer closed: what had arrived before is still delivered.
             return tokio::select! {
-                worse = worst(&mut tasks.readers) => worse.unwrap_or(fault),
+                violation = drain_readers(&mut tasks.readers) => violation.unwrap_or(fault),
                 fault = self.link.closing.wait() => fault.clone(),
                 () = stop.cancelled() => Fault::Stopped,
             };
@@ -124,7 +126,7 @@ impl Session {
     }
 
     async fn watch_hello(self: Arc<Self>) -> Fault {
-        if timeout(self.shared.settings.hello_timeout, self.greeted.wait()).await.is_err() {
+        if timeout(self.shared.settings.hello_timeout, self.hello_accepted.wait()).await.is_err() {
             return Fault::HelloTimeout;
         }
         Fault::Lost(self.connection.closed().await)
@@ -166,7 +168,7 @@ impl Session {
         self.open_once(lane)?;
         let mut assembler = Assembler::new(lane, self.shared.settings.of(self.link.class).max_frame);
         if lane == Lane::Votes {
-            let (hello, _share) = reader.frame(&mut assembler, &self.budget).await?;
+            let (hello, _permit) = reader.frame(&mut assembler, &self.budget).await?;
             self.accept_hello(hello).await?;
         }
         tokio::select! {
@@ -175,7 +177,7 @@ impl Session {
         }
         let (peer, connection) = (self.link.peer, self.link.id);
         loop {
-            let (bytes, _share) = reader.frame(&mut assembler, &self.budget).await?;
+            let (bytes, _permit) = reader.frame(&mut assembler, &self.budget).await?;
             self.deliver(Inbound::Frame { peer, connection, lane, bytes }).await?;
         }
     }
@@ -192,8 +194,8 @@ impl Session {
     /// Brings the connection up, in place of older ones of the same replica.
     async fn accept_hello(&self, hello: Bytes) -> Result<(), Fault> {
         let (peer, class) = (self.link.peer, self.link.class);
-        self.shared.greeter.accept_greeting(&peer, class, &hello).map_err(Fault::HelloRefused)?;
-        let _ = self.greeted.set(());
+        self.shared.handshake.accept_greeting(&peer, class, &hello).map_err(Fault::HelloRefused)?;
+        let _ = self.hello_accepted.set(());
         for older in self.shared.table.insert(&self.link) {
             older.close(Fault::Replaced);
             older.finished.wait().await;
@@ -217,7 +219,7 @@ impl Session {
     /// Counts, tells the consumer, and lets a successor go on.
     async fn finish(&self, fault: &Fault) -> Duration {
         self.shared.table.remove(&self.link);
-        self.shared.counters.add_fault(fault, self.greeted.initialized());
+        self.shared.counters.add_fault(fault, self.hello_accepted.initialized());
         let (peer, class, connection): (PublicKey, _, _) = (self.link.peer, self.link.class, self.link.id);
         let mut was_up = Duration::ZERO;
         if let Some(since) = self.up.get() {
@@ -233,15 +235,15 @@ impl Session {
 }
 
 /// What a task ended with. A panic can only come from the caller's greeter.
-fn fault_of(ended: Result<Fault, tokio::task::JoinError>) -> Fault {
+fn task_fault(ended: Result<Fault, tokio::task::JoinError>) -> Fault {
     ended.unwrap_or_else(|error| Fault::Closed(error.to_string()))
 }
 
 /// Waits for all readers of a lost connection; returns the first misbehaviour that they find in what had arrived.
-async fn worst(readers: &mut JoinSet<Fault>) -> Option<Fault> {
+async fn drain_readers(readers: &mut JoinSet<Fault>) -> Option<Fault> {
     let mut found = None;
     while let Some(ended) = readers.join_next().await {
-        let fault = fault_of(ended);
+        let fault = task_fault(ended);
         if found.is_none() && !matches!(fault, Fault::Lost(_)) {
             found = Some(fault);
         }

@@ -57,7 +57,7 @@ impl Counters {
     }
 
     /// Counts the end of a connection. Losing one that had been greeted is no refusal.
-    pub fn add_fault(&self, fault: &Fault, greeted: bool) {
+    pub fn add_fault(&self, fault: &Fault, hello_accepted: bool) {
         match fault {
             Fault::UnknownKey => self.unknown_key.add(),
             Fault::TooManyConnections => self.too_many_connections.add(),
@@ -66,7 +66,7 @@ impl Counters {
             Fault::OversizeFrame(_) => self.oversize_frame.add(),
             Fault::MalformedStream(_) => self.malformed_stream.add(),
             Fault::Replaced => self.connection_replaced.add(),
-            Fault::Lost(error) if !greeted => self.add_refusal(error),
+            Fault::Lost(error) if !hello_accepted => self.add_refusal(error),
             Fault::Lost(_) | Fault::Stopped | Fault::Closed(_) => {}
         }
     }

@@ -13,10 +13,10 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Between two attempts to connect. Doubles from the first to the last.
-const SHORTEST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+const MIN_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
 /// A name may take so long to be looked up: systems ask a second server when the first has not answered for 5 s.
-const LOOKUP: Duration = Duration::from_secs(30);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Keeps a connection up for as long as it is held. Dropping it closes the connection and ends the attempts.
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl DialProblem {
         }
     }
 
-    fn of_error(error: &ConnectionError) -> Self {
+    fn from_error(error: &ConnectionError) -> Self {
         match Refusal::of(error) {
             _ if matches!(error, ConnectionError::TimedOut) => Self::Unreachable,
             Refusal::WrongKey => Self::WrongKey,
@@ -75,9 +75,9 @@ impl DialProblem {
         }
     }
 
-    fn of_fault(fault: &Fault) -> Self {
+    fn from_fault(fault: &Fault) -> Self {
         match fault {
-            Fault::Lost(error) => Self::of_error(error),
+            Fault::Lost(error) => Self::from_error(error),
             Fault::HelloRefused(_) => Self::Hello,
             Fault::UnknownKey => Self::WrongKey,
             _ => Self::Failed,
@@ -87,9 +87,9 @@ impl DialProblem {
 
 /// How the last attempt to reach each peer failed.
 #[derive(Debug, Default)]
-pub(crate) struct Problems(Mutex<BTreeMap<PublicKey, DialProblem>>);
+pub(crate) struct DialProblems(Mutex<BTreeMap<PublicKey, DialProblem>>);
 
-impl Problems {
+impl DialProblems {
     pub fn of(&self, peer: &PublicKey) -> Option<DialProblem> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(peer).copied()
     }
@@ -104,7 +104,7 @@ impl Problems {
 }
 
 /// One peer to be connected to.
-pub(crate) struct Dialling {
+pub(crate) struct Dialler {
     pub shared: Arc<Shared>,
     pub config: quinn::ClientConfig,
     pub peer: PublicKey,
@@ -113,38 +113,38 @@ pub(crate) struct Dialling {
     /// Where it led last.
     pub known: Vec<SocketAddr>,
     /// It leads nowhere now: that nobody answers where the peer was is no surprise.
-    pub is_lost: bool,
+    pub is_unresolved: bool,
     /// Attempts that failed: each makes it the turn of the next address.
     pub failures: usize,
     pub stop: CancellationToken,
 }
 
-impl Dialling {
+impl Dialler {
     /// Connects, and connects again whenever the connection is gone, until stopped.
-    pub async fn keep_up(mut self) {
-        let mut pause = SHORTEST_PAUSE;
+    pub async fn maintain(mut self) {
+        let mut backoff = MIN_BACKOFF;
         while !self.stop.is_cancelled() {
             // A peer that takes connections only to drop them is not tried again at full speed.
             let was_up = self.connect().await;
-            if was_up >= LONGEST_PAUSE {
-                pause = SHORTEST_PAUSE;
+            if was_up >= MAX_BACKOFF {
+                backoff = MIN_BACKOFF;
             }
             self.failures = self.failures.wrapping_add(usize::from(was_up.is_zero()));
             tokio::select! {
                 () = self.stop.cancelled() => return,
-                () = sleep(with_jitter(pause)) => {}
+                () = sleep(with_jitter(backoff)) => {}
             }
-            pause = pause.saturating_mul(2).min(LONGEST_PAUSE);
+            backoff = backoff.saturating_mul(2).min(MAX_BACKOFF);
         }
     }
 
     /// One of the addresses that our socket can reach, those of IPv4 first: who listens at 0.0.0.0 hears nothing else. While nobody can
     /// say where the peer is, it is looked for where it was: its key tells whether it is there.
     async fn resolve(&mut self) -> Option<SocketAddr> {
-        let patience = if self.known.is_empty() { LOOKUP } else { self.shared.settings.hello_timeout };
+        let lookup_timeout = if self.known.is_empty() { LOOKUP_TIMEOUT } else { self.shared.settings.hello_timeout };
         let looked_up = tokio::select! {
             () = self.stop.cancelled() => return None,
-            looked_up = timeout(patience, lookup_host(&self.address)) => looked_up,
+            looked_up = timeout(lookup_timeout, lookup_host(&self.address)) => looked_up,
         };
         let only_v4 = self.shared.quinn.local_addr().is_ok_and(|local| local.is_ipv4());
         let found = match looked_up {
@@ -152,9 +152,9 @@ impl Dialling {
             Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err("no answer in time".to_owned()),
         };
-        self.is_lost = !matches!(&found, Ok(found) if !found.is_empty());
+        self.is_unresolved = !matches!(&found, Ok(found) if !found.is_empty());
         match found {
-            Ok(mut found) if !self.is_lost => {
+            Ok(mut found) if !self.is_unresolved => {
                 // Each attempt is the turn of the next one, in whatever order the name server tells them.
                 found.sort_unstable();
                 self.known = found;
@@ -169,7 +169,7 @@ impl Dialling {
     }
 
     fn failed(&self, problem: DialProblem) -> Duration {
-        let problem = if self.is_lost { DialProblem::Unresolved } else { problem };
+        let problem = if self.is_unresolved { DialProblem::Unresolved } else { problem };
         self.shared.problems.set(self.peer, Some(problem));
         Duration::ZERO
     }
@@ -198,7 +198,7 @@ impl Dialling {
         match connected {
             Ok(Ok(connection)) => {
                 let ended = connection::run(&self.shared, connection, &self.stop).await;
-                let problem = ended.was_up.is_zero().then(|| DialProblem::of_fault(&ended.fault));
+                let problem = ended.was_up.is_zero().then(|| DialProblem::from_fault(&ended.fault));
                 self.shared.problems.set(peer, problem);
                 ended.was_up
             }
@@ -210,14 +210,14 @@ impl Dialling {
                 let reason = error.to_string();
                 tracing::debug!(event = "dial_refused", ?peer, %address, error = %reason.escape_debug(), "connection refused");
                 counters.add_refusal(&error);
-                self.failed(DialProblem::of_error(&error))
+                self.failed(DialProblem::from_error(&error))
             }
         }
     }
 }
 
 /// Between half of the pause and the whole, so that peers which lost each other together do not return in step.
-fn with_jitter(pause: Duration) -> Duration {
+fn with_jitter(backoff: Duration) -> Duration {
     let random = f64::from(getrandom::u32().unwrap_or(u32::MAX)) / f64::from(u32::MAX);
-    pause.mul_f64(random.mul_add(0.5, 0.5))
+    backoff.mul_f64(random.mul_add(0.5, 0.5))
 }

@@ -1,11 +1,15 @@
-use crate::budget::{Bounds, Budget};
+use crate::budget::{Budget, TotalBudget};
 use crate::counters::Counters;
-use crate::dial::{Dialling, Problems};
+use crate::dial::{Dial, DialProblem, DialProblems, Dialler};
+use crate::directory::{Class, Directory};
 use crate::fault::Fault;
-use crate::handshakes::{Handshake, Handshakes};
-use crate::settings::CLIENT_BYTES;
+use crate::handshake_limiter::{HandshakeLimiter, HandshakeSlot};
+use crate::inbound::{Channels, ConnectionId, Handshake};
+use crate::lane::Lane;
+use crate::settings::{CLIENT_BUDGET_BYTES, Settings};
 use crate::table::{Link, Table};
-use crate::{Channels, Class, ConnectionId, Dial, DialProblem, Directory, Greeter, Lane, Settings, Usage, connection, socket};
+use crate::usage::Usage;
+use crate::{connection, socket};
 use bytes::Bytes;
 use pbft_crypto::PublicKey;
 use std::io;
@@ -21,7 +25,7 @@ use tokio_util::task::TaskTracker;
 const SHUTDOWN_WAIT: Duration = Duration::from_secs(2);
 
 /// How long the peers' last words are waited for, once the own ones are sent: the port is wanted again.
-const FAREWELL: Duration = Duration::from_millis(50);
+const CLOSE_WAIT: Duration = Duration::from_millis(50);
 
 /// One party's place in the network: one UDP socket, which listens and dials, and perhaps another for clients. Clones are the same endpoint.
 ///
@@ -38,12 +42,12 @@ pub struct Endpoint {
 pub(crate) struct Shared {
     pub settings: Settings,
     pub directory: Directory,
-    pub greeter: Arc<dyn Greeter>,
+    pub handshake: Arc<dyn Handshake>,
     pub channels: Channels,
     pub table: Arc<Table>,
-    pub client_bounds: Arc<Bounds>,
+    pub client_budget: Arc<TotalBudget>,
     pub counters: Counters,
-    pub problems: Problems,
+    pub problems: DialProblems,
     pub quinn: quinn::Endpoint,
     /// The port of clients, if they have one of their own.
     pub for_clients: Option<quinn::Endpoint>,
@@ -52,11 +56,11 @@ pub(crate) struct Shared {
 }
 
 /// Where a socket was to be opened, and what such an address must be.
-fn place(address: Option<&SocketAddr>) -> String {
-    let place = |address| {
+fn address_hint(address: Option<&SocketAddr>) -> String {
+    let address_hint = |address| {
         format!(" on {address} (listen, listen_clients: an address of this machine, with a port that this user may open)")
     };
-    address.map(place).unwrap_or_default()
+    address.map(address_hint).unwrap_or_default()
 }
 
 /// An endpoint could not be opened.
@@ -71,7 +75,7 @@ pub enum BindError {
         address: SocketAddr,
     },
     /// The system refused the socket.
-    #[error("cannot open a UDP socket{}: {source}", place(address.as_ref()))]
+    #[error("cannot open a UDP socket{}: {source}", address_hint(address.as_ref()))]
     Socket {
         /// The address asked for; `None` if any would do.
         address: Option<SocketAddr>,
@@ -108,7 +112,7 @@ impl Endpoint {
     pub fn bind(
         settings: Settings,
         directory: Directory,
-        greeter: Arc<dyn Greeter>,
+        handshake: Arc<dyn Handshake>,
         channels: Channels,
     ) -> Result<Self, BindError> {
         let (Ok(runtime), Some(quinn_runtime)) = (Handle::try_current(), quinn::default_runtime()) else {
@@ -123,16 +127,16 @@ impl Endpoint {
             for_clients.map(|listen| open(&settings, &directory, Some(listen), Some(Class::Client), quinn_runtime)).transpose()?;
 
         let stop = CancellationToken::new();
-        let client_bounds = Bounds::new(CLIENT_BYTES, settings.max_client_connections);
+        let client_budget = TotalBudget::new(CLIENT_BUDGET_BYTES, settings.max_client_connections);
         let shared = Arc::new(Shared {
             settings,
             directory,
-            greeter,
+            handshake,
             channels,
             table: Arc::default(),
-            client_bounds,
+            client_budget,
             counters: Counters::default(),
-            problems: Problems::default(),
+            problems: DialProblems::default(),
             quinn: quinn.clone(),
             for_clients: for_clients.clone(),
             stop: stop.clone(),
@@ -162,8 +166,8 @@ impl Endpoint {
         let config = socket::client_config(&shared.settings, &shared.directory, peer)?;
         let stop = shared.stop.child_token();
         let (address, known) = (address.to_string(), Vec::new());
-        let dialling = Dialling { shared, config, peer, address, known, is_lost: false, failures: 0, stop: stop.clone() };
-        self.shared.tasks.spawn_on(dialling.keep_up(), &self.runtime);
+        let dialler = Dialler { shared, config, peer, address, known, is_unresolved: false, failures: 0, stop: stop.clone() };
+        self.shared.tasks.spawn_on(dialler.maintain(), &self.runtime);
         Ok(Dial { _stop: stop.drop_guard() })
     }
 
@@ -243,7 +247,7 @@ impl Endpoint {
         let _ = timeout(SHUTDOWN_WAIT, self.shared.tasks.wait()).await;
         for quinn in std::iter::once(&self.shared.quinn).chain(&self.shared.for_clients) {
             quinn.close(Fault::Stopped.code(), Fault::Stopped.to_string().as_bytes());
-            let _ = timeout(FAREWELL, quinn.wait_idle()).await;
+            let _ = timeout(CLOSE_WAIT, quinn.wait_idle()).await;
         }
     }
 }
@@ -271,12 +275,12 @@ impl Shared {
     pub fn budget(&self, class: Class) -> Budget {
         match class {
             Class::Replica => Budget::NONE,
-            Class::Client => Budget::part_of(&self.client_bounds, self.settings.clients.max_frame as usize),
+            Class::Client => Budget::for_client(&self.client_budget, self.settings.clients.max_frame as usize),
         }
     }
 
     async fn accept(self: Arc<Self>, quinn: quinn::Endpoint) {
-        let handshakes = Arc::new(Handshakes::default());
+        let handshake_limiter = Arc::new(HandshakeLimiter::default());
         loop {
             let incoming = tokio::select! {
                 () = self.stop.cancelled() => return,
@@ -287,23 +291,23 @@ impl Shared {
                 let _ = incoming.retry(); // cannot fail for an address that is not validated
                 continue;
             }
-            let Some(handshake) = handshakes.begin(incoming.remote_address().ip(), socket::MAX_HANDSHAKES) else {
+            let Some(slot) = handshake_limiter.begin(incoming.remote_address().ip(), socket::MAX_HANDSHAKES) else {
                 self.counters.too_many_connections.add();
                 incoming.refuse();
                 continue;
             };
-            self.tasks.spawn(self.clone().receive(incoming, handshake));
+            self.tasks.spawn(self.clone().receive(incoming, slot));
         }
     }
 
     /// One incoming connection: the handshake, then its life.
-    async fn receive(self: Arc<Self>, incoming: quinn::Incoming, handshake: Handshake) {
+    async fn receive(self: Arc<Self>, incoming: quinn::Incoming, slot: HandshakeSlot) {
         let address = incoming.remote_address();
         let connected = tokio::select! {
             () = self.stop.cancelled() => return,
             connected = timeout(self.settings.hello_timeout, incoming.into_future()) => connected,
         };
-        drop(handshake);
+        drop(slot);
         match connected {
             Ok(Ok(connection)) => {
                 connection::run(&self, connection, &self.stop).await;

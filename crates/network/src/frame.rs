@@ -1,8 +1,8 @@
 //! A frame on a stream: its length as four bytes, little-endian, then that many bytes; 1 or more.
 
-use crate::Lane;
-use crate::budget::{Budget, Share};
+use crate::budget::{Budget, Permit};
 use crate::fault::Fault;
+use crate::lane::Lane;
 use crate::settings::SMALL_FRAME;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quinn::RecvStream;
@@ -13,7 +13,7 @@ use std::time::Duration;
 const COPY_BELOW: usize = 16 << 10;
 
 /// How long the rest of a large frame may take once its share of the budget is taken.
-const LARGE_FRAME_TIME: Duration = Duration::from_secs(30);
+const LARGE_FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why bytes are no frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -138,15 +138,15 @@ impl ChunkReader {
 
     /// The next frame. A large one waits for its share of the budget before it is put together, and then has a limited
     /// time to arrive. The share is to be given back when the frame is handed over.
-    pub async fn frame(&mut self, assembler: &mut Assembler, budget: &Budget) -> Result<(Bytes, Option<Share>), Fault> {
+    pub async fn frame(&mut self, assembler: &mut Assembler, budget: &Budget) -> Result<(Bytes, Option<Permit>), Fault> {
         loop {
             if let Some(frame) = assembler.take_frame(self.chunk().await?)? {
                 return Ok((frame, None));
             }
             if let Some(length) = assembler.large() {
-                let share = budget.share(length).await;
-                let rest = tokio::time::timeout(LARGE_FRAME_TIME, self.rest(assembler)).await;
-                return Ok((rest.map_err(|_| Fault::MalformedStream("a frame that takes too long"))??, share));
+                let permit = budget.acquire(length).await;
+                let rest = tokio::time::timeout(LARGE_FRAME_TIMEOUT, self.rest(assembler)).await;
+                return Ok((rest.map_err(|_| Fault::MalformedStream("a frame that takes too long"))??, permit));
             }
         }
     }

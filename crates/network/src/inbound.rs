@@ -1,5 +1,7 @@
+use crate::directory::Class;
 use crate::fault::Fault;
-use crate::{Class, Lane, SMALL_FRAME};
+use crate::lane::Lane;
+use crate::settings::SMALL_FRAME;
 use bytes::Bytes;
 use pbft_crypto::PublicKey;
 use std::fmt;
@@ -82,13 +84,13 @@ impl Channels {
         };
         // A large frame takes one place like any other, but only when all beyond the first `LARGE_FRAMES` are free too.
         let beyond = if inbound.size() >= SMALL_FRAME { channel.max_capacity().saturating_sub(LARGE_FRAMES) } else { 0 };
-        let place = channel.reserve_many(beyond.saturating_add(1)).await.ok().and_then(|mut places| places.next());
-        place.map(|place| place.send(inbound)).ok_or_else(|| Fault::Closed("nobody listens here any more".into()))
+        let slot = channel.reserve_many(beyond.saturating_add(1)).await.ok().and_then(|mut slots| slots.next());
+        slot.map(|slot| slot.send(inbound)).ok_or_else(|| Fault::Closed("nobody listens here any more".into()))
     }
 }
 
 /// The application's first word on every connection, in both directions. Must not block.
-pub trait Greeter: Send + Sync + 'static {
+pub trait Handshake: Send + Sync + 'static {
     /// The hello for this peer; not empty.
     fn greeting(&self, class: Class) -> Bytes;
 
@@ -102,10 +104,10 @@ mod tests {
     use std::pin::{Pin, pin};
     use std::task::{Context, Poll, Waker};
 
-    const PLACES: usize = 100;
+    const CAPACITY: usize = 100;
 
     fn channels() -> (Channels, mpsc::Receiver<Inbound>) {
-        let (sender, receiver) = mpsc::channel(PLACES);
+        let (sender, receiver) = mpsc::channel(CAPACITY);
         (Channels { replicas: sender.clone(), clients: sender }, receiver)
     }
 
@@ -120,20 +122,20 @@ mod tests {
 
     /// How many frames of this size find room.
     fn fill(channels: &Channels, size: usize) -> usize {
-        (0..=PLACES).take_while(|_| is_done(pin!(deliver(channels, size)))).count()
+        (0..=CAPACITY).take_while(|_| is_done(pin!(deliver(channels, size)))).count()
     }
 
     #[test]
     fn r19_the_further_places_of_a_channel_are_for_small_frames() {
         let (channels, _receiver) = channels();
         assert_eq!(fill(&channels, SMALL_FRAME), LARGE_FRAMES);
-        assert_eq!(fill(&channels, SMALL_FRAME - 1), PLACES - LARGE_FRAMES);
+        assert_eq!(fill(&channels, SMALL_FRAME - 1), CAPACITY - LARGE_FRAMES);
     }
 
     #[test]
     fn r19_small_frames_do_not_overtake_a_large_one_that_waits() {
         let (channels, mut receiver) = channels();
-        assert_eq!(fill(&channels, 1), PLACES);
+        assert_eq!(fill(&channels, 1), CAPACITY);
         let mut large = pin!(deliver(&channels, SMALL_FRAME));
         while !is_done(large.as_mut()) {
             assert_eq!(fill(&channels, 1), 0);

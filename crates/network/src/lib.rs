@@ -2,7 +2,7 @@
 //!
 //! [`Endpoint::bind`] opens the UDP socket, and a second one if clients have a port of their own. [`Endpoint::dial`] keeps a
 //! connection to a peer up; the [`Directory`] says who else may connect, and anyone it does not name is refused in the TLS
-//! handshake. A connection is *up* once each side has sent a hello that the other's [`Greeter`] accepted. From then on frames
+//! handshake. A connection is *up* once each side has sent a hello that the other's [`Handshake`] accepted. From then on frames
 //! arrive as [`Inbound`] on the caller's bounded channels and leave by [`Endpoint::send`], which never blocks.
 //!
 //! ```text
@@ -15,6 +15,7 @@
 //! - A peer that breaks the rules loses its connection, and a [counter](Endpoint::counters) says why.
 
 mod budget;
+mod compat;
 mod connection;
 mod counters;
 mod dial;
@@ -22,7 +23,7 @@ mod directory;
 mod endpoint;
 mod fault;
 mod frame;
-mod handshakes;
+mod handshake_limiter;
 mod inbound;
 mod lane;
 mod queue;
@@ -34,11 +35,13 @@ mod tests;
 mod tls;
 mod usage;
 
+#[allow(deprecated)]
+pub use compat::*;
 pub use dial::{Dial, DialProblem};
 pub use directory::{Class, Directory};
 pub use endpoint::{BindError, Endpoint, SendError};
 pub use frame::{Assembler, FrameError, coalesce};
-pub use inbound::{Channels, ConnectionId, Greeter, Inbound, LARGE_FRAMES};
+pub use inbound::{Channels, ConnectionId, Handshake, Inbound, LARGE_FRAMES};
 pub use lane::Lane;
 pub use settings::{ClassSettings, SMALL_FRAME, Settings};
 pub use usage::{Traffic, Usage};

@@ -1,5 +1,5 @@
-use crate::ClassSettings;
 use crate::budget::Budget;
+use crate::settings::ClassSettings;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -35,7 +35,7 @@ pub(crate) struct Batch {
 
 impl Drop for Batch {
     fn drop(&mut self) {
-        self.budget.give_back(self.bytes);
+        self.budget.release(self.bytes);
     }
 }
 
@@ -100,14 +100,14 @@ impl LaneQueue {
 impl Drop for LaneQueue {
     fn drop(&mut self) {
         let waiting = self.waiting.get_mut().unwrap_or_else(PoisonError::into_inner);
-        self.budget.give_back(waiting.bytes);
+        self.budget.release(waiting.bytes);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::budget::Bounds;
+    use crate::budget::TotalBudget;
 
     fn queue(queue_bytes: usize, queue_frames: usize) -> LaneQueue {
         LaneQueue::new(&ClassSettings { max_frame: 1, window: 1, queue_bytes, queue_frames }, Budget::NONE)
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn r19_what_is_taken_of_the_budget_comes_back_to_the_byte() {
         let settings = ClassSettings { max_frame: 1, window: 1, queue_bytes: 100, queue_frames: 100 };
-        let budget = Budget::part_of(&Bounds::new(20, 100), 1);
+        let budget = Budget::for_client(&TotalBudget::new(20, 100), 1);
         let (queue, other) = (LaneQueue::new(&settings, budget.clone()), LaneQueue::new(&settings, budget.clone()));
         assert!(queue.push(Bytes::from_static(&[0; 5])) && queue.push(Bytes::from_static(&[0; 3])));
         let batch = queue.take_batch();

@@ -1,4 +1,4 @@
-use crate::Class;
+use crate::directory::Class;
 use pbft_crypto::SecretKey;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 /// Frames below so many bytes count against no budget on their way in.
 pub const SMALL_FRAME: usize = 16 << 10;
 /// Most bytes of larger frames half received from all clients together, and most bytes queued for all of them.
-pub(crate) const CLIENT_BYTES: usize = 256 << 20;
+pub(crate) const CLIENT_BUDGET_BYTES: usize = 256 << 20;
 
 /// How an [`Endpoint`](crate::Endpoint) behaves. [`Settings::new`] fills in the defaults.
 #[derive(Clone, Debug)]
@@ -79,7 +79,7 @@ impl Settings {
         let client = self.clients.windows().saturating_add(small_frames);
         let clients = client.saturating_mul(self.max_client_connections as u64);
         // On the way in, and at most twice on the way out.
-        let shared = (CLIENT_BYTES as u64).saturating_mul(3);
+        let shared = (CLIENT_BUDGET_BYTES as u64).saturating_mul(3);
         self.replicas.memory_bound().saturating_mul(replicas).saturating_add(clients).saturating_add(shared)
     }
 

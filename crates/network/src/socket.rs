@@ -1,6 +1,8 @@
 //! The UDP socket and the QUIC settings around it.
 
-use crate::{Class, Directory, Settings, tls};
+use crate::directory::{Class, Directory};
+use crate::settings::Settings;
+use crate::tls;
 use pbft_crypto::{Digest, PublicKey};
 use quinn::crypto::{CryptoError, HmacKey};
 use quinn::{AckFrequencyConfig, ConnectionIdGenerator, EndpointConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
@@ -17,10 +19,10 @@ const IDLE_TIMEOUT: VarInt = VarInt::from_u32(10_000);
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
 /// The most bytes of a packet, where the path takes them. Ten of them, which quinn hands to the system as one, must be no more than
 /// 64 KiB: otherwise all ten are lost.
-const PACKET: u16 = 6_500;
+const MAX_PACKET_BYTES: u16 = 6_500;
 /// So many packets may go unacknowledged. The stock value is 1: between parties that answer each other the acknowledgement would
 /// have gone with the next message, and costs a packet of its own.
-const UNACKNOWLEDGED: VarInt = VarInt::from_u32(4);
+const ACK_THRESHOLD: VarInt = VarInt::from_u32(4);
 /// Most handshakes under way at once, of strangers and friends alike. Beyond it they are refused.
 pub(crate) const MAX_HANDSHAKES: usize = 1024;
 /// What an unanswered attempt to connect may make us hold; the stock values are 10 MiB and 100 MiB.
@@ -86,13 +88,13 @@ pub(crate) fn client_config(
 /// Until the peer's class is known the smaller window holds for the whole connection.
 fn transport(settings: &Settings) -> Arc<TransportConfig> {
     let (replica, client) = (settings.replicas.window, settings.clients.window);
-    let mut acknowledge = AckFrequencyConfig::default();
-    acknowledge.ack_eliciting_threshold(UNACKNOWLEDGED);
-    let mut packets = MtuDiscoveryConfig::default();
-    packets.upper_bound(PACKET);
+    let mut ack_frequency = AckFrequencyConfig::default();
+    ack_frequency.ack_eliciting_threshold(ACK_THRESHOLD);
+    let mut mtu_discovery = MtuDiscoveryConfig::default();
+    mtu_discovery.upper_bound(MAX_PACKET_BYTES);
     let mut transport = TransportConfig::default();
     transport
-        .mtu_discovery_config(Some(packets))
+        .mtu_discovery_config(Some(mtu_discovery))
         .max_concurrent_uni_streams(VarInt::from_u32(3)) // one a lane
         .max_concurrent_bidi_streams(VarInt::from_u32(0))
         .datagram_receive_buffer_size(None)
@@ -102,7 +104,7 @@ fn transport(settings: &Settings) -> Arc<TransportConfig> {
         .send_window(u64::from(replica.min(client)))
         .max_idle_timeout(Some(IdleTimeout::from(IDLE_TIMEOUT)))
         .keep_alive_interval(Some(KEEP_ALIVE))
-        .ack_frequency_config(Some(acknowledge))
+        .ack_frequency_config(Some(ack_frequency))
         .initial_rtt(Duration::from_millis(100)); // the stock 333 ms make the first retransmission late
     Arc::new(transport)
 }
@@ -115,7 +117,7 @@ pub(crate) fn endpoint_config(settings: &Settings) -> Result<EndpointConfig, get
     let mut random = [0; 32];
     getrandom::fill(&mut random)?;
     let mut config = EndpointConfig::new(Arc::new(reset_key));
-    let _ = config.max_udp_payload_size(PACKET); // fails below 1,200 only
+    let _ = config.max_udp_payload_size(MAX_PACKET_BYTES); // fails below 1,200 only
     config
         .min_reset_interval(Duration::from_millis(1)) // all peers ask within moments of a restart
         .cid_generator(move || Box::new(AnyConnectionId { key: KeyedHash(Digest::from_bytes(random)), count: 0 }));

@@ -1,8 +1,11 @@
 use crate::budget::Budget;
+use crate::directory::Class;
 use crate::fault::Fault;
+use crate::inbound::ConnectionId;
+use crate::lane::Lane;
 use crate::queue::LaneQueue;
+use crate::settings::Settings;
 use crate::usage::{Counted, Totals, Traffic, Usage};
-use crate::{Class, ConnectionId, Lane, Settings};
 use pbft_crypto::PublicKey;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -80,9 +83,9 @@ impl Table {
 
     /// Takes a place for a connection, held until the place is dropped; `None` beyond the limits. `budget` is for a peer that has
     /// none yet.
-    pub fn admit(self: &Arc<Self>, peer: PublicKey, class: Class, settings: &Settings, budget: Budget) -> Option<Place> {
+    pub fn admit(self: &Arc<Self>, peer: PublicKey, class: Class, settings: &Settings, budget: Budget) -> Option<ConnectionSlot> {
         let mut state = self.write();
-        let most = match class {
+        let max = match class {
             Class::Replica => MAX_CONNECTIONS_PER_REPLICA,
             // A few clients that take as many as they can leave half of the places to the others, who need a second one when they
             // come back before the first is given up.
@@ -91,12 +94,12 @@ impl Table {
         };
         let (of_peer, budget) = state.admitted.get(&peer).cloned().unwrap_or((0, budget));
         let is_client = class == Class::Client;
-        if of_peer >= most || (is_client && state.clients >= settings.max_client_connections) {
+        if of_peer >= max || (is_client && state.clients >= settings.max_client_connections) {
             return None;
         }
         state.admitted.insert(peer, (of_peer.saturating_add(1), budget.clone()));
         state.clients = state.clients.saturating_add(usize::from(is_client));
-        Some(Place { table: self.clone(), peer, class, budget })
+        Some(ConnectionSlot { table: self.clone(), peer, class, budget })
     }
 
     /// Enters a connection whose hello was accepted. Returns those it replaces.
@@ -175,7 +178,7 @@ impl Table {
 
 /// A connection's place within the limits; given back when dropped.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct ConnectionSlot {
     table: Arc<Table>,
     peer: PublicKey,
     class: Class,
@@ -183,7 +186,7 @@ pub(crate) struct Place {
     pub budget: Budget,
 }
 
-impl Drop for Place {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut state = self.table.write();
         if self.class == Class::Client {

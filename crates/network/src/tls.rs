@@ -1,7 +1,8 @@
 //! Mutual authentication by raw Ed25519 public keys (RFC 7250). TLS 1.3 only; no certificates, no names, no 0-RTT,
 //! no resumption: every connection asks the directory anew.
 
-use crate::{Class, Directory, Settings};
+use crate::directory::{Class, Directory};
+use crate::settings::Settings;
 use pbft_crypto::PublicKey;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -197,7 +198,7 @@ pub(crate) mod tests {
     use super::*;
 
     /// Claims one party's public key and signs with another's secret key.
-    pub fn client_config_of_a_thief(
+    pub fn impostor_client_config(
         claimed: &Settings,
         held: &Settings,
         directory: &Directory,

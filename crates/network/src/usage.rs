@@ -1,4 +1,5 @@
-use crate::{Class, Lane};
+use crate::directory::Class;
+use crate::lane::Lane;
 use pbft_crypto::PublicKey;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

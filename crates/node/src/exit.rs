@@ -1,3 +1,6 @@
+use pbft_replica::RecoveryError;
+use pbft_storage::{OpenError, SnapshotError};
+
 /// What a process's exit code says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -23,5 +26,15 @@ pub enum ExitCode {
 impl From<ExitCode> for std::process::ExitCode {
     fn from(code: ExitCode) -> Self {
         Self::from(code as u8)
+    }
+}
+
+/// Trying again helps only where the disk failed.
+pub(crate) const fn recovery_exit_code(error: &RecoveryError) -> ExitCode {
+    match error {
+        RecoveryError::Journal(OpenError::Disk(_))
+        | RecoveryError::Fetched(_)
+        | RecoveryError::Snapshot(SnapshotError::Disk(_) | SnapshotError::Full(_)) => ExitCode::Io,
+        _ => ExitCode::Configuration,
     }
 }

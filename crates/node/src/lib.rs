@@ -12,52 +12,31 @@
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 
-mod admission;
-pub mod arguments;
-mod backlog;
 mod clock;
-mod config;
-mod core;
-mod cpu;
-mod executor;
+mod error;
 mod exit;
-mod greeter;
-mod healthcheck;
-mod home;
-mod http;
-mod inbox;
-mod intake;
-mod journal;
-mod log;
-mod metered;
-mod meters;
-mod postman;
-mod proofs;
-mod queries;
-mod queues;
-mod recovery;
-mod refusals;
-mod rejoin;
-mod room;
+mod ingress;
+mod pipeline;
 mod run;
-mod runtime;
+mod setup;
 mod shared;
-mod snapshots;
-mod stop;
+mod telemetry;
 mod threads;
-mod vain;
 
 /// The version of this build. One with fail points is not to be taken for another.
 pub const VERSION: &str =
     if cfg!(pbft_fail_points) { concat!(env!("CARGO_PKG_VERSION"), "+fail-points") } else { env!("CARGO_PKG_VERSION") };
 
-pub use config::{LimitsConfig, ReplicaConfig, TimingConfig, malformed_address};
+pub use error::RunError;
 pub use exit::ExitCode;
-pub use healthcheck::healthcheck;
-pub use home::{Home, HomeError, initialise_data, is_development_key, toml_mistake};
-pub use http::{HttpError, StatusPage};
-pub use log::{LogFormat, start_logging};
-pub use rejoin::{OperatorError, rejoin, repair};
-pub use run::{RunError, run, run_named_service};
-pub use runtime::block_on;
-pub use stop::stop_on_signals;
+pub use run::{run, run_named_service};
+pub use setup::arguments;
+pub use setup::config::{LimitsConfig, LogFormat, ReplicaConfig, TimingConfig, malformed_address};
+pub use setup::home::{Home, HomeError, initialise_data, is_development_key, toml_mistake};
+pub use setup::rejoin::{OperatorError, rejoin, repair};
+pub use setup::runtime::block_on;
+pub use setup::signals::stop_on_signals;
+pub use telemetry::healthcheck::healthcheck;
+pub use telemetry::http::HttpError;
+pub use telemetry::log::start_logging;
+pub use telemetry::status_page::StatusPage;

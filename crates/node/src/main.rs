@@ -14,13 +14,13 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 
 fn main() -> std::process::ExitCode {
     let arguments = Arguments::parse();
-    let ended = match arguments.command {
+    let outcome = match arguments.command {
         Command::Start { home, rejoin, log_format } => start(&home, rejoin, log_format),
-        Command::Repair { home, from_certificate: _ } => mend(&home),
-        Command::Healthcheck { home } => ask(&home),
+        Command::Repair { home, from_certificate: _ } => run_repair(&home),
+        Command::Healthcheck { home } => run_healthcheck(&home),
         Command::Check { home } => check(&home),
     };
-    ended
+    outcome
         .unwrap_or_else(|(message, code)| {
             // Standard error may be gone, or full: the code says enough.
             let _ = writeln!(std::io::stderr(), "pbftd: {message}");
@@ -29,7 +29,7 @@ fn main() -> std::process::ExitCode {
         .into()
 }
 
-type Ended = Result<ExitCode, (String, ExitCode)>;
+type Outcome = Result<ExitCode, (String, ExitCode)>;
 
 fn load(arguments: &HomeArguments) -> Result<Home, (String, ExitCode)> {
     let mut home = Home::load(&arguments.home).map_err(|error| (error.to_string(), error.exit_code()))?;
@@ -55,7 +55,7 @@ fn print(line: &str) -> Result<(), (String, ExitCode)> {
     }
 }
 
-fn check(arguments: &HomeArguments) -> Ended {
+fn check(arguments: &HomeArguments) -> Outcome {
     let home = load(arguments)?;
     home.check_data().map_err(|error| (error.to_string(), error.exit_code()))?;
     if let Some(address) = home.config.repeated_address() {
@@ -77,22 +77,22 @@ fn check(arguments: &HomeArguments) -> Ended {
     Ok(ExitCode::Yes)
 }
 
-fn ask(arguments: &HomeArguments) -> Ended {
+fn run_healthcheck(arguments: &HomeArguments) -> Outcome {
     let address = load(arguments)?.config.http_address();
     let failed = |error| (format!("nobody answers at http://{address}/readyz: {error}"), ExitCode::No);
-    let (is_ready, words) = healthcheck(address).map_err(failed)?;
-    print(&words)?;
+    let (is_ready, body) = healthcheck(address).map_err(failed)?;
+    print(&body)?;
     Ok(if is_ready { ExitCode::Yes } else { ExitCode::No })
 }
 
-fn mend(arguments: &HomeArguments) -> Ended {
+fn run_repair(arguments: &HomeArguments) -> Outcome {
     let alarm = repair(&load(arguments)?).map_err(|error| (error.to_string(), error.exit_code()))?;
     print(&format!("was halted: {alarm}"))?;
     print("the next start fetches the state of the newest stable checkpoint; votes follow once that is on the disk")?;
     Ok(ExitCode::Yes)
 }
 
-fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> Ended {
+fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> Outcome {
     start_logging(log_format);
     let home = load(arguments)?;
     if as_learner {
@@ -104,9 +104,9 @@ fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> 
         );
     }
     let io_error = |error: std::io::Error| (error.to_string(), ExitCode::Io);
-    let ended = block_on(async {
+    let outcome = block_on(async {
         let stop = stop_on_signals().map_err(io_error)?;
         run_named_service(home, None, stop).await.map_err(|error| (error.to_string(), error.exit_code()))
     });
-    ended.map_err(io_error)?.map(|()| ExitCode::Yes)
+    outcome.map_err(io_error)?.map(|()| ExitCode::Yes)
 }

@@ -1,115 +1,35 @@
-use crate::backlog::JOURNAL_BYTES;
 use crate::clock::Clock;
-use crate::greeter::ReplicaGreeter;
-use crate::http::{HttpError, Instruments, Running};
-use crate::intake::{BURST, BURST_BYTES};
-use crate::metered::Metered;
-use crate::postman::Postman;
-use crate::queues::Queue;
-use crate::room::CLIENT_BYTES;
-use crate::shared::Shared;
-use crate::threads::{Arriving, Common, FROM_REPLICAS, QUESTIONS};
-use crate::{ExitCode, Home, HomeError};
+use crate::error::RunError;
+use crate::ingress::handshake::ReplicaHandshake;
+use crate::ingress::verify::{BURST, BURST_BYTES};
+use crate::pipeline::channels::QUERY_QUEUE_CAPACITY;
+use crate::pipeline::sender::MessageSender;
+use crate::setup::home::{Home, HomeError};
+use crate::setup::recovery;
+use crate::shared::byte_budget::MAX_QUEUED_REQUEST_BYTES;
+use crate::shared::{MAX_JOURNAL_BACKLOG_BYTES, Shared};
+use crate::telemetry::http;
+use crate::telemetry::inspector::{Inspector, Running};
+use crate::telemetry::log::rate_limit::report_dropped_periodically;
+use crate::telemetry::metered_service::Metered;
+use crate::telemetry::queue_gauge::QueueGauge;
+use crate::threads;
+use crate::threads::{InboundReceiver, REPLICA_QUEUE_CAPACITY, Resources};
 use pbft_message::{Authenticator, Genesis, Parameters, Signer, alpn};
-use pbft_network::{BindError, Channels, Class, Dial, Directory, Endpoint, LARGE_FRAMES, SMALL_FRAME, Settings};
+use pbft_network::{Channels, Class, Dial, Directory, Endpoint, LARGE_FRAMES, SMALL_FRAME, Settings};
 use pbft_protocol::Outbound;
 use pbft_protocol::agreement::Config;
 use pbft_protocol::service::Service;
-use pbft_replica::{ExecutionError, GROUP_BYTES, Recovered, RecoveryError, recover};
+use pbft_replica::{GROUP_BYTES, Recovered, RecoveryError, recover};
 use pbft_services::kv::KeyValueStore;
 use pbft_services::null::NullService;
-use pbft_storage::{DiskError, FileDisk, Journal, JournalError, OpenError, SnapshotError};
+use pbft_storage::{FileDisk, Journal, OpenError, SnapshotError};
 use rayon::{ThreadPool, ThreadPoolBuilder};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-
-/// Why a replica did not start, or ended.
-#[derive(Debug, thiserror::Error)]
-pub enum RunError {
-    /// The home is not usable.
-    #[error(transparent)]
-    Home(#[from] HomeError),
-    /// The service that the genesis names is not built in.
-    #[error("the genesis names the service {0}, which this program does not have: kv or null")]
-    UnknownService(String),
-    /// The journal did not open.
-    #[error(
-        "the journal in {path} is not usable: {source}. If it is lost, move {path} away and start with --rejoin: the replica then \
-         follows, and never votes"
-    )]
-    Journal {
-        /// The data directory.
-        path: std::path::PathBuf,
-        /// Why.
-        source: OpenError,
-    },
-    /// The disk failed while the journal was opened. Nothing is known to be lost.
-    #[error("the disk under {path} failed: {source}; check it, and start again: what is durable is not lost")]
-    Disk {
-        /// The data directory.
-        path: std::path::PathBuf,
-        /// What the system said.
-        source: DiskError,
-    },
-    /// The disk does not hold what this replica can go on from.
-    #[error("cannot go on from {path}: {source}")]
-    Recovery {
-        /// The data directory.
-        path: std::path::PathBuf,
-        /// Why.
-        source: RecoveryError,
-    },
-    /// The port.
-    #[error(transparent)]
-    Bind(#[from] BindError),
-    /// The address for HTTP.
-    #[error(transparent)]
-    Http(#[from] HttpError),
-    /// The disk failed while running.
-    #[error("the replica ended so as not to contradict itself: {0}")]
-    JournalFailed(JournalError),
-    /// A snapshot could not be written.
-    #[error("the replica ended, a snapshot could not be written: {0}; check the disk, a restart goes on from what is durable")]
-    SnapshotFailed(SnapshotError),
-    /// Execution cannot go on.
-    #[error("execution cannot go on: {0}")]
-    Execution(ExecutionError),
-    /// A thread could not be started.
-    #[error("cannot start a thread: {0}")]
-    Thread(io::Error),
-    /// A thread ended that should not.
-    #[error("the thread {0} ended unexpectedly: a defect of this program or of the service; the log says more")]
-    ThreadEnded(&'static str),
-    /// A thread panicked.
-    #[error("the thread {0} panicked: a defect of this program or of the service; the log says more")]
-    Panicked(&'static str),
-}
-
-impl RunError {
-    /// The process's exit code for this error.
-    pub const fn exit_code(&self) -> ExitCode {
-        match self {
-            Self::Home(error) => error.exit_code(),
-            // A disk that failed may be well at the next start. What is damaged or another's stays so.
-            Self::UnknownService(_) | Self::Journal { .. } => ExitCode::Configuration,
-            Self::Recovery { source, .. } => of_recovery(source),
-            _ => ExitCode::Io,
-        }
-    }
-}
-
-/// Trying again helps only where the disk failed.
-pub(crate) const fn of_recovery(error: &RecoveryError) -> ExitCode {
-    match error {
-        RecoveryError::Journal(OpenError::Disk(_))
-        | RecoveryError::Fetched(_)
-        | RecoveryError::Snapshot(SnapshotError::Disk(_) | SnapshotError::Full(_)) => ExitCode::Io,
-        _ => ExitCode::Configuration,
-    }
-}
 
 /// Runs a replica of the built-in service that its genesis names, until `stop` is cancelled.
 pub async fn run_named_service(home: Home, outbound: Option<Outbound>, stop: CancellationToken) -> Result<(), RunError> {
@@ -144,19 +64,19 @@ pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>,
     home.check_data()?;
     let disk = FileDisk::open(&home.data()).map_err(HomeError::Lock)?;
     let shared = Arc::new(Shared::new(home.genesis.replica_count()));
-    let instruments = Arc::new(Instruments::new(&home, shared.clone(), clock, memory_bound(&home)));
+    let inspector = Arc::new(Inspector::new(&home, shared.clone(), clock, memory_bound(&home)));
     let http = home.config.http_address();
     // Before the journal is read, which may take long: whoever asks then hears that the replica is starting.
-    let mut watching = JoinSet::new();
-    watching.spawn(crate::http::serve(crate::http::listen(http)?, instruments.clone()));
-    watching.spawn(crate::log::report_left_out_regularly());
+    let mut telemetry = JoinSet::new();
+    telemetry.spawn(http::serve(http::listen(http)?, inspector.clone()));
+    telemetry.spawn(report_dropped_periodically());
 
     let (service, hashing) = Metered::new(service);
     let authenticator = Authenticator::new(home.genesis.clone());
     let (home, pool) = (Arc::new(home), verification_pool()?);
     let read = {
         let (home, authenticator) = (home.clone(), authenticator.clone());
-        move || open((&home, disk), service, &authenticator, clock, &pool).map(|recovered| (recovered, pool))
+        move || recover_replica((&home, disk), service, &authenticator, clock, &pool).map(|recovered| (recovered, pool))
     };
     let (recovered, pool) = tokio::select! {
         // It may take long, and to end in the midst of it is no worse than a crash.
@@ -164,18 +84,19 @@ pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>,
         recovered = tokio::task::spawn_blocking(read) => recovered.unwrap_or(Err(RunError::Panicked("recovery")))?,
     };
     let (channels, from_replicas, from_clients) = channels();
-    let of_network = |(name, sender)| Queue::of_tasks(name, sender);
-    let mut queues: Vec<Queue> =
-        [("intake_replicas", &channels.replicas), ("intake_clients", &channels.clients)].map(of_network).into();
-    let greeter = Arc::new(ReplicaGreeter::new(home.config.replica, &home.genesis, shared.clone()));
+    let gauge = |(name, sender)| QueueGauge::tokio(name, sender);
+    let mut queues: Vec<QueueGauge> =
+        [("intake_replicas", &channels.replicas), ("intake_clients", &channels.clients)].map(gauge).into();
+    let handshake = Arc::new(ReplicaHandshake::new(home.config.replica, &home.genesis, shared.clone()));
     let directory = directory(&home.genesis);
-    let endpoint = Endpoint::bind(settings(&home), directory.clone(), greeter, channels)?;
-    let postman = Postman::new(endpoint.clone(), clock, home.config.replica, &home.genesis, outbound, (directory, shared.clone()));
-    let common = Common { authenticator, pool, clock, shared, instruments: instruments.clone(), postman };
-    let threads = crate::threads::start(&home, (recovered, hashing), common, (from_replicas, from_clients), &mut queues)?;
+    let endpoint = Endpoint::bind(settings(&home), directory.clone(), handshake, channels)?;
+    let sender =
+        MessageSender::new(endpoint.clone(), clock, home.config.replica, &home.genesis, outbound, (directory, shared.clone()));
+    let resources = Resources { authenticator, pool, clock, shared, inspector: inspector.clone(), sender };
+    let threads = threads::start(&home, (recovered, hashing), resources, (from_replicas, from_clients), &mut queues)?;
     let _dials = dial_others(&home, &endpoint)?;
-    instruments.started(Running { endpoint: endpoint.clone(), queues });
-    drop(instruments);
+    inspector.started(Running { endpoint: endpoint.clone(), queues });
+    drop(inspector);
     let listen = home.config.listen;
     tracing::info!(
         event = "ready",
@@ -186,15 +107,15 @@ pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>,
         memory_bound_mb = memory_bound(&home) >> 20,
         "replica ready"
     );
-    let ended = threads.wait(stop).await;
-    watching.shutdown().await;
+    let result = threads.wait(stop).await;
+    telemetry.shutdown().await;
     endpoint.shutdown().await;
     tracing::info!(event = "stopped", replica = home.config.replica.0, "replica stopped");
-    ended
+    result
 }
 
 /// Journal, newest snapshot, core and executor as they were.
-fn open<S: Service>(
+fn recover_replica<S: Service>(
     (home, disk): (&Home, FileDisk),
     service: S,
     authenticator: &Authenticator,
@@ -208,7 +129,7 @@ fn open<S: Service>(
     let signer = Signer::new(home.config.replica, *authenticator.domain(), home.signing_key.clone());
     tracing::info!(event = "recovering", data = %home.data().display(), "reading the journal and the newest snapshot");
     let disks = (disk.share(), disk.share(), disk);
-    let verify = |records| pool.install(|| crate::recovery::verify(authenticator, records));
+    let verify = |records| pool.install(|| recovery::verify(authenticator, records));
     let recovered = recover(disks, &home.identity(), service, config, signer, clock.now(), verify);
     let recovered = recovered.map_err(|error| match error {
         RecoveryError::Journal(OpenError::Disk(source)) | RecoveryError::Fetched(source) => disk_error(source),
@@ -231,7 +152,7 @@ fn open<S: Service>(
     Ok(recovered)
 }
 
-fn channels() -> (Channels, Arriving, Arriving) {
+fn channels() -> (Channels, InboundReceiver, InboundReceiver) {
     let (replicas, from_replicas) = mpsc::channel(LARGE_FRAMES);
     // With fewer places a whole burst would never be there, and many clients would make small batches.
     let (clients, from_clients) = mpsc::channel(BURST);
@@ -272,19 +193,19 @@ fn dial_others(home: &Home, endpoint: &Endpoint) -> Result<Vec<Dial>, RunError> 
 }
 
 /// What a vote or a remembered request takes at most, with its place in a map.
-const ENTRY: usize = 256;
+const ENTRY_BYTES: usize = 256;
 
 /// What agreement and the table of clients hold beside bodies and results (R8, R9).
-fn kept(genesis: &Genesis) -> usize {
+fn protocol_memory_bound(genesis: &Genesis) -> usize {
     let replicas = genesis.replica_count();
     let window = usize::try_from(genesis.parameters.log_window).unwrap_or(usize::MAX);
     // For each number two votes of everybody, and two certificates; commit certificates also one window below h and one above.
-    let slots = window.saturating_mul(replicas).saturating_mul(6).saturating_mul(ENTRY);
+    let slots = window.saturating_mul(replicas).saturating_mul(6).saturating_mul(ENTRY_BYTES);
     // Everybody's view-change, the new-view of this view, and the own one of the next.
     let view_changes = genesis.max_message_bytes().saturating_mul(2);
     let Parameters { max_clients, requests_in_flight, .. } = genesis.parameters;
     // The executor's, and what the core keeps of it.
-    let clients = max_clients.saturating_mul(requests_in_flight).saturating_mul(ENTRY);
+    let clients = max_clients.saturating_mul(requests_in_flight).saturating_mul(ENTRY_BYTES);
     slots.saturating_add(view_changes).saturating_add(clients)
 }
 
@@ -294,15 +215,19 @@ fn memory_bound(home: &Home) -> u64 {
     let settings = settings(home);
     let limits = &home.config.limits;
     let others = (home.genesis.replica_count() as u64).saturating_sub(1);
-    let from_replicas = LARGE_FRAMES.saturating_add(FROM_REPLICAS).saturating_add(QUESTIONS) as u64;
+    let from_replicas = LARGE_FRAMES.saturating_add(REPLICA_QUEUE_CAPACITY).saturating_add(QUERY_QUEUE_CAPACITY) as u64;
     let frames = from_replicas.saturating_mul(u64::from(settings.replicas.max_frame));
-    let requests = (LARGE_FRAMES as u64).saturating_mul(u64::from(settings.clients.max_frame)).saturating_add(CLIENT_BYTES as u64);
+    let requests =
+        (LARGE_FRAMES as u64).saturating_mul(u64::from(settings.clients.max_frame)).saturating_add(MAX_QUEUED_REQUEST_BYTES as u64);
     let small = BURST.saturating_mul(SMALL_FRAME) as u64;
     let burst = (BURST_BYTES as u64).saturating_add(u64::from(settings.clients.max_frame));
     let inbound = frames.saturating_add(requests).saturating_add(small).saturating_add(burst);
     // Requests that replicas pass on may take as much again (R19).
     let pending = limits.pending_bytes.saturating_mul(2);
     let held = pending.saturating_add(limits.body_bytes).saturating_add(home.genesis.parameters.max_cached_result_bytes);
-    let held = held.saturating_add(JOURNAL_BYTES).saturating_add(GROUP_BYTES).saturating_add(kept(&home.genesis));
+    let held = held
+        .saturating_add(MAX_JOURNAL_BACKLOG_BYTES)
+        .saturating_add(GROUP_BYTES)
+        .saturating_add(protocol_memory_bound(&home.genesis));
     (held as u64).saturating_add(settings.memory_bound(others)).saturating_add(inbound)
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::dial::Dialling;
+use crate::dial::Dialler;
 use crate::socket::client_config;
 use crate::{BindError, DialProblem, SendError};
 use std::net::{Ipv4Addr, UdpSocket};
@@ -10,7 +10,7 @@ const LANES: [Lane; 3] = [Lane::Votes, Lane::Bodies, Lane::Bulk];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_replicas_exchange_frames_on_all_lanes_in_order_within_a_lane() {
-    let (mut a, mut b) = (Party::new(1), Party::new(2));
+    let (mut a, mut b) = (Peer::new(1), Peer::new(2));
     let _dial = a.dial(&b);
     assert_eq!(b.next().await, Inbound::Up { peer: a.key(), connection: ConnectionId(0), hello: Bytes::from_static(b"hello") });
     a.up().await;
@@ -44,49 +44,49 @@ async fn two_replicas_exchange_frames_on_all_lanes_in_order_within_a_lane() {
 }
 
 /// Dials a peer whose name nobody knows any more, and that was at these addresses.
-fn dial_lost_name(from: &Party, to: &Party, known: Vec<SocketAddr>, stop: CancellationToken) -> JoinHandle<()> {
+fn dial_unresolvable(from: &Peer, to: &Peer, known: Vec<SocketAddr>, stop: CancellationToken) -> JoinHandle<()> {
     let (shared, peer) = (from.endpoint.shared.clone(), to.key());
     let config = client_config(&shared.settings, &shared.directory, peer).unwrap();
     let address = "nobody.invalid:7100".to_owned();
-    tokio::spawn(Dialling { shared, config, peer, address, known, is_lost: false, failures: 0, stop }.keep_up())
+    tokio::spawn(Dialler { shared, config, peer, address, known, is_unresolved: false, failures: 0, stop }.maintain())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_peer_is_looked_for_at_all_its_addresses_and_where_it_was_while_nobody_knows_its_name() {
-    let (mut a, b) = (Party::new(1), Party::new(2));
-    let nobody = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let (mut a, b) = (Peer::new(1), Peer::new(2));
+    let silent = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let stop = CancellationToken::new();
-    let kept_up = dial_lost_name(&a, &b, vec![nobody.local_addr().unwrap(), b.address()], stop.clone());
+    let task = dial_unresolvable(&a, &b, vec![silent.local_addr().unwrap(), b.address()], stop.clone());
     a.up().await;
     stop.cancel();
-    kept_up.await.unwrap();
+    task.await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_name_is_the_problem_also_where_nobody_answers_at_its_last_address() {
-    let (a, b) = (Party::new(1), Party::new(2));
-    let nobody = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let (a, b) = (Peer::new(1), Peer::new(2));
+    let silent = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let stop = CancellationToken::new();
-    let kept_up = dial_lost_name(&a, &b, vec![nobody.local_addr().unwrap()], stop.clone());
+    let task = dial_unresolvable(&a, &b, vec![silent.local_addr().unwrap()], stop.clone());
     assert_eq!(eventually(|| a.endpoint.dial_problem(&b.key())).await, DialProblem::Unresolved);
     stop.cancel();
-    kept_up.await.unwrap();
+    task.await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_used_port_is_a_clear_error() {
-    let a = Party::new(1);
+    let a = Peer::new(1);
     let mut taken = settings(2);
     taken.listen = Some(a.address());
     let (sender, _receiver) = mpsc::channel(1);
     let channels = Channels { replicas: sender.clone(), clients: sender };
-    let error = Endpoint::bind(taken, directory(), Arc::new(Password("hello")), channels).err().unwrap();
+    let error = Endpoint::bind(taken, directory(), Arc::new(FixedHello("hello")), channels).err().unwrap();
     assert!(matches!(error, BindError::AddressInUse { address } if address == a.address()), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_cannot_be_sent_is_refused() {
-    let (mut a, b) = (Party::new(1), Party::new(2));
+    let (mut a, b) = (Peer::new(1), Peer::new(2));
     let frame = Bytes::from_static(b"x");
     assert_eq!(a.endpoint.send(&b.key(), Lane::Votes, frame.clone()), Err(SendError::NotConnected));
     assert_eq!(a.endpoint.send_to(ConnectionId(7), Lane::Votes, frame), Err(SendError::NotConnected));
@@ -97,10 +97,10 @@ async fn what_cannot_be_sent_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_may_hold_several_connections_and_all_of_them_are_sent_to() {
-    let mut replica = Party::new(1);
+    let mut replica = Peer::new(1);
     let mut dial_only = settings(10);
     dial_only.listen = None;
-    let (mut one, mut two) = (Party::with(dial_only.clone()), Party::with(dial_only));
+    let (mut one, mut two) = (Peer::with(dial_only.clone()), Peer::with(dial_only));
     let _dials = [one.dial(&replica), two.dial(&replica)];
     one.up().await;
     two.up().await;
@@ -123,7 +123,7 @@ async fn a_client_may_hold_several_connections_and_all_of_them_are_sent_to() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dial_comes_back_after_the_peer_has_shut_down_and_restarted() {
-    let (mut a, b) = (Party::new(1), Party::new(2));
+    let (mut a, b) = (Peer::new(1), Peer::new(2));
     let _dial = a.dial(&b);
     let first = a.up().await;
     let mut again = settings(2);
@@ -141,23 +141,23 @@ async fn a_dial_comes_back_after_the_peer_has_shut_down_and_restarted() {
 }
 
 /// The port is free once the system has noticed.
-async fn rebind(settings: Settings) -> Party {
+async fn rebind(settings: Settings) -> Peer {
     eventually(|| std::net::UdpSocket::bind(settings.listen.unwrap()).ok()).await;
-    Party::with(settings)
+    Peer::with(settings)
 }
 
 #[test]
 fn a_killed_peer_that_restarts_is_noticed_long_before_the_idle_timeout() {
     let (first, second) = (tokio::runtime::Runtime::new().unwrap(), tokio::runtime::Runtime::new().unwrap());
-    let b = second.block_on(async { Party::new(2) });
+    let b = second.block_on(async { Peer::new(2) });
     let mut again = settings(2);
     again.listen = Some(b.address());
     first.block_on(async {
-        let mut a = Party::new(1);
+        let mut a = Peer::new(1);
         let _dial = a.dial(&b);
         a.up().await;
         // As by kill -9: all tasks are gone before the endpoint is dropped, so that nobody says goodbye.
-        std::thread::spawn(move || second.shutdown_timeout(PATIENCE)).join().unwrap();
+        std::thread::spawn(move || second.shutdown_timeout(TEST_TIMEOUT)).join().unwrap();
         drop(b);
         let mut b = rebind(again).await;
         let started = std::time::Instant::now();
@@ -173,7 +173,7 @@ fn a_killed_peer_that_restarts_is_noticed_long_before_the_idle_timeout() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dropping_a_dial_closes_the_connection() {
-    let (mut a, mut b) = (Party::new(1), Party::new(2));
+    let (mut a, mut b) = (Peer::new(1), Peer::new(2));
     let dial = a.dial(&b);
     a.up().await;
     b.up().await;
@@ -185,11 +185,11 @@ async fn dropping_a_dial_closes_the_connection() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_newer_connection_of_a_replica_replaces_the_older() {
-    let mut b = Party::new(2);
-    let first = Raw::connect(1, &b).await;
+    let mut b = Peer::new(2);
+    let first = RawPeer::connect(1, &b).await;
     let _votes = first.greet().await;
     let first_id = b.up().await;
-    let second = Raw::connect(1, &b).await;
+    let second = RawPeer::connect(1, &b).await;
     let _votes = second.greet().await;
     let (gone, reason) = b.down().await;
     assert_eq!(gone, first_id);
@@ -205,22 +205,22 @@ async fn a_newer_connection_of_a_replica_replaces_the_older() {
 async fn a_peer_that_does_not_read_fills_only_its_own_queue() {
     let mut small = settings(2);
     small.replicas.queue_bytes = 1 << 20;
-    let mut b = Party::with(small);
-    let deaf = Raw::connect(1, &b).await;
-    let _votes = deaf.greet().await;
+    let mut b = Peer::with(small);
+    let stalled = RawPeer::connect(1, &b).await;
+    let _votes = stalled.greet().await;
     b.up().await;
-    let mut c = Party::new(3);
+    let mut c = Peer::new(3);
     let _dial = c.dial(&b);
     b.up().await;
     c.up().await;
 
     let body = Bytes::from(vec![7; 64 << 10]);
-    let (most, mut sent) = (1000, 0);
+    let (max, mut sent) = (1000, 0);
     // Windows and queue together hold far fewer than these; the writer takes from the queue for a while.
     let refused = eventually(|| match b.endpoint.send(&key(1).public(), Lane::Bodies, body.clone()) {
         Ok(()) => {
             sent += 1;
-            assert!(sent < most, "the queue of a peer that does not read never filled");
+            assert!(sent < max, "the queue of a peer that does not read never filled");
             None
         }
         Err(error) => Some(error),
@@ -236,7 +236,7 @@ async fn a_peer_that_does_not_read_fills_only_its_own_queue() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_consumer_loses_no_frame() {
-    let (a, mut b) = (Party::new(1), Party::new(2));
+    let (a, mut b) = (Peer::new(1), Peer::new(2));
     let _dial = a.dial(&b);
     b.up().await;
     // Far more than the channel of 64 holds, before the first is taken.
@@ -253,7 +253,7 @@ async fn a_slow_consumer_loses_no_frame() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn shutdown_ends_even_if_nobody_reads_the_channels() {
-    let (a, mut b) = (Party::new(1), Party::new(2));
+    let (a, mut b) = (Peer::new(1), Peer::new(2));
     let _dial = a.dial(&b);
     b.up().await;
     eventually(|| a.endpoint.send(&b.key(), Lane::Votes, Bytes::from_static(b"x")).ok()).await;
@@ -261,5 +261,5 @@ async fn shutdown_ends_even_if_nobody_reads_the_channels() {
         a.endpoint.send(&b.key(), Lane::Votes, Bytes::from_static(b"x")).unwrap();
     }
     eventually(|| (b.replicas.capacity() == 0).then_some(())).await;
-    timeout(PATIENCE, b.endpoint.shutdown()).await.expect("shutdown hangs");
+    timeout(TEST_TIMEOUT, b.endpoint.shutdown()).await.expect("shutdown hangs");
 }

@@ -1,8 +1,8 @@
 use super::*;
 
 /// A connection that is up, and its votes lane.
-async fn connected(b: &mut Party) -> (Raw, quinn::SendStream) {
-    let raw = Raw::connect(1, b).await;
+async fn connected(b: &mut Peer) -> (RawPeer, quinn::SendStream) {
+    let raw = RawPeer::connect(1, b).await;
     let votes = raw.greet().await;
     b.up().await;
     (raw, votes)
@@ -10,7 +10,7 @@ async fn connected(b: &mut Party) -> (Raw, quinn::SendStream) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_oversize_length_closes_the_connection_and_is_counted() {
-    let mut b = Party::new(2);
+    let mut b = Peer::new(2);
     let (raw, mut votes) = connected(&mut b).await;
     votes.write_all(&[0xff; 4]).await.unwrap();
     let (code, reason) = raw.closed().await;
@@ -24,8 +24,8 @@ async fn an_oversize_length_closes_the_connection_and_is_counted() {
 async fn the_limit_is_that_of_the_class() {
     let mut narrow = settings(2);
     narrow.clients.max_frame = 100;
-    let mut b = Party::with(narrow);
-    let (client, replica) = (Raw::connect(10, &b).await, Raw::connect(1, &b).await);
+    let mut b = Peer::with(narrow);
+    let (client, replica) = (RawPeer::connect(10, &b).await, RawPeer::connect(1, &b).await);
     let frame = [[101, 0, 0, 0].as_slice(), &[9; 101]].concat();
     let (mut of_client, mut of_replica) = (client.greet().await, replica.greet().await);
     b.up().await;
@@ -37,7 +37,7 @@ async fn the_limit_is_that_of_the_class() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_empty_frame_closes_the_connection() {
-    let mut b = Party::new(2);
+    let mut b = Peer::new(2);
     let (raw, mut votes) = connected(&mut b).await;
     votes.write_all(&[0; 4]).await.unwrap();
     assert_eq!(raw.closed().await, (8, "malformed stream: an empty frame".into()));
@@ -47,7 +47,7 @@ async fn an_empty_frame_closes_the_connection() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unknown_lane_closes_the_connection() {
-    let mut b = Party::new(2);
+    let mut b = Peer::new(2);
     let (raw, _votes) = connected(&mut b).await;
     let _stream = raw.open(&[9]).await;
     assert_eq!(raw.closed().await, (8, "malformed stream: an unknown lane".into()));
@@ -57,7 +57,7 @@ async fn an_unknown_lane_closes_the_connection() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_stream_of_a_lane_closes_the_connection() {
-    let mut b = Party::new(2);
+    let mut b = Peer::new(2);
     let (raw, _votes) = connected(&mut b).await;
     let _stream = raw.greet().await;
     assert_eq!(raw.closed().await, (8, "malformed stream: a second stream of a lane".into()));
@@ -67,7 +67,7 @@ async fn a_second_stream_of_a_lane_closes_the_connection() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lane_that_ends_within_a_frame_delivers_nothing_of_it() {
-    let mut b = Party::new(2);
+    let mut b = Peer::new(2);
     let (raw, mut votes) = connected(&mut b).await;
     votes.write_all(b"\x05\0\0\0whole\x06\0\0\0part").await.unwrap();
     votes.finish().unwrap();
@@ -79,7 +79,7 @@ async fn a_lane_that_ends_within_a_frame_delivers_nothing_of_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_frame_cut_off_by_the_end_of_the_connection_delivers_nothing_of_it() {
-    let mut b = Party::new(2);
+    let mut b = Peer::new(2);
     let (raw, mut votes) = connected(&mut b).await;
     votes.write_all(b"\x05\0\0\0whole\x06\0\0\0part").await.unwrap();
     assert_eq!(b.frame().await.1, "whole");
@@ -91,8 +91,8 @@ async fn a_frame_cut_off_by_the_end_of_the_connection_delivers_nothing_of_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_caller_closes_a_connection_with_a_reason() {
-    let mut b = Party::new(2);
-    let raw = Raw::connect(1, &b).await;
+    let mut b = Peer::new(2);
+    let raw = RawPeer::connect(1, &b).await;
     let _votes = raw.greet().await;
     let connection = b.up().await;
     b.endpoint.close(connection, "malformed message");
@@ -102,7 +102,7 @@ async fn the_caller_closes_a_connection_with_a_reason() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn garbage_on_the_port_leaves_it_working() {
-    let (mut a, b) = (Party::new(1), Party::new(2));
+    let (mut a, b) = (Peer::new(1), Peer::new(2));
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     for length in 1..1_400usize {
         let fill: Vec<u8> = (0..length).map(|at| ((at * 31 + length * 17) % 256) as u8 | 0xc0).collect();
@@ -113,7 +113,7 @@ async fn garbage_on_the_port_leaves_it_working() {
 }
 
 /// A client that sends a whole frame on a lane, and of the next only the beginning.
-async fn half_sent(client: &Raw, lane: &[u8], next: u32) -> quinn::SendStream {
+async fn half_sent(client: &RawPeer, lane: &[u8], next: u32) -> quinn::SendStream {
     client.open(&[lane, b"\x05\0\0\0whole", &next.to_le_bytes(), b"beginning"].concat()).await
 }
 
@@ -122,18 +122,18 @@ async fn r19_two_clients_that_do_not_end_their_large_frames_keep_no_other_waitin
     let mut large = settings(2);
     // Four of these are all that may be half received.
     large.clients.max_frame = 64 << 20;
-    let most = large.clients.max_frame;
-    let mut b = Party::with(large);
-    let greedy = [Raw::connect(10, &b).await, Raw::connect(11, &b).await];
+    let max = large.clients.max_frame;
+    let mut b = Peer::with(large);
+    let greedy = [RawPeer::connect(10, &b).await, RawPeer::connect(11, &b).await];
     let mut streams = Vec::new();
     for client in &greedy {
-        streams.push(half_sent(client, b"\x01\x05\0\0\0hello", most).await);
-        streams.push(half_sent(client, b"\x02", most).await);
+        streams.push(half_sent(client, b"\x01\x05\0\0\0hello", max).await);
+        streams.push(half_sent(client, b"\x02", max).await);
     }
     for _ in 0..6 {
         b.next_client().await; // two came up, and four whole frames arrived
     }
-    let other = Raw::connect(12, &b).await;
+    let other = RawPeer::connect(12, &b).await;
     let mut votes = other.greet().await;
     assert!(matches!(b.next_client().await, Inbound::Up { .. }));
     votes.write_all(&[20_000_u32.to_le_bytes().as_slice(), &[7; 20_000]].concat()).await.unwrap();
@@ -144,10 +144,10 @@ async fn r19_two_clients_that_do_not_end_their_large_frames_keep_no_other_waitin
 async fn r19_what_two_clients_do_not_read_takes_no_others_room() {
     let mut deep = settings(2);
     deep.clients.queue_bytes = 1 << 30;
-    let mut b = Party::with(deep);
-    let deaf = [Raw::connect(10, &b).await, Raw::connect(11, &b).await];
-    let _votes = [deaf[0].greet().await, deaf[1].greet().await];
-    let mut other = Party::new(12);
+    let mut b = Peer::with(deep);
+    let stalled = [RawPeer::connect(10, &b).await, RawPeer::connect(11, &b).await];
+    let _votes = [stalled[0].greet().await, stalled[1].greet().await];
+    let mut other = Peer::new(12);
     let _dial = other.dial(&b);
     for _ in 0..3 {
         assert!(matches!(b.next_client().await, Inbound::Up { .. }));

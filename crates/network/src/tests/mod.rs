@@ -4,7 +4,7 @@ mod connections;
 mod misbehaviour;
 mod refusals;
 
-use crate::{Channels, Class, ConnectionId, Dial, Directory, Endpoint, Greeter, Inbound, Lane, Settings, socket};
+use crate::{Channels, Class, ConnectionId, Dial, Directory, Endpoint, Handshake, Inbound, Lane, Settings, socket};
 use bytes::Bytes;
 use pbft_crypto::{PublicKey, SecretKey};
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 const ALPN: &[u8] = b"pbft-test/1";
 
 fn key(seed: u8) -> SecretKey {
@@ -21,9 +21,9 @@ fn key(seed: u8) -> SecretKey {
 }
 
 /// Greets with `hello` and accepts exactly `hello`.
-struct Password(&'static str);
+struct FixedHello(&'static str);
 
-impl Greeter for Password {
+impl Handshake for FixedHello {
     fn greeting(&self, _class: Class) -> Bytes {
         Bytes::from_static(self.0.as_bytes())
     }
@@ -44,7 +44,7 @@ fn directory() -> Directory {
     Directory::new((1..20).map(|seed| (key(seed).public(), if seed < 10 { Class::Replica } else { Class::Client })))
 }
 
-struct Party {
+struct Peer {
     key: PublicKey,
     endpoint: Endpoint,
     directory: Directory,
@@ -52,7 +52,7 @@ struct Party {
     clients: mpsc::Receiver<Inbound>,
 }
 
-impl Party {
+impl Peer {
     fn new(seed: u8) -> Self {
         Self::with(settings(seed))
     }
@@ -66,7 +66,7 @@ impl Party {
         let (to_clients, clients) = mpsc::channel(64);
         let (channels, directory) = (Channels { replicas: to_replicas, clients: to_clients }, directory());
         let key = settings.identity.public();
-        let endpoint = Endpoint::bind(settings, directory.clone(), Arc::new(Password(hello)), channels).unwrap();
+        let endpoint = Endpoint::bind(settings, directory.clone(), Arc::new(FixedHello(hello)), channels).unwrap();
         Self { key, endpoint, directory, replicas, clients }
     }
 
@@ -84,11 +84,11 @@ impl Party {
 
     /// What comes next from a replica.
     async fn next(&mut self) -> Inbound {
-        timeout(PATIENCE, self.replicas.recv()).await.expect("nothing arrived").unwrap()
+        timeout(TEST_TIMEOUT, self.replicas.recv()).await.expect("nothing arrived").unwrap()
     }
 
     async fn next_client(&mut self) -> Inbound {
-        timeout(PATIENCE, self.clients.recv()).await.expect("nothing arrived").unwrap()
+        timeout(TEST_TIMEOUT, self.clients.recv()).await.expect("nothing arrived").unwrap()
     }
 
     async fn up(&mut self) -> ConnectionId {
@@ -123,26 +123,26 @@ impl Party {
 }
 
 /// Polls for what no event announces.
-async fn eventually<T>(mut look: impl FnMut() -> Option<T>) -> T {
+async fn eventually<T>(mut check: impl FnMut() -> Option<T>) -> T {
     let poll = async {
         loop {
-            if let Some(found) = look() {
+            if let Some(found) = check() {
                 return found;
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
-    timeout(PATIENCE, poll).await.expect("never came true")
+    timeout(TEST_TIMEOUT, poll).await.expect("never came true")
 }
 
 /// A peer with an allowed key that speaks QUIC by hand.
-struct Raw {
+struct RawPeer {
     connection: quinn::Connection,
     _endpoint: quinn::Endpoint,
 }
 
-impl Raw {
-    async fn connect(seed: u8, to: &Party) -> Self {
+impl RawPeer {
+    async fn connect(seed: u8, to: &Peer) -> Self {
         let endpoint = quinn::Endpoint::client("127.0.0.1:0".parse().unwrap()).unwrap();
         let config = socket::client_config(&settings(seed), &directory(), to.key()).unwrap();
         let connection = endpoint.connect_with(config, to.address(), "x").unwrap().await.unwrap();
@@ -163,7 +163,7 @@ impl Raw {
 
     /// The code and reason with which the other side closes.
     async fn closed(&self) -> (u64, String) {
-        match timeout(PATIENCE, self.connection.closed()).await.expect("not closed") {
+        match timeout(TEST_TIMEOUT, self.connection.closed()).await.expect("not closed") {
             quinn::ConnectionError::ApplicationClosed(close) => {
                 (close.error_code.into_inner(), String::from_utf8_lossy(&close.reason).into_owned())
             }

@@ -3,7 +3,7 @@ use crate::DialProblem;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unpinned_key_is_refused_in_the_handshake_and_counted_on_both_sides() {
-    let (stranger, mut b) = (Party::new(66), Party::new(2));
+    let (stranger, mut b) = (Peer::new(66), Peer::new(2));
     let _dial = stranger.dial(&b);
     b.counted("unknown_key").await;
     stranger.counted("refused_by_peer").await;
@@ -14,8 +14,8 @@ async fn an_unpinned_key_is_refused_in_the_handshake_and_counted_on_both_sides()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn r08_who_is_revoked_between_the_handshake_and_the_hello_does_not_come_up() {
-    let mut b = Party::new(2);
-    let client = Raw::connect(10, &b).await;
+    let mut b = Peer::new(2);
+    let client = RawPeer::connect(10, &b).await;
     // It speaks only to whom it has found in the directory.
     let _lane = client.connection.accept_uni().await.unwrap();
     b.directory.replace([(key(1).public(), Class::Replica)]);
@@ -27,7 +27,7 @@ async fn r08_who_is_revoked_between_the_handshake_and_the_hello_does_not_come_up
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_with_another_key_than_expected_is_refused() {
-    let (mut a, mut b) = (Party::new(1), Party::new(2));
+    let (mut a, mut b) = (Peer::new(1), Peer::new(2));
     let _dial = a.endpoint.dial(key(3).public(), b.address()).unwrap();
     a.counted("unknown_key").await;
     eventually(|| (a.endpoint.dial_problem(&key(3).public()) == Some(DialProblem::WrongKey)).then_some(())).await;
@@ -39,7 +39,7 @@ async fn a_server_with_another_key_than_expected_is_refused() {
 async fn another_wire_version_is_refused_by_alpn() {
     let mut other = settings(1);
     other.alpn = vec![b"pbft-test/3".to_vec(), b"pbft-test/2".to_vec()];
-    let (mut a, b) = (Party::with(other), Party::new(2));
+    let (mut a, b) = (Peer::with(other), Peer::new(2));
     let _dial = a.dial(&b);
     a.counted("alpn_mismatch").await;
     eventually(|| (a.endpoint.dial_problem(&b.key()) == Some(DialProblem::Version)).then_some(())).await;
@@ -52,7 +52,7 @@ async fn another_wire_version_is_refused_by_alpn() {
 async fn a_newer_build_that_still_speaks_the_old_wire_version_is_welcome() {
     let mut newer = settings(1);
     newer.alpn.insert(0, b"pbft-test/2".to_vec());
-    let (mut a, mut b) = (Party::with(newer), Party::new(2));
+    let (mut a, mut b) = (Peer::with(newer), Peer::new(2));
     let _dial = a.dial(&b);
     a.up().await;
     b.up().await;
@@ -63,8 +63,8 @@ async fn a_newer_build_that_still_speaks_the_old_wire_version_is_welcome() {
 async fn a_stolen_public_key_without_its_secret_is_refused() {
     // The secret of key 66 under the public key 1.
     let (claimed, held) = (settings(1), settings(66));
-    let b = Party::new(2);
-    let config = crate::tls::tests::client_config_of_a_thief(&claimed, &held, &directory(), b.key());
+    let b = Peer::new(2);
+    let config = crate::tls::tests::impostor_client_config(&claimed, &held, &directory(), b.key());
     let endpoint = quinn::Endpoint::client("127.0.0.1:0".parse().unwrap()).unwrap();
     let config = quinn::ClientConfig::new(Arc::new(config));
     if let Ok(connection) = endpoint.connect_with(config, b.address(), "x").unwrap().await {
@@ -76,8 +76,8 @@ async fn a_stolen_public_key_without_its_secret_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hello_of_another_cluster_is_refused() {
-    let (mut a, mut b) = (Party::greeting(settings(1), "other"), Party::new(2));
-    let raw = Raw::connect(3, &b).await;
+    let (mut a, mut b) = (Peer::greeting(settings(1), "other"), Peer::new(2));
+    let raw = RawPeer::connect(3, &b).await;
     let _votes = raw.open(b"\x01\x05\0\0\0wrong").await;
     assert_eq!(raw.closed().await, (6, "hello refused: another cluster".into()));
     assert_eq!(b.counted("hello_refused").await, 1);
@@ -92,8 +92,8 @@ async fn a_hello_of_another_cluster_is_refused() {
 async fn a_connection_without_hello_is_closed_and_delivers_nothing() {
     let mut hasty = settings(2);
     hasty.hello_timeout = Duration::from_millis(300);
-    let mut b = Party::with(hasty);
-    let raw = Raw::connect(1, &b).await;
+    let mut b = Peer::with(hasty);
+    let raw = RawPeer::connect(1, &b).await;
     let _bodies = raw.open(b"\x02\x01\0\0\0x").await;
     assert_eq!(raw.closed().await.0, 5);
     assert_eq!(b.counted("hello_timeout").await, 1);
@@ -102,7 +102,7 @@ async fn a_connection_without_hello_is_closed_and_delivers_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replaced_directory_holds_for_new_connections() {
-    let (mut a, mut b) = (Party::new(1), Party::new(2));
+    let (mut a, mut b) = (Peer::new(1), Peer::new(2));
     b.directory.replace([(key(3).public(), Class::Replica)]);
     let _dial = a.dial(&b);
     b.counted("unknown_key").await;
@@ -123,24 +123,24 @@ async fn clients_are_limited_by_key_and_in_total_and_a_place_is_given_back() {
     let mut few = settings(2);
     few.max_connections_per_client = 2;
     few.max_client_connections = 4;
-    let mut b = Party::with(few);
-    let (one, two) = (Raw::connect(10, &b).await, Raw::connect(10, &b).await);
+    let mut b = Peer::with(few);
+    let (one, two) = (RawPeer::connect(10, &b).await, RawPeer::connect(10, &b).await);
     let _votes = [one.greet().await, two.greet().await];
     for _ in 0..2 {
         assert!(matches!(b.next_client().await, Inbound::Up { .. }));
     }
-    assert_eq!(Raw::connect(10, &b).await.closed().await.0, 4, "a third of the same key");
-    let others = [Raw::connect(11, &b).await, Raw::connect(13, &b).await];
+    assert_eq!(RawPeer::connect(10, &b).await.closed().await.0, 4, "a third of the same key");
+    let others = [RawPeer::connect(11, &b).await, RawPeer::connect(13, &b).await];
     let _votes = [others[0].greet().await, others[1].greet().await];
     for _ in 0..2 {
         assert!(matches!(b.next_client().await, Inbound::Up { .. }));
     }
-    assert_eq!(Raw::connect(12, &b).await.closed().await.0, 4, "a fifth in all");
+    assert_eq!(RawPeer::connect(12, &b).await.closed().await.0, 4, "a fifth in all");
     assert_eq!(b.count("too_many_connections"), 2);
 
     one.connection.close(0u32.into(), b"bye");
     assert!(matches!(b.next_client().await, Inbound::Down { .. }));
-    let returning = Party::new(12);
+    let returning = Peer::new(12);
     let _dial = returning.dial(&b);
     assert!(matches!(b.next_client().await, Inbound::Up { peer, .. } if peer == key(12).public()));
 }
@@ -149,15 +149,15 @@ async fn clients_are_limited_by_key_and_in_total_and_a_place_is_given_back() {
 async fn r19_a_client_with_many_connections_leaves_half_of_the_places_to_others() {
     let mut few = settings(2);
     few.max_client_connections = 6;
-    let mut b = Party::with(few);
-    let greedy = [Raw::connect(10, &b).await, Raw::connect(10, &b).await, Raw::connect(10, &b).await];
+    let mut b = Peer::with(few);
+    let greedy = [RawPeer::connect(10, &b).await, RawPeer::connect(10, &b).await, RawPeer::connect(10, &b).await];
     let _votes = [greedy[0].greet().await, greedy[1].greet().await, greedy[2].greet().await];
     for _ in 0..3 {
         assert!(matches!(b.next_client().await, Inbound::Up { .. }));
     }
-    assert_eq!(Raw::connect(10, &b).await.closed().await.0, 4);
+    assert_eq!(RawPeer::connect(10, &b).await.closed().await.0, 4);
     // The second one as after a change of its address.
-    let other = [Raw::connect(11, &b).await, Raw::connect(11, &b).await];
+    let other = [RawPeer::connect(11, &b).await, RawPeer::connect(11, &b).await];
     let _votes = [other[0].greet().await, other[1].greet().await];
     for _ in 0..2 {
         assert!(matches!(b.next_client().await, Inbound::Up { peer, .. } if peer == key(11).public()));
@@ -168,18 +168,18 @@ async fn r19_a_client_with_many_connections_leaves_half_of_the_places_to_others(
 async fn who_has_no_room_or_stops_does_not_refuse_the_key() {
     let mut few = settings(2);
     few.max_connections_per_client = 1;
-    let mut b = Party::with(few);
-    let first = Raw::connect(10, &b).await;
+    let mut b = Peer::with(few);
+    let first = RawPeer::connect(10, &b).await;
     let _votes = first.greet().await;
     assert!(matches!(b.next_client().await, Inbound::Up { .. }));
-    let second = Party::new(10);
+    let second = Peer::new(10);
     let _dial = second.dial(&b);
     second.counted("refused_by_peer").await;
     eventually(|| (second.endpoint.dial_problem(&b.key()) == Some(DialProblem::NoRoom)).then_some(())).await;
 
     // The clone keeps the port, at which nobody is taken any more.
     b.endpoint.clone().shutdown().await;
-    let late = Party::new(11);
+    let late = Peer::new(11);
     let _dial = late.dial(&b);
     eventually(|| (late.endpoint.dial_problem(&b.key()) == Some(DialProblem::Failed)).then_some(())).await;
     assert_eq!(late.count("refused_by_peer"), 0);
@@ -189,9 +189,9 @@ async fn who_has_no_room_or_stops_does_not_refuse_the_key() {
 async fn a_port_of_one_class_refuses_the_other() {
     let mut divided = settings(2);
     divided.listen_clients = Some("127.0.0.1:0".parse().unwrap());
-    let mut b = Party::with(divided);
+    let mut b = Peer::with(divided);
     let port = b.endpoint.client_address().unwrap();
-    let (a, client) = (Party::new(1), Party::new(10));
+    let (a, client) = (Peer::new(1), Peer::new(10));
     let wrong = [a.endpoint.dial(b.key(), port).unwrap(), client.dial(&b)];
     a.counted("refused_by_peer").await;
     client.counted("refused_by_peer").await;

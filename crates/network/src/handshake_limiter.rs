@@ -1,0 +1,75 @@
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// Handshakes under way, by where they come from: strangers must not keep friends out (R19).
+#[derive(Debug, Default)]
+pub(crate) struct HandshakeLimiter(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    total: usize,
+    by_origin: BTreeMap<IpAddr, usize>,
+}
+
+/// One of them, until dropped.
+#[derive(Debug)]
+pub(crate) struct HandshakeSlot {
+    limiter: Arc<HandshakeLimiter>,
+    origin: IpAddr,
+}
+
+impl HandshakeLimiter {
+    /// Begins one with this address, which has proved to be the peer's. None if there are too many, or if its origin had more than
+    /// it leaves to the others.
+    pub fn begin(self: &Arc<Self>, address: IpAddr, max: usize) -> Option<HandshakeSlot> {
+        let origin = origin(address);
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let from_origin = state.by_origin.get(&origin).copied().unwrap_or(0);
+        if from_origin >= max.saturating_sub(state.total) {
+            return None;
+        }
+        state.total = state.total.saturating_add(1);
+        state.by_origin.insert(origin, from_origin.saturating_add(1));
+        Some(HandshakeSlot { limiter: self.clone(), origin })
+    }
+}
+
+impl Drop for HandshakeSlot {
+    fn drop(&mut self) {
+        let mut state = self.limiter.0.lock().unwrap_or_else(PoisonError::into_inner);
+        state.total = state.total.saturating_sub(1);
+        let Some(from_origin) = state.by_origin.get_mut(&self.origin) else { return };
+        *from_origin = from_origin.saturating_sub(1);
+        if *from_origin == 0 {
+            state.by_origin.remove(&self.origin);
+        }
+    }
+}
+
+/// Whoever has one IPv6 address has all 2^64 of its network.
+fn origin(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> 64 << 64).into()),
+        address => address,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r19_handshakes_that_one_host_leaves_open_keep_no_other_out() {
+        let handshake_limiter = Arc::new(HandshakeLimiter::default());
+        let begin = |address: &str| handshake_limiter.begin(address.parse().unwrap(), 16);
+        let mut open: Vec<_> = (0..20).filter_map(|_| begin("10.0.0.1")).collect();
+        assert_eq!(open.len(), 8);
+        assert!(begin("::ffff:10.0.0.1").is_none() && begin("10.0.0.2").is_some());
+        open.extend((0..20).filter_map(|host| begin(&format!("2001:db8::{host}"))));
+        assert_eq!(open.len(), 12, "one network");
+        assert!(begin("2001:db8:0:1::1").is_some());
+        drop(open);
+        assert!(handshake_limiter.0.lock().unwrap().by_origin.is_empty());
+    }
+}

@@ -1,0 +1,455 @@
+use crate::clock::Clock;
+use crate::ingress::known_evidence::KnownEvidence;
+use crate::ingress::queries::Queries;
+use crate::ingress::rate_limit::{ClientRateLimiter, bad_signature_penalty};
+use crate::ingress::verify_budget::{VerifyBudget, has_invalid_batch, has_requests, is_useful};
+use crate::pipeline::channels::{CoreMessage, ExecutorMessage, send_client_query};
+use crate::pipeline::sender::is_for_executor;
+use crate::shared::meters::{Meters, Stage};
+use crate::shared::refusals::Source;
+use crate::telemetry::cpu::CpuClock;
+use bytes::Bytes;
+use crossbeam_channel::Sender;
+use pbft_crypto::PublicKey;
+use pbft_message::{
+    Authenticator, ClientId, ClientMessage, Evidence, Hello, Message, ReplicaId, ReplicaMessage, Request, RequestRefusal, Role,
+    Signed, Timestamp, Verified, VerifiedMessage, WIRE_VERSIONS, codec,
+};
+use pbft_network::{ConnectionId, Inbound};
+use pbft_replica::{Order, Throttle};
+use rayon::ThreadPool;
+use rayon::prelude::*;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+/// How many frames are verified together at most.
+pub const BURST: usize = 256;
+/// A burst of clients ends with the frame that brings it to so many bytes: votes wait while it is hashed (R19).
+pub const BURST_BYTES: usize = 4 << 20;
+/// How many a core is given at least: the fewer are verified together, the more each costs.
+const MIN_PER_WORKER: usize = 64;
+/// A batch of more bytes is verified alone: votes and heartbeats do not wait for several, and a second copy costs nothing.
+const LARGE_MESSAGE_BYTES: usize = 64 << 10;
+/// Questions a second of one client, after as many at once: each costs far more than to ask it.
+pub const QUERIES_PER_SECOND: u32 = 100;
+/// A replica that connects is told where this one stands, and is sent all evidence: as much as so many bytes in vain.
+const CONNECTION_COST: usize = 1 << 20;
+
+/// Decodes and verifies all that arrives, in batches and off the core's thread. The core sees nothing unverified.
+pub struct Ingress {
+    pub authenticator: Authenticator,
+    /// For view-changes and new-views. They are sent until all have them, and repeat each other's certificates: thousands of
+    /// signatures in a large cluster, each of which is verified once (R11).
+    pub views: Authenticator,
+    /// For requests, which every backup passes on (R2). Apart, or they would push out what a view change needs.
+    pub relays: Authenticator,
+    pub replicas: BTreeMap<PublicKey, ReplicaId>,
+    pub core_replicas: Sender<CoreMessage>,
+    pub core_clients: Sender<CoreMessage>,
+    pub executor: Sender<ExecutorMessage>,
+    pub queries: Queries,
+    pub throttle: Throttle,
+    pub request_limiter: ClientRateLimiter,
+    /// The same for what clients ask, beyond requests.
+    pub query_limiter: ClientRateLimiter,
+    /// So many bytes of one replica's batches and requests are looked at in a burst, or one: more than a correct one has in flight would keep
+    /// everybody's votes waiting for seconds (R19).
+    pub max_burst_bytes_per_peer: usize,
+    pub verify_budget: VerifyBudget,
+    pub known_evidence: KnownEvidence,
+    pub pool: ThreadPool,
+    pub clock: Clock,
+}
+
+/// How long a client should wait while the core is busy, in milliseconds.
+const RETRY_AFTER_MS: u64 = 100;
+
+impl Ingress {
+    /// Runs until the network or the core is gone. It computes and blocks: it takes a thread of its own.
+    pub async fn run(mut self, mut replicas: mpsc::Receiver<Inbound>, mut clients: mpsc::Receiver<Inbound>) {
+        while let Some((from_replicas, from_clients)) = next_burst(&mut replicas, &mut clients, Inbound::size).await {
+            if !self.handle_replica_burst(from_replicas) || !self.handle_client_burst(from_clients) {
+                return;
+            }
+        }
+    }
+
+    fn handle_replica_burst(&mut self, burst: Vec<Inbound>) -> bool {
+        if burst.is_empty() {
+            return true;
+        }
+        let mut cpu = CpuClock::start();
+        let now = self.clock.now().monotonic;
+        let mut messages = Vec::with_capacity(burst.len());
+        let mut sent: BTreeMap<ReplicaId, usize> = BTreeMap::new();
+        for inbound in burst {
+            match inbound {
+                Inbound::Up { peer, hello, .. } => {
+                    let Some(from) = self.replicas.get(&peer).copied() else { continue };
+                    tracing::info!(event = "peer_up", peer = %from, "connected to a replica");
+                    self.handle_hello(from, &hello);
+                    if !self.within_budget(from, CONNECTION_COST, now) {
+                        continue;
+                    }
+                    if self.core_replicas.send(CoreMessage::PeerUp(from)).is_err() {
+                        return false;
+                    }
+                }
+                Inbound::Down { peer, reason, .. } => {
+                    if let Some(from) = self.replicas.get(&peer) {
+                        self.queries.sender.set_wire_version(*from, *WIRE_VERSIONS.start());
+                        tracing::info!(event = "peer_down", peer = %from, %reason, "lost the connection to a replica");
+                    }
+                }
+                Inbound::Frame { peer, connection, bytes, .. } => {
+                    let Some(from) = self.replicas.get(&peer).copied() else { continue };
+                    self.queries.shared.record_message(from, now);
+                    let Ok(message) = codec::decode::<Message>(&bytes) else {
+                        self.drop_peer(connection, "malformed_message", Source::Replica(from));
+                        continue;
+                    };
+                    if !self.admits(from, &message, bytes.len(), sent.entry(from).or_default(), now) {
+                        continue;
+                    }
+                    self.meters().messages_received.add(message.name(), 1);
+                    self.queries.sender.received(from, &message);
+                    #[cfg(pbft_next_wire)]
+                    if message == Message::Note {
+                        continue;
+                    }
+                    let is_large = is_view_change(&message) || (has_requests(&message) && bytes.len() > LARGE_MESSAGE_BYTES);
+                    let is_evidence = matches!(message, Message::Evidence(_));
+                    if is_large && !self.verify_and_forward(std::mem::take(&mut messages), &mut cpu) {
+                        return false;
+                    }
+                    messages.push(((connection, bytes.len()), (from, message)));
+                    // What it proves is known before the next one is looked at.
+                    if (is_evidence || is_large) && !self.verify_and_forward(std::mem::take(&mut messages), &mut cpu) {
+                        return false;
+                    }
+                }
+            }
+        }
+        self.meters().add_cpu_time(Stage::Codec, cpu.lap());
+        self.verify_and_forward(messages, &mut cpu)
+    }
+
+    /// Whether a message is to be verified now (R19); counts it if not. `taken`: the bytes of its sender's batches and requests in this burst.
+    fn admits(&mut self, from: ReplicaId, message: &Message, size: usize, taken: &mut usize, now: Duration) -> bool {
+        if let Message::Evidence(evidence) = message
+            && !self.is_new(evidence)
+        {
+            self.meters().ignored.add("known_evidence", 1);
+            return false;
+        }
+        // Whatever lane it came on: the sender chooses that.
+        let fits = !has_requests(message) || fits(taken, size, self.max_burst_bytes_per_peer);
+        if !fits || !self.throttle.admits(from, message, now) {
+            // No refusal: over long distances a correct replica answers with more batches than that (R23).
+            self.meters().ignored.add("throttled", 1);
+            return false;
+        }
+        let wasted = if is_useful(message, &self.queries.shared) { 0 } else { size };
+        self.within_budget(from, wasted, now)
+    }
+
+    fn is_new(&self, evidence: &Evidence) -> bool {
+        let (accused, _, view) = evidence.lie();
+        let ends_view = view == self.queries.shared.status().view && accused == self.queries.genesis.primary(view);
+        self.known_evidence.is_new(evidence.lie(), ends_view)
+    }
+
+    /// Whether so many bytes may be looked at in vain. No refusal: a correct replica may send them, if seldom.
+    fn within_budget(&mut self, from: ReplicaId, bytes: usize, now: Duration) -> bool {
+        let within_budget = self.verify_budget.admits(from, bytes, now);
+        if !within_budget {
+            self.meters().ignored.add("in_vain", 1);
+        }
+        within_budget
+    }
+
+    fn handle_hello(&self, from: ReplicaId, hello: &Bytes) {
+        let Ok(Hello { wire_max, role: Role::Replica { status, .. }, .. }) = codec::decode(hello) else { return };
+        self.queries.sender.set_wire_version(from, wire_max);
+        let Some(status) = status else { return };
+        let message = Box::new(VerifiedMessage::Status(status));
+        let _ = self.core_replicas.send(CoreMessage::Message { from, message });
+    }
+
+    fn verify_and_forward(&mut self, messages: Vec<((ConnectionId, usize), (ReplicaId, Message))>, cpu: &mut CpuClock) -> bool {
+        if messages.is_empty() {
+            return true;
+        }
+        let (connections, messages): (Vec<_>, Vec<_>) = messages.into_iter().unzip();
+        let senders: Vec<ReplicaId> = messages.iter().map(|(from, _)| *from).collect();
+        let authenticator = self.authenticator_for(&messages);
+        let verified = self.verify_parallel(messages, cpu, |part| authenticator.verify_messages(part));
+        self.meters().verified.add("message", verified.iter().filter(|result| result.is_ok()).count() as u64);
+        for (((connection, size), from), result) in connections.into_iter().zip(senders).zip(verified) {
+            match result {
+                Ok(message) if is_for_executor(&message) => self.forward_to_executor(from, message),
+                Ok(message) => {
+                    if let VerifiedMessage::Evidence(evidence) = &message {
+                        self.known_evidence.add(evidence.lie());
+                    }
+                    if has_invalid_batch(&message) {
+                        self.verify_budget.charge(from, size, self.clock.now().monotonic);
+                    }
+                    if self.core_replicas.send(CoreMessage::Message { from, message: Box::new(message) }).is_err() {
+                        return false;
+                    }
+                }
+                Err(invalid) => {
+                    self.verify_budget.charge(from, size, self.clock.now().monotonic);
+                    self.drop_peer(connection, invalid.name(), Source::Replica(from));
+                }
+            }
+        }
+        true
+    }
+
+    fn authenticator_for(&self, messages: &[(ReplicaId, Message)]) -> &Authenticator {
+        if messages.iter().any(|(_, message)| is_view_change(message)) {
+            return &self.views;
+        }
+        if messages.iter().any(|(_, message)| matches!(message, Message::Request(_))) { &self.relays } else { &self.authenticator }
+    }
+
+    /// A full queue loses the message: state transfer asks again.
+    fn forward_to_executor(&self, from: ReplicaId, message: VerifiedMessage) {
+        let _ = match message {
+            VerifiedMessage::FetchState(question) => {
+                self.executor.try_send(ExecutorMessage::Command(Order::Fetch { from, question }))
+            }
+            VerifiedMessage::State(reply) => {
+                self.executor.try_send(ExecutorMessage::Command(Order::State { from, reply: Box::new(reply) }))
+            }
+            _ => Ok(()),
+        };
+    }
+
+    /// A replica that sends what no correct one sends loses its connection; it may come back and start afresh.
+    fn drop_peer(&self, connection: ConnectionId, reason: &'static str, from: Source) {
+        self.queries.shared.refusals.count(reason, from);
+        self.queries.sender.close(connection, reason);
+    }
+
+    fn handle_client_burst(&mut self, burst: Vec<Inbound>) -> bool {
+        if burst.is_empty() {
+            return true;
+        }
+        let mut cpu = CpuClock::start();
+        let now = self.clock.now().monotonic;
+        let mut requests = Vec::with_capacity(burst.len());
+        for inbound in burst {
+            let (peer, connection, bytes) = match inbound {
+                Inbound::Frame { peer, connection, bytes, .. } => (peer, connection, bytes),
+                Inbound::Down { peer, .. } => {
+                    self.request_limiter.disconnected(&peer, now);
+                    self.query_limiter.disconnected(&peer, now);
+                    continue;
+                }
+                Inbound::Up { .. } => continue,
+            };
+            let admitted = self.request_limiter.admit(peer, now);
+            match codec::decode::<ClientMessage>(&bytes) {
+                Ok(ClientMessage::Request(request)) => {
+                    self.meters().requests_received.inc();
+                    match admitted {
+                        Ok(()) => requests.push(((connection, peer), request)),
+                        Err(wait) => self.refuse_busy((connection, peer), &request, wait),
+                    }
+                }
+                // Whoever asks that often asks again.
+                Ok(_) if admitted.is_err() || self.query_limiter.admit(peer, now).is_err() => {
+                    self.queries.shared.refusals.count("throttled", Source::Key(peer))
+                }
+                Ok(ClientMessage::Report { query }) => self.queries.report(connection, query),
+                Ok(ClientMessage::Evidence { query }) => {
+                    let bytes = self.queries.evidence(connection, query);
+                    // Sixteen megabytes a second: who looks again a moment later is answered too, as `pbft doctor` must be.
+                    self.query_limiter.charge(peer, Duration::from_micros(bytes as u64 / 16), now);
+                }
+                Ok(ClientMessage::RequestStatus { query, client, timestamp }) => {
+                    let _ =
+                        send_client_query(&self.executor, ExecutorMessage::RequestStatus { connection, query, client, timestamp });
+                }
+                Err(_) => self.drop_peer(connection, "malformed_message", Source::Key(peer)),
+            }
+        }
+        self.meters().add_cpu_time(Stage::Codec, cpu.lap());
+        self.verify_requests(requests, &mut cpu)
+    }
+
+    fn refuse_busy(&self, origin: (ConnectionId, PublicKey), request: &Request, wait: Duration) {
+        let (client, timestamp) = (request.client, request.timestamp);
+        let retry_after_ms = u64::try_from(wait.as_millis()).unwrap_or(RETRY_AFTER_MS).saturating_add(1);
+        self.refuse(origin, (client, timestamp), RequestRefusal::Busy { retry_after_ms });
+    }
+
+    fn refuse(&self, origin: (ConnectionId, PublicKey), (client, timestamp): (ClientId, Timestamp), refusal: RequestRefusal) {
+        let (connection, peer) = origin;
+        self.queries.shared.refusals.count(refusal.name(), Source::Client(peer, timestamp));
+        let view = self.queries.shared.status().view;
+        self.queries.sender.answer(connection, &ReplicaMessage::Refused { client, timestamp, view, refusal });
+    }
+
+    fn verify_requests(&mut self, requests: Vec<((ConnectionId, PublicKey), Signed<Request>)>, cpu: &mut CpuClock) -> bool {
+        if requests.is_empty() {
+            return true;
+        }
+        let (connections, requests): (Vec<_>, Vec<_>) = requests.into_iter().unzip();
+        let ids: Vec<(ClientId, Timestamp)> = requests.iter().map(|request| (request.client, request.timestamp)).collect();
+        let penalty = bad_signature_penalty(requests.len());
+        let verified = self.verify_parallel(requests, cpu, |part| self.authenticator.verify_requests(part));
+        self.meters().verified.add("request", verified.iter().filter(|result| result.is_ok()).count() as u64);
+        for (((connection, peer), (client, timestamp)), result) in connections.into_iter().zip(ids).zip(verified) {
+            let refusal = match result {
+                Ok(request) => match self.enqueue_request((connection, peer), request) {
+                    Ok(()) => continue,
+                    // Clients wait for the core, never replicas behind clients (R19).
+                    Err(EnqueueError::Full) => RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS },
+                    Err(EnqueueError::CoreGone) => return false,
+                },
+                Err(refusal) => refusal,
+            };
+            if refusal == RequestRefusal::BadSignature {
+                self.request_limiter.charge(peer, penalty, self.clock.now().monotonic);
+            }
+            self.refuse((connection, peer), (client, timestamp), refusal);
+        }
+        true
+    }
+
+    fn enqueue_request(&self, origin: (ConnectionId, PublicKey), request: Verified<Signed<Request>>) -> Result<(), EnqueueError> {
+        let permit = self.queries.shared.request_budget.take(request.size()).ok_or(EnqueueError::Full)?;
+        let request = CoreMessage::Request { origin, request: Box::new(request), permit };
+        let sent = self.core_clients.try_send(request);
+        sent.map_err(|error| if error.is_full() { EnqueueError::Full } else { EnqueueError::CoreGone })
+    }
+
+    fn meters(&self) -> &Meters {
+        &self.queries.shared.meters
+    }
+
+    /// Shares work among the cores where there is enough of it. The results are in order.
+    fn verify_parallel<T: Send, R: Send>(
+        &self,
+        mut work: Vec<T>,
+        cpu: &mut CpuClock,
+        verify: impl Fn(Vec<T>) -> Vec<R> + Send + Sync,
+    ) -> Vec<R> {
+        let meters = self.meters();
+        let parts = (work.len() / MIN_PER_WORKER).min(self.pool.current_num_threads());
+        if parts < 2 {
+            let verified = verify(work);
+            meters.add_cpu_time(Stage::Verify, cpu.lap());
+            meters.verify_bursts.inc();
+            return verified;
+        }
+        let size = work.len().div_ceil(parts);
+        let mut chunks = Vec::with_capacity(parts);
+        while !work.is_empty() {
+            let rest = work.split_off(size.min(work.len()));
+            chunks.push(std::mem::replace(&mut work, rest));
+        }
+        let verify = |part| {
+            let mut cpu = CpuClock::start();
+            let verified = verify(part);
+            meters.add_cpu_time(Stage::Verify, cpu.lap());
+            meters.verify_bursts.inc();
+            verified
+        };
+        self.pool.install(|| chunks.into_par_iter().flat_map_iter(verify).collect())
+    }
+}
+
+/// These are verified one by one, apart from all else.
+const fn is_view_change(message: &Message) -> bool {
+    matches!(message, Message::ViewChange(_) | Message::NewView(_))
+}
+
+/// Whether so many more bytes are looked at; those that are not do not count.
+fn fits(taken: &mut usize, more: usize, max: usize) -> bool {
+    let all = taken.saturating_add(more);
+    let fits = *taken == 0 || all <= max;
+    if fits {
+        *taken = all;
+    }
+    fits
+}
+
+/// The next burst of replicas and of clients; none once the network is gone. Replicas come first, but a liar among them that speaks
+/// without end does not silence clients: after each burst it is their turn (R19).
+async fn next_burst<T>(
+    replicas: &mut mpsc::Receiver<T>,
+    clients: &mut mpsc::Receiver<T>,
+    size: fn(&T) -> usize,
+) -> Option<(Vec<T>, Vec<T>)> {
+    let (mut from_replicas, mut from_clients) = (Vec::new(), Vec::new());
+    let count = tokio::select! {
+        biased;
+        count = replicas.recv_many(&mut from_replicas, BURST) => count,
+        count = clients.recv_many(&mut from_clients, 1) => count,
+    };
+    let mut bytes = from_clients.first().map_or(0, size);
+    while from_clients.len() < BURST
+        && bytes < BURST_BYTES
+        && let Ok(frame) = clients.try_recv()
+    {
+        bytes = bytes.saturating_add(size(&frame));
+        from_clients.push(frame);
+    }
+    (count > 0).then_some((from_replicas, from_clients))
+}
+
+/// Why a request was not passed to the core.
+enum EnqueueError {
+    Full,
+    CoreGone,
+}
+
+#[cfg(test)]
+mod hostile_peer_tests;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r19_one_replicas_large_frames_do_not_fill_a_burst() {
+        let taken = |sizes: [usize; 5]| {
+            let mut taken = 0;
+            sizes.map(|size| fits(&mut taken, size, 100))
+        };
+        assert_eq!(taken([40, 40, 40, 20, 1]), [true, true, false, true, false]);
+        assert_eq!(taken([500, 1, 0, 1, 1]), [true, false, false, false, false], "one may be as large as it is");
+    }
+
+    #[tokio::test]
+    async fn r19_replicas_come_first_and_clients_have_their_turn_all_the_same() {
+        let (to_replicas, mut replicas) = mpsc::channel(2 * BURST);
+        let (to_clients, mut clients) = mpsc::channel(2 * BURST);
+        (0..2 * BURST).for_each(|_| to_replicas.try_send(()).unwrap());
+        (0..BURST + 1).for_each(|_| to_clients.try_send(()).unwrap());
+        let mut counts =
+            async || next_burst(&mut replicas, &mut clients, |()| 1).await.map(|(one, other)| (one.len(), other.len()));
+        assert_eq!(counts().await, Some((BURST, BURST)), "replicas have more, and do not keep clients waiting");
+        assert_eq!(counts().await, Some((BURST, 1)));
+        to_clients.try_send(()).unwrap();
+        assert_eq!(counts().await, Some((0, 1)));
+        drop(to_replicas);
+        assert_eq!(counts().await, None);
+    }
+
+    #[tokio::test]
+    async fn r19_large_requests_end_a_burst_early() {
+        let [(_to_replicas, mut replicas), (to_clients, mut clients)] = [mpsc::channel(BURST), mpsc::channel(BURST)];
+        let bursts = [vec![BURST_BYTES + 1], vec![BURST_BYTES - 2, 1, 1], vec![1]];
+        bursts.iter().flatten().for_each(|size| to_clients.try_send(*size).unwrap());
+        for burst in bursts {
+            assert_eq!(next_burst(&mut replicas, &mut clients, |size| *size).await, Some((vec![], burst)));
+        }
+    }
+}

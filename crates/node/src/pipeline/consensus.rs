@@ -1,0 +1,328 @@
+use crate::clock::Clock;
+use crate::pipeline::backlog::Backlog;
+use crate::pipeline::channels::{CoreMessage, ExecutorMessage, JournalWaker, send_client_query};
+use crate::pipeline::sender::MessageSender;
+use crate::shared::meters::Stage;
+use crate::shared::refusals::Source;
+use crate::shared::{ReplicaStatus, Shared, StatusDetails};
+use crate::telemetry::cpu::CpuClock;
+use crate::telemetry::log::events::log_event;
+use crossbeam_channel::{Receiver, Sender, TryRecvError, TrySendError};
+use pbft_crypto::PublicKey;
+use pbft_message::{ClientId, ReplicaMessage, RequestRefusal, SequenceNumber, Timestamp, VerifiedMessage};
+use pbft_network::ConnectionId;
+use pbft_protocol::Now;
+use pbft_protocol::agreement::{Action, Effects, Replica, Unpersisted};
+use pbft_protocol::execution::Ordered;
+use pbft_replica::{FromExecutor, Order, order_of};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// Pieces of evidence that wait for room on the disk.
+const MAX_HELD_EVIDENCE: usize = 64;
+/// When a client is to try again, in milliseconds, while the journal waits for room.
+const RETRY_AFTER_MS: u64 = 1000;
+
+/// How much is handed to the replica before its effects are taken: what comes together shares batches and fsyncs.
+const BURST: usize = 256;
+/// How often it is told what costs more to tell.
+const DETAILS_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a primary that is to stop may take to hand over.
+pub const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The core thread's ends of all channels.
+pub struct CoreThread {
+    pub replica: Replica,
+    pub clock: Clock,
+    pub from_replicas: Arc<Receiver<CoreMessage>>,
+    pub from_clients: Arc<Receiver<CoreMessage>>,
+    pub from_executor: Arc<Receiver<FromExecutor>>,
+    pub waker: JournalWaker,
+    pub woken: Receiver<()>,
+    pub stop: Receiver<()>,
+    pub journal: Sender<Unpersisted>,
+    pub backlog: Backlog,
+    pub executor: Sender<ExecutorMessage>,
+    pub queries: Sender<ExecutorMessage>,
+    pub sender: MessageSender,
+    pub shared: Arc<Shared>,
+    pub last_execution: LastExecution,
+    /// Until when the replica may hand over, on the monotonic clock, once it is to stop.
+    pub stop_deadline: Option<Duration>,
+}
+
+/// The last number that was executed, and when it was, on the monotonic clock.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LastExecution {
+    executed: SequenceNumber,
+    at: Duration,
+}
+
+impl CoreThread {
+    /// Runs until it is told to stop, or another thread is gone.
+    pub fn run(mut self) {
+        let mut cpu = CpuClock::start();
+        loop {
+            self.poll_journal();
+            if !self.wait_for_journal() || self.should_exit() {
+                return;
+            }
+            self.handle_burst();
+            let now = self.clock.now();
+            if self.replica.poll_timeout().is_some_and(|deadline| deadline <= now.monotonic) {
+                let expired = self.replica.timers().filter(|(_, deadline)| *deadline <= now.monotonic);
+                expired.for_each(|(timer, _)| self.shared.meters.timers_expired.add(timer.name(), 1));
+                self.replica.handle_timeout(now);
+            }
+            loop {
+                let effects = self.replica.poll_effects();
+                if effects.is_empty() {
+                    break;
+                }
+                self.shared.meters.add_cpu_time(Stage::Agreement, cpu.lap());
+                if !self.dispatch(effects) {
+                    return;
+                }
+                self.shared.meters.add_cpu_time(Stage::Codec, cpu.lap());
+            }
+            self.shared.meters.core_turns.inc();
+            self.publish(now);
+            if self.waker.position() == self.backlog.position() {
+                self.wait();
+            }
+        }
+    }
+
+    /// Without room on the disk no vote can be kept, and more records than may wait have no place. Then nothing is taken in and no
+    /// timer expires: a full primary sends no heartbeats and no proposals, and the others replace it (R15).
+    fn is_blocked(&self) -> bool {
+        self.backlog.is_full() || self.shared.journal_full.load(Ordering::Relaxed)
+    }
+
+    /// Until the journal has come further. False when all is over.
+    fn wait_for_journal(&mut self) -> bool {
+        let mut peers_up = BTreeSet::new();
+        let mut evidence = Vec::new();
+        while self.is_blocked() {
+            let is_full = self.shared.journal_full.load(Ordering::Relaxed);
+            // What the others send to a full one is dropped, or it would hold up questions about this replica: they tell it
+            // again when it asks (R23). But not evidence, which they send only once (R17).
+            let replicas = if is_full { (*self.from_replicas).clone() } else { crossbeam_channel::never() };
+            let clients = if is_full { (*self.from_clients).clone() } else { crossbeam_channel::never() };
+            crossbeam_channel::select! {
+                recv(self.woken) -> _ => self.poll_journal(),
+                recv(self.stop) -> _ => return false,
+                recv(replicas) -> message => match message {
+                    Ok(CoreMessage::PeerUp(peer)) => _ = peers_up.insert(peer),
+                    Ok(CoreMessage::Message { from, message }) if is_evidence(&message) && evidence.len() < MAX_HELD_EVIDENCE => {
+                        evidence.push(CoreMessage::Message { from, message });
+                    }
+                    Ok(_) => {}
+                    Err(_) => return false,
+                },
+                recv(clients) -> message => match message {
+                    Ok(CoreMessage::Request { origin, request, .. }) => {
+                        let refusal = RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS };
+                        self.refuse(origin, request.client, request.timestamp, refusal);
+                    }
+                    Ok(_) => {}
+                    Err(_) => return false,
+                },
+            }
+        }
+        let now = self.clock.now();
+        peers_up.into_iter().for_each(|peer| self.replica.handle_peer_up(now, peer));
+        evidence.into_iter().for_each(|message| self.handle(message));
+        true
+    }
+
+    /// How far the journal is by now.
+    fn poll_journal(&mut self) {
+        let position = self.waker.position();
+        if self.backlog.durable(position) {
+            self.replica.handle_durable(self.clock.now(), position);
+        }
+    }
+
+    /// Hands in what is there: the executor's word first, replicas before clients.
+    fn handle_burst(&mut self) {
+        while let Ok(message) = self.from_executor.try_recv() {
+            message.tell(&mut self.replica, self.clock.now());
+        }
+        for message in self.from_replicas.try_iter().take(BURST).collect::<Vec<_>>() {
+            self.handle(message);
+        }
+        for message in self.from_clients.try_iter().take(BURST).collect::<Vec<_>>() {
+            self.handle(message);
+        }
+    }
+
+    /// Told to stop, a primary first hands over, for as long as it may.
+    fn should_exit(&mut self) -> bool {
+        let now = self.clock.now();
+        match self.stop.try_recv() {
+            Ok(()) => self.begin_shutdown(),
+            Err(TryRecvError::Disconnected) => return true,
+            Err(TryRecvError::Empty) => {}
+        }
+        let Some(deadline) = self.stop_deadline else { return false };
+        self.replica.hand_over(now) || deadline <= now.monotonic
+    }
+
+    fn handle(&mut self, message: CoreMessage) {
+        let now = self.clock.now();
+        match message {
+            CoreMessage::Message { from, message } => match self.replica.handle_message(now, from, *message) {
+                Ok(()) => {}
+                Err(rejection) if rejection.is_ordinary() => self.shared.meters.ignored.add(rejection.name(), 1),
+                Err(rejection) => self.shared.refusals.count(rejection.name(), Source::Replica(from)),
+            },
+            CoreMessage::Request { origin, request, permit } => {
+                drop(permit);
+                let (client, timestamp, view) = (request.client, request.timestamp, self.replica.view().0);
+                tracing::debug!(event = "request", %client, request = timestamp.0, view, "a client's request");
+                if let Err(refusal) = self.replica.handle_request(now, *request) {
+                    self.refuse(origin, client, timestamp, refusal);
+                }
+            }
+            CoreMessage::PeerUp(peer) => self.replica.handle_peer_up(now, peer),
+        }
+    }
+
+    fn refuse(&self, origin: (ConnectionId, PublicKey), client: ClientId, timestamp: Timestamp, refusal: RequestRefusal) {
+        let (connection, peer) = origin;
+        self.shared.refusals.count(refusal.name(), Source::Client(peer, timestamp));
+        let view = self.replica.view();
+        self.sender.answer(connection, &ReplicaMessage::Refused { client, timestamp, view, refusal });
+    }
+
+    /// False if the journal or the executor is gone, or takes nothing although it was told to stop: then this replica is over.
+    fn dispatch(&mut self, effects: Effects) -> bool {
+        let (immediate, unpersisted) = effects.split();
+        for action in immediate {
+            let sent = match order_of(&action, self.replica.view()) {
+                Some(command) => self.send_to_executor(command),
+                None => {
+                    self.perform(action);
+                    true
+                }
+            };
+            if !sent {
+                return false;
+            }
+        }
+        if unpersisted.is_empty() {
+            return true;
+        }
+        self.backlog.add(&unpersisted);
+        crossbeam_channel::select! {
+            send(self.journal, unpersisted) -> sent => return sent.is_ok(),
+            recv(self.stop) -> stop => match stop {
+                Ok(()) => self.begin_shutdown(),
+                Err(_) => return false,
+            },
+        }
+        self.journal.send_timeout(unpersisted, HANDOVER_TIMEOUT).is_ok()
+    }
+
+    fn begin_shutdown(&mut self) {
+        self.stop_deadline = Some(self.clock.now().monotonic.saturating_add(HANDOVER_TIMEOUT));
+    }
+
+    fn perform(&self, action: Action) {
+        match action {
+            Action::Broadcast(message) => self.sender.broadcast(message),
+            Action::Send(to, message) => self.sender.send(to, message),
+            Action::Tell(event) => log_event(&event, &self.shared),
+            Action::Execute(_) | Action::Stable(_) | Action::TransferState(_) | Action::Answer(..) => {}
+        }
+    }
+
+    /// False if the executor is gone.
+    fn send_to_executor(&self, command: Order) -> bool {
+        if let Order::Execute(Ordered { body: Some(batch), .. }) = &command {
+            let ahead = i128::from(batch.time()).saturating_sub(i128::from(self.clock.now().wall));
+            self.shared.meters.proposed_time_ahead.store(i64::try_from(ahead).unwrap_or(i64::MAX), Ordering::Relaxed);
+        }
+        match command {
+            // Lost on a stalled executor: the next one replaces it.
+            Order::Stable(_) => !is_disconnected(&self.executor.try_send(ExecutorMessage::Command(command))),
+            Order::Answer { .. } => !is_disconnected(&send_client_query(&self.queries, ExecutorMessage::Command(command))),
+            command => self.executor.send(ExecutorMessage::Command(command)).is_ok(),
+        }
+    }
+
+    /// Sleeps until something arrives or a timer expires.
+    fn wait(&self) {
+        let deadline = self.replica.poll_timeout().into_iter().chain(self.stop_deadline).min();
+        let timeout = deadline.map_or(Duration::from_secs(1), |deadline| deadline.saturating_sub(self.clock.now().monotonic));
+        if timeout.is_zero() {
+            return;
+        }
+        let mut select = crossbeam_channel::Select::new();
+        select.recv(&*self.from_replicas);
+        select.recv(&*self.from_clients);
+        select.recv(&*self.from_executor);
+        let woken = select.recv(&self.woken);
+        select.recv(&self.stop);
+        if select.ready_timeout(timeout) == Ok(woken) {
+            let _ = self.woken.try_recv();
+        }
+    }
+
+    fn publish(&mut self, now: Now) {
+        let stable = self.replica.stable_certificate();
+        let mut status = self.shared.status();
+        *status = ReplicaStatus {
+            view: self.replica.view(),
+            active: self.replica.is_active(),
+            non_voting: self.replica.silence(),
+            halted: self.replica.halted(),
+            executed: self.replica.executed(),
+            stable_checkpoint: self.replica.low_watermark(),
+            state_root: stable.map(|stable| stable.digest),
+            view_changes: self.replica.view_change_count(),
+        };
+        drop(status);
+        let mut evidence = self.shared.evidence();
+        // Whoever was shown a proof finds it in the journal too (R17).
+        if evidence.len() != self.replica.evidence().len() && !self.backlog.has_pending_evidence() {
+            *evidence = self.replica.evidence().iter().map(|evidence| (**evidence).clone()).collect();
+        }
+        drop(evidence);
+        self.publish_details(now.monotonic);
+    }
+
+    fn publish_details(&mut self, now: Duration) {
+        let executed = self.replica.executed();
+        if executed != self.last_execution.executed {
+            self.last_execution = LastExecution { executed, at: now };
+        }
+        let mut details = self.shared.details();
+        if details.as_ref().is_some_and(|before| now.saturating_sub(before.at) < DETAILS_INTERVAL) {
+            return;
+        }
+        *details = Some(StatusDetails {
+            at: now,
+            executed_at: self.last_execution.at,
+            status: self.replica.status(),
+            progress: self.replica.progress(),
+            held: self.replica.held(),
+            bounds: self.replica.bounds(),
+            timers: self.replica.timers().collect(),
+            peers: self.replica.peers().collect(),
+            journal_waiting: self.backlog.bytes(),
+            delays: *self.replica.delays(),
+        });
+    }
+}
+
+fn is_evidence(message: &VerifiedMessage) -> bool {
+    matches!(message, VerifiedMessage::Evidence(_))
+}
+
+const fn is_disconnected(sent: &Result<(), TrySendError<ExecutorMessage>>) -> bool {
+    matches!(sent, Err(TrySendError::Disconnected(_)))
+}

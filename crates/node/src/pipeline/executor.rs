@@ -1,0 +1,153 @@
+use crate::clock::Clock;
+use crate::pipeline::channels::ExecutorMessage;
+use crate::pipeline::inbox::Inbox;
+use crate::pipeline::sender::MessageSender;
+use crate::pipeline::snapshot::SnapshotWriter;
+use crate::shared::Shared;
+use crate::shared::meters::Stage;
+use crate::shared::refusals::Source;
+use crate::telemetry::cpu::CpuClock;
+use crate::telemetry::metered_service::HashingStart;
+use crossbeam_channel::{RecvTimeoutError, Sender};
+use pbft_message::{ReplicaMessage, StableCertificate};
+use pbft_protocol::execution::{FrozenState, Ordered};
+use pbft_protocol::service::Service;
+use pbft_replica::{Execution, ExecutionEffect, ExecutionError, FromExecutor, Order, keep_for_forensics};
+use pbft_storage::{FileDisk, Identity, fail_point};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// The executor's thread: the service, and what goes with it.
+pub struct ExecutorThread<S> {
+    pub execution: Execution<S, FileDisk>,
+    pub inbox: Inbox<ExecutorMessage>,
+    pub core: Sender<FromExecutor>,
+    pub sender: MessageSender,
+    pub snapshots: SnapshotWriter,
+    /// For a state that differs from the certified one.
+    pub forensics: FileDisk,
+    /// Whose state it is.
+    pub owner: Identity,
+    pub shared: Arc<Shared>,
+    pub clock: Clock,
+    pub hashing: HashingStart,
+}
+
+impl<S: Service> ExecutorThread<S> {
+    /// Runs until it is told to stop or the core is gone.
+    pub fn run(mut self) -> Result<(), ExecutionError> {
+        let mut cpu = CpuClock::start();
+        self.sender.authorise(self.execution.authorised());
+        loop {
+            let timeout = || next_timeout(&self.execution, self.clock);
+            match self.inbox.next(timeout) {
+                Ok(ExecutorMessage::Stop) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
+                Ok(ExecutorMessage::Command(command)) => self.handle_command(command, &mut cpu)?,
+                Ok(ExecutorMessage::RequestStatus { connection, query, client, timestamp }) => {
+                    let state = self.execution.request_state(client, timestamp);
+                    self.sender.answer(connection, &ReplicaMessage::RequestStatus { query, state });
+                }
+                Err(RecvTimeoutError::Timeout) => {
+                    let effects = self.execution.handle_timeout(self.clock.now().monotonic)?;
+                    effects.into_iter().for_each(|effect| self.apply(effect));
+                }
+            }
+            self.report_disk_space();
+        }
+    }
+
+    fn report_disk_space(&self) {
+        let waits = self.execution.waits_for_room();
+        match (self.shared.transfer_full.swap(waits, Ordering::Relaxed), waits) {
+            (false, true) => tracing::error!(
+                event = "disk_full",
+                "the disk is full: the state that is being fetched waits for room; free some, and it goes on"
+            ),
+            (true, false) => tracing::info!(event = "disk_has_room", "there is room again for the state that is being fetched"),
+            _ => {}
+        }
+    }
+
+    fn handle_command(&mut self, command: Order, cpu: &mut CpuClock) -> Result<(), ExecutionError> {
+        let now = self.clock.now().monotonic;
+        if let Order::Transfer(target) = &command {
+            self.shared.meters.transfers.inc();
+            tracing::info!(event = "state_transfer", sequence = target.sequence.0, "fetching the state of a stable checkpoint");
+        }
+        let executes = self.count(&command);
+        let effects = self.execution.handle(now, command)?;
+        if executes {
+            self.shared.meters.executions.observe(self.clock.now().monotonic.saturating_sub(now).as_secs_f64());
+        }
+        if let Some(started) = self.hashing.take() {
+            self.shared.meters.add_cpu_time(Stage::Execute, cpu.lap_until(started));
+            self.shared.meters.add_cpu_time(Stage::Hash, cpu.lap());
+        } else {
+            self.shared.meters.add_cpu_time(Stage::Execute, cpu.lap());
+        }
+        effects.into_iter().for_each(|effect| self.apply(effect));
+        self.shared.meters.add_cpu_time(Stage::Codec, cpu.lap());
+        Ok(())
+    }
+
+    /// Whether it is a batch; counts what is in it.
+    fn count(&self, command: &Order) -> bool {
+        let Order::Execute(Ordered { view, sequence, body }) = command else { return false };
+        let meters = &self.shared.meters;
+        let Some(batch) = body else {
+            meters.null_requests_executed.inc();
+            return true;
+        };
+        meters.batches_executed.inc();
+        meters.requests_executed.inc_by(batch.requests().len() as u64);
+        let operations = batch.requests().iter().map(|request| request.operations.len() as u64);
+        meters.operations_executed.inc_by(operations.sum());
+        for request in batch.requests() {
+            let (client, number, sequence) = (request.client, request.timestamp.0, sequence.0);
+            tracing::debug!(event = "request_executed", %client, request = number, sequence, view = view.0, "executing a request");
+        }
+        true
+    }
+
+    /// No promise rests on it: a disk that does not take it is told, and no more.
+    fn save_diverged(&mut self, state: &FrozenState, certificate: &StableCertificate) {
+        match keep_for_forensics(&mut self.forensics, &self.owner, state, certificate) {
+            Ok(Some(file)) => {
+                tracing::error!(event = "diverged", file, "kept the state that differs from the certified one in data/")
+            }
+            Ok(None) => tracing::warn!(event = "diverged", "an earlier state is kept in data/ already: this one is not"),
+            Err(error) => tracing::error!(event = "diverged", %error, "cannot keep the state that differs from the certified one"),
+        }
+    }
+
+    fn apply(&mut self, effect: ExecutionEffect) {
+        match effect {
+            ExecutionEffect::Reply(replies) => self.sender.reply(replies),
+            ExecutionEffect::Authorise(clients) => self.sender.authorise(clients),
+            ExecutionEffect::Send(to, message) => self.sender.send(to, message),
+            ExecutionEffect::Tell(message) => {
+                if let FromExecutor::Installed { sequence, fetched_bytes, .. } = &message {
+                    fail_point("install", "state");
+                    self.shared.meters.installed.inc();
+                    self.shared.meters.fetched_bytes.inc_by(*fetched_bytes);
+                    tracing::info!(event = "state_installed", sequence = sequence.0, fetched_bytes, "installed the fetched state");
+                }
+                let _ = self.core.send(message);
+            }
+            ExecutionEffect::Save { state, certificate, installed } => self.snapshots.consider((state, certificate), installed),
+            ExecutionEffect::Diverged { state, certificate } => self.save_diverged(&state, &certificate),
+            ExecutionEffect::Poisoned { peer, what } => {
+                self.shared.refusals.count("poisoned_state", Source::Replica(peer));
+                tracing::error!(event = "refused", reason = "poisoned_state", %peer, %what, "a replica sent false state");
+            }
+        }
+    }
+}
+
+/// How long there is nothing to do, if nothing comes.
+fn next_timeout<S: Service>(execution: &Execution<S, FileDisk>, clock: Clock) -> Duration {
+    let now = clock.now().monotonic;
+    let deadline = execution.poll_timeout();
+    deadline.map_or(Duration::from_secs(1), |deadline| deadline.saturating_sub(now).max(Duration::from_millis(1)))
+}

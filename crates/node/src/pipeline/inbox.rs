@@ -1,0 +1,53 @@
+use crossbeam_channel::{Receiver, RecvTimeoutError, select_biased};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// So many things are done for each question that waits.
+const QUERY_TURN: u32 = 8;
+
+/// What waits for the executor: batches before questions. But questions have their turn: a replica that is never done with batches
+/// answers all the same (R2, R23).
+pub struct Inbox<T> {
+    commands: Arc<Receiver<T>>,
+    /// What may wait, or be lost: questions of clients and replicas, and state.
+    queries: Arc<Receiver<T>>,
+    taken: u32,
+}
+
+impl<T> Inbox<T> {
+    pub const fn new(commands: Arc<Receiver<T>>, queries: Arc<Receiver<T>>) -> Self {
+        Self { commands, queries, taken: 0 }
+    }
+
+    /// What is to be done next, if something comes within `wait`.
+    pub fn next(&mut self, wait: impl FnOnce() -> Duration) -> Result<T, RecvTimeoutError> {
+        self.taken = self.taken.wrapping_add(1);
+        let is_query_turn = self.taken.is_multiple_of(QUERY_TURN);
+        let (first, second) = if is_query_turn { (&self.queries, &self.commands) } else { (&self.commands, &self.queries) };
+        if let Ok(message) = first.try_recv() {
+            return Ok(message);
+        }
+        select_biased! {
+            recv(&**first) -> message => message.map_err(|_| RecvTimeoutError::Disconnected),
+            recv(&**second) -> message => message.map_err(|_| RecvTimeoutError::Disconnected),
+            default(wait()) => Err(RecvTimeoutError::Timeout),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crossbeam_channel::unbounded;
+
+    #[test]
+    fn r23_batches_come_first_and_questions_have_their_turn_all_the_same() {
+        let [(commands, first), (queries, second)] = [unbounded(), unbounded()];
+        let mut inbox = Inbox::new(Arc::new(first), Arc::new(second));
+        (0..20).for_each(|_| commands.send('o').unwrap());
+        (0..4).for_each(|_| queries.send('q').unwrap());
+        let taken: String = (0..24).map(|_| inbox.next(|| Duration::ZERO).unwrap()).collect();
+        assert_eq!(taken, "oooooooqoooooooqooooooqq");
+        assert_eq!(inbox.next(|| Duration::ZERO), Err(RecvTimeoutError::Timeout));
+    }
+}

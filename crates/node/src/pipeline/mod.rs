@@ -1,0 +1,10 @@
+//! The threads behind ingress (core, journal, executor, snapshots), their channels and the outbound path.
+
+pub mod backlog;
+pub mod channels;
+pub mod consensus;
+pub mod executor;
+pub mod inbox;
+pub mod journal;
+pub mod sender;
+pub mod snapshot;

@@ -1,0 +1,166 @@
+use crate::error::RunError;
+use crate::pipeline::channels::ExecutorMessage;
+use crate::shared::Shared;
+use crate::shared::meters::Stage;
+use crate::telemetry::cpu::CpuClock;
+use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
+use pbft_message::StableCertificate;
+use pbft_protocol::execution::FrozenState;
+use pbft_replica::{FromExecutor, Order, SnapshotPolicy, save_snapshot};
+use pbft_storage::{FileDisk, SnapshotError, Snapshots};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+/// After a snapshot that found no room the next is tried after this; each time after twice as long, up to the longest. What it
+/// writes until it knows takes the journal's room.
+const BASE_RETRY_DELAY: Duration = Duration::from_secs(5);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
+
+type StableState = (FrozenState, StableCertificate);
+
+/// Has snapshots written by a thread of their own, so that execution never waits.
+pub struct SnapshotWriter {
+    /// Taken only while nothing is being written.
+    due: Sender<StableState>,
+    /// A fetched state; the newest one waits.
+    installed: (Sender<StableState>, Receiver<StableState>),
+    last_size: Arc<AtomicU64>,
+    policy: SnapshotPolicy,
+    shared: Arc<Shared>,
+}
+
+/// The thread's side.
+struct SnapshotThread {
+    snapshots: Snapshots<FileDisk>,
+    due: Receiver<StableState>,
+    installed: Receiver<StableState>,
+    last_size: Arc<AtomicU64>,
+    shared: Arc<Shared>,
+    core: Sender<FromExecutor>,
+    executor: Sender<ExecutorMessage>,
+}
+
+impl SnapshotWriter {
+    /// Starts the thread. It ends when the writer is dropped; a failed write or a panic of the service is told to `failed`. What
+    /// finds no room is tried again, or a newer state in its place.
+    pub fn start(
+        snapshots: Snapshots<FileDisk>,
+        policy: SnapshotPolicy,
+        shared: Arc<Shared>,
+        (core, executor): (Sender<FromExecutor>, Sender<ExecutorMessage>),
+        failed: impl FnOnce(RunError) + Send + 'static,
+    ) -> std::io::Result<(Self, JoinHandle<()>)> {
+        let (due, due_inbox) = bounded(0);
+        let installed = bounded(1);
+        let last_size = Arc::new(AtomicU64::new(0));
+        let thread = SnapshotThread {
+            snapshots,
+            due: due_inbox,
+            installed: installed.1.clone(),
+            last_size: last_size.clone(),
+            shared: shared.clone(),
+            core,
+            executor,
+        };
+        let run = move || match catch_unwind(AssertUnwindSafe(|| thread.run())) {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => failed(RunError::SnapshotFailed(error)),
+            Err(_) => failed(RunError::Panicked("snapshots")),
+        };
+        let thread = std::thread::Builder::new().name("snapshots".to_owned()).spawn(run)?;
+        Ok((Self { due, installed, last_size, policy, shared }, thread))
+    }
+
+    /// Saves this state if it is time; whatever the journal's size if it was fetched, because replay cannot reach it.
+    pub fn consider(&self, stable: StableState, installed: bool) {
+        if installed {
+            return self.save_installed(stable);
+        }
+        let journal_bytes = self.shared.journal_bytes.load(Ordering::Relaxed);
+        let is_retry = self.shared.snapshots_full.load(Ordering::Relaxed);
+        if is_retry || self.policy.is_due(journal_bytes, self.last_size.load(Ordering::Relaxed)) {
+            // Busy with the one before: the next checkpoint will do.
+            let _ = self.due.try_send(stable);
+        }
+    }
+
+    fn save_installed(&self, mut stable: StableState) {
+        let (installed, waiting) = &self.installed;
+        while let Err(TrySendError::Full(newer)) = installed.try_send(stable) {
+            let _ = waiting.try_recv();
+            stable = newer;
+        }
+    }
+}
+
+impl SnapshotThread {
+    fn run(mut self) -> Result<(), SnapshotError> {
+        let mut unsaved = None;
+        let mut delay = BASE_RETRY_DELAY;
+        while let Some(stable) = self.next(unsaved.take(), delay) {
+            if self.save(&stable)? {
+                delay = BASE_RETRY_DELAY;
+            } else {
+                unsaved = Some(stable);
+                delay = delay.saturating_mul(2).min(MAX_RETRY_DELAY);
+            }
+        }
+        Ok(())
+    }
+
+    /// The state to be saved next; none when all is over. One that found no room waits for so long, and a newer one takes its
+    /// place meanwhile: only the newest stable state is held.
+    fn next(&self, unsaved: Option<StableState>, delay: Duration) -> Option<StableState> {
+        let Some(mut unsaved) = unsaved else {
+            return crossbeam_channel::select! {
+                recv(self.installed) -> stable => stable.ok(),
+                recv(self.due) -> stable => stable.ok(),
+            };
+        };
+        let retry = Instant::now().checked_add(delay).map_or_else(crossbeam_channel::never, crossbeam_channel::at);
+        loop {
+            let newer = crossbeam_channel::select! {
+                recv(retry) -> _ => return Some(unsaved),
+                recv(self.installed) -> stable => stable.ok()?,
+                recv(self.due) -> stable => stable.ok()?,
+            };
+            if newer.1.sequence > unsaved.1.sequence {
+                unsaved = newer;
+            }
+        }
+    }
+
+    /// False if there is no room.
+    fn save(&mut self, (state, certificate): &StableState) -> Result<bool, SnapshotError> {
+        let sequence = certificate.sequence;
+        // The core is gone only when all is over, here as below.
+        let _ = self.core.send(FromExecutor::SnapshotStarted(sequence));
+        let (mut cpu, started) = (CpuClock::start(), Instant::now());
+        let result = save_snapshot(&mut self.snapshots, state, certificate);
+        self.shared.meters.add_cpu_time(Stage::Snapshot, cpu.lap());
+        match result {
+            Ok(bytes) => {
+                tracing::info!(event = "snapshot", sequence = sequence.0, bytes, "saved a snapshot");
+                self.last_size.store(bytes, Ordering::Relaxed);
+                self.shared.meters.snapshots.observe(started.elapsed().as_secs_f64());
+                self.shared.meters.snapshot_bytes.store(bytes, Ordering::Relaxed);
+            }
+            Err(SnapshotError::Full(error)) => {
+                self.shared.snapshots_full.store(true, Ordering::Relaxed);
+                tracing::error!(event = "disk_full", %error, sequence = sequence.0, "no room for a snapshot; it is tried again");
+                return Ok(false);
+            }
+            Err(error) => return Err(error),
+        }
+        if self.shared.snapshots_full.swap(false, Ordering::Relaxed) {
+            tracing::info!(event = "disk_has_room", "there is room again for snapshots");
+        }
+        let _ = self.core.send(FromExecutor::Snapshot(sequence));
+        // Lost on a busy executor: the next transfer finds what was fetched and passes over it.
+        let _ = self.executor.try_send(ExecutorMessage::Command(Order::Saved(sequence)));
+        Ok(true)
+    }
+}

@@ -1,0 +1,9 @@
+//! Everything before a replica runs: command line, configuration, home directory, recovery and runtime.
+
+pub mod arguments;
+pub mod config;
+pub mod home;
+pub mod recovery;
+pub mod rejoin;
+pub mod runtime;
+pub mod signals;

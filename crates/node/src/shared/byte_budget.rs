@@ -1,0 +1,59 @@
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// How many bytes of clients' requests may wait for the core, whatever their number.
+pub const MAX_QUEUED_REQUEST_BYTES: usize = 64 << 20;
+
+/// What is left of `MAX_QUEUED_REQUEST_BYTES`.
+#[derive(Debug)]
+pub struct ByteBudget(Arc<AtomicUsize>);
+
+/// What one request takes of it; given back when dropped, whatever becomes of the request.
+#[derive(Debug)]
+pub struct Permit {
+    left: Arc<AtomicUsize>,
+    bytes: usize,
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        self.left.fetch_add(self.bytes, Ordering::Relaxed);
+    }
+}
+
+impl Default for ByteBudget {
+    fn default() -> Self {
+        Self(Arc::new(AtomicUsize::new(MAX_QUEUED_REQUEST_BYTES)))
+    }
+}
+
+impl ByteBudget {
+    /// Takes room for a request, if there is any.
+    pub fn take(&self, bytes: usize) -> Option<Permit> {
+        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(bytes)).ok()?;
+        Some(Permit { left: self.0.clone(), bytes })
+    }
+
+    /// How many bytes are taken, and the most.
+    pub fn waiting(&self) -> (usize, usize) {
+        (MAX_QUEUED_REQUEST_BYTES.saturating_sub(self.0.load(Ordering::Relaxed)), MAX_QUEUED_REQUEST_BYTES)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r19_requests_that_wait_are_bounded_in_bytes_and_each_gives_back_what_it_took() {
+        let budget = ByteBudget::default();
+        let large = budget.take(MAX_QUEUED_REQUEST_BYTES - 3).unwrap();
+        assert!(budget.take(4).is_none());
+        let small = budget.take(3).unwrap();
+        assert_eq!((budget.waiting(), budget.take(1).is_none()), ((MAX_QUEUED_REQUEST_BYTES, MAX_QUEUED_REQUEST_BYTES), true));
+        drop(small);
+        assert_eq!(budget.waiting().0, MAX_QUEUED_REQUEST_BYTES - 3);
+        drop(large);
+        assert_eq!(budget.waiting().0, 0);
+    }
+}

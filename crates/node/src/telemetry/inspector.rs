@@ -1,0 +1,123 @@
+//! What a replica tells of itself over HTTP: to Prometheus, to whoever restarts or routes, and to people.
+
+use crate::clock::Clock;
+use crate::setup::home::Home;
+use crate::shared::Shared;
+use crate::telemetry::queue_gauge::QueueGauge;
+use crate::telemetry::readiness::{PEER_TIMEOUT, ReadinessInputs, Unready};
+use pbft_crypto::PublicKey;
+use pbft_message::{Genesis, ReplicaId};
+use pbft_network::{Class, Endpoint, Usage};
+use pbft_protocol::agreement::Silence;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime};
+
+/// All that can be looked at; nothing can be changed through it.
+pub struct Inspector {
+    pub(super) replica: ReplicaId,
+    pub(super) genesis: Arc<Genesis>,
+    pub(super) shared: Arc<Shared>,
+    pub(super) clock: Clock,
+    /// Where the journal is.
+    pub(super) data: PathBuf,
+    pub(super) started_at: SystemTime,
+    pub(super) client_connections: usize,
+    pub(super) clock_drift: Duration,
+    /// What the replica may hold by its limits, in bytes; the service's state aside.
+    pub(super) memory_bound: u64,
+    /// Set once the journal is read and the replica takes part.
+    pub(super) running: OnceLock<Running>,
+}
+
+/// What there is to look at once the replica takes part.
+pub struct Running {
+    pub endpoint: Endpoint,
+    pub queues: Vec<QueueGauge>,
+}
+
+impl Inspector {
+    pub fn new(home: &Home, shared: Arc<Shared>, clock: Clock, memory_bound: u64) -> Self {
+        Self {
+            replica: home.config.replica,
+            genesis: home.genesis.clone(),
+            shared,
+            clock,
+            data: home.data(),
+            started_at: SystemTime::now(),
+            client_connections: home.config.limits.client_connections,
+            clock_drift: home.config.timing.clock_drift,
+            memory_bound,
+            running: OnceLock::new(),
+        }
+    }
+
+    /// The replica takes part from now on.
+    pub fn started(&self, running: Running) {
+        let _ = self.running.set(running);
+    }
+
+    pub(super) fn queues(&self) -> &[QueueGauge] {
+        self.running.get().map_or(&[], |running| &running.queues)
+    }
+
+    /// What there is to know of a replica's connection, or with no peer of those of all clients together.
+    pub(super) fn usage(&self, peer: Option<PublicKey>) -> Usage {
+        self.running.get().map(|running| running.endpoint.usage(peer)).unwrap_or_default()
+    }
+
+    /// The most bytes that may wait on a lane to a peer of this class.
+    pub(super) fn queue_bytes(&self, class: Class) -> usize {
+        self.running.get().map_or(0, |running| running.endpoint.queue_bytes(class))
+    }
+
+    /// Connections that were refused or went wrong, by reason.
+    pub(super) fn connections_refused(&self) -> Vec<(&'static str, u64)> {
+        self.running.get().map(|running| running.endpoint.counters()).unwrap_or_default()
+    }
+
+    /// What was refused of others, by reason. That a replica is away, or comes back, is no refusal.
+    pub fn refused(&self) -> BTreeMap<String, u64> {
+        let network = self.connections_refused().into_iter();
+        let network = network.filter(|(name, count)| *count > 0 && !matches!(*name, "connection_replaced" | "unreachable"));
+        let all = self.shared.refusals.by_reason().into_iter().chain(network);
+        all.map(|(name, count)| (name.to_owned(), count)).collect()
+    }
+
+    /// The other replicas.
+    pub(super) fn peers(&self) -> impl Iterator<Item = (ReplicaId, PublicKey)> {
+        self.genesis.transport_keys().filter(|(id, _)| *id != self.replica)
+    }
+
+    pub(super) fn silent_for(&self, peer: ReplicaId) -> Option<Duration> {
+        self.shared.silent_for(peer, self.clock.now().monotonic)
+    }
+
+    fn disk_full(&self) -> bool {
+        self.shared.journal_full.load(Ordering::Relaxed)
+    }
+
+    /// Why it is not ready; none if it is.
+    pub(super) fn unready(&self) -> Option<Unready> {
+        let status = self.shared.status().clone();
+        let details = self.shared.details().clone().filter(|_| self.running.get().is_some());
+        // Who has yet to hear its witnesses votes as soon as a quorum is there; who has not said yet may vote.
+        let reported = |peer| details.as_ref()?.peers.iter().find(|reported| reported.replica == peer)?.status.as_ref();
+        let votes = |peer| reported(peer).is_none_or(|status| status.votes || status.asks.is_some());
+        let heard = |peer| self.silent_for(peer).is_some_and(|silent| silent < PEER_TIMEOUT);
+        let others = self.peers().filter(|(peer, _)| heard(*peer) && votes(*peer)).count();
+        let own = usize::from(matches!(status.non_voting, None | Some(Silence::Recovering)));
+        let inputs = ReadinessInputs {
+            now: self.clock.now().monotonic,
+            status: &status,
+            details: details.as_ref(),
+            present: others.saturating_add(own),
+            quorum: self.genesis.quorum(),
+            disk_full: self.disk_full(),
+            checkpoint_interval: self.genesis.parameters.checkpoint_interval,
+        };
+        inputs.unready()
+    }
+}

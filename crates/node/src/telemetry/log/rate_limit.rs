@@ -1,0 +1,138 @@
+use pbft_replica::Bucket;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use tracing::field::{Field, Visit};
+use tracing::{Event, Level, Metadata, Subscriber};
+use tracing_subscriber::Layer;
+use tracing_subscriber::layer::Context;
+
+/// How often one place in the code may say one more line, and in what time the 50 that may come together.
+const INTERVAL: Duration = Duration::from_millis(100);
+const BURST: Duration = Duration::from_secs(5);
+
+/// How often it is said what was left out.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The levels, gravest first.
+const LEVELS: [Level; 5] = [Level::ERROR, Level::WARN, Level::INFO, Level::DEBUG, Level::TRACE];
+
+/// Log lines of this process, by level.
+static LINES: [AtomicU64; LEVELS.len()] = [const { AtomicU64::new(0) }; LEVELS.len()];
+static DROPPED: AtomicU64 = AtomicU64::new(0);
+/// Lines left out since the last report, by event.
+static UNREPORTED: Mutex<BTreeMap<String, u64>> = Mutex::new(BTreeMap::new());
+
+/// How many lines of each level there were, and how many were left out.
+pub fn line_counts() -> (impl Iterator<Item = (Level, u64)>, u64) {
+    let counts = LEVELS.into_iter().zip(&LINES).map(|(level, count)| (level, count.load(Ordering::Relaxed)));
+    (counts, DROPPED.load(Ordering::Relaxed))
+}
+
+/// Says every so often how many lines were left out.
+pub async fn report_dropped_periodically() {
+    loop {
+        tokio::time::sleep(REPORT_INTERVAL).await;
+        report_dropped();
+    }
+}
+
+fn report_dropped() {
+    let unreported = std::mem::take(&mut *UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner));
+    for (what, lines) in unreported {
+        tracing::warn!(event = "lines_left_out", what, lines, "left out log lines that came too fast");
+    }
+}
+
+/// A place in the code.
+type CallSite = (Option<&'static str>, Option<u32>);
+
+/// Lets each place in the code say only so much: whoever can make a replica write a line must not fill its disk, nor bury what
+/// others say.
+#[derive(Debug)]
+pub struct LogRateLimiter {
+    started: Instant,
+    buckets: Mutex<BTreeMap<CallSite, Bucket>>,
+}
+
+impl Default for LogRateLimiter {
+    fn default() -> Self {
+        Self { started: Instant::now(), buckets: Mutex::default() }
+    }
+}
+
+impl LogRateLimiter {
+    fn admits(&self, metadata: &Metadata<'static>) -> bool {
+        let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
+        buckets.entry((metadata.file(), metadata.line())).or_default().take(INTERVAL, BURST, self.started.elapsed()).is_ok()
+    }
+}
+
+impl<S: Subscriber> Layer<S> for LogRateLimiter {
+    fn event_enabled(&self, event: &Event<'_>, _context: Context<'_, S>) -> bool {
+        let metadata = event.metadata();
+        let admitted = self.admits(metadata);
+        if admitted {
+            if let Some((_, count)) = LEVELS.into_iter().zip(&LINES).find(|(level, _)| level == metadata.level()) {
+                count.fetch_add(1, Ordering::Relaxed);
+            }
+        } else {
+            DROPPED.fetch_add(1, Ordering::Relaxed);
+            let mut name = EventName(metadata.name().to_owned());
+            event.record(&mut name);
+            let mut unreported = UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner);
+            let count = unreported.entry(name.0).or_default();
+            *count = count.saturating_add(1);
+        }
+        admitted
+    }
+}
+
+/// What an event calls itself; places without a name are named by file and line. The code has only so many.
+struct EventName(String);
+
+impl Visit for EventName {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        if field.name() == "event" {
+            value.clone_into(&mut self.0);
+        }
+    }
+
+    fn record_debug(&mut self, _field: &Field, _value: &dyn Debug) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tracing_subscriber::layer::SubscriberExt;
+
+    /// The lines that are written, as a subscriber counts them.
+    struct Written(std::sync::Arc<AtomicU64>);
+
+    impl<S: Subscriber> Layer<S> for Written {
+        fn on_event(&self, _event: &Event<'_>, _context: Context<'_, S>) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    #[test]
+    fn a_flood_is_cut_and_told_and_leaves_other_places_alone() {
+        let written = std::sync::Arc::new(AtomicU64::new(0));
+        let subscriber = tracing_subscriber::registry().with(Written(written.clone())).with(LogRateLimiter::default());
+        tracing::subscriber::with_default(subscriber, || {
+            for _ in 0..10_000 {
+                tracing::warn!(event = "flooding", "a line that someone provokes");
+            }
+            let flood_lines = written.swap(0, Ordering::Relaxed);
+            assert!((50..1_000).contains(&flood_lines), "{flood_lines}");
+            tracing::warn!(event = "other", "a line of another place");
+            assert_eq!(written.swap(0, Ordering::Relaxed), 1);
+            assert!(UNREPORTED.lock().unwrap().get("flooding").is_some_and(|lines| *lines == 10_000 - flood_lines));
+            report_dropped();
+            assert_eq!(written.load(Ordering::Relaxed), 1);
+            assert!(!UNREPORTED.lock().unwrap().contains_key("flooding"));
+        });
+    }
+}

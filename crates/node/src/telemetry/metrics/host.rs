@@ -1,0 +1,86 @@
+//! The process, its disk, its log, and where its CPU time goes.
+
+use crate::shared::MAX_JOURNAL_BACKLOG_BYTES;
+use crate::telemetry::cpu::process_cpu;
+use crate::telemetry::inspector::Inspector;
+use crate::telemetry::log::rate_limit::line_counts;
+use crate::telemetry::metrics::writer::Writer;
+use crate::telemetry::process;
+use std::fmt::Result;
+use std::sync::atomic::Ordering;
+use std::time::UNIX_EPOCH;
+
+pub fn write(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
+    process_metrics(inspector, writer)?;
+    stages(inspector, writer)?;
+    disk(inspector, writer)?;
+    log_lines(writer)
+}
+
+fn process_metrics(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
+    writer.counter("process_cpu_seconds", "CPU time of the process, user and system.", process_cpu().as_secs_f64())?;
+    let started = inspector.started_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
+    writer.gauge("process_start_time_seconds", "When the replica started, in seconds since 1970.", started)?;
+    if let Some(memory) = process::memory() {
+        writer.gauge("process_resident_memory_bytes", "Memory in use.", memory.resident_bytes)?;
+        writer.gauge("process_virtual_memory_bytes", "Memory reserved.", memory.virtual_bytes)?;
+    }
+    if let Some(open) = process::open_files() {
+        writer.gauge("process_open_fds", "Open files and sockets.", open)?;
+    }
+    if let Some(max) = process::max_open_files() {
+        writer.gauge("process_max_fds", "The most open files and sockets.", max)?;
+    }
+    let bound = "The most memory that this replica's limits let it hold, the service's state aside.";
+    writer.gauge("pbft_memory_limit_bytes", bound, inspector.memory_bound)?;
+    let (replica, cluster) = (inspector.replica.to_string(), inspector.genesis.cluster_id().to_string());
+    let labels = vec![
+        ("replica", replica.as_str()),
+        ("cluster", cluster.as_str()),
+        ("cluster_name", inspector.genesis.name.as_str()),
+        ("version", crate::VERSION),
+    ];
+    writer.gauges("pbft_build_info", "1, with the replica's number, its cluster and this program's version.", [(labels, 1)])
+}
+
+fn stages(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
+    let spent = inspector.shared.meters.cpu_times();
+    let spent = spent.map(|(stage, time)| (vec![("stage", stage.name())], time.as_secs_f64()));
+    writer.counters("pbft_stage_cpu_seconds", "CPU time by stage; QUIC is what is left of the process.", spent)?;
+    let queues = || inspector.queues().iter();
+    let lengths = queues().map(|queue| (vec![("queue", queue.name)], queue.length()));
+    writer.gauges("pbft_queue_length", "What waits in a queue between threads.", lengths)?;
+    let limits = queues().map(|queue| (vec![("queue", queue.name)], queue.limit));
+    writer.gauges("pbft_queue_limit", "The most that may wait in a queue between threads.", limits)
+}
+
+fn disk(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
+    let shared = &inspector.shared;
+    let bytes = shared.journal_bytes.load(Ordering::Relaxed);
+    writer.gauge("pbft_journal_bytes", "Bytes in the journal since it last began anew.", bytes)?;
+    let waiting = shared.details().as_ref().map_or(0, |details| details.journal_waiting);
+    writer.gauge("pbft_journal_waiting_bytes", "Bytes of records that wait to become durable.", waiting)?;
+    let max = MAX_JOURNAL_BACKLOG_BYTES;
+    writer.gauge("pbft_journal_waiting_limit_bytes", "The most bytes of records that may wait to become durable.", max)?;
+    let full = shared.journal_full.load(Ordering::Relaxed);
+    writer.flag("pbft_journal_full", "Whether the journal, and with it every vote, waits for room on the disk.", full)?;
+    let full = shared.snapshots_full.load(Ordering::Relaxed);
+    writer.flag("pbft_snapshots_full", "Whether the last snapshot found no room on the disk.", full)?;
+    let full = shared.transfer_full.load(Ordering::Relaxed);
+    writer.flag("pbft_state_transfer_full", "Whether a state that is being fetched finds no room on the disk.", full)?;
+    let bytes = shared.meters.snapshot_bytes.load(Ordering::Relaxed);
+    writer.gauge("pbft_snapshot_bytes", "Bytes of the last snapshot since the start; 0 for none.", bytes)?;
+    if let Some(space) = process::disk_space(&inspector.data) {
+        writer.gauge("pbft_disk_free_bytes", "Room on the disk of the journal.", space.free_bytes)?;
+        writer.gauge("pbft_disk_size_bytes", "Size of the disk of the journal.", space.size_bytes)?;
+    }
+    Ok(())
+}
+
+fn log_lines(writer: &mut Writer<'_>) -> Result {
+    let (lines, dropped) = line_counts();
+    let lines: Vec<(String, u64)> = lines.map(|(level, count)| (level.to_string().to_lowercase(), count)).collect();
+    let lines = lines.iter().map(|(level, count)| (vec![("level", level.as_str())], *count));
+    writer.counters("pbft_log_lines", "Log lines of the process, by level.", lines)?;
+    writer.counter("pbft_log_lines_left_out", "Log lines that came too fast and were left out.", dropped)
+}

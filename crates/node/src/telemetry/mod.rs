@@ -1,0 +1,14 @@
+//! Monitoring: metrics, the HTTP endpoints, readiness and logging.
+
+mod condition;
+pub mod cpu;
+pub mod healthcheck;
+pub mod http;
+pub mod inspector;
+pub mod log;
+pub mod metered_service;
+mod metrics;
+mod process;
+pub mod queue_gauge;
+mod readiness;
+pub mod status_page;
