@@ -1,24 +1,24 @@
-//! What all clients together may make this endpoint hold, and each of them (R19).
+//! Byte budgets that limit the memory used for clients, in total and per client (R19).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The budget is counted in pieces of this many bytes on the way in.
+/// Bytes per semaphore permit of the inbound budget.
 const PERMIT_BYTES: usize = 1 << 10;
 
-/// The bound over all clients.
+/// The budget shared by all clients.
 #[derive(Debug)]
 pub(crate) struct TotalBudget {
     inbound: Arc<Semaphore>,
-    /// How many bytes wait on the way out, and how many may.
+    /// Bytes queued for sending to all clients.
     outbound: AtomicUsize,
     max_outbound: usize,
-    /// How many of these are each client's own, whatever others leave unread: small answers always have room.
+    /// Outbound bytes guaranteed to each client, so that small responses fit even if other clients stop reading.
     guaranteed: usize,
 }
 
-/// One client's part in it, whatever its connections; none for replicas, whose connections are few and bounded one by one.
+/// One client's budget, shared by all its connections. Replicas have none: their connections are few and limited individually.
 #[derive(Clone, Debug)]
 pub(crate) struct Budget(Option<Arc<ClientBudget>>);
 
@@ -29,7 +29,7 @@ struct ClientBudget {
     outbound: AtomicUsize,
 }
 
-/// What one frame takes of the budget; given back when dropped.
+/// One incoming frame's share of the budget, returned on drop.
 #[derive(Debug)]
 pub(crate) struct Permit {
     _own: OwnedSemaphorePermit,
@@ -37,7 +37,7 @@ pub(crate) struct Permit {
 }
 
 impl TotalBudget {
-    /// So many bytes on the way in; on the way out as many, and as many again if each of so many clients takes its own part.
+    /// Allows `bytes` inbound and `bytes` outbound. The amounts guaranteed to the `clients` can add up to `bytes` more outbound.
     pub fn new(bytes: usize, clients: usize) -> Arc<Self> {
         let guaranteed = bytes.checked_div(clients).unwrap_or(0);
         Arc::new(Self { inbound: semaphore(bytes), outbound: AtomicUsize::new(0), max_outbound: bytes, guaranteed })
@@ -47,25 +47,25 @@ impl TotalBudget {
 impl Budget {
     pub const NONE: Self = Self(None);
 
-    /// The part of a client whose longest frame has so many bytes: as many may be half received from it.
+    /// Creates a client's budget. Its partly received frames may total `longest_frame` bytes.
     pub fn for_client(total: &Arc<TotalBudget>, longest_frame: usize) -> Self {
         let (total, inbound, outbound) = (total.clone(), semaphore(longest_frame), AtomicUsize::new(0));
         Self(Some(Arc::new(ClientBudget { total, inbound, outbound })))
     }
 
-    /// Waits for room for a frame on its way in; meanwhile its stream is not read, and the peer slows down. For its own frames
-    /// first: a client that ends none of them keeps no other waiting.
+    /// Waits for budget for an incoming frame. Its stream is not read meanwhile, which slows the peer down. The client's own
+    /// budget is taken first, so a client that never finishes its frames does not block others.
     pub async fn acquire(&self, bytes: usize) -> Option<Permit> {
         let client = self.0.as_ref()?;
         let permits = u32::try_from(bytes.div_ceil(PERMIT_BYTES)).unwrap_or(u32::MAX);
-        // Closed only if dropped, which they are not while this waits.
+        // Acquiring fails only on a closed semaphore, and these are never closed.
         let own = client.inbound.clone().acquire_many_owned(permits).await.ok()?;
         let total = client.total.inbound.clone().acquire_many_owned(permits).await.ok()?;
         Some(Permit { _own: own, _total: total })
     }
 
-    /// Takes room for a frame on its way out, if there is any. A client has no more of it than it leaves to the others, and its own
-    /// part in any case: those that read nothing never take all.
+    /// Takes budget for an outgoing frame, or returns `false`. A client may hold as much as remains free for the others, or its
+    /// guaranteed amount if that is more, so clients that stop reading cannot exhaust the budget.
     #[must_use]
     pub fn take(&self, bytes: usize) -> bool {
         let Some(client) = &self.0 else { return true };
@@ -78,7 +78,7 @@ impl Budget {
         is_taken
     }
 
-    /// Gives back what `take` took.
+    /// Returns bytes taken with `take`.
     pub fn release(&self, bytes: usize) {
         if let Some(client) = &self.0 {
             client.outbound.fetch_sub(bytes, Ordering::Relaxed);
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn r19_a_client_takes_no_more_on_the_way_out_than_it_leaves_and_it_comes_back() {
+    fn r19_client_takes_no_more_outbound_budget_than_remains_free() {
         let total = TotalBudget::new(12, 100);
         let [one, other, third] = [(); 3].map(|()| Budget::for_client(&total, PERMIT_BYTES));
         assert!(one.take(5) && !one.take(2) && one.clone().take(1));
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn r19_however_many_clients_read_nothing_another_one_still_has_room_for_small_frames() {
+    fn r19_small_frames_fit_however_many_clients_stop_reading() {
         let total = TotalBudget::new(4 << 20, 4 << 10);
         let stalled: Vec<Budget> = (0..100).map(|_| Budget::for_client(&total, PERMIT_BYTES)).collect();
         for client in &stalled {
@@ -118,7 +118,7 @@ mod tests {
         assert!(other.take(1 << 10) && !other.take(1));
     }
 
-    /// Whether there is room at once.
+    /// Returns whether the budget is available without waiting.
     async fn is_available(budget: &Budget, bytes: usize) -> bool {
         tokio::select! {
             biased;
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn r19_a_frame_on_its_way_in_waits_for_its_client_s_others_and_then_for_those_of_all() {
+    async fn r19_incoming_frame_waits_for_client_budget_then_total_budget() {
         let total = TotalBudget::new(10 * PERMIT_BYTES, 100);
         let [one, other, third] = [(); 3].map(|()| Budget::for_client(&total, 6 * PERMIT_BYTES));
         let first = one.acquire(6 * PERMIT_BYTES).await;

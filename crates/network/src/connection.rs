@@ -1,4 +1,4 @@
-//! The life of one connection, from the end of the handshake to its `Down`.
+//! Runs one connection, from the end of the TLS handshake to its `Down` event.
 
 use crate::budget::Budget;
 use crate::endpoint::Shared;
@@ -18,30 +18,30 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// What the tasks of one connection share.
+/// State shared by the tasks of one connection.
 struct Session {
     shared: Arc<Shared>,
     connection: quinn::Connection,
     link: Arc<Link>,
     budget: Budget,
-    /// The peer's hello was accepted.
+    /// Set when the peer's hello is accepted.
     hello_accepted: SetOnce<()>,
-    /// The peer's hello was delivered: frames may follow.
+    /// Set when `Up` has been delivered, after which frames may follow.
     up: SetOnce<Instant>,
     /// Lanes that the peer has opened.
     opened: Mutex<Vec<Lane>>,
 }
 
-/// How a connection ended.
+/// The outcome of a connection.
 pub(crate) struct Ended {
-    /// How long it was up.
+    /// Time for which the connection was up; zero if it never came up.
     pub was_up: Duration,
     pub fault: Fault,
 }
 
-/// Runs a connection until it ends or `stop` ends it.
+/// Runs a connection until it ends or `stop` is cancelled.
 pub(crate) async fn run(shared: &Arc<Shared>, connection: quinn::Connection, stop: &CancellationToken) -> Ended {
-    // The directory may have changed since the handshake asked it.
+    // Look the key up again: the directory may have changed since the TLS handshake.
     let known = tls::peer_key(&connection).and_then(|peer| Some((peer, shared.directory.class(&peer)?)));
     let Some((peer, class)) = known else {
         return refuse(shared, &connection, Fault::UnknownKey);
@@ -66,9 +66,9 @@ pub(crate) async fn run(shared: &Arc<Shared>, connection: quinn::Connection, sto
     });
     let mut tasks = Tasks::default();
     let fault = session.supervise(&mut tasks, stop).await;
-    // Close before the tasks drop their streams: the peer is to see the reason, not streams that end.
+    // Close before the tasks drop their streams, so that the peer sees the reason instead of ended streams.
     fault.close(&session.connection);
-    // Wait for their end: no `Up` or frame may follow the `Down`, and an `Up` just delivered must be known.
+    // Wait for the tasks: no `Up` or frame may follow `Down`, and `finish` must know whether `Up` was delivered.
     tasks.readers.shutdown().await;
     tasks.others.shutdown().await;
     Ended { was_up: session.finish(&fault).await, fault }
@@ -84,7 +84,7 @@ fn refuse(shared: &Shared, connection: &quinn::Connection, fault: Fault) -> Ende
 #[derive(Default)]
 struct Tasks {
     readers: JoinSet<Fault>,
-    /// The writers, and the watch over the hello.
+    /// The writers and the hello timeout.
     others: JoinSet<Fault>,
 }
 
@@ -116,7 +116,7 @@ impl Session {
             if !matches!(fault, Fault::Lost(_)) {
                 return fault;
             }
-            // The peer closed: what had arrived before is still delivered.
+            // The connection is lost: let the readers deliver the data that has already arrived.
             return tokio::select! {
                 violation = drain_readers(&mut tasks.readers) => violation.unwrap_or(fault),
                 fault = self.link.closing.wait() => fault.clone(),
@@ -141,7 +141,7 @@ impl Session {
 
     async fn write_frames(&self, lane: Lane) -> Result<std::convert::Infallible, Fault> {
         let mut stream = self.connection.open_uni().await?;
-        let _ = stream.set_priority(lane.priority()); // fails only on a closed stream, as the write then does
+        let _ = stream.set_priority(lane.priority()); // fails only on a closed stream, and then the write fails too
         stream.write_all(&[lane.tag()]).await?;
         loop {
             let mut batch = self.link.queue(lane).next_batch().await;
@@ -156,7 +156,7 @@ impl Session {
             Ok(never) => match never {},
             Err(fault) => fault,
         };
-        // Before the stream is dropped, for the reason given in `run`.
+        // Close before the stream is dropped, so that the peer sees the reason.
         if !matches!(fault, Fault::Lost(_)) {
             fault.close(&self.connection);
         }
@@ -191,7 +191,7 @@ impl Session {
         Ok(())
     }
 
-    /// Brings the connection up, in place of older ones of the same replica.
+    /// Checks the peer's hello and brings the connection up, replacing older connections of the same replica.
     async fn accept_hello(&self, hello: Bytes) -> Result<(), Fault> {
         let (peer, class) = (self.link.peer, self.link.class);
         self.shared.handshake.accept_greeting(&peer, class, &hello).map_err(Fault::HelloRefused)?;
@@ -200,7 +200,7 @@ impl Session {
             older.close(Fault::Replaced);
             older.finished.wait().await;
         }
-        // Whoever was revoked before it was entered there was not found among those to be closed (R8).
+        // A key revoked before this connection entered the table was missed when its connections were closed (R8).
         if self.shared.directory.class(&peer) != Some(class) {
             return Err(Fault::UnknownKey);
         }
@@ -211,12 +211,12 @@ impl Session {
         Ok(())
     }
 
-    /// Waits while the channel is full: the stream is not read meanwhile, and the peer slows down.
+    /// Waits while the channel is full. The stream is not read meanwhile, which slows the peer down.
     async fn deliver(&self, inbound: Inbound) -> Result<(), Fault> {
         self.shared.channels.deliver(self.link.class, inbound).await
     }
 
-    /// Counts, tells the consumer, and lets a successor go on.
+    /// Counts the fault, delivers `Down` and unblocks a replacing connection. Returns the time for which the connection was up.
     async fn finish(&self, fault: &Fault) -> Duration {
         self.shared.table.remove(&self.link);
         self.shared.counters.add_fault(fault, self.hello_accepted.initialized());
@@ -234,12 +234,12 @@ impl Session {
     }
 }
 
-/// What a task ended with. A panic can only come from the caller's greeter.
+/// Converts a task's result to a fault. Only the caller's `Handshake` can make a task panic.
 fn task_fault(ended: Result<Fault, tokio::task::JoinError>) -> Fault {
     ended.unwrap_or_else(|error| Fault::Closed(error.to_string()))
 }
 
-/// Waits for all readers of a lost connection; returns the first misbehaviour that they find in what had arrived.
+/// Waits for all readers of a lost connection, and returns the first protocol violation in the remaining data.
 async fn drain_readers(readers: &mut JoinSet<Fault>) -> Option<Fault> {
     let mut found = None;
     while let Some(ended) = readers.join_next().await {

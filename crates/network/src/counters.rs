@@ -1,3 +1,5 @@
+//! Counts refused and failed connections by reason.
+
 use crate::fault::Fault;
 use quinn::{ConnectionError, TransportErrorCode, VarInt};
 use rustls::AlertDescription;
@@ -13,12 +15,12 @@ impl Counter {
     }
 }
 
-/// What was refused or went wrong, by reason.
+/// Counts of refusals and failures, by reason.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
-    /// We refused a peer's key: not in the directory, or not the one we dialled.
+    /// We refused a peer's key: it is not in the directory, or not the one that we dialled.
     pub unknown_key: Counter,
-    /// A peer refused us: our key, our hello, or one connection too many.
+    /// A peer refused our key or our hello, or had too many connections.
     pub refused_by_peer: Counter,
     /// The two sides speak different application protocols or wire versions.
     pub alpn_mismatch: Counter,
@@ -29,7 +31,7 @@ pub(crate) struct Counters {
     pub hello_timeout: Counter,
     pub hello_refused: Counter,
     pub oversize_frame: Counter,
-    /// Empty frames, unknown or repeated lanes, lanes that end.
+    /// Empty frames, and unknown, repeated or ended lanes.
     pub malformed_stream: Counter,
     pub too_many_connections: Counter,
     pub connection_replaced: Counter,
@@ -56,7 +58,7 @@ impl Counters {
         .to_vec()
     }
 
-    /// Counts the end of a connection. Losing one that had been greeted is no refusal.
+    /// Counts the end of a connection. Losing a connection after its hello was accepted is not a refusal.
     pub fn add_fault(&self, fault: &Fault, hello_accepted: bool) {
         match fault {
             Fault::UnknownKey => self.unknown_key.add(),
@@ -83,14 +85,14 @@ impl Counters {
     }
 }
 
-/// What the end of a connection before the hello says.
+/// The classification of a connection that ended before the hello.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
-    /// Nobody refused anybody: one of the two stops, or has no room for another handshake now.
+    /// Not a refusal: one side is shutting down or has too many handshakes in progress.
     None,
     /// We refused the peer's key.
     WrongKey,
-    /// The peer refused us, with this close code if it had come so far.
+    /// The peer refused us. The close code is present if the TLS handshake had completed.
     ByPeer(Option<VarInt>),
     /// No common application protocol.
     Version,
@@ -98,9 +100,8 @@ pub(crate) enum Refusal {
 }
 
 impl Refusal {
-    /// TLS alerts tell the reasons apart: of all failures only the refusal of a key by
-    /// [`PinnedKeys`](crate::tls::PinnedKeys) ends in `access_denied`. With TLS 1.3 the dialling side may learn that it
-    /// was refused only after its own handshake has succeeded.
+    /// Classifies an error by its TLS alert or close code. Only a key rejected by [`PinnedKeys`](crate::tls::PinnedKeys) causes
+    /// `access_denied`. In TLS 1.3 the dialling side may learn of a refusal only after its own handshake has succeeded.
     pub fn of(error: &ConnectionError) -> Self {
         let alert = |description: AlertDescription| TransportErrorCode::crypto(u8::from(description));
         let code = match error {
@@ -113,7 +114,7 @@ impl Refusal {
             _ if code == Some(alert(AlertDescription::NoApplicationProtocol)) => Self::Version,
             _ if code == Some(alert(AlertDescription::AccessDenied)) && by_peer => Self::ByPeer(None),
             _ if code == Some(alert(AlertDescription::AccessDenied)) => Self::WrongKey,
-            // An endpoint that is closed refuses so, and one that closes during the handshake cannot give its own code.
+            // A closed endpoint sends CONNECTION_REFUSED. One that closes mid-handshake can send only APPLICATION_ERROR.
             _ if code == Some(TransportErrorCode::CONNECTION_REFUSED) && by_peer => Self::None,
             _ if code == Some(TransportErrorCode::APPLICATION_ERROR) && by_peer => Self::None,
             ConnectionError::ApplicationClosed(close) if close.error_code == Fault::Stopped.code() => Self::None,
@@ -130,7 +131,7 @@ mod tests {
     use quinn::{ApplicationClose, ConnectionClose};
 
     #[test]
-    fn a_peer_that_stops_refuses_nobody() {
+    fn peer_shutdown_is_not_a_refusal() {
         let closed = |fault: Fault| {
             let close = ApplicationClose { error_code: fault.code(), reason: fault.to_string().into() };
             Refusal::of(&ConnectionError::ApplicationClosed(close))

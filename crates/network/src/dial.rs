@@ -1,3 +1,5 @@
+//! Outgoing connections: name resolution and reconnection with exponential backoff.
+
 use crate::connection;
 use crate::counters::Refusal;
 use crate::endpoint::Shared;
@@ -12,42 +14,42 @@ use tokio::net::lookup_host;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// Between two attempts to connect. Doubles from the first to the last.
+/// Delay between connection attempts. It doubles from the minimum to the maximum.
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
-/// A name may take so long to be looked up: systems ask a second server when the first has not answered for 5 s.
+/// Timeout for resolving a name with no known address. It is long because resolvers wait 5 s before trying the next server.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Keeps a connection up for as long as it is held. Dropping it closes the connection and ends the attempts.
+/// A guard that keeps a connection up. Dropping it closes the connection and stops reconnecting.
 #[derive(Debug)]
 #[must_use = "dropping it closes the connection"]
 pub struct Dial {
     pub(crate) _stop: DropGuard,
 }
 
-/// Why an attempt to connect failed.
+/// The reason why a connection attempt failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DialProblem {
-    /// The name has no address.
+    /// The host name could not be resolved.
     Unresolved,
-    /// Nobody answers at the address.
+    /// There was no response from the address.
     Unreachable,
-    /// Who answers there has another key.
+    /// The peer at the address has a different key.
     WrongKey,
-    /// Who answers there does not know our key.
+    /// The peer does not know our key.
     Refused,
-    /// The hellos do not fit: another cluster, or another party.
+    /// A hello was refused: the peer belongs to another cluster or has another identity.
     Hello,
     /// No common wire version.
     Version,
-    /// Who answers there has no room for another connection with our key.
+    /// The peer has reached its connection limit for our key or class.
     NoRoom,
     /// Anything else.
     Failed,
 }
 
 impl DialProblem {
-    /// Its name, for programs.
+    /// A stable, machine-readable name.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Unresolved => "unresolved",
@@ -67,7 +69,7 @@ impl DialProblem {
             Refusal::WrongKey => Self::WrongKey,
             Refusal::ByPeer(Some(Fault::HELLO_REFUSED)) => Self::Hello,
             Refusal::ByPeer(Some(code)) if code == Fault::TooManyConnections.code() => Self::NoRoom,
-            // For want of time, or the like: another attempt may do.
+            // A hello timeout or similar: another attempt may succeed.
             Refusal::ByPeer(Some(code)) if code != Fault::UnknownKey.code() => Self::Failed,
             Refusal::ByPeer(_) => Self::Refused,
             Refusal::Version => Self::Version,
@@ -85,7 +87,7 @@ impl DialProblem {
     }
 }
 
-/// How the last attempt to reach each peer failed.
+/// The failure of the last connection attempt to each peer.
 #[derive(Debug, Default)]
 pub(crate) struct DialProblems(Mutex<BTreeMap<PublicKey, DialProblem>>);
 
@@ -103,28 +105,28 @@ impl DialProblems {
     }
 }
 
-/// One peer to be connected to.
+/// The task that keeps a connection to one peer up.
 pub(crate) struct Dialler {
     pub shared: Arc<Shared>,
     pub config: quinn::ClientConfig,
     pub peer: PublicKey,
-    /// `host:port`; a name is looked up at each attempt, since who has it may move.
+    /// The peer's `host:port`. It is resolved on every attempt, because the peer may move.
     pub address: String,
-    /// Where it led last.
+    /// The result of the last successful lookup.
     pub known: Vec<SocketAddr>,
-    /// It leads nowhere now: that nobody answers where the peer was is no surprise.
+    /// Whether the last lookup failed. A failed attempt is then reported as [`DialProblem::Unresolved`].
     pub is_unresolved: bool,
-    /// Attempts that failed: each makes it the turn of the next address.
+    /// Number of failed attempts, used to rotate through the addresses.
     pub failures: usize,
     pub stop: CancellationToken,
 }
 
 impl Dialler {
-    /// Connects, and connects again whenever the connection is gone, until stopped.
+    /// Connects, and reconnects whenever the connection ends, until stopped.
     pub async fn maintain(mut self) {
         let mut backoff = MIN_BACKOFF;
         while !self.stop.is_cancelled() {
-            // A peer that takes connections only to drop them is not tried again at full speed.
+            // Reset the backoff only after a lasting connection, in case the peer accepts connections and drops them at once.
             let was_up = self.connect().await;
             if was_up >= MAX_BACKOFF {
                 backoff = MIN_BACKOFF;
@@ -138,8 +140,8 @@ impl Dialler {
         }
     }
 
-    /// One of the addresses that our socket can reach, those of IPv4 first: who listens at 0.0.0.0 hears nothing else. While nobody can
-    /// say where the peer is, it is looked for where it was: its key tells whether it is there.
+    /// Picks the next address that our socket can reach. IPv4 comes first, because a peer listening on 0.0.0.0 accepts nothing
+    /// else. If the lookup fails, the last known addresses are used; that is safe because the peer's key is checked.
     async fn resolve(&mut self) -> Option<SocketAddr> {
         let lookup_timeout = if self.known.is_empty() { LOOKUP_TIMEOUT } else { self.shared.settings.hello_timeout };
         let looked_up = tokio::select! {
@@ -150,19 +152,19 @@ impl Dialler {
         let found = match looked_up {
             Ok(Ok(found)) => Ok(found.filter(|found| found.is_ipv4() || !only_v4).collect::<Vec<_>>()),
             Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err("no answer in time".to_owned()),
+            Err(_) => Err("the lookup timed out".to_owned()),
         };
         self.is_unresolved = !matches!(&found, Ok(found) if !found.is_empty());
         match found {
             Ok(mut found) if !self.is_unresolved => {
-                // Each attempt is the turn of the next one, in whatever order the name server tells them.
+                // Sort, so that the rotation does not depend on the name server's order.
                 found.sort_unstable();
                 self.known = found;
             }
             other => {
                 let problem = other.err().unwrap_or_else(|| "the name has no address that this socket can reach".to_owned());
                 let (peer, address) = (self.peer, &self.address);
-                tracing::warn!(event = "unresolved", ?peer, address, problem, "cannot look up where this peer is");
+                tracing::warn!(event = "unresolved", ?peer, address, problem, "cannot resolve the peer's address");
             }
         }
         self.known.get(self.failures.checked_rem(self.known.len())?).copied()
@@ -174,7 +176,7 @@ impl Dialler {
         Duration::ZERO
     }
 
-    /// One attempt, and the connection's life if it succeeds. Returns how long the connection was up.
+    /// Makes one attempt and, if it succeeds, runs the connection. Returns the time for which the connection was up.
     async fn connect(&mut self) -> Duration {
         let found = self.resolve().await;
         let (peer, counters) = (self.peer, &self.shared.counters);
@@ -182,7 +184,7 @@ impl Dialler {
             counters.unreachable.add();
             return self.failed(DialProblem::Unresolved);
         };
-        // TLS wants a name; it is never sent.
+        // TLS requires a server name, but it is never sent.
         let connecting = match self.shared.quinn.connect_with(self.config.clone(), address, "replica") {
             Ok(connecting) => connecting,
             Err(error) => {
@@ -216,7 +218,7 @@ impl Dialler {
     }
 }
 
-/// Between half of the pause and the whole, so that peers which lost each other together do not return in step.
+/// Returns a random duration between half of `backoff` and all of it, so that peers do not reconnect in lockstep.
 fn with_jitter(backoff: Duration) -> Duration {
     let random = f64::from(getrandom::u32().unwrap_or(u32::MAX)) / f64::from(u32::MAX);
     backoff.mul_f64(random.mul_add(0.5, 0.5))

@@ -1,27 +1,29 @@
+//! The set of transport keys that may connect.
+
 use pbft_crypto::PublicKey;
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
-/// What a peer is; it decides which limits hold for it and which channel its frames arrive on.
+/// The kind of a peer. It selects the peer's limits and the channel on which its frames arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
-    /// A replica: one connection at a time, the newest.
+    /// A replica. Only its newest connection is kept.
     Replica,
-    /// A client: several processes may share a key.
+    /// A client. Several processes may connect with the same key.
     Client,
 }
 
-/// Who may connect, by transport key. Clones share one content, which can be replaced while endpoints use it.
+/// The peers that may connect, by transport key. Clones share their content, which can be replaced while in use.
 #[derive(Clone, Debug, Default)]
 pub struct Directory(Arc<RwLock<BTreeMap<PublicKey, Class>>>);
 
 impl Directory {
-    /// A directory of these keys.
+    /// Creates a directory with these keys.
     pub fn new(entries: impl IntoIterator<Item = (PublicKey, Class)>) -> Self {
         Self(Arc::new(RwLock::new(entries.into_iter().collect())))
     }
 
-    /// From now on exactly these keys may connect. Connections that are up stay up: the caller closes those it wants gone.
+    /// Replaces all keys. Existing connections stay up; the caller must close those of removed keys.
     pub fn replace(&self, entries: impl IntoIterator<Item = (PublicKey, Class)>) {
         let entries = entries.into_iter().collect();
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = entries;

@@ -1,3 +1,5 @@
+//! The [`Endpoint`]: opens the sockets, accepts connections and queues frames for sending.
+
 use crate::budget::{Budget, TotalBudget};
 use crate::counters::Counters;
 use crate::dial::{Dial, DialProblem, DialProblems, Dialler};
@@ -21,13 +23,13 @@ use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-/// How long a shutdown waits for the consumer to take each `Down`.
+/// Time that a shutdown waits for the consumer to receive the `Down` events.
 const SHUTDOWN_WAIT: Duration = Duration::from_secs(2);
 
-/// How long the peers' last words are waited for, once the own ones are sent: the port is wanted again.
+/// Time that a shutdown waits for peers to acknowledge the close. It is short so that the port is soon free again.
 const CLOSE_WAIT: Duration = Duration::from_millis(50);
 
-/// One party's place in the network: one UDP socket, which listens and dials, and perhaps another for clients. Clones are the same endpoint.
+/// A QUIC endpoint: one UDP socket that listens and dials, and optionally a second for clients. Clones share the endpoint.
 ///
 /// Call [`bind`](Self::bind) within a tokio runtime and, at the end, [`shutdown`](Self::shutdown). All other methods
 /// may be called from any thread and never block. Dropping the last clone closes all connections without waiting.
@@ -38,7 +40,7 @@ pub struct Endpoint {
     _stop: Arc<DropGuard>,
 }
 
-/// What the tasks of an endpoint share.
+/// State shared by the tasks of an endpoint.
 pub(crate) struct Shared {
     pub settings: Settings,
     pub directory: Directory,
@@ -49,16 +51,16 @@ pub(crate) struct Shared {
     pub counters: Counters,
     pub problems: DialProblems,
     pub quinn: quinn::Endpoint,
-    /// The port of clients, if they have one of their own.
+    /// The separate socket for clients, if there is one.
     pub for_clients: Option<quinn::Endpoint>,
     pub stop: CancellationToken,
     pub tasks: TaskTracker,
 }
 
-/// Where a socket was to be opened, and what such an address must be.
+/// Formats the address and a hint for [`BindError::Socket`].
 fn address_hint(address: Option<&SocketAddr>) -> String {
     let address_hint = |address| {
-        format!(" on {address} (listen, listen_clients: an address of this machine, with a port that this user may open)")
+        format!(" on {address} (listen and listen_clients need an address of this machine and a port that this user may open)")
     };
     address.map(address_hint).unwrap_or_default()
 }
@@ -66,26 +68,27 @@ fn address_hint(address: Option<&SocketAddr>) -> String {
 /// An endpoint could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
-    /// Another process, or another endpoint of this one, has the port.
+    /// Another process or endpoint is using the port.
     #[error(
-        "UDP address {address} is already in use: stop what listens there, or set another one (listen, listen_clients in config.toml)"
+        "UDP address {address} is already in use: stop what listens there, or set another one \
+         (listen, listen_clients in config.toml)"
     )]
     AddressInUse {
-        /// The address asked for.
+        /// The requested address.
         address: SocketAddr,
     },
-    /// The system refused the socket.
+    /// The operating system refused the socket.
     #[error("cannot open a UDP socket{}: {source}", address_hint(address.as_ref()))]
     Socket {
-        /// The address asked for; `None` if any would do.
+        /// The requested address; `None` for an endpoint that only dials.
         address: Option<SocketAddr>,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
     /// The transport key or the TLS settings are unusable.
     #[error("cannot set up TLS with this transport key: {0}")]
     Tls(#[from] rustls::Error),
-    /// The system gave no randomness.
+    /// The operating system's random number generator failed.
     #[error("no randomness from the operating system: {0}")]
     Randomness(#[from] getrandom::Error),
     /// Called outside of a tokio runtime.
@@ -93,22 +96,22 @@ pub enum BindError {
     NoRuntime,
 }
 
-/// A frame was not taken for sending.
+/// A frame could not be queued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
-    /// No connection to this peer, or of this id, is up.
+    /// The peer is not connected, or the connection is closed.
     #[error("not connected")]
     NotConnected,
     /// The peer's queue for this lane is full; the frame was dropped and counted.
     #[error("the peer's outbound queue is full")]
     Full,
-    /// A frame holds at least one byte.
+    /// The frame is empty.
     #[error("a frame must not be empty")]
     Empty,
 }
 
 impl Endpoint {
-    /// Opens the socket and, if `settings.listen` is set, accepts whom the directory names.
+    /// Opens the socket and, if `settings.listen` is set, accepts connections from the keys in `directory`.
     pub fn bind(
         settings: Settings,
         directory: Directory,
@@ -118,7 +121,7 @@ impl Endpoint {
         let (Ok(runtime), Some(quinn_runtime)) = (Handle::try_current(), quinn::default_runtime()) else {
             return Err(BindError::NoRuntime);
         };
-        // With a port for clients the other one is for replicas.
+        // If clients have their own port, the main port accepts only replicas.
         let listens = settings.listen.is_some();
         let only = settings.listen_clients.map(|_| Class::Replica);
         let quinn = open(&settings, &directory, settings.listen, only, quinn_runtime.clone())?;
@@ -148,19 +151,20 @@ impl Endpoint {
         Ok(Self { shared, runtime, _stop: Arc::new(stop.drop_guard()) })
     }
 
-    /// The address of the socket, with the port that the system chose if it was left to it.
+    /// The local address of the main socket, including the port if the system chose it.
     pub fn local_address(&self) -> io::Result<SocketAddr> {
         self.shared.quinn.local_addr()
     }
 
-    /// The address that is for clients alone, if there is one.
+    /// The local address of the separate socket for clients, if there is one.
     pub fn client_address(&self) -> Option<SocketAddr> {
         self.shared.for_clients.as_ref()?.local_addr().ok()
     }
 
-    /// Keeps a connection to this peer up until the returned [`Dial`] is dropped: connects, and after every loss connects
-    /// again, with growing pauses. Of two replicas exactly one dials. The peer must be in the directory. A name in `address`,
-    /// `host:port`, is looked up at each attempt.
+    /// Keeps a connection to `peer` up, reconnecting with backoff, until the returned [`Dial`] is dropped.
+    ///
+    /// The peer must be in the directory, and only one of two replicas may dial the other. `address` is a `host:port` and is
+    /// resolved on every attempt.
     pub fn dial(&self, peer: PublicKey, address: impl ToString) -> Result<Dial, BindError> {
         let shared = self.shared.clone();
         let config = socket::client_config(&shared.settings, &shared.directory, peer)?;
@@ -171,9 +175,10 @@ impl Endpoint {
         Ok(Dial { _stop: stop.drop_guard() })
     }
 
-    /// Queues a frame for all connections of a peer. `Ok` if one of them took it.
+    /// Queues a frame on all connections of a peer. Succeeds if at least one accepts it.
     ///
-    /// Taken is not delivered: a connection that is lost loses what is queued. `Down` tells of it.
+    /// Delivery is not guaranteed: a lost connection, reported by [`Inbound::Down`](crate::Inbound::Down), loses its queued
+    /// frames.
     pub fn send(&self, peer: &PublicKey, lane: Lane, frame: Bytes) -> Result<(), SendError> {
         let mut result = Err(SendError::NotConnected);
         for link in self.shared.table.of_peer(peer) {
@@ -202,45 +207,45 @@ impl Endpoint {
         Err(SendError::Full)
     }
 
-    /// Closes a connection whose peer misbehaves, for a reason that the peer is told. A peer that dials may come back.
+    /// Closes a connection and sends `reason` to the peer. A dialling peer may reconnect.
     pub fn close(&self, connection: ConnectionId, reason: &str) {
         if let Some(link) = self.shared.table.get(connection) {
             link.close(Fault::Closed(reason.to_owned()));
         }
     }
 
-    /// Closes all connections with a peer, for a reason that the peer is told.
+    /// Closes all connections with a peer and sends it `reason`.
     pub fn close_all(&self, peer: &PublicKey, reason: &str) {
         self.shared.table.of_peer(peer).iter().for_each(|link| link.close(Fault::Closed(reason.to_owned())));
     }
 
-    /// The peers of this class with a connection that is up, in the order of their keys.
+    /// The connected peers of this class, sorted by key.
     pub fn connected(&self, class: Class) -> Vec<PublicKey> {
         self.shared.table.peers(class)
     }
 
-    /// How often what was refused or went wrong, by reason, since the endpoint was bound. Always all reasons.
+    /// Counts of refusals and failures since the endpoint was bound, by reason. Includes reasons with a count of zero.
     pub fn counters(&self) -> Vec<(&'static str, u64)> {
         self.shared.counters.snapshot()
     }
 
-    /// What there is to know of a replica's connection, or with no peer of those of all clients together.
+    /// Connection statistics for one replica, or for all clients together if `peer` is `None`.
     pub fn usage(&self, peer: Option<PublicKey>) -> Usage {
         self.shared.table.usage(peer)
     }
 
-    /// How the last attempt to connect to a peer failed that is dialled; none if it did not, or if it is connected.
+    /// The reason why the last attempt to dial `peer` failed; `None` if it succeeded or the peer is connected.
     pub fn dial_problem(&self, peer: &PublicKey) -> Option<DialProblem> {
         self.shared.problems.of(peer).filter(|_| self.shared.table.of_peer(peer).is_empty())
     }
 
-    /// The most bytes that may wait on a lane to a peer of this class.
+    /// Maximum bytes queued on one lane to a peer of this class.
     pub fn queue_bytes(&self, class: Class) -> usize {
         self.shared.settings.of(class).queue_bytes
     }
 
-    /// Closes all connections, delivers their `Down`, and tells the peers. Takes at most a few seconds, even if nobody
-    /// reads the channels any more. The port is free soon after the last clone is dropped.
+    /// Closes all connections, delivers their `Down` events and notifies the peers. Takes at most a few seconds, even if the
+    /// channels are no longer read. The port is free soon after the last clone is dropped.
     pub async fn shutdown(self) {
         self.shared.stop.cancel();
         self.shared.tasks.close();
@@ -252,7 +257,7 @@ impl Endpoint {
     }
 }
 
-/// Opens a socket and, if it listens, accepts there whom the directory names, of one class only if that is given.
+/// Opens a socket. With an `address` it accepts the keys in the directory, restricted to the class `only` if that is given.
 fn open(
     settings: &Settings,
     directory: &Directory,
@@ -271,7 +276,7 @@ fn open(
 }
 
 impl Shared {
-    /// For the first connection of a peer.
+    /// Creates the budget for a peer's first connection.
     pub fn budget(&self, class: Class) -> Budget {
         match class {
             Class::Replica => Budget::NONE,
@@ -300,7 +305,7 @@ impl Shared {
         }
     }
 
-    /// One incoming connection: the handshake, then its life.
+    /// Completes the TLS handshake of an incoming connection and runs the connection.
     async fn receive(self: Arc<Self>, incoming: quinn::Incoming, slot: HandshakeSlot) {
         let address = incoming.remote_address();
         let connected = tokio::select! {

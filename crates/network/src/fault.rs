@@ -1,7 +1,9 @@
+//! The reasons for closing a connection, and their QUIC close codes.
+
 use crate::frame::FrameError;
 use quinn::{ConnectionError, ReadError, VarInt, WriteError};
 
-/// Why a connection ends. Its text is told to the peer and to the consumer.
+/// The reason why a connection ends. Its text is sent to the peer and reported in the `Down` event.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Fault {
     #[error("shut down")]
@@ -29,13 +31,13 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    /// The peer ended, reset or stopped a lane while the connection lives on.
+    /// The peer finished, reset or stopped a lane's stream without closing the connection.
     pub const LANE_ENDED: Self = Self::MalformedStream("a lane was ended");
 
     /// The close code of a refused hello.
     pub const HELLO_REFUSED: VarInt = VarInt::from_u32(6);
 
-    /// The application's close code, for the peer's log.
+    /// The QUIC application close code sent to the peer.
     pub const fn code(&self) -> VarInt {
         VarInt::from_u32(match self {
             Self::HelloRefused(_) => return Self::HELLO_REFUSED,

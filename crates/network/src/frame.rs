@@ -1,4 +1,4 @@
-//! A frame on a stream: its length as four bytes, little-endian, then that many bytes; 1 or more.
+//! Framing on a QUIC stream. A frame is a four-byte little-endian length, at least 1, followed by that many bytes.
 
 use crate::budget::{Budget, Permit};
 use crate::fault::Fault;
@@ -9,13 +9,13 @@ use quinn::RecvStream;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Frames at least this long are handed to QUIC as they are; copying shorter ones together is cheaper.
+/// Shorter frames are copied into a shared buffer, which is cheaper than passing each to QUIC separately.
 const COPY_BELOW: usize = 16 << 10;
 
-/// How long the rest of a large frame may take once its share of the budget is taken.
+/// Time allowed for the rest of a large frame to arrive once it holds a permit.
 const LARGE_FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Why bytes are no frames.
+/// An invalid frame length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The length is zero.
@@ -24,16 +24,16 @@ pub enum FrameError {
     /// The length is over the limit.
     #[error("a frame of {length} bytes on the {lane} lane, where at most {max} are allowed")]
     Oversize {
-        /// The lane it came on.
+        /// The lane on which the frame arrived.
         lane: Lane,
-        /// The length it claims.
+        /// The length in the frame's header.
         length: u32,
         /// The limit.
         max: u32,
     },
 }
 
-/// Puts frames and their lengths into as few pieces as pays.
+/// Adds length prefixes and returns the chunks to write. Small frames are merged; large frames are not copied.
 pub fn coalesce(frames: Vec<Bytes>) -> Vec<Bytes> {
     let mut pieces = Vec::new();
     let mut small = BytesMut::new();
@@ -52,13 +52,13 @@ pub fn coalesce(frames: Vec<Bytes>) -> Vec<Bytes> {
     pieces
 }
 
-/// Puts frames together again from bytes that arrive in pieces. Memory grows with what has arrived, never on the
-/// word of a length.
+/// Reassembles frames from the chunks of a stream. Memory grows with the bytes received, not with the length that a header
+/// claims.
 #[derive(Debug)]
 pub struct Assembler {
     lane: Lane,
     max_frame: u32,
-    /// The bytes of the length that have arrived, as far as it is not known.
+    /// The bytes of an incomplete length prefix.
     header: Vec<u8>,
     /// The length of the frame that is arriving, once known.
     length: Option<usize>,
@@ -66,12 +66,12 @@ pub struct Assembler {
 }
 
 impl Assembler {
-    /// At the beginning of a stream whose frames are limited to so many bytes.
+    /// Creates an assembler for a new stream whose frames have at most `max_frame` bytes.
     pub const fn new(lane: Lane, max_frame: u32) -> Self {
         Self { lane, max_frame, header: Vec::new(), length: None, frame: Vec::new() }
     }
 
-    /// Consumes bytes up to the end of a frame and returns that frame; `None` once all are consumed.
+    /// Consumes bytes up to the end of a frame and returns the frame, or `None` if `arrived` runs out first.
     pub fn take_frame(&mut self, arrived: &mut Bytes) -> Result<Option<Bytes>, FrameError> {
         let length = match self.length {
             Some(length) => length,
@@ -83,7 +83,7 @@ impl Assembler {
         let missing = length.saturating_sub(self.frame.len());
         let part = arrived.split_to(missing.min(arrived.len()));
         if self.frame.capacity().saturating_sub(self.frame.len()) < part.len() {
-            // Doubles, as Vec does, but never beyond the frame.
+            // Double the capacity as `Vec` does, but never beyond the frame's length.
             self.frame.reserve_exact(part.len().max(self.frame.len()).min(missing));
         }
         self.frame.extend_from_slice(&part);
@@ -94,7 +94,7 @@ impl Assembler {
         Ok(Some(Bytes::from(std::mem::take(&mut self.frame))))
     }
 
-    /// The length of the frame that is arriving, if it is known and not small.
+    /// The length of the incomplete frame, if it is known and at least [`SMALL_FRAME`].
     fn large(&self) -> Option<usize> {
         self.length.filter(|length| *length >= SMALL_FRAME)
     }
@@ -115,7 +115,7 @@ impl Assembler {
     }
 }
 
-/// Bytes of a stream, read in as few calls as they come.
+/// A buffered reader that takes many chunks from a QUIC stream per call.
 pub(crate) struct ChunkReader {
     stream: RecvStream,
     arrived: VecDeque<Bytes>,
@@ -126,7 +126,7 @@ impl ChunkReader {
         Self { stream, arrived: VecDeque::new() }
     }
 
-    /// The byte that opens the stream.
+    /// Reads the lane tag, the first byte of a stream.
     pub async fn tag(&mut self) -> Result<u8, Fault> {
         loop {
             let chunk = self.chunk().await?;
@@ -136,8 +136,8 @@ impl ChunkReader {
         }
     }
 
-    /// The next frame. A large one waits for its share of the budget before it is put together, and then has a limited
-    /// time to arrive. The share is to be given back when the frame is handed over.
+    /// Reads the next frame. A large frame first waits for a permit from the budget and must then arrive within a timeout. The
+    /// caller holds the permit until it has delivered the frame.
     pub async fn frame(&mut self, assembler: &mut Assembler, budget: &Budget) -> Result<(Bytes, Option<Permit>), Fault> {
         loop {
             if let Some(frame) = assembler.take_frame(self.chunk().await?)? {
@@ -159,7 +159,7 @@ impl ChunkReader {
         }
     }
 
-    /// The first of the chunks that are not wholly consumed; waits for one.
+    /// Returns the first chunk with unread bytes, waiting for one if necessary.
     async fn chunk(&mut self) -> Result<&mut Bytes, Fault> {
         while self.arrived.front().is_some_and(Bytes::is_empty) {
             self.arrived.pop_front();
@@ -190,14 +190,14 @@ mod tests {
     }
 
     #[test]
-    fn coalesced_frames_come_back_the_same_however_the_bytes_are_cut() {
+    fn coalesced_frames_round_trip_for_any_chunk_size() {
         let frames: Vec<Bytes> = [1, 2, 5, 200, COPY_BELOW - 1, COPY_BELOW, 100_000, 3, 3]
             .iter()
             .zip(1u8..)
             .map(|(length, fill)| Bytes::from(vec![fill; *length]))
             .collect();
         let pieces = coalesce(frames.clone());
-        assert_eq!(pieces.len(), 5, "two frames travel uncopied, the rest in three pieces");
+        assert_eq!(pieces.len(), 5, "two frames are not copied, and the rest fills three chunks");
         let wire = pieces.concat();
         for piece in [1, 2, 3, 4, 5, 7, 1000, 65_536, wire.len()] {
             assert_eq!(frames_from(&wire, piece).unwrap(), frames, "cut into {piece}");
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_grows_with_what_has_arrived_and_not_beyond_the_frame() {
+    fn memory_grows_with_received_bytes_up_to_the_frame_length() {
         let mut assembler = Assembler::new(Lane::Bulk, 100_000);
         let mut wire = Bytes::from([100_000u32.to_le_bytes().to_vec(), vec![7; 10]].concat());
         assert_eq!(assembler.take_frame(&mut wire), Ok(None));

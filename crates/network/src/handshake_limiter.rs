@@ -1,8 +1,10 @@
+//! Limits concurrent TLS handshakes, in total and per source address.
+
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Handshakes under way, by where they come from: strangers must not keep friends out (R19).
+/// Counts handshakes in progress by source, so that unauthenticated hosts cannot lock out real peers (R19).
 #[derive(Debug, Default)]
 pub(crate) struct HandshakeLimiter(Mutex<State>);
 
@@ -12,7 +14,7 @@ struct State {
     by_origin: BTreeMap<IpAddr, usize>,
 }
 
-/// One of them, until dropped.
+/// A slot for one handshake, released on drop.
 #[derive(Debug)]
 pub(crate) struct HandshakeSlot {
     limiter: Arc<HandshakeLimiter>,
@@ -20,8 +22,8 @@ pub(crate) struct HandshakeSlot {
 }
 
 impl HandshakeLimiter {
-    /// Begins one with this address, which has proved to be the peer's. None if there are too many, or if its origin had more than
-    /// it leaves to the others.
+    /// Takes a slot for a validated address. Returns `None` if that source already holds at least as many slots as remain free of
+    /// `max`.
     pub fn begin(self: &Arc<Self>, address: IpAddr, max: usize) -> Option<HandshakeSlot> {
         let origin = origin(address);
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -47,7 +49,7 @@ impl Drop for HandshakeSlot {
     }
 }
 
-/// Whoever has one IPv6 address has all 2^64 of its network.
+/// Groups IPv6 addresses by their /64 prefix, because one host usually controls the whole prefix.
 fn origin(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> 64 << 64).into()),
@@ -60,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn r19_handshakes_that_one_host_leaves_open_keep_no_other_out() {
+    fn r19_one_host_cannot_take_all_handshake_slots() {
         let handshake_limiter = Arc::new(HandshakeLimiter::default());
         let begin = |address: &str| handshake_limiter.begin(address.parse().unwrap(), 16);
         let mut open: Vec<_> = (0..20).filter_map(|_| begin("10.0.0.1")).collect();

@@ -1,3 +1,5 @@
+//! The interface to the application: incoming events, their channels and the hello exchange.
+
 use crate::directory::Class;
 use crate::fault::Fault;
 use crate::lane::Lane;
@@ -7,10 +9,10 @@ use pbft_crypto::PublicKey;
 use std::fmt;
 use tokio::sync::mpsc;
 
-/// Most frames of [`SMALL_FRAME`] bytes or more that wait in one of the [`Channels`], however many places it has (R19).
+/// Maximum number of frames of [`SMALL_FRAME`] bytes or more in one of the [`Channels`], whatever its capacity (R19).
 pub const LARGE_FRAMES: usize = 64;
 
-/// Names one connection for as long as the endpoint lives; never used twice.
+/// Identifies a connection. An endpoint never reuses an ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId(pub(crate) u64);
 
@@ -20,44 +22,44 @@ impl fmt::Display for ConnectionId {
     }
 }
 
-/// What arrives. For each connection: one `Up`, any number of `Frame`, one `Down`, in this order.
+/// An event from the network. Each connection yields one `Up`, any number of `Frame`s and one `Down`, in that order.
 ///
 /// When a newer connection of a replica replaces an older one, the older one's `Down` comes before the newer one's `Up`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Inbound {
     /// The peer's hello was accepted.
     Up {
-        /// Its transport key.
+        /// The peer's transport key.
         peer: PublicKey,
         /// The new connection.
         connection: ConnectionId,
-        /// Its hello, as accepted.
+        /// The peer's hello.
         hello: Bytes,
     },
     /// A frame: 1 to [`max_frame`](crate::ClassSettings::max_frame) bytes.
     Frame {
-        /// Its sender's transport key.
+        /// The sender's transport key.
         peer: PublicKey,
-        /// The connection it came on.
+        /// The connection on which the frame arrived.
         connection: ConnectionId,
-        /// The lane it came on.
+        /// The lane on which the frame arrived.
         lane: Lane,
         /// The bytes, as the peer sent them.
         bytes: Bytes,
     },
-    /// The connection is gone.
+    /// The connection has closed.
     Down {
         /// The peer's transport key.
         peer: PublicKey,
-        /// The connection that is gone.
+        /// The closed connection.
         connection: ConnectionId,
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
     },
 }
 
 impl Inbound {
-    /// How many bytes of frame or hello it holds.
+    /// The size of the frame or hello, in bytes.
     pub const fn size(&self) -> usize {
         match self {
             Self::Up { hello: bytes, .. } | Self::Frame { bytes, .. } => bytes.len(),
@@ -66,35 +68,36 @@ impl Inbound {
     }
 }
 
-/// Where what arrives goes to: bounded channels, one a class of peer, so that the consumer can put replicas first.
+/// The bounded channels for incoming events: one per class of peer, so that the consumer can prioritise replicas.
 #[derive(Clone, Debug)]
 pub struct Channels {
-    /// From replicas.
+    /// Events from replicas.
     pub replicas: mpsc::Sender<Inbound>,
-    /// From clients.
+    /// Events from clients.
     pub clients: mpsc::Sender<Inbound>,
 }
 
 impl Channels {
-    /// Waits for room, first come first served.
+    /// Sends an event, waiting for capacity in FIFO order.
     pub(crate) async fn deliver(&self, class: Class, inbound: Inbound) -> Result<(), Fault> {
         let channel = match class {
             Class::Replica => &self.replicas,
             Class::Client => &self.clients,
         };
-        // A large frame takes one place like any other, but only when all beyond the first `LARGE_FRAMES` are free too.
+        // A large frame uses one slot, but waits until fewer than `LARGE_FRAMES` are occupied. It does so by reserving all slots
+        // beyond that number too.
         let beyond = if inbound.size() >= SMALL_FRAME { channel.max_capacity().saturating_sub(LARGE_FRAMES) } else { 0 };
         let slot = channel.reserve_many(beyond.saturating_add(1)).await.ok().and_then(|mut slots| slots.next());
         slot.map(|slot| slot.send(inbound)).ok_or_else(|| Fault::Closed("nobody listens here any more".into()))
     }
 }
 
-/// The application's first word on every connection, in both directions. Must not block.
+/// The application-level handshake: each side sends a hello as the first frame of a connection. Methods must not block.
 pub trait Handshake: Send + Sync + 'static {
-    /// The hello for this peer; not empty.
+    /// Returns the hello for a peer of this class. It must not be empty.
     fn greeting(&self, class: Class) -> Bytes;
 
-    /// Judges the peer's hello. A refusal closes the connection and its text is told to the peer.
+    /// Checks the peer's hello. An error closes the connection, and its text is sent to the peer.
     fn accept_greeting(&self, peer: &PublicKey, class: Class, hello: &[u8]) -> Result<(), String>;
 }
 
@@ -120,20 +123,20 @@ mod tests {
         matches!(delivery.poll(&mut Context::from_waker(Waker::noop())), Poll::Ready(Ok(())))
     }
 
-    /// How many frames of this size find room.
+    /// Delivers frames of this size until one blocks, and returns their number.
     fn fill(channels: &Channels, size: usize) -> usize {
         (0..=CAPACITY).take_while(|_| is_done(pin!(deliver(channels, size)))).count()
     }
 
     #[test]
-    fn r19_the_further_places_of_a_channel_are_for_small_frames() {
+    fn r19_capacity_beyond_the_large_frame_limit_is_for_small_frames() {
         let (channels, _receiver) = channels();
         assert_eq!(fill(&channels, SMALL_FRAME), LARGE_FRAMES);
         assert_eq!(fill(&channels, SMALL_FRAME - 1), CAPACITY - LARGE_FRAMES);
     }
 
     #[test]
-    fn r19_small_frames_do_not_overtake_a_large_one_that_waits() {
+    fn r19_small_frames_do_not_overtake_a_waiting_large_frame() {
         let (channels, mut receiver) = channels();
         assert_eq!(fill(&channels, 1), CAPACITY);
         let mut large = pin!(deliver(&channels, SMALL_FRAME));

@@ -1,13 +1,15 @@
+//! The three prioritised streams of a connection.
+
 use std::fmt;
 
 /// One of the three streams of a connection in each direction. Frames keep their order within a lane, not across lanes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
-    /// Small and urgent: votes and view changes, and all that clients send and are sent. Goes before all else.
+    /// Highest priority: votes, view changes and all client traffic.
     Votes,
-    /// Large and needed soon: batches, and requests that a replica passes on.
+    /// Medium priority: batches and relayed requests.
     Bodies,
-    /// State transfer and evidence: sent when nothing else waits.
+    /// Lowest priority: state transfer and evidence.
     Bulk,
 }
 
@@ -27,7 +29,7 @@ impl Lane {
         Self::ALL.into_iter().find(|lane| lane.tag() == tag)
     }
 
-    /// QUIC sends what waits on a stream of higher priority first.
+    /// The QUIC stream priority; higher values are sent first.
     pub(crate) const fn priority(self) -> i32 {
         match self {
             Self::Votes => 2,

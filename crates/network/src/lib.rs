@@ -1,18 +1,18 @@
-//! Moves frames between parties that are known by their transport keys, over QUIC. It knows nothing of the protocol.
+//! A QUIC transport for frames between peers identified by their transport keys. It is independent of the consensus protocol.
 //!
-//! [`Endpoint::bind`] opens the UDP socket, and a second one if clients have a port of their own. [`Endpoint::dial`] keeps a
-//! connection to a peer up; the [`Directory`] says who else may connect, and anyone it does not name is refused in the TLS
-//! handshake. A connection is *up* once each side has sent a hello that the other's [`Handshake`] accepted. From then on frames
-//! arrive as [`Inbound`] on the caller's bounded channels and leave by [`Endpoint::send`], which never blocks.
+//! [`Endpoint::bind`] opens the UDP socket, and a second one if clients have their own port. [`Endpoint::dial`] keeps a
+//! connection to a peer up. The [`Directory`] lists the keys that may connect; all others are refused in the TLS handshake. A
+//! connection is *up* once each side has sent a hello that the other's [`Handshake`] accepted. Frames then arrive as [`Inbound`]
+//! events on the caller's bounded channels and are sent with [`Endpoint::send`], which never blocks.
 //!
 //! ```text
-//! Endpoint ── accept / dial ──> connection ──> one reader a lane ──> Inbound channel of the peer's class
-//!     └── send ──> LaneQueue (bounded) ──> one writer a lane ──> QUIC stream, one a lane and direction
+//! Endpoint ── accept / dial ──> connection ──> one reader per lane ──> Inbound channel of the peer's class
+//!     └── send ──> LaneQueue (bounded) ──> one writer per lane ──> one QUIC stream per lane and direction
 //! ```
 //!
-//! - A reader that finds the channel full waits, and QUIC's flow control slows that peer down.
-//! - A writer whose peer does not read waits, and its queue fills; every other connection has writers and queues of its own.
-//! - A peer that breaks the rules loses its connection, and a [counter](Endpoint::counters) says why.
+//! - If the channel is full, the reader waits and QUIC's flow control slows that peer down.
+//! - If a peer stops reading, only its own queues fill: each connection has its own writers and queues.
+//! - A peer that violates the framing rules is disconnected, and a [counter](Endpoint::counters) records the reason.
 
 mod budget;
 mod compat;

@@ -1,3 +1,5 @@
+//! The bounded send queue of one lane.
+
 use crate::budget::Budget;
 use crate::settings::ClassSettings;
 use bytes::Bytes;
@@ -5,11 +7,10 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 use tokio::sync::Notify;
 
-/// A writer takes about this many bytes at a time: enough that a write costs nothing per frame, little enough that
-/// what it holds hardly adds to the queue's bound.
+/// Approximate bytes that a writer takes at a time: enough to amortise a write, yet small next to the queue's limit.
 const BATCH_BYTES: usize = 256 << 10;
 
-/// Frames that wait for the writer of one lane. Bounded; pushing never blocks and needs no runtime.
+/// Frames queued for the writer of one lane. Pushing never blocks and needs no runtime.
 #[derive(Debug)]
 pub(crate) struct LaneQueue {
     waiting: Mutex<Waiting>,
@@ -25,7 +26,7 @@ struct Waiting {
     bytes: usize,
 }
 
-/// What a writer hands to QUIC at a time; its bytes count until it is dropped.
+/// Frames that a writer passes to QUIC together. They count against the budget until the batch is dropped.
 #[derive(Debug)]
 pub(crate) struct Batch {
     pub frames: Vec<Bytes>,
@@ -51,7 +52,7 @@ impl LaneQueue {
         }
     }
 
-    /// Whether there was room.
+    /// Queues a frame. Returns `false` if the queue or the budget is full.
     #[must_use]
     pub fn push(&self, frame: Bytes) -> bool {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
@@ -66,12 +67,12 @@ impl LaneQueue {
         true
     }
 
-    /// How many bytes wait.
+    /// Total size of the queued frames.
     pub fn bytes(&self) -> usize {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner).bytes
     }
 
-    /// All frames that wait, or the first of them if they are many; waits for one. For one writer only.
+    /// Waits for a frame, then takes about [`BATCH_BYTES`] from the front of the queue. Only one writer may call this.
     pub async fn next_batch(&self) -> Batch {
         loop {
             let batch = self.take_batch();
@@ -129,13 +130,13 @@ mod tests {
     }
 
     #[test]
-    fn r19_what_is_taken_of_the_budget_comes_back_to_the_byte() {
+    fn r19_budget_is_returned_exactly() {
         let settings = ClassSettings { max_frame: 1, window: 1, queue_bytes: 100, queue_frames: 100 };
         let budget = Budget::for_client(&TotalBudget::new(20, 100), 1);
         let (queue, other) = (LaneQueue::new(&settings, budget.clone()), LaneQueue::new(&settings, budget.clone()));
         assert!(queue.push(Bytes::from_static(&[0; 5])) && queue.push(Bytes::from_static(&[0; 3])));
         let batch = queue.take_batch();
-        assert!(!other.push(Bytes::from_static(&[0; 3])), "what is being written counts");
+        assert!(!other.push(Bytes::from_static(&[0; 3])), "a batch being written still counts");
         drop(batch);
         assert!(other.push(Bytes::from_static(&[0; 10])) && !queue.push(Bytes::from_static(&[0; 1])));
         drop(other);

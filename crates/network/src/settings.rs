@@ -1,51 +1,53 @@
+//! Endpoint settings and the memory bound that follows from them.
+
 use crate::directory::Class;
 use pbft_crypto::SecretKey;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// Frames below so many bytes count against no budget on their way in.
+/// Incoming frames below this size do not count against a budget.
 pub const SMALL_FRAME: usize = 16 << 10;
-/// Most bytes of larger frames half received from all clients together, and most bytes queued for all of them.
+/// Limit over all clients on partly received large frames, and separately on frames queued for sending.
 pub(crate) const CLIENT_BUDGET_BYTES: usize = 256 << 20;
 
-/// How an [`Endpoint`](crate::Endpoint) behaves. [`Settings::new`] fills in the defaults.
+/// The settings of an [`Endpoint`](crate::Endpoint). [`Settings::new`] fills in the defaults.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Who we are: the transport key, not a signing key.
+    /// This endpoint's transport key (not a signing key).
     pub identity: SecretKey,
-    /// The application protocols spoken, the best first; each carries a wire version. Peers that speak none of them are refused.
+    /// The supported ALPN protocols, one per wire version, most preferred first. A peer that supports none is refused.
     pub alpn: Vec<Vec<u8>>,
-    /// Where to listen (UDP). `None`: dial only, from a port that the system chooses, and accept nothing.
+    /// UDP address to listen on. With `None`, the endpoint only dials, from a port that the system chooses.
     pub listen: Option<SocketAddr>,
-    /// Where clients, and nobody else, are accepted (UDP). `None`: on the port that all share.
+    /// Separate UDP address for clients only. With `None`, clients use `listen`.
     pub listen_clients: Option<SocketAddr>,
     /// Limits for connections with replicas.
     pub replicas: ClassSettings,
     /// Limits for connections with clients.
     pub clients: ClassSettings,
-    /// Most simultaneous connections of one client key (16); two once half of all places are taken.
+    /// Maximum connections per client key (default 16). It drops to two once half of `max_client_connections` are in use.
     pub max_connections_per_client: usize,
-    /// Most simultaneous connections of all clients together (4,096).
+    /// Maximum connections of all clients together (default 4,096).
     pub max_client_connections: usize,
-    /// How long a handshake, and then the peer's hello, may take (3 s each).
+    /// Timeout for the TLS handshake, and again for the peer's hello (default 3 s).
     pub hello_timeout: Duration,
 }
 
 /// Limits for each connection with a class of peers.
 #[derive(Clone, Debug)]
 pub struct ClassSettings {
-    /// Longest frame accepted, in bytes.
+    /// Maximum size of a received frame, in bytes.
     pub max_frame: u32,
-    /// Most bytes received and not yet read, and most bytes sent and not yet acknowledged.
+    /// Flow control window: the limit on bytes received but not read, and on bytes sent but not acknowledged.
     pub window: u32,
-    /// Most bytes that wait to be sent, for each lane.
+    /// Maximum bytes queued for sending, per lane.
     pub queue_bytes: usize,
-    /// Most frames that wait to be sent, for each lane.
+    /// Maximum frames queued for sending, per lane.
     pub queue_frames: usize,
 }
 
 impl ClassSettings {
-    /// Most bytes that one connection can hold: windows, frames half received, frames being handed over, queues.
+    /// Memory bound for one connection: windows, frames being received or delivered, and send queues.
     fn memory_bound(&self) -> u64 {
         let frames = u64::from(self.max_frame).saturating_mul(6);
         let queued = (self.queue_bytes as u64).saturating_mul(3);
@@ -58,7 +60,7 @@ impl ClassSettings {
 }
 
 impl Settings {
-    /// Settings for a party that only dials; set `listen` to accept connections too.
+    /// Default settings for an endpoint that only dials. Set `listen` to accept connections too.
     pub fn new(identity: SecretKey, alpn: Vec<Vec<u8>>) -> Self {
         Self {
             identity,
@@ -73,12 +75,12 @@ impl Settings {
         }
     }
 
-    /// Most bytes that all connections together can hold, with so many replicas at the other end.
+    /// Memory bound in bytes for all connections together, given the number of peer replicas.
     pub fn memory_bound(&self, replicas: u64) -> u64 {
         let small_frames = (SMALL_FRAME as u64).saturating_mul(6);
         let client = self.clients.windows().saturating_add(small_frames);
         let clients = client.saturating_mul(self.max_client_connections as u64);
-        // On the way in, and at most twice on the way out.
+        // The client budget counts once inbound and at most twice outbound.
         let shared = (CLIENT_BUDGET_BYTES as u64).saturating_mul(3);
         self.replicas.memory_bound().saturating_mul(replicas).saturating_add(clients).saturating_add(shared)
     }

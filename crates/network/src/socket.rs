@@ -1,4 +1,4 @@
-//! The UDP socket and the QUIC settings around it.
+//! UDP socket setup and QUIC configuration.
 
 use crate::directory::{Class, Directory};
 use crate::settings::Settings;
@@ -12,24 +12,24 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
-/// With the system's default (208 KiB) bursts on loopback lost packets; with this none (measured).
+/// Socket buffer size. With Linux's default of 208 KiB, bursts on loopback lose packets.
 const SOCKET_BUFFER: usize = 4 << 20;
-/// After this long without a word from the peer a connection is lost.
+/// A connection is lost after this many milliseconds without a packet from the peer.
 const IDLE_TIMEOUT: VarInt = VarInt::from_u32(10_000);
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
-/// The most bytes of a packet, where the path takes them. Ten of them, which quinn hands to the system as one, must be no more than
-/// 64 KiB: otherwise all ten are lost.
+/// Upper bound for path MTU discovery. quinn passes ten packets to the kernel in one call, and all are lost if they exceed 64 KiB
+/// together.
 const MAX_PACKET_BYTES: u16 = 6_500;
-/// So many packets may go unacknowledged. The stock value is 1: between parties that answer each other the acknowledgement would
-/// have gone with the next message, and costs a packet of its own.
+/// Number of packets that may go unacknowledged. quinn's default of 1 spends a packet on acknowledgements that could travel with
+/// the next message.
 const ACK_THRESHOLD: VarInt = VarInt::from_u32(4);
-/// Most handshakes under way at once, of strangers and friends alike. Beyond it they are refused.
+/// Maximum number of concurrent TLS handshakes; further ones are refused.
 pub(crate) const MAX_HANDSHAKES: usize = 1024;
-/// What an unanswered attempt to connect may make us hold; the stock values are 10 MiB and 100 MiB.
+/// Buffer limits for connection attempts not yet accepted, each and in total. quinn's defaults are 10 MiB and 100 MiB.
 const INCOMING_BUFFER: u64 = 16 << 10;
 const INCOMING_BUFFER_TOTAL: u64 = 4 << 20;
 
-/// Binds `listen`, or for dialling only a port that the system chooses, IPv6 and IPv4 alike where it can.
+/// Binds `listen`. Without it, binds a port that the system chooses, dual-stack if possible.
 pub(crate) fn bind(listen: Option<SocketAddr>) -> io::Result<UdpSocket> {
     match listen {
         Some(address) => bind_to(address),
@@ -40,7 +40,7 @@ pub(crate) fn bind(listen: Option<SocketAddr>) -> io::Result<UdpSocket> {
 fn bind_to(address: SocketAddr) -> io::Result<UdpSocket> {
     let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
     if address.is_ipv6() {
-        let _ = socket.set_only_v6(false); // a system that refuses serves IPv6 alone
+        let _ = socket.set_only_v6(false); // if this fails, the socket serves only IPv6
     }
     let _ = socket.set_recv_buffer_size(SOCKET_BUFFER);
     let _ = socket.set_send_buffer_size(SOCKET_BUFFER);
@@ -58,7 +58,7 @@ fn bind_to(address: SocketAddr) -> io::Result<UdpSocket> {
     Ok(socket.into())
 }
 
-/// The listening half: strangers are asked to prove their address before any of their cryptography is looked at.
+/// The QUIC configuration for accepting connections.
 pub(crate) fn server_config(
     settings: &Settings,
     directory: &Directory,
@@ -74,7 +74,7 @@ pub(crate) fn server_config(
     Ok(server)
 }
 
-/// The dialling half, for one peer.
+/// The QUIC configuration for dialling the peer with the key `expected`.
 pub(crate) fn client_config(
     settings: &Settings,
     directory: &Directory,
@@ -85,7 +85,7 @@ pub(crate) fn client_config(
     Ok(client)
 }
 
-/// Until the peer's class is known the smaller window holds for the whole connection.
+/// Transport parameters. A connection uses the smaller window until the peer's class is known.
 fn transport(settings: &Settings) -> Arc<TransportConfig> {
     let (replica, client) = (settings.replicas.window, settings.clients.window);
     let mut ack_frequency = AckFrequencyConfig::default();
@@ -95,22 +95,22 @@ fn transport(settings: &Settings) -> Arc<TransportConfig> {
     let mut transport = TransportConfig::default();
     transport
         .mtu_discovery_config(Some(mtu_discovery))
-        .max_concurrent_uni_streams(VarInt::from_u32(3)) // one a lane
+        .max_concurrent_uni_streams(VarInt::from_u32(3)) // one per lane
         .max_concurrent_bidi_streams(VarInt::from_u32(0))
         .datagram_receive_buffer_size(None)
-        // A third, so that no lane can take the window from the others.
+        // A third each, so that no lane can use up the connection's window.
         .stream_receive_window(VarInt::from_u32(replica.max(client) / 3))
         .receive_window(VarInt::from_u32(replica.min(client)))
         .send_window(u64::from(replica.min(client)))
         .max_idle_timeout(Some(IdleTimeout::from(IDLE_TIMEOUT)))
         .keep_alive_interval(Some(KEEP_ALIVE))
         .ack_frequency_config(Some(ack_frequency))
-        .initial_rtt(Duration::from_millis(100)); // the stock 333 ms make the first retransmission late
+        .initial_rtt(Duration::from_millis(100)); // the default of 333 ms delays the first retransmission
     Arc::new(transport)
 }
 
-/// A process that was killed and comes back answers packets of its former life with a stateless reset, so that its
-/// peers connect again at once instead of waiting for the idle timeout. That takes a key that outlives the process.
+/// Derives the stateless reset key from the transport key, so that it survives a restart. A restarted process can then reset its
+/// old connections, and peers reconnect at once instead of waiting for the idle timeout.
 pub(crate) fn endpoint_config(settings: &Settings) -> Result<EndpointConfig, getrandom::Error> {
     let identity = settings.identity.seed();
     let reset_key = KeyedHash(Digest::of("pbft-network stateless reset", &[identity.as_slice()]));
@@ -119,12 +119,12 @@ pub(crate) fn endpoint_config(settings: &Settings) -> Result<EndpointConfig, get
     let mut config = EndpointConfig::new(Arc::new(reset_key));
     let _ = config.max_udp_payload_size(MAX_PACKET_BYTES); // fails below 1,200 only
     config
-        .min_reset_interval(Duration::from_millis(1)) // all peers ask within moments of a restart
+        .min_reset_interval(Duration::from_millis(1)) // every peer needs a reset right after a restart
         .cid_generator(move || Box::new(AnyConnectionId { key: KeyedHash(Digest::from_bytes(random)), count: 0 }));
     Ok(config)
 }
 
-/// SHA-256 under a secret prefix. Safe as a MAC here, because only a part of the output is ever shown.
+/// SHA-256 with a secret prefix. It is safe as a MAC here because only a truncated output is ever revealed.
 struct KeyedHash(Digest);
 
 impl KeyedHash {
@@ -155,8 +155,8 @@ impl HmacKey for KeyedHash {
     }
 }
 
-/// Connection ids that look random. Unlike quinn's own generator it takes any id for one it may have made, as it must
-/// for those of a former life.
+/// Generates pseudorandom connection IDs. Unlike quinn's default generator it accepts any ID as valid, which is needed to reset
+/// connections from before a restart.
 #[derive(Debug)]
 struct AnyConnectionId {
     key: KeyedHash,

@@ -1,3 +1,5 @@
+//! The table of open connections, which also enforces the connection limits.
+
 use crate::budget::Budget;
 use crate::directory::Class;
 use crate::fault::Fault;
@@ -12,10 +14,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::SetOnce;
 
-/// Connections of one replica key at a time: the one that is up, and some whose hello is awaited.
+/// Maximum connections per replica key: the one that is up, plus some that await their hello.
 const MAX_CONNECTIONS_PER_REPLICA: usize = 4;
 
-/// What the parts of the endpoint share about one connection.
+/// The handle to one connection: its identity, send queues and close signals.
 #[derive(Debug)]
 pub(crate) struct Link {
     pub id: ConnectionId,
@@ -58,7 +60,7 @@ impl Link {
     }
 }
 
-/// The connections of an endpoint: those that are up, and how many places are taken.
+/// The connections of an endpoint.
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     state: RwLock<State>,
@@ -70,9 +72,9 @@ pub(crate) struct Table {
 struct State {
     by_id: BTreeMap<ConnectionId, Arc<Link>>,
     by_peer: BTreeMap<PublicKey, Vec<Arc<Link>>>,
-    /// Connections whose handshake succeeded, up or not, by key, and the budget that they share.
+    /// Per key, the number of connections past the TLS handshake, up or not, and the budget that they share.
     admitted: BTreeMap<PublicKey, (usize, Budget)>,
-    /// How many of them are clients'.
+    /// Number of admitted client connections.
     clients: usize,
 }
 
@@ -81,14 +83,13 @@ impl Table {
         ConnectionId(self.last_id.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Takes a place for a connection, held until the place is dropped; `None` beyond the limits. `budget` is for a peer that has
-    /// none yet.
+    /// Takes a slot for a connection, or returns `None` if a limit is reached. `budget` is used if the peer has none yet.
     pub fn admit(self: &Arc<Self>, peer: PublicKey, class: Class, settings: &Settings, budget: Budget) -> Option<ConnectionSlot> {
         let mut state = self.write();
         let max = match class {
             Class::Replica => MAX_CONNECTIONS_PER_REPLICA,
-            // A few clients that take as many as they can leave half of the places to the others, who need a second one when they
-            // come back before the first is given up.
+            // Keep half of the slots from a few greedy clients. Allow two per key, so that a client can reconnect before its old
+            // connection times out.
             Class::Client if state.clients >= settings.max_client_connections / 2 => settings.max_connections_per_client.min(2),
             Class::Client => settings.max_connections_per_client,
         };
@@ -102,7 +103,7 @@ impl Table {
         Some(ConnectionSlot { table: self.clone(), peer, class, budget })
     }
 
-    /// Enters a connection whose hello was accepted. Returns those it replaces.
+    /// Inserts a connection whose hello was accepted, and returns the connections that it replaces.
     pub fn insert(&self, link: &Arc<Link>) -> Vec<Arc<Link>> {
         let mut state = self.write();
         let replaced = match link.class {
@@ -118,7 +119,7 @@ impl Table {
         replaced
     }
 
-    /// Removes a connection, if it is there, at its end.
+    /// Removes an ended connection, if it is in the table.
     pub fn remove(&self, link: &Link) {
         self.count(link);
         let mut state = self.write();
@@ -140,14 +141,14 @@ impl Table {
         self.read().by_peer.get(peer).cloned().unwrap_or_default()
     }
 
-    /// The peers of a class with a connection that is up, in order.
+    /// The connected peers of a class, sorted by key.
     pub fn peers(&self, class: Class) -> Vec<PublicKey> {
         let state = self.read();
         let of_class = |links: &&Vec<Arc<Link>>| links.iter().any(|link| link.class == class);
         state.by_peer.iter().filter(|(_, links)| of_class(links)).map(|(peer, _)| *peer).collect()
     }
 
-    /// What there is to know of a replica's connection, or with no peer of those of all clients together.
+    /// Connection statistics for one replica, or for all clients together if `peer` is `None`.
     pub fn usage(&self, peer: Option<PublicKey>) -> Usage {
         let links: Vec<Arc<Link>> = match peer {
             Some(peer) => self.of_peer(&peer),
@@ -176,13 +177,13 @@ impl Table {
     }
 }
 
-/// A connection's place within the limits; given back when dropped.
+/// A connection's slot within the limits, released on drop.
 #[derive(Debug)]
 pub(crate) struct ConnectionSlot {
     table: Arc<Table>,
     peer: PublicKey,
     class: Class,
-    /// What all connections of this peer may hold.
+    /// The budget shared by all connections of this peer.
     pub budget: Budget,
 }
 

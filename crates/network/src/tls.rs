@@ -1,5 +1,6 @@
-//! Mutual authentication by raw Ed25519 public keys (RFC 7250). TLS 1.3 only; no certificates, no names, no 0-RTT,
-//! no resumption: every connection asks the directory anew.
+//! Mutual authentication with raw Ed25519 public keys (RFC 7250).
+//!
+//! Only TLS 1.3 is used, without certificates, names, 0-RTT or resumption, so every connection is checked against the directory.
 
 use crate::directory::{Class, Directory};
 use crate::settings::Settings;
@@ -16,12 +17,12 @@ use rustls::version::TLS13;
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerIncompatible, SignatureScheme};
 use std::sync::Arc;
 
-/// What precedes the 32 bytes of an Ed25519 key in a SubjectPublicKeyInfo (RFC 8410, section 4).
+/// The DER prefix of an Ed25519 key in a SubjectPublicKeyInfo (RFC 8410, section 4).
 const SPKI_PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
-/// What precedes the 32-byte seed in a PKCS#8 document (RFC 8410, section 7).
+/// The DER prefix of the 32-byte seed in a PKCS#8 document (RFC 8410, section 7).
 const PKCS8_PREFIX: [u8; 16] = [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
 
-/// For the side that listens, for one class of peers only if that is given.
+/// The TLS configuration for accepting connections, restricted to the class `only` if that is given.
 pub(crate) fn server_config(settings: &Settings, directory: &Directory, only: Option<Class>) -> Result<QuicServerConfig, Error> {
     let provider = Arc::new(ring::default_provider());
     let verifier = PinnedKeys { expected: None, only, directory: directory.clone(), provider: provider.clone() };
@@ -37,7 +38,7 @@ pub(crate) fn server_config(settings: &Settings, directory: &Directory, only: Op
     QuicServerConfig::try_from(tls).map_err(|_| Error::General("the provider lacks QUIC's initial cipher suite".into()))
 }
 
-/// For dialling the peer that holds the key `expected`.
+/// The TLS configuration for dialling the peer with the key `expected`.
 pub(crate) fn client_config(settings: &Settings, directory: &Directory, expected: PublicKey) -> Result<QuicClientConfig, Error> {
     let provider = Arc::new(ring::default_provider());
     let verifier = PinnedKeys { expected: Some(expected), only: None, directory: directory.clone(), provider: provider.clone() };
@@ -54,7 +55,7 @@ pub(crate) fn client_config(settings: &Settings, directory: &Directory, expected
     QuicClientConfig::try_from(tls).map_err(|_| Error::General("the provider lacks QUIC's initial cipher suite".into()))
 }
 
-/// The key at the other end of a connection whose handshake is complete.
+/// Returns the peer's key once the handshake is complete.
 pub(crate) fn peer_key(connection: &quinn::Connection) -> Option<PublicKey> {
     let identity = connection.peer_identity()?.downcast::<Vec<CertificateDer<'static>>>().ok()?;
     key_of(identity.first()?)
@@ -68,15 +69,14 @@ fn certified_key(settings: &Settings, provider: &CryptoProvider) -> Result<Arc<C
     Ok(Arc::new(CertifiedKey::new(vec![CertificateDer::from(spki)], key)))
 }
 
-/// Strict: exactly the one encoding of the key.
+/// Parses a raw public key. Only the canonical encoding of a valid key is accepted.
 fn key_of(certificate: &CertificateDer<'_>) -> Option<PublicKey> {
     let key = certificate.as_ref().strip_prefix(SPKI_PREFIX.as_slice())?;
     let key = PublicKey::from_bytes(key.try_into().ok()?);
     key.check().ok().map(|()| key)
 }
 
-/// Accepts the keys of the directory and nothing else; on a dial, of these only the expected one, on a port that is for one
-/// class only that class's.
+/// A verifier that accepts only keys in the directory, optionally restricted to one `expected` key or to one class.
 #[derive(Debug)]
 pub(crate) struct PinnedKeys {
     expected: Option<PublicKey>,
@@ -95,7 +95,7 @@ impl PinnedKeys {
         if self.expected.is_none_or(|expected| expected == key) && self.directory.class(&key).is_some_and(fits) {
             return Ok(());
         }
-        // Becomes the alert `access_denied`, by which the counters know it.
+        // rustls sends this as the alert `access_denied`, which the counters recognise.
         Err(Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure))
     }
 
@@ -220,7 +220,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_backend_derives_the_same_public_key_from_our_encoding() {
+    fn rustls_derives_the_same_public_key_from_our_encoding() {
         let settings = Settings::new(pbft_crypto::SecretKey::from_seed(&[7; 32]), vec![b"x".to_vec()]);
         let key = certified_key(&settings, &ring::default_provider()).unwrap();
         assert_eq!(key.key.public_key().as_deref(), Some(key.cert[0].as_ref()));
@@ -228,7 +228,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn only_the_one_encoding_of_a_usable_key_is_read() {
+    fn only_the_canonical_encoding_of_a_valid_key_is_accepted() {
         let spki = |key: &[u8]| CertificateDer::from([SPKI_PREFIX.as_slice(), key].concat());
         assert_eq!(key_of(&spki(&[0; 32])), None, "small order");
         assert_eq!(key_of(&spki(&[0xff; 32])), None, "not canonical");

@@ -1,3 +1,5 @@
+//! Traffic statistics per replica and for all clients together.
+
 use crate::directory::Class;
 use crate::lane::Lane;
 use pbft_crypto::PublicKey;
@@ -5,12 +7,12 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// What has passed since the endpoint was bound: UDP payloads, QUIC's own part included. Grows only.
+/// Cumulative traffic since the endpoint was bound. Bytes are UDP payload, including QUIC's overhead.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// Bytes that left.
+    /// Bytes sent.
     pub sent_bytes: u64,
-    /// Bytes that came.
+    /// Bytes received.
     pub received_bytes: u64,
     /// Packets that were sent and are believed lost.
     pub lost_packets: u64,
@@ -18,16 +20,16 @@ pub struct Traffic {
     pub connections: u64,
 }
 
-/// What there is to know of a replica's connection, or of those of all clients together.
+/// Connection statistics for one replica, or for all clients together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// Over all connections, past ones included.
+    /// Traffic over all connections, including closed ones.
     pub traffic: Traffic,
     /// Connections that are up.
     pub up: usize,
-    /// The time to the peer and back, of the newest connection that is up.
+    /// Round-trip time of the newest connection that is up.
     pub round_trip: Option<Duration>,
-    /// Bytes that wait to be sent, by lane.
+    /// Bytes queued for sending, by lane.
     pub queued_bytes: Vec<(Lane, usize)>,
 }
 
@@ -61,17 +63,17 @@ impl Traffic {
     }
 }
 
-/// How much of a connection's traffic is in the totals.
+/// The part of a connection's traffic that is already included in the totals.
 #[derive(Debug, Default)]
 pub(crate) struct Counted(Mutex<Traffic>);
 
-/// The totals: each replica's, and the clients'. A connection's traffic is added piece by piece, so that no total falls when
-/// the connection ends.
+/// Traffic totals for each replica and for all clients. Traffic is added incrementally, so totals never fall when a connection
+/// ends.
 #[derive(Debug, Default)]
 pub(crate) struct Totals(Mutex<BTreeMap<Option<PublicKey>, Traffic>>);
 
 impl Totals {
-    /// Adds what a connection has carried since it was last counted.
+    /// Adds a connection's traffic since the previous call.
     pub fn count(&self, peer: PublicKey, class: Class, counted: &Counted, now: impl FnOnce() -> Traffic) {
         let mut before = counted.0.lock().unwrap_or_else(PoisonError::into_inner);
         let now = now();
@@ -79,12 +81,12 @@ impl Totals {
         *before = now;
     }
 
-    /// A connection came up.
+    /// Counts a new connection.
     pub fn came_up(&self, peer: PublicKey, class: Class) {
         self.add(peer, class, Traffic { connections: 1, ..Traffic::default() });
     }
 
-    /// A replica's total, or with no peer that of all clients.
+    /// The total for one replica, or for all clients if `peer` is `None`.
     pub fn of(&self, peer: Option<PublicKey>) -> Traffic {
         self.lock().get(&peer).copied().unwrap_or_default()
     }
@@ -110,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_connection_carried_is_counted_once_and_clients_together() {
+    fn traffic_is_counted_once_and_clients_share_a_total() {
         let totals = Totals::default();
         let [replica, one, other] = [1, 2, 3].map(|seed| SecretKey::from_seed(&[seed; 32]).public());
         let (first, second) = (Counted::default(), Counted::default());

@@ -1,3 +1,5 @@
+//! Tests of connecting, sending, reconnecting and shutting down.
+
 use super::*;
 use crate::dial::Dialler;
 use crate::socket::client_config;
@@ -17,7 +19,7 @@ async fn two_replicas_exchange_frames_on_all_lanes_in_order_within_a_lane() {
     assert_eq!(a.endpoint.connected(Class::Replica), [b.key()]);
     assert_eq!(a.endpoint.connected(Class::Client), []);
 
-    // Lengths around the border between copied and uncopied frames; sent from a thread without a runtime.
+    // The lengths cover both copied and uncopied frames. The sending thread has no runtime.
     let frame = |number: u32, lane: Lane| {
         let mut bytes = vec![lane.tag(); 1 + (number as usize * 997) % 40_000];
         bytes.splice(0..0, number.to_le_bytes());
@@ -43,7 +45,7 @@ async fn two_replicas_exchange_frames_on_all_lanes_in_order_within_a_lane() {
     }
 }
 
-/// Dials a peer whose name nobody knows any more, and that was at these addresses.
+/// Dials a peer whose name no longer resolves and whose last known addresses are `known`.
 fn dial_unresolvable(from: &Peer, to: &Peer, known: Vec<SocketAddr>, stop: CancellationToken) -> JoinHandle<()> {
     let (shared, peer) = (from.endpoint.shared.clone(), to.key());
     let config = client_config(&shared.settings, &shared.directory, peer).unwrap();
@@ -52,7 +54,7 @@ fn dial_unresolvable(from: &Peer, to: &Peer, known: Vec<SocketAddr>, stop: Cance
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_is_looked_for_at_all_its_addresses_and_where_it_was_while_nobody_knows_its_name() {
+async fn dial_tries_all_last_known_addresses_if_the_name_does_not_resolve() {
     let (mut a, b) = (Peer::new(1), Peer::new(2));
     let silent = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let stop = CancellationToken::new();
@@ -63,7 +65,7 @@ async fn a_peer_is_looked_for_at_all_its_addresses_and_where_it_was_while_nobody
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lost_name_is_the_problem_also_where_nobody_answers_at_its_last_address() {
+async fn unresolved_name_is_reported_if_the_last_known_address_is_unreachable() {
     let (a, b) = (Peer::new(1), Peer::new(2));
     let silent = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let stop = CancellationToken::new();
@@ -85,7 +87,7 @@ async fn a_used_port_is_a_clear_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_sent_is_refused() {
+async fn send_fails_without_a_connection_or_with_an_empty_frame() {
     let (mut a, b) = (Peer::new(1), Peer::new(2));
     let frame = Bytes::from_static(b"x");
     assert_eq!(a.endpoint.send(&b.key(), Lane::Votes, frame.clone()), Err(SendError::NotConnected));
@@ -122,7 +124,7 @@ async fn a_client_may_hold_several_connections_and_all_of_them_are_sent_to() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dial_comes_back_after_the_peer_has_shut_down_and_restarted() {
+async fn dial_reconnects_after_the_peer_restarts() {
     let (mut a, b) = (Peer::new(1), Peer::new(2));
     let _dial = a.dial(&b);
     let first = a.up().await;
@@ -140,14 +142,14 @@ async fn a_dial_comes_back_after_the_peer_has_shut_down_and_restarted() {
     assert_eq!(b.frame().await, (Lane::Bodies, Bytes::from_static(b"again")));
 }
 
-/// The port is free once the system has noticed.
+/// Waits until the port is free, then binds it again.
 async fn rebind(settings: Settings) -> Peer {
     eventually(|| std::net::UdpSocket::bind(settings.listen.unwrap()).ok()).await;
     Peer::with(settings)
 }
 
 #[test]
-fn a_killed_peer_that_restarts_is_noticed_long_before_the_idle_timeout() {
+fn restarted_peer_resets_the_connection_before_the_idle_timeout() {
     let (first, second) = (tokio::runtime::Runtime::new().unwrap(), tokio::runtime::Runtime::new().unwrap());
     let b = second.block_on(async { Peer::new(2) });
     let mut again = settings(2);
@@ -156,12 +158,12 @@ fn a_killed_peer_that_restarts_is_noticed_long_before_the_idle_timeout() {
         let mut a = Peer::new(1);
         let _dial = a.dial(&b);
         a.up().await;
-        // As by kill -9: all tasks are gone before the endpoint is dropped, so that nobody says goodbye.
+        // Simulate kill -9: stop all tasks before dropping the endpoint, so that no close is sent.
         std::thread::spawn(move || second.shutdown_timeout(TEST_TIMEOUT)).join().unwrap();
         drop(b);
         let mut b = rebind(again).await;
         let started = std::time::Instant::now();
-        // Any word to the restarted peer is answered by a reset, perhaps already one of QUIC's own.
+        // The restarted peer answers any packet with a reset. A keep-alive may already have triggered it.
         let _ = a.endpoint.send(&b.key(), Lane::Votes, Bytes::from_static(b"are you there"));
         let (_, reason) = a.down().await;
         assert!(reason.contains("reset by peer"), "{reason}");
@@ -216,7 +218,7 @@ async fn a_peer_that_does_not_read_fills_only_its_own_queue() {
 
     let body = Bytes::from(vec![7; 64 << 10]);
     let (max, mut sent) = (1000, 0);
-    // Windows and queue together hold far fewer than these; the writer takes from the queue for a while.
+    // The windows and the queue hold far fewer frames than `max`, though the writer drains the queue at first.
     let refused = eventually(|| match b.endpoint.send(&key(1).public(), Lane::Bodies, body.clone()) {
         Ok(()) => {
             sent += 1;
@@ -239,7 +241,7 @@ async fn a_slow_consumer_loses_no_frame() {
     let (a, mut b) = (Peer::new(1), Peer::new(2));
     let _dial = a.dial(&b);
     b.up().await;
-    // Far more than the channel of 64 holds, before the first is taken.
+    // Send far more than the channel's 64 slots before receiving anything.
     eventually(|| a.endpoint.send(&b.key(), Lane::Votes, Bytes::from_static(b"first")).ok()).await;
     for number in 0..5_000u32 {
         a.endpoint.send(&b.key(), Lane::Votes, Bytes::from(number.to_le_bytes().to_vec())).unwrap();

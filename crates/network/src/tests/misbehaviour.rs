@@ -1,6 +1,8 @@
+//! Tests with peers that send malformed data or stop reading.
+
 use super::*;
 
-/// A connection that is up, and its votes lane.
+/// Returns a connection that is up, and its votes lane.
 async fn connected(b: &mut Peer) -> (RawPeer, quinn::SendStream) {
     let raw = RawPeer::connect(1, b).await;
     let votes = raw.greet().await;
@@ -21,7 +23,7 @@ async fn an_oversize_length_closes_the_connection_and_is_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_limit_is_that_of_the_class() {
+async fn frame_size_limit_depends_on_the_peer_class() {
     let mut narrow = settings(2);
     narrow.clients.max_frame = 100;
     let mut b = Peer::with(narrow);
@@ -66,7 +68,7 @@ async fn a_second_stream_of_a_lane_closes_the_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lane_that_ends_within_a_frame_delivers_nothing_of_it() {
+async fn partial_frame_is_dropped_when_the_lane_ends() {
     let mut b = Peer::new(2);
     let (raw, mut votes) = connected(&mut b).await;
     votes.write_all(b"\x05\0\0\0whole\x06\0\0\0part").await.unwrap();
@@ -78,14 +80,14 @@ async fn a_lane_that_ends_within_a_frame_delivers_nothing_of_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_frame_cut_off_by_the_end_of_the_connection_delivers_nothing_of_it() {
+async fn partial_frame_is_dropped_when_the_connection_ends() {
     let mut b = Peer::new(2);
     let (raw, mut votes) = connected(&mut b).await;
     votes.write_all(b"\x05\0\0\0whole\x06\0\0\0part").await.unwrap();
     assert_eq!(b.frame().await.1, "whole");
     raw.connection.close(0u32.into(), b"gone\nforged log line");
     let (_, reason) = b.down().await;
-    assert!(reason.contains(r"gone\nforged"), "escaped, for it goes to logs: {reason}");
+    assert!(reason.contains(r"gone\nforged"), "the reason must be escaped for logs: {reason}");
     assert_eq!(b.count("malformed_stream"), 0);
 }
 
@@ -112,15 +114,15 @@ async fn garbage_on_the_port_leaves_it_working() {
     a.up().await;
 }
 
-/// A client that sends a whole frame on a lane, and of the next only the beginning.
+/// Sends one whole frame on a lane, then only the start of a frame of `next` bytes.
 async fn half_sent(client: &RawPeer, lane: &[u8], next: u32) -> quinn::SendStream {
     client.open(&[lane, b"\x05\0\0\0whole", &next.to_le_bytes(), b"beginning"].concat()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r19_two_clients_that_do_not_end_their_large_frames_keep_no_other_waiting() {
+async fn r19_unfinished_large_frames_do_not_block_other_clients() {
     let mut large = settings(2);
-    // Four of these are all that may be half received.
+    // Four such frames would use up the inbound budget.
     large.clients.max_frame = 64 << 20;
     let max = large.clients.max_frame;
     let mut b = Peer::with(large);
@@ -131,7 +133,7 @@ async fn r19_two_clients_that_do_not_end_their_large_frames_keep_no_other_waitin
         streams.push(half_sent(client, b"\x02", max).await);
     }
     for _ in 0..6 {
-        b.next_client().await; // two came up, and four whole frames arrived
+        b.next_client().await; // two `Up` events and four whole frames
     }
     let other = RawPeer::connect(12, &b).await;
     let mut votes = other.greet().await;
@@ -141,7 +143,7 @@ async fn r19_two_clients_that_do_not_end_their_large_frames_keep_no_other_waitin
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r19_what_two_clients_do_not_read_takes_no_others_room() {
+async fn r19_clients_that_stop_reading_do_not_use_up_the_outbound_budget() {
     let mut deep = settings(2);
     deep.clients.queue_bytes = 1 << 30;
     let mut b = Peer::with(deep);

@@ -1,4 +1,4 @@
-//! Real endpoints on loopback. Tests wait for events, never for time to pass.
+//! Helpers for tests with real endpoints on loopback. The tests wait for events, never for a fixed time.
 
 mod connections;
 mod misbehaviour;
@@ -20,7 +20,7 @@ fn key(seed: u8) -> SecretKey {
     SecretKey::from_seed(&[seed; 32])
 }
 
-/// Greets with `hello` and accepts exactly `hello`.
+/// A handshake that sends a fixed hello and accepts only the same one.
 struct FixedHello(&'static str);
 
 impl Handshake for FixedHello {
@@ -44,6 +44,7 @@ fn directory() -> Directory {
     Directory::new((1..20).map(|seed| (key(seed).public(), if seed < 10 { Class::Replica } else { Class::Client })))
 }
 
+/// An endpoint and the receiving ends of its channels.
 struct Peer {
     key: PublicKey,
     endpoint: Endpoint,
@@ -82,7 +83,7 @@ impl Peer {
         self.endpoint.dial(peer.key(), peer.address()).unwrap()
     }
 
-    /// What comes next from a replica.
+    /// Receives the next event from a replica.
     async fn next(&mut self) -> Inbound {
         timeout(TEST_TIMEOUT, self.replicas.recv()).await.expect("nothing arrived").unwrap()
     }
@@ -116,13 +117,13 @@ impl Peer {
         self.endpoint.counters().into_iter().find(|(name, _)| *name == reason).expect("no such counter").1
     }
 
-    /// Waits until something was counted under this reason.
+    /// Waits until the counter for `reason` is nonzero, and returns it.
     async fn counted(&self, reason: &str) -> u64 {
         eventually(|| Some(self.count(reason)).filter(|count| *count > 0)).await
     }
 }
 
-/// Polls for what no event announces.
+/// Polls until `check` returns a value, for conditions that raise no event.
 async fn eventually<T>(mut check: impl FnMut() -> Option<T>) -> T {
     let poll = async {
         loop {
@@ -132,10 +133,10 @@ async fn eventually<T>(mut check: impl FnMut() -> Option<T>) -> T {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
-    timeout(TEST_TIMEOUT, poll).await.expect("never came true")
+    timeout(TEST_TIMEOUT, poll).await.expect("timed out waiting for the condition")
 }
 
-/// A peer with an allowed key that speaks QUIC by hand.
+/// A peer with an allowed key that uses QUIC directly, so that it can send malformed data.
 struct RawPeer {
     connection: quinn::Connection,
     _endpoint: quinn::Endpoint,

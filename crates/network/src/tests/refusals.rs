@@ -1,3 +1,5 @@
+//! Tests of refused keys, versions and hellos, and of connection limits.
+
 use super::*;
 use crate::DialProblem;
 
@@ -13,10 +15,10 @@ async fn an_unpinned_key_is_refused_in_the_handshake_and_counted_on_both_sides()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r08_who_is_revoked_between_the_handshake_and_the_hello_does_not_come_up() {
+async fn r08_client_revoked_between_tls_handshake_and_hello_is_refused() {
     let mut b = Peer::new(2);
     let client = RawPeer::connect(10, &b).await;
-    // It speaks only to whom it has found in the directory.
+    // The server opens its lanes only after it has found the key in the directory.
     let _lane = client.connection.accept_uni().await.unwrap();
     b.directory.replace([(key(1).public(), Class::Replica)]);
     let _votes = client.greet().await;
@@ -49,7 +51,7 @@ async fn another_wire_version_is_refused_by_alpn() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newer_build_that_still_speaks_the_old_wire_version_is_welcome() {
+async fn newer_build_that_supports_the_old_wire_version_is_accepted() {
     let mut newer = settings(1);
     newer.alpn.insert(0, b"pbft-test/2".to_vec());
     let (mut a, mut b) = (Peer::with(newer), Peer::new(2));
@@ -101,7 +103,7 @@ async fn a_connection_without_hello_is_closed_and_delivers_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replaced_directory_holds_for_new_connections() {
+async fn replaced_directory_applies_only_to_new_connections() {
     let (mut a, mut b) = (Peer::new(1), Peer::new(2));
     b.directory.replace([(key(3).public(), Class::Replica)]);
     let _dial = a.dial(&b);
@@ -111,7 +113,7 @@ async fn a_replaced_directory_holds_for_new_connections() {
     a.up().await;
     assert!(matches!(b.next_client().await, Inbound::Up { peer, .. } if peer == a.key()));
 
-    // What is up stays up.
+    // Existing connections stay up.
     b.directory.replace([]);
     a.endpoint.send(&b.key(), Lane::Votes, Bytes::from_static(b"still here")).unwrap();
     assert!(matches!(b.next_client().await, Inbound::Frame { bytes, .. } if bytes == "still here"));
@@ -119,7 +121,7 @@ async fn a_replaced_directory_holds_for_new_connections() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_are_limited_by_key_and_in_total_and_a_place_is_given_back() {
+async fn client_connections_are_limited_per_key_and_in_total_and_slots_are_released() {
     let mut few = settings(2);
     few.max_connections_per_client = 2;
     few.max_client_connections = 4;
@@ -146,7 +148,7 @@ async fn clients_are_limited_by_key_and_in_total_and_a_place_is_given_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r19_a_client_with_many_connections_leaves_half_of_the_places_to_others() {
+async fn r19_greedy_client_leaves_half_of_the_slots_to_others() {
     let mut few = settings(2);
     few.max_client_connections = 6;
     let mut b = Peer::with(few);
@@ -156,7 +158,7 @@ async fn r19_a_client_with_many_connections_leaves_half_of_the_places_to_others(
         assert!(matches!(b.next_client().await, Inbound::Up { .. }));
     }
     assert_eq!(RawPeer::connect(10, &b).await.closed().await.0, 4);
-    // The second one as after a change of its address.
+    // A client may have a second connection, as after a change of address.
     let other = [RawPeer::connect(11, &b).await, RawPeer::connect(11, &b).await];
     let _votes = [other[0].greet().await, other[1].greet().await];
     for _ in 0..2 {
@@ -165,7 +167,7 @@ async fn r19_a_client_with_many_connections_leaves_half_of_the_places_to_others(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_has_no_room_or_stops_does_not_refuse_the_key() {
+async fn connection_limit_and_shutdown_are_not_reported_as_a_refused_key() {
     let mut few = settings(2);
     few.max_connections_per_client = 1;
     let mut b = Peer::with(few);
@@ -177,7 +179,7 @@ async fn who_has_no_room_or_stops_does_not_refuse_the_key() {
     second.counted("refused_by_peer").await;
     eventually(|| (second.endpoint.dial_problem(&b.key()) == Some(DialProblem::NoRoom)).then_some(())).await;
 
-    // The clone keeps the port, at which nobody is taken any more.
+    // The original handle keeps the port bound, but the endpoint accepts no more connections.
     b.endpoint.clone().shutdown().await;
     let late = Peer::new(11);
     let _dial = late.dial(&b);
