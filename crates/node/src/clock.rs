@@ -1,7 +1,9 @@
+//! The source of monotonic and wall-clock time.
+
 use pbft_protocol::Now;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-/// The only clock: threads share one, so that their times compare.
+/// A replica's clock. All threads use copies of one clock, so their monotonic times are comparable.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock(Instant);
 

@@ -9,65 +9,65 @@ use pbft_storage::{DiskError, JournalError, OpenError, SnapshotError};
 use std::io;
 use std::path::PathBuf;
 
-/// Why a replica did not start, or ended.
+/// The reason why a replica failed to start or stopped running.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// The home is not usable.
     #[error(transparent)]
     Home(#[from] HomeError),
     /// The service that the genesis names is not built in.
-    #[error("the genesis names the service {0}, which this program does not have: kv or null")]
+    #[error("the genesis names the service {0}, but this program has only kv and null")]
     UnknownService(String),
-    /// The journal did not open.
+    /// The journal could not be opened.
     #[error(
         "the journal in {path} is not usable: {source}. If it is lost, move {path} away and start with --rejoin: the replica then \
-         follows, and never votes"
+         follows the cluster but never votes"
     )]
     Journal {
         /// The data directory.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: OpenError,
     },
-    /// The disk failed while the journal was opened. Nothing is known to be lost.
-    #[error("the disk under {path} failed: {source}; check it, and start again: what is durable is not lost")]
+    /// The disk failed during recovery. No data is known to be lost.
+    #[error("the disk under {path} failed: {source}; check it and start again; durable data is not lost")]
     Disk {
         /// The data directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: DiskError,
     },
-    /// The disk does not hold what this replica can go on from.
-    #[error("cannot go on from {path}: {source}")]
+    /// The replica cannot be recovered from the data on disk.
+    #[error("cannot recover from {path}: {source}")]
     Recovery {
         /// The data directory.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: RecoveryError,
     },
-    /// The port.
+    /// A UDP port could not be opened.
     #[error(transparent)]
     Bind(#[from] BindError),
-    /// The address for HTTP.
+    /// The HTTP address could not be opened.
     #[error(transparent)]
     Http(#[from] HttpError),
-    /// The disk failed while running.
-    #[error("the replica ended so as not to contradict itself: {0}")]
+    /// A journal write failed while the replica was running.
+    #[error("the replica stopped because it cannot persist its votes: {0}")]
     JournalFailed(JournalError),
     /// A snapshot could not be written.
-    #[error("the replica ended, a snapshot could not be written: {0}; check the disk, a restart goes on from what is durable")]
+    #[error("the replica stopped because a snapshot could not be written: {0}; check the disk, then restart to resume")]
     SnapshotFailed(SnapshotError),
-    /// Execution cannot go on.
-    #[error("execution cannot go on: {0}")]
+    /// Execution failed.
+    #[error("execution failed: {0}")]
     Execution(ExecutionError),
     /// A thread could not be started.
     #[error("cannot start a thread: {0}")]
     Thread(io::Error),
-    /// A thread ended that should not.
-    #[error("the thread {0} ended unexpectedly: a defect of this program or of the service; the log says more")]
+    /// A thread exited unexpectedly.
+    #[error("the thread {0} ended unexpectedly: this is a bug in this program or in the service; see the log")]
     ThreadEnded(&'static str),
     /// A thread panicked.
-    #[error("the thread {0} panicked: a defect of this program or of the service; the log says more")]
+    #[error("the thread {0} panicked: this is a bug in this program or in the service; see the log")]
     Panicked(&'static str),
 }
 
@@ -76,7 +76,7 @@ impl RunError {
     pub const fn exit_code(&self) -> ExitCode {
         match self {
             Self::Home(error) => error.exit_code(),
-            // A disk that failed may be well at the next start. What is damaged or another's stays so.
+            // A disk failure may be gone at the next start; damaged or foreign data will not be.
             Self::UnknownService(_) | Self::Journal { .. } => ExitCode::Configuration,
             Self::Recovery { source, .. } => recovery_exit_code(source),
             _ => ExitCode::Io,

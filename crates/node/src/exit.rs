@@ -1,25 +1,27 @@
+//! Process exit codes, shared by `pbftd` and `pbft`.
+
 use pbft_replica::RecoveryError;
 use pbft_storage::{OpenError, SnapshotError};
 
-/// What a process's exit code says.
+/// The exit code of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum ExitCode {
-    /// Yes.
+    /// Success.
     Yes = 0,
-    /// The answer is no: a failed check, a mismatch, a missing key, invalid evidence.
+    /// A negative answer: a failed check, a mismatch, a missing key or invalid evidence.
     No = 1,
-    /// Wrong use of the command line.
+    /// Invalid command line.
     Usage = 2,
-    /// Configuration, keys or genesis.
+    /// Invalid configuration, keys or genesis.
     Configuration = 3,
-    /// Refused by the cluster.
+    /// The cluster refused the request.
     Refused = 4,
-    /// No quorum or time-out: the outcome is unknown.
+    /// No quorum, or a timeout: the outcome is unknown.
     Unknown = 5,
-    /// Input, output or port.
+    /// An I/O error, or a port that cannot be opened.
     Io = 6,
-    /// Interrupted.
+    /// Interrupted by a signal.
     Interrupted = 130,
 }
 
@@ -29,7 +31,7 @@ impl From<ExitCode> for std::process::ExitCode {
     }
 }
 
-/// Trying again helps only where the disk failed.
+/// The exit code for a failed recovery: `Io` if the disk failed, the only case in which a retry can help.
 pub(crate) const fn recovery_exit_code(error: &RecoveryError) -> ExitCode {
     match error {
         RecoveryError::Journal(OpenError::Disk(_))

@@ -1,14 +1,17 @@
-//! One replica, wired: the pure core, the executor, the journal and the network, each on a thread of its own.
+//! Runs one replica: connects the pure core, the executor, the journal and the network with threads and channels.
 //!
 //! ```text
-//! QUIC -> Intake (decode, verify, batched) -> Core (one thread) -> Journal (one thread, group fsync) -> QUIC
+//! QUIC -> Ingress (decode, verify, batch) -> Core (one thread) -> Journal (one thread, group fsync) -> QUIC
 //!                                               | committed              | durable
 //!                                               v                        v
 //!                                            Executor (one thread)      Core
 //! ```
 //!
-//! [`run`] is all there is: a [`Home`], a service, and nothing or an [`Outbound`](pbft_protocol::Outbound) between
-//! the replica and the network.
+//! The entry point is [`run()`]. It takes a [`Home`], a service and, for Byzantine replicas in test networks, an
+//! [`Outbound`](pbft_protocol::Outbound) hook.
+//!
+//! `run` and `threads` wire the folders together. Each folder imports only from those after it: `ingress`, `pipeline`,
+//! `telemetry`, `shared`, `setup`.
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 
@@ -23,7 +26,7 @@ mod shared;
 mod telemetry;
 mod threads;
 
-/// The version of this build. One with fail points is not to be taken for another.
+/// The version of this build. A build with fail points has a suffix, so that it is not mistaken for a release.
 pub const VERSION: &str =
     if cfg!(pbft_fail_points) { concat!(env!("CARGO_PKG_VERSION"), "+fail-points") } else { env!("CARGO_PKG_VERSION") };
 

@@ -1,4 +1,4 @@
-//! `pbftd`: one honest replica.
+//! `pbftd`, the daemon that runs one honest replica.
 
 use clap::Parser;
 use pbft_node::arguments::{Arguments, Command, HomeArguments};
@@ -8,7 +8,7 @@ use pbft_node::{
 use std::io::{ErrorKind, Write};
 use tikv_jemallocator::Jemalloc;
 
-// Faster than that of glibc, and holds less (docs/performance.md).
+// jemalloc is faster than glibc's allocator and uses less memory (docs/performance.md). Other systems use their own.
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 
@@ -22,7 +22,7 @@ fn main() -> std::process::ExitCode {
     };
     outcome
         .unwrap_or_else(|(message, code)| {
-            // Standard error may be gone, or full: the code says enough.
+            // If standard error is closed or full, the exit code has to suffice.
             let _ = writeln!(std::io::stderr(), "pbftd: {message}");
             code
         })
@@ -45,7 +45,7 @@ fn load(arguments: &HomeArguments) -> Result<Home, (String, ExitCode)> {
     Ok(home)
 }
 
-/// Tells people what was found. If they no longer listen, that is their business.
+/// Prints a line to standard output. A closed pipe is not an error.
 fn print(line: &str) -> Result<(), (String, ExitCode)> {
     match writeln!(std::io::stdout(), "{line}") {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
@@ -61,7 +61,7 @@ fn check(arguments: &HomeArguments) -> Outcome {
     if let Some(address) = home.config.repeated_address() {
         let config = home.path.join("config.toml");
         return Err((
-            format!("{}: replicas lists {address} twice, and each has its own", config.display()),
+            format!("{}: replicas lists {address} twice; each replica needs its own address", config.display()),
             ExitCode::Configuration,
         ));
     }
@@ -88,7 +88,7 @@ fn run_healthcheck(arguments: &HomeArguments) -> Outcome {
 fn run_repair(arguments: &HomeArguments) -> Outcome {
     let alarm = repair(&load(arguments)?).map_err(|error| (error.to_string(), error.exit_code()))?;
     print(&format!("was halted: {alarm}"))?;
-    print("the next start fetches the state of the newest stable checkpoint; votes follow once that is on the disk")?;
+    print("the next start fetches the state of the newest stable checkpoint; the replica votes again once that is on disk")?;
     Ok(ExitCode::Yes)
 }
 
@@ -100,7 +100,7 @@ fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> 
         tracing::warn!(
             event = "rejoin",
             replica = home.config.replica.0,
-            "the journal is lost: this replica follows, and never votes"
+            "rejoining without the lost journal: this replica follows the cluster but never votes"
         );
     }
     let io_error = |error: std::io::Error| (error.to_string(), ExitCode::Io);

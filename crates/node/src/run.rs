@@ -1,3 +1,5 @@
+//! Starts a replica: recovers it from disk, opens its ports, spawns its threads and waits for shutdown.
+
 use crate::clock::Clock;
 use crate::error::RunError;
 use crate::ingress::handshake::ReplicaHandshake;
@@ -43,10 +45,11 @@ pub async fn run_named_service(home: Home, outbound: Option<Outbound>, stop: Can
     }
 }
 
-/// Runs one replica of `service` until `stop` is cancelled. `outbound` stands between it and the network; an honest
-/// replica has none. Needs a multi-threaded tokio runtime.
+/// Runs one replica of `service` until `stop` is cancelled. Needs a multi-threaded tokio runtime.
 ///
-/// A daemon of your own service is little more than this; `service.name` in the genesis is for it to compare:
+/// `outbound` intercepts outgoing messages; an honest replica passes `None`.
+///
+/// A daemon for your own service needs little more than the following. Checking `service.name` in the genesis is up to you.
 ///
 /// ```no_run
 /// use pbft_node::{Home, LogFormat, block_on, run, start_logging, stop_on_signals};
@@ -60,13 +63,13 @@ pub async fn run_named_service(home: Home, outbound: Option<Outbound>, stop: Can
 /// ```
 pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>, stop: CancellationToken) -> Result<(), RunError> {
     let clock = Clock::start();
-    // Whoever starts a replica twice is told that, and not that its ports are in use.
+    // Lock the data directory first, so that a second start reports the lock and not a port in use.
     home.check_data()?;
     let disk = FileDisk::open(&home.data()).map_err(HomeError::Lock)?;
     let shared = Arc::new(Shared::new(home.genesis.replica_count()));
     let inspector = Arc::new(Inspector::new(&home, shared.clone(), clock, memory_bound(&home)));
     let http = home.config.http_address();
-    // Before the journal is read, which may take long: whoever asks then hears that the replica is starting.
+    // Serve HTTP before recovery, which may take long, so that `/readyz` reports that the replica is starting.
     let mut telemetry = JoinSet::new();
     telemetry.spawn(http::serve(http::listen(http)?, inspector.clone()));
     telemetry.spawn(report_dropped_periodically());
@@ -79,7 +82,7 @@ pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>,
         move || recover_replica((&home, disk), service, &authenticator, clock, &pool).map(|recovered| (recovered, pool))
     };
     let (recovered, pool) = tokio::select! {
-        // It may take long, and to end in the midst of it is no worse than a crash.
+        // Recovery may take long, and abandoning it is no worse than a crash.
         () = stop.cancelled() => return Ok(()),
         recovered = tokio::task::spawn_blocking(read) => recovered.unwrap_or(Err(RunError::Panicked("recovery")))?,
     };
@@ -114,7 +117,7 @@ pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>,
     result
 }
 
-/// Journal, newest snapshot, core and executor as they were.
+/// Recovers the core and the executor from the journal and the newest snapshot.
 fn recover_replica<S: Service>(
     (home, disk): (&Home, FileDisk),
     service: S,
@@ -143,18 +146,22 @@ fn recover_replica<S: Service>(
             file = torn.file,
             offset = torn.offset,
             bytes = torn.bytes,
-            "cut a torn tail that was never acknowledged"
+            "truncated a torn write at the end of the journal; it was never acknowledged"
         );
     }
     if let Some(damaged) = &recovered.damaged {
-        tracing::error!(event = "damaged_snapshot", error = %damaged, "a snapshot is damaged, check the disk: going on from an older state, by the journal or by what the others have");
+        tracing::error!(
+            event = "damaged_snapshot",
+            error = %damaged,
+            "a snapshot is damaged, check the disk: recovering from an older state, using the journal or state transfer"
+        );
     }
     Ok(recovered)
 }
 
 fn channels() -> (Channels, InboundReceiver, InboundReceiver) {
     let (replicas, from_replicas) = mpsc::channel(LARGE_FRAMES);
-    // With fewer places a whole burst would never be there, and many clients would make small batches.
+    // The queue must hold a whole burst, or many clients would produce small batches.
     let (clients, from_clients) = mpsc::channel(BURST);
     (Channels { replicas, clients }, from_replicas, from_clients)
 }
@@ -166,51 +173,52 @@ fn settings(home: &Home) -> Settings {
     settings.listen_clients = home.config.listen_clients;
     settings.replicas.max_frame = frame(home.genesis.max_message_bytes());
     settings.replicas.queue_bytes = home.genesis.max_message_bytes().saturating_mul(4);
-    // Room for a request beyond its limit, so that its client hears TooLarge.
+    // Accept frames beyond the request limit, so that the client gets `TooLarge` instead of a closed connection.
     settings.clients.max_frame = frame(home.genesis.parameters.max_request_bytes.saturating_mul(2));
     settings.clients.queue_bytes = home.genesis.service.max_result_bytes.saturating_mul(2).max(home.genesis.max_message_bytes());
     settings.max_client_connections = home.config.limits.client_connections;
     settings
 }
 
-/// The replicas. Who the clients are, the state says, and the executor tells (R8).
+/// The initial directory holds only the replicas. The executor adds the clients from the replicated state (R8).
 fn directory(genesis: &Genesis) -> Directory {
     let replicas = genesis.transport_keys().map(|(_, key)| (key, Class::Replica));
     Directory::new(replicas)
 }
 
-/// Named `pbft-verify-N`, one thread a core.
+/// Creates the verification pool: one thread per CPU, named `pbft-verify-N`.
 fn verification_pool() -> Result<ThreadPool, RunError> {
     let pool = ThreadPoolBuilder::new().thread_name(|number| format!("pbft-verify-{number}")).build();
     pool.map_err(|error| RunError::Thread(io::Error::other(error)))
 }
 
-/// Of two replicas the one with the lower number dials.
+/// Dials the replicas with a higher ID; those with a lower ID dial this one.
 fn dial_others(home: &Home, endpoint: &Endpoint) -> Result<Vec<Dial>, RunError> {
     let replicas = home.genesis.transport_keys().zip(&home.config.replicas);
     let others = replicas.filter(|((replica, _), _)| *replica > home.config.replica);
     others.map(|((_, key), address)| Ok(endpoint.dial(key, address)?)).collect()
 }
 
-/// What a vote or a remembered request takes at most, with its place in a map.
+/// Upper bound on the size of a vote or a client table entry, including map overhead.
 const ENTRY_BYTES: usize = 256;
 
-/// What agreement and the table of clients hold beside bodies and results (R8, R9).
+/// Memory bound for the agreement log and the client table, excluding batch bodies and results (R8, R9).
 fn protocol_memory_bound(genesis: &Genesis) -> usize {
     let replicas = genesis.replica_count();
     let window = usize::try_from(genesis.parameters.log_window).unwrap_or(usize::MAX);
-    // For each number two votes of everybody, and two certificates; commit certificates also one window below h and one above.
+    // Per sequence number: two votes from each replica and two certificates. Commit certificates are also kept for one window
+    // below the log and one above.
     let slots = window.saturating_mul(replicas).saturating_mul(6).saturating_mul(ENTRY_BYTES);
-    // Everybody's view-change, the new-view of this view, and the own one of the next.
+    // All replicas' VIEW-CHANGE messages, the current NEW-VIEW and this replica's next one.
     let view_changes = genesis.max_message_bytes().saturating_mul(2);
     let Parameters { max_clients, requests_in_flight, .. } = genesis.parameters;
-    // The executor's, and what the core keeps of it.
+    // The executor's client table and the core's copy.
     let clients = max_clients.saturating_mul(requests_in_flight).saturating_mul(ENTRY_BYTES);
     slots.saturating_add(view_changes).saturating_add(clients)
 }
 
-/// What follows from the limits, in bytes: requests and batches, what is signed and not settled, the clients' table, frames on
-/// their way in, connections. Evidence and the service's own state come on top.
+/// The memory bound in bytes that follows from the limits: requests, batches, votes, the client table, incoming frames and
+/// connections. It excludes evidence and the service's state.
 fn memory_bound(home: &Home) -> u64 {
     let settings = settings(home);
     let limits = &home.config.limits;
@@ -222,7 +230,7 @@ fn memory_bound(home: &Home) -> u64 {
     let small = BURST.saturating_mul(SMALL_FRAME) as u64;
     let burst = (BURST_BYTES as u64).saturating_add(u64::from(settings.clients.max_frame));
     let inbound = frames.saturating_add(requests).saturating_add(small).saturating_add(burst);
-    // Requests that replicas pass on may take as much again (R19).
+    // Relayed requests may use the same amount again (R19).
     let pending = limits.pending_bytes.saturating_mul(2);
     let held = pending.saturating_add(limits.body_bytes).saturating_add(home.genesis.parameters.max_cached_result_bytes);
     let held = held

@@ -1,3 +1,5 @@
+//! Creates the channels between a replica's threads, spawns the threads and shuts them down.
+
 use crate::clock::Clock;
 use crate::error::RunError;
 use crate::ingress::known_evidence::KnownEvidence;
@@ -30,21 +32,21 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-/// What the core and the executor have told each other and not yet taken: more than `execution_lag` of batches.
+/// Capacity of the queues between the core and the executor. It exceeds `execution_lag` batches.
 const EXECUTOR_QUEUE_CAPACITY: usize = 1024;
-/// Verified messages of replicas that wait for the core.
+/// Capacity of the core's queue of verified replica messages.
 pub const REPLICA_QUEUE_CAPACITY: usize = 128;
-/// Verified requests of clients that wait for the core; their bytes are bounded too.
+/// Capacity of the core's queue of verified client requests, which is also limited in bytes.
 const CLIENT_QUEUE_CAPACITY: usize = 4096;
-/// Effects that wait for the journal; their bytes are bounded too.
+/// Capacity of the journal's queue, which is also limited in bytes.
 const JOURNAL_QUEUE_CAPACITY: usize = 512;
-/// How much longer than it may the core may take to hand over.
+/// Extra time allowed for the core to exit after its handover deadline.
 const EXIT_GRACE: Duration = Duration::from_secs(1);
 
-/// What arrives from the network, from one class of peers.
+/// Network events from one class of peers.
 pub type InboundReceiver = mpsc::Receiver<pbft_network::Inbound>;
 
-/// What all threads of a replica use.
+/// The resources that a replica's threads are built from.
 pub struct Resources {
     pub authenticator: Authenticator,
     pub pool: ThreadPool,
@@ -64,23 +66,23 @@ pub struct Threads {
 }
 
 impl Threads {
-    /// Waits for the end: the caller's word, or a failure.
+    /// Waits until `stop` is cancelled or a thread fails, then shuts down all threads.
     pub async fn wait(mut self, stop: CancellationToken) -> Result<(), RunError> {
         let mut result = tokio::select! {
-            biased; // who was asked to end has not failed by ending
+            biased; // after a stop request, a thread's exit is not a failure
             () = stop.cancelled() => Ok(()),
             error = self.failed.recv() => Err(error.unwrap_or(RunError::ThreadEnded("unknown"))),
         };
         let _ = self.stop_core.try_send(());
         if result.is_ok() {
-            // Its own end is what the core tells, once it has handed over.
+            // The core reports its exit once it has handed over.
             let exited = tokio::time::timeout(HANDOVER_TIMEOUT.saturating_add(EXIT_GRACE), self.failed.recv()).await;
             result = exited.ok().flatten().map_or(Ok(()), ignore_normal_exit);
         }
         self.stop_ingress.cancel();
         let _ = self.executor.send_timeout(ExecutorMessage::Stop, Duration::from_secs(1));
         drop((self.stop_core, self.executor));
-        // By no task of the runtime: the end of that would wait for a snapshot that is being written, however long it takes.
+        // Join on a plain thread: dropping the runtime would wait for a blocking task, and a snapshot can take minutes.
         let (joined, all) = oneshot::channel::<()>();
         let join = move || {
             self.threads.into_iter().for_each(|thread| drop(thread.join()));
@@ -98,7 +100,7 @@ impl Threads {
     }
 }
 
-/// A thread that was asked to end may say so. Whatever else one says is a failure, like a last write that did not reach the disk.
+/// Ignores the normal exit of a thread during shutdown. Any other error, such as a failed last write, remains a failure.
 fn ignore_normal_exit(error: RunError) -> Result<(), RunError> {
     match error {
         RunError::ThreadEnded(_) => Ok(()),
@@ -106,7 +108,7 @@ fn ignore_normal_exit(error: RunError) -> Result<(), RunError> {
     }
 }
 
-/// A bounded queue between threads, with a name to look at it by.
+/// Creates a bounded channel and adds a gauge for it to `queues`.
 fn queue<T: Send + 'static>(name: &'static str, limit: usize, queues: &mut Vec<QueueGauge>) -> (Sender<T>, Arc<Receiver<T>>) {
     let (sender, receiver) = bounded(limit);
     let receiver = Arc::new(receiver);
@@ -114,7 +116,7 @@ fn queue<T: Send + 'static>(name: &'static str, limit: usize, queues: &mut Vec<Q
     (sender, receiver)
 }
 
-/// Starts all threads of a replica that is as its disk has it. Adds the queues between them to `queues`.
+/// Spawns the threads of a recovered replica, and adds gauges for their channels to `queues`.
 pub fn start<S: Service>(
     home: &Home,
     (recovered, hashing): (Recovered<FileDisk, S>, HashingStart),
@@ -217,7 +219,7 @@ pub fn start<S: Service>(
     Ok(Threads { stop_core, stop_ingress, executor: for_executor, threads, failed })
 }
 
-/// Starts a thread whose end, for whatever reason, ends the replica.
+/// Spawns a thread whose exit, for any reason, stops the replica.
 fn spawn(
     name: &'static str,
     fail: &mpsc::Sender<RunError>,
@@ -243,7 +245,7 @@ mod tests {
 
     /// A snapshot may take minutes.
     #[test]
-    fn a_thread_that_does_not_end_does_not_keep_the_process_from_ending() {
+    fn stuck_thread_does_not_block_shutdown() {
         let (release, held) = bounded::<()>(0);
         let (result, end) = bounded(1);
         let process = move || {
@@ -263,7 +265,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_disk_that_fails_at_the_very_end_is_no_good_end() {
+    async fn failure_during_shutdown_is_reported() {
         for exited in [&["core"][..], &["core", "journal"]] {
             let ((stop_core, _core), (executor, _inbox), (fail, failed)) = (bounded(1), bounded(1), mpsc::channel(4));
             let stop = CancellationToken::new();

@@ -1,3 +1,5 @@
+//! The replica's side of the hello exchange that opens every connection.
+
 use crate::shared::Shared;
 use crate::shared::refusals::Source;
 use bytes::Bytes;
@@ -7,7 +9,7 @@ use pbft_network::{Class, Handshake};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The first message in both directions: who, which cluster, which versions, and where the replica stands.
+/// Builds and checks hellos. A hello carries the sender's role, cluster and versions, and between replicas also its status.
 pub struct ReplicaHandshake {
     replica: ReplicaId,
     cluster: Digest,

@@ -1,3 +1,5 @@
+//! Answers the client queries that need no ordering: status reports and evidence.
+
 use crate::pipeline::sender::MessageSender;
 use crate::shared::Shared;
 use crate::telemetry::inspector::Inspector;
@@ -7,7 +9,7 @@ use pbft_network::{Class, ConnectionId};
 use pbft_protocol::agreement::Silence;
 use std::sync::Arc;
 
-/// Answers what clients ask without ordering it.
+/// Answers queries from the shared state, without involving the core.
 pub struct Queries {
     pub replica: ReplicaId,
     pub genesis: Arc<Genesis>,
@@ -17,7 +19,7 @@ pub struct Queries {
 }
 
 impl Queries {
-    /// Where this replica stands.
+    /// Sends this replica's status report.
     pub fn report(&self, connection: ConnectionId, query: u64) {
         let report = Box::new(self.own_report());
         self.sender.answer(connection, &ReplicaMessage::Report { query, report });
@@ -48,7 +50,7 @@ impl Queries {
         }
     }
 
-    /// The evidence that this replica holds, as much as fits one answer. Tells how many bytes that was.
+    /// Sends as much of the held evidence as fits in one message. Returns its size in bytes.
     pub fn evidence(&self, connection: ConnectionId, query: u64) -> usize {
         let max = self.genesis.max_message_bytes();
         let mut remaining = max;

@@ -1,16 +1,18 @@
+//! Per-client rate limiting with token buckets (R19).
+
 use pbft_crypto::PublicKey;
 use pbft_replica::Bucket;
 use std::collections::HashMap;
 use std::time::Duration;
 
-/// What a client may send before it is held to its rate, as time at that rate.
+/// The burst allowance, measured as time at the client's rate.
 const BURST: Duration = Duration::from_secs(1);
 
-/// Beyond so many buckets those that are full are dropped.
+/// Number of buckets above which full (idle) buckets are evicted.
 const MAX_BUCKETS: usize = 4096;
 
-/// A token bucket for each client (R19): what it sends a replica beyond its rate costs that replica no signature check. What others
-/// pass on is not counted.
+/// One token bucket per client (R19). A message beyond the rate is refused before its signature is checked. Requests that
+/// replicas relay are not counted.
 #[derive(Debug)]
 pub struct ClientRateLimiter {
     interval: Duration,
@@ -18,22 +20,22 @@ pub struct ClientRateLimiter {
 }
 
 impl ClientRateLimiter {
-    /// So many messages a second of each client; at least one.
+    /// Allows each client `per_second` messages a second, and at least one.
     pub fn new(per_second: u32) -> Self {
         Self { interval: BURST.checked_div(per_second).unwrap_or(BURST), buckets: HashMap::new() }
     }
 
-    /// Takes a token, if there is one; otherwise tells how long to wait for the next.
+    /// Takes a token, or returns the time until the next one is available.
     pub fn admit(&mut self, client: PublicKey, now: Duration) -> Result<(), Duration> {
         self.buckets.entry(client).or_default().take(self.interval, BURST, now)
     }
 
-    /// What it sent turned out to cost more. It may owe tokens, and is then given none.
+    /// Charges an extra cost. The bucket may go into debt, and the client is refused until that is repaid.
     pub fn charge(&mut self, client: PublicKey, cost: Duration, now: Duration) {
         self.buckets.entry(client).or_default().charge(cost, now);
     }
 
-    /// A connection of it is gone: its bucket stays until it is full.
+    /// Handles a closed connection. The client's bucket is kept unless it is full, so reconnecting does not reset the limit.
     pub fn disconnected(&mut self, client: &PublicKey, now: Duration) {
         if self.buckets.get(client).is_some_and(|bucket| bucket.is_full(now)) {
             self.buckets.remove(client);
@@ -44,7 +46,8 @@ impl ClientRateLimiter {
     }
 }
 
-/// What a signature that fails among so many requests costs, as time at its sender's rate: they were verified once more, one by one.
+/// The penalty, as time at the sender's rate, for a bad signature in a group of `group_size` requests. One bad signature forces
+/// the whole group to be verified again individually.
 pub fn bad_signature_penalty(group_size: usize) -> Duration {
     Duration::from_millis(100).saturating_mul(u32::try_from(group_size.div_ceil(64)).unwrap_or(u32::MAX))
 }
@@ -55,12 +58,12 @@ mod tests {
     use pbft_crypto::SecretKey;
 
     #[test]
-    fn r19_a_forgery_costs_more_where_it_spoils_more() {
+    fn r19_bad_signature_penalty_grows_with_group_size() {
         assert_eq!([1, 64, 65, 256].map(|group_size| bad_signature_penalty(group_size).as_millis()), [100, 100, 200, 400]);
     }
 
     #[test]
-    fn r19_a_client_has_a_burst_and_then_its_rate_and_costs_no_other_client_anything() {
+    fn r19_each_client_has_its_own_burst_and_rate() {
         let [one, other] = [1, 2].map(|seed| SecretKey::from_seed(&[seed; 32]).public());
         let mut limiter = ClientRateLimiter::new(100);
         let mut count =
@@ -72,7 +75,7 @@ mod tests {
         assert_eq!(count(one, 60_000), 100);
         assert_eq!(limiter.admit(one, Duration::from_millis(60_004)), Err(Duration::from_millis(6)));
         limiter.disconnected(&one, Duration::from_millis(60_004));
-        assert!(limiter.admit(one, Duration::from_millis(60_004)).is_err(), "who comes back has no new bucket");
+        assert!(limiter.admit(one, Duration::from_millis(60_004)).is_err(), "reconnecting must not reset the bucket");
         limiter.disconnected(&one, Duration::from_millis(62_000));
         assert_eq!(limiter.buckets.len(), 1);
     }

@@ -1,3 +1,5 @@
+//! The ingress thread: decodes frames, applies rate limits and verifies signatures in parallel.
+
 use crate::clock::Clock;
 use crate::ingress::known_evidence::KnownEvidence;
 use crate::ingress::queries::Queries;
@@ -23,26 +25,27 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// How many frames are verified together at most.
+/// Maximum number of frames verified together.
 pub const BURST: usize = 256;
-/// A burst of clients ends with the frame that brings it to so many bytes: votes wait while it is hashed (R19).
+/// A burst of client frames ends once it reaches this size, because votes wait while it is hashed (R19).
 pub const BURST_BYTES: usize = 4 << 20;
-/// How many a core is given at least: the fewer are verified together, the more each costs.
+/// Minimum number of messages per verification worker. Smaller groups cost more per signature.
 const MIN_PER_WORKER: usize = 64;
-/// A batch of more bytes is verified alone: votes and heartbeats do not wait for several, and a second copy costs nothing.
+/// A larger message with requests is verified alone, so that votes and heartbeats never wait behind several and a duplicate costs
+/// nothing.
 const LARGE_MESSAGE_BYTES: usize = 64 << 10;
-/// Questions a second of one client, after as many at once: each costs far more than to ask it.
+/// Per-client rate limit and burst for queries, which cost far more to answer than to send.
 pub const QUERIES_PER_SECOND: u32 = 100;
-/// A replica that connects is told where this one stands, and is sent all evidence: as much as so many bytes in vain.
+/// Bytes charged to a peer's [`VerifyBudget`] per connection, because a new connection is sent our status and all evidence.
 const CONNECTION_COST: usize = 1 << 20;
 
-/// Decodes and verifies all that arrives, in batches and off the core's thread. The core sees nothing unverified.
+/// Decodes and verifies incoming frames in bursts, off the core thread. The core sees only verified messages.
 pub struct Ingress {
     pub authenticator: Authenticator,
-    /// For view-changes and new-views. They are sent until all have them, and repeat each other's certificates: thousands of
-    /// signatures in a large cluster, each of which is verified once (R11).
+    /// Verifies VIEW-CHANGE and NEW-VIEW messages. They are retransmitted and repeat each other's certificates, thousands of
+    /// signatures in a large cluster, so this authenticator caches verified signatures (R11).
     pub views: Authenticator,
-    /// For requests, which every backup passes on (R2). Apart, or they would push out what a view change needs.
+    /// Verifies requests that backups relay (R2). It has its own cache so that they do not evict view change signatures.
     pub relays: Authenticator,
     pub replicas: BTreeMap<PublicKey, ReplicaId>,
     pub core_replicas: Sender<CoreMessage>,
@@ -51,10 +54,10 @@ pub struct Ingress {
     pub queries: Queries,
     pub throttle: Throttle,
     pub request_limiter: ClientRateLimiter,
-    /// The same for what clients ask, beyond requests.
+    /// Rate limit for client queries, in addition to the limit on all client messages.
     pub query_limiter: ClientRateLimiter,
-    /// So many bytes of one replica's batches and requests are looked at in a burst, or one: more than a correct one has in flight would keep
-    /// everybody's votes waiting for seconds (R19).
+    /// Maximum bytes of batches and requests accepted from one replica per burst; its first message is always accepted. More than
+    /// a correct replica has in flight would delay all votes for seconds (R19).
     pub max_burst_bytes_per_peer: usize,
     pub verify_budget: VerifyBudget,
     pub known_evidence: KnownEvidence,
@@ -62,11 +65,11 @@ pub struct Ingress {
     pub clock: Clock,
 }
 
-/// How long a client should wait while the core is busy, in milliseconds.
+/// Retry delay suggested to clients while the core's queue is full, in milliseconds.
 const RETRY_AFTER_MS: u64 = 100;
 
 impl Ingress {
-    /// Runs until the network or the core is gone. It computes and blocks: it takes a thread of its own.
+    /// Runs until the network or the core shuts down. It blocks and is CPU-bound, so it needs its own thread.
     pub async fn run(mut self, mut replicas: mpsc::Receiver<Inbound>, mut clients: mpsc::Receiver<Inbound>) {
         while let Some((from_replicas, from_clients)) = next_burst(&mut replicas, &mut clients, Inbound::size).await {
             if !self.handle_replica_burst(from_replicas) || !self.handle_client_burst(from_clients) {
@@ -75,6 +78,7 @@ impl Ingress {
         }
     }
 
+    /// Handles a burst of events from replicas. Returns `false` if the core has exited.
     fn handle_replica_burst(&mut self, burst: Vec<Inbound>) -> bool {
         if burst.is_empty() {
             return true;
@@ -124,7 +128,7 @@ impl Ingress {
                         return false;
                     }
                     messages.push(((connection, bytes.len()), (from, message)));
-                    // What it proves is known before the next one is looked at.
+                    // Verify evidence now, so that a duplicate later in this burst is recognised and skipped.
                     if (is_evidence || is_large) && !self.verify_and_forward(std::mem::take(&mut messages), &mut cpu) {
                         return false;
                     }
@@ -135,7 +139,8 @@ impl Ingress {
         self.verify_and_forward(messages, &mut cpu)
     }
 
-    /// Whether a message is to be verified now (R19); counts it if not. `taken`: the bytes of its sender's batches and requests in this burst.
+    /// Returns whether a message should be verified, and counts it as ignored if not (R19). `taken` is the size of the batches
+    /// and requests already accepted from this sender in this burst.
     fn admits(&mut self, from: ReplicaId, message: &Message, size: usize, taken: &mut usize, now: Duration) -> bool {
         if let Message::Evidence(evidence) = message
             && !self.is_new(evidence)
@@ -143,10 +148,10 @@ impl Ingress {
             self.meters().ignored.add("known_evidence", 1);
             return false;
         }
-        // Whatever lane it came on: the sender chooses that.
+        // Judge by message type, not by lane: the sender chooses the lane.
         let fits = !has_requests(message) || fits(taken, size, self.max_burst_bytes_per_peer);
         if !fits || !self.throttle.admits(from, message, now) {
-            // No refusal: over long distances a correct replica answers with more batches than that (R23).
+            // Not a refusal: over a slow link a correct replica may retransmit more batches than the limit (R23).
             self.meters().ignored.add("throttled", 1);
             return false;
         }
@@ -160,7 +165,7 @@ impl Ingress {
         self.known_evidence.is_new(evidence.lie(), ends_view)
     }
 
-    /// Whether so many bytes may be looked at in vain. No refusal: a correct replica may send them, if seldom.
+    /// Takes `bytes` from the peer's verification budget. Running out is not a refusal: it can happen to a correct replica.
     fn within_budget(&mut self, from: ReplicaId, bytes: usize, now: Duration) -> bool {
         let within_budget = self.verify_budget.admits(from, bytes, now);
         if !within_budget {
@@ -177,6 +182,7 @@ impl Ingress {
         let _ = self.core_replicas.send(CoreMessage::Message { from, message });
     }
 
+    /// Verifies messages and forwards the valid ones to the core or the executor. Returns `false` if the core has exited.
     fn verify_and_forward(&mut self, messages: Vec<((ConnectionId, usize), (ReplicaId, Message))>, cpu: &mut CpuClock) -> bool {
         if messages.is_empty() {
             return true;
@@ -216,7 +222,7 @@ impl Ingress {
         if messages.iter().any(|(_, message)| matches!(message, Message::Request(_))) { &self.relays } else { &self.authenticator }
     }
 
-    /// A full queue loses the message: state transfer asks again.
+    /// Drops the message if the queue is full; state transfer retries.
     fn forward_to_executor(&self, from: ReplicaId, message: VerifiedMessage) {
         let _ = match message {
             VerifiedMessage::FetchState(question) => {
@@ -229,12 +235,13 @@ impl Ingress {
         };
     }
 
-    /// A replica that sends what no correct one sends loses its connection; it may come back and start afresh.
+    /// Closes the connection of a peer that sent an invalid message. The peer may reconnect.
     fn drop_peer(&self, connection: ConnectionId, reason: &'static str, from: Source) {
         self.queries.shared.refusals.count(reason, from);
         self.queries.sender.close(connection, reason);
     }
 
+    /// Handles a burst of events from clients. Returns `false` if the core has exited.
     fn handle_client_burst(&mut self, burst: Vec<Inbound>) -> bool {
         if burst.is_empty() {
             return true;
@@ -261,14 +268,14 @@ impl Ingress {
                         Err(wait) => self.refuse_busy((connection, peer), &request, wait),
                     }
                 }
-                // Whoever asks that often asks again.
+                // Drop queries beyond the rate limit; the client retries.
                 Ok(_) if admitted.is_err() || self.query_limiter.admit(peer, now).is_err() => {
                     self.queries.shared.refusals.count("throttled", Source::Key(peer))
                 }
                 Ok(ClientMessage::Report { query }) => self.queries.report(connection, query),
                 Ok(ClientMessage::Evidence { query }) => {
                     let bytes = self.queries.evidence(connection, query);
-                    // Sixteen megabytes a second: who looks again a moment later is answered too, as `pbft doctor` must be.
+                    // Charge at 16 MB/s: low enough that a second query a moment later, as `pbft doctor` sends, is answered.
                     self.query_limiter.charge(peer, Duration::from_micros(bytes as u64 / 16), now);
                 }
                 Ok(ClientMessage::RequestStatus { query, client, timestamp }) => {
@@ -308,7 +315,7 @@ impl Ingress {
             let refusal = match result {
                 Ok(request) => match self.enqueue_request((connection, peer), request) {
                     Ok(()) => continue,
-                    // Clients wait for the core, never replicas behind clients (R19).
+                    // Refuse instead of blocking, so that replica messages never wait behind clients (R19).
                     Err(EnqueueError::Full) => RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS },
                     Err(EnqueueError::CoreGone) => return false,
                 },
@@ -333,7 +340,7 @@ impl Ingress {
         &self.queries.shared.meters
     }
 
-    /// Shares work among the cores where there is enough of it. The results are in order.
+    /// Runs `verify` on the thread pool if there is enough work to split, and inline otherwise. Results keep their order.
     fn verify_parallel<T: Send, R: Send>(
         &self,
         mut work: Vec<T>,
@@ -365,12 +372,12 @@ impl Ingress {
     }
 }
 
-/// These are verified one by one, apart from all else.
+/// Returns `true` for VIEW-CHANGE and NEW-VIEW, which are verified individually.
 const fn is_view_change(message: &Message) -> bool {
     matches!(message, Message::ViewChange(_) | Message::NewView(_))
 }
 
-/// Whether so many more bytes are looked at; those that are not do not count.
+/// Adds `more` to `taken` and returns `true` if the sum is within `max` or nothing was taken yet.
 fn fits(taken: &mut usize, more: usize, max: usize) -> bool {
     let all = taken.saturating_add(more);
     let fits = *taken == 0 || all <= max;
@@ -380,8 +387,8 @@ fn fits(taken: &mut usize, more: usize, max: usize) -> bool {
     fits
 }
 
-/// The next burst of replicas and of clients; none once the network is gone. Replicas come first, but a liar among them that speaks
-/// without end does not silence clients: after each burst it is their turn (R19).
+/// Receives the next burst from replicas and from clients, or `None` once the network has shut down. Replicas come first, but
+/// clients get a turn after each burst so that a flooding replica cannot starve them (R19).
 async fn next_burst<T>(
     replicas: &mut mpsc::Receiver<T>,
     clients: &mut mpsc::Receiver<T>,
@@ -404,7 +411,7 @@ async fn next_burst<T>(
     (count > 0).then_some((from_replicas, from_clients))
 }
 
-/// Why a request was not passed to the core.
+/// The reason why a request could not be queued for the core.
 enum EnqueueError {
     Full,
     CoreGone,
@@ -424,18 +431,18 @@ mod tests {
             sizes.map(|size| fits(&mut taken, size, 100))
         };
         assert_eq!(taken([40, 40, 40, 20, 1]), [true, true, false, true, false]);
-        assert_eq!(taken([500, 1, 0, 1, 1]), [true, false, false, false, false], "one may be as large as it is");
+        assert_eq!(taken([500, 1, 0, 1, 1]), [true, false, false, false, false], "the first frame may exceed the limit");
     }
 
     #[tokio::test]
-    async fn r19_replicas_come_first_and_clients_have_their_turn_all_the_same() {
+    async fn r19_replicas_have_priority_but_clients_are_not_starved() {
         let (to_replicas, mut replicas) = mpsc::channel(2 * BURST);
         let (to_clients, mut clients) = mpsc::channel(2 * BURST);
         (0..2 * BURST).for_each(|_| to_replicas.try_send(()).unwrap());
         (0..BURST + 1).for_each(|_| to_clients.try_send(()).unwrap());
         let mut counts =
             async || next_burst(&mut replicas, &mut clients, |()| 1).await.map(|(one, other)| (one.len(), other.len()));
-        assert_eq!(counts().await, Some((BURST, BURST)), "replicas have more, and do not keep clients waiting");
+        assert_eq!(counts().await, Some((BURST, BURST)), "clients are served although replicas have more queued");
         assert_eq!(counts().await, Some((BURST, 1)));
         to_clients.try_send(()).unwrap();
         assert_eq!(counts().await, Some((0, 1)));

@@ -1,14 +1,18 @@
+//! Limits the verification work that a peer can waste (R19).
+
 use crate::shared::Shared;
 use pbft_message::{Message, Proposal, ReplicaId, VerifiedMessage, batch_digest};
 use pbft_replica::Bucket;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The least that a replica may have verified in vain at once, in bytes.
+/// Minimum burst allowance per peer, in bytes.
 const MIN_BURST_BYTES: usize = 20 << 20;
 
-/// What each replica may have verified in vain (R19). A batch can hold tens of thousands of signatures, and so a few of them keep
-/// everybody's votes waiting. Those that are of use pass, however many they are. The others are a megabyte a second after a burst.
+/// Per-peer budget for verifying stale or unsolicited batches (R19).
+///
+/// A batch can hold tens of thousands of signatures, so a few of them delay all votes. Useful batches are not limited; the others
+/// are limited to 1 MB/s after a burst.
 #[derive(Debug)]
 pub struct VerifyBudget {
     burst: Duration,
@@ -16,39 +20,40 @@ pub struct VerifyBudget {
 }
 
 impl VerifyBudget {
-    /// `in_flight`: the bytes that a correct primary has on their way when its view ends.
+    /// `in_flight` is the number of bytes that a correct primary may have in flight when its view ends.
     pub fn new(in_flight: usize) -> Self {
         Self { burst: time(in_flight.max(MIN_BURST_BYTES)), buckets: BTreeMap::new() }
     }
 
-    /// Whether so many bytes of no use may be looked at. Of a replica that owes for what failed, not even what is of use.
+    /// Takes `bytes` from the peer's budget. While the peer is in debt this fails even for zero bytes, so useful messages are
+    /// dropped too.
     pub fn admits(&mut self, from: ReplicaId, bytes: usize, now: Duration) -> bool {
         self.buckets.entry(from).or_default().take(time(bytes), self.burst, now).is_ok()
     }
 
-    /// A message of so many bytes failed. It was verified once more, one signature after the other, with all that came with it.
+    /// Charges the penalty for an invalid message, which forced its whole group to be verified again one signature at a time.
     pub fn charge(&mut self, from: ReplicaId, bytes: usize, now: Duration) {
         let cost = bytes.saturating_mul(4).saturating_add(1 << 20);
         self.buckets.entry(from).or_default().charge(time(cost), now);
     }
 }
 
-/// A microsecond a byte.
+/// Converts bytes to bucket time, at one microsecond per byte.
 fn time(bytes: usize) -> Duration {
     Duration::from_micros(bytes as u64)
 }
 
-/// Whether a message holds clients' requests, and so may be large and cost much.
+/// Returns whether a message carries client requests, and so may be large and expensive to verify.
 pub const fn has_requests(message: &Message) -> bool {
     matches!(message, Message::PrePrepare { .. } | Message::Body(_) | Message::Committed { .. } | Message::Request(_))
 }
 
-/// Whether a message holds a batch that no correct replica sends.
+/// Returns whether a message carries a batch that no correct replica would send.
 pub const fn has_invalid_batch(message: &VerifiedMessage) -> bool {
     matches!(message, VerifiedMessage::PrePrepare { body: Proposal::Invalid(_), .. } | VerifiedMessage::Body(Proposal::Invalid(_)))
 }
 
-/// Whether the core can make use of a message, as far as that is known before it is verified.
+/// Returns whether the core can use a message, as far as is known before verification. A body uses up its outstanding request.
 pub fn is_useful(message: &Message, shared: &Shared) -> bool {
     match message {
         Message::PrePrepare { header, .. } => header.view == shared.status().view,
@@ -66,7 +71,7 @@ mod tests {
     use pbft_message::{Blob, CommitCertificate, SequenceNumber, View};
 
     #[test]
-    fn r19_a_body_is_of_use_once_for_each_question() {
+    fn r19_body_is_useful_once_per_request() {
         let (shared, body) = (Shared::new(4), Blob::from(&b"body"[..]));
         let useful = || is_useful(&Message::Body(body.clone()), &shared);
         assert!(!useful());
@@ -75,12 +80,12 @@ mod tests {
         assert!(useful() && !useful());
         shared.requested_bodies.insert(batch_digest(&body));
         (0..MAX_REQUESTED as u64).for_each(|other| shared.requested_bodies.insert(Digest::of("other", &[&other.to_le_bytes()])));
-        assert!(!useful(), "the oldest question is forgotten");
+        assert!(!useful(), "the oldest request is evicted");
         assert!(shared.requested_bodies.take(&Digest::of("other", &[&0_u64.to_le_bytes()])), "only the oldest request is evicted");
     }
 
     #[test]
-    fn r19_a_committed_batch_is_of_use_until_it_is_executed() {
+    fn r19_committed_batch_is_useful_until_executed() {
         let shared = Shared::new(4);
         shared.status().executed = SequenceNumber(7);
         let useful = |sequence| {

@@ -1,19 +1,21 @@
+//! Tracks records that were sent to the journal thread and are not yet durable.
+
 use crate::shared::MAX_JOURNAL_BACKLOG_BYTES;
 use pbft_protocol::agreement::{JournalPosition, Record, Unpersisted};
 use std::collections::VecDeque;
 
-/// What the core has handed to the journal, and how much of it is not durable yet.
+/// The journal writes that the core is waiting for.
 #[derive(Debug, Default)]
 pub struct Backlog {
     durable: JournalPosition,
     waiting: VecDeque<(JournalPosition, usize)>,
     bytes: usize,
-    /// Where the newest piece of evidence stands.
+    /// Journal position of the newest evidence record.
     evidence: JournalPosition,
 }
 
 impl Backlog {
-    /// These are about to be handed on.
+    /// Registers effects that are about to be sent to the journal thread.
     pub fn add(&mut self, effects: &Unpersisted) {
         self.push(effects.position(), effects.size());
         if effects.records().iter().any(|record| matches!(record, Record::Evidence(_))) {
@@ -26,7 +28,7 @@ impl Backlog {
         self.bytes = self.bytes.saturating_add(bytes);
     }
 
-    /// The journal is durable up to here. Whether that is news.
+    /// Records that the journal is durable up to `position`. Returns `true` if the position advanced.
     pub fn durable(&mut self, position: JournalPosition) -> bool {
         while let Some((_, bytes)) = self.waiting.pop_front_if(|(waiting, _)| *waiting <= position) {
             self.bytes = self.bytes.saturating_sub(bytes);
@@ -36,22 +38,22 @@ impl Backlog {
         advanced
     }
 
-    /// How far the journal is durable, as far as is known here.
+    /// The highest position known to be durable.
     pub const fn position(&self) -> JournalPosition {
         self.durable
     }
 
-    /// How many bytes of records wait for the journal.
+    /// Size of the records that are not yet durable.
     pub const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// A crash would lose some of the evidence that the core holds.
+    /// Returns `true` if a crash would lose some of the evidence that the core holds.
     pub fn has_pending_evidence(&self) -> bool {
         self.evidence > self.durable
     }
 
-    /// No more is to be handed on before some of it is durable.
+    /// Returns `true` if the core must pause until more records are durable.
     pub const fn is_full(&self) -> bool {
         self.bytes >= MAX_JOURNAL_BACKLOG_BYTES
     }
@@ -62,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn r19_what_waits_for_the_journal_is_bounded_in_bytes() {
+    fn r19_journal_backlog_is_bounded_in_bytes() {
         let mut backlog = Backlog::default();
         backlog.push(JournalPosition(3), MAX_JOURNAL_BACKLOG_BYTES - 1);
         assert!(!backlog.is_full());

@@ -13,28 +13,28 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Capacity of the executor's query queue.
 pub const QUERY_QUEUE_CAPACITY: usize = 64;
 
-/// What other threads tell the core.
+/// A message from the ingress thread to the core thread.
 pub enum CoreMessage {
-    /// From another replica.
+    /// A verified message from another replica.
     Message { from: ReplicaId, message: Box<VerifiedMessage> },
-    /// Of a client, on this connection, from whoever has this transport key.
+    /// A verified client request. `origin` is the connection and transport key that it arrived with.
     Request { origin: (ConnectionId, PublicKey), request: Box<Verified<Signed<Request>>>, permit: Permit },
     /// A connection to another replica is up.
     PeerUp(ReplicaId),
 }
 
-/// What other threads tell the executor.
+/// A message to the executor thread.
 pub enum ExecutorMessage {
-    /// Something to do.
+    /// A command for the execution state machine.
     Command(Order),
-    /// A client asks what became of a request.
+    /// A client's query for the status of a request.
     RequestStatus { connection: ConnectionId, query: u64, client: ClientId, timestamp: Timestamp },
-    /// Pending questions keep it awake no longer than this; the node stops.
+    /// Stops the thread, even if queries are still queued.
     Stop,
 }
 
-/// Hands on what a client wants to know. A quarter of the queue is for replicas (R19); without room the question is lost, and the
-/// client asks again.
+/// Queues a client's query for the executor. A quarter of the queue is reserved for replicas (R19). If the rest is full, the
+/// query is dropped and the client retries.
 pub fn send_client_query(queries: &Sender<ExecutorMessage>, query: ExecutorMessage) -> Result<(), TrySendError<ExecutorMessage>> {
     if queries.len() >= QUERY_QUEUE_CAPACITY / 4 * 3 {
         return Err(TrySendError::Full(query));
@@ -42,7 +42,7 @@ pub fn send_client_query(queries: &Sender<ExecutorMessage>, query: ExecutorMessa
     queries.try_send(query)
 }
 
-/// How the journal tells how far it is: a number and a nudge, so that it never waits for the core.
+/// Passes the durable position from the journal thread to the core. It is an atomic plus a wake-up, so the journal never blocks.
 #[derive(Clone)]
 pub struct JournalWaker {
     position: Arc<AtomicU64>,
@@ -60,7 +60,7 @@ impl JournalWaker {
         self.wake();
     }
 
-    /// Has the core look again how the journal is doing.
+    /// Wakes the core so that it checks the journal's state again.
     pub fn wake(&self) {
         match self.wake.try_send(()) {
             Ok(()) | Err(TrySendError::Full(()) | TrySendError::Disconnected(())) => {}

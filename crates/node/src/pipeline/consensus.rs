@@ -1,3 +1,5 @@
+//! The core thread: feeds messages and timeouts to the [`Replica`] state machine and dispatches its effects.
+
 use crate::clock::Clock;
 use crate::pipeline::backlog::Backlog;
 use crate::pipeline::channels::{CoreMessage, ExecutorMessage, JournalWaker, send_client_query};
@@ -20,19 +22,19 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Pieces of evidence that wait for room on the disk.
+/// Maximum number of evidence messages buffered while the disk is full.
 const MAX_HELD_EVIDENCE: usize = 64;
-/// When a client is to try again, in milliseconds, while the journal waits for room.
+/// Retry delay suggested to clients while the disk is full, in milliseconds.
 const RETRY_AFTER_MS: u64 = 1000;
 
-/// How much is handed to the replica before its effects are taken: what comes together shares batches and fsyncs.
+/// Maximum number of messages taken from each queue before effects are polled. Messages of one burst share batches and fsyncs.
 const BURST: usize = 256;
-/// How often it is told what costs more to tell.
+/// Minimum interval between refreshes of the [`StatusDetails`].
 const DETAILS_INTERVAL: Duration = Duration::from_millis(50);
-/// How long a primary that is to stop may take to hand over.
+/// Time that a stopping primary may spend handing over to the next one.
 pub const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The core thread's ends of all channels.
+/// The replica state machine and the channel ends that the core thread owns.
 pub struct CoreThread {
     pub replica: Replica,
     pub clock: Clock,
@@ -49,11 +51,11 @@ pub struct CoreThread {
     pub sender: MessageSender,
     pub shared: Arc<Shared>,
     pub last_execution: LastExecution,
-    /// Until when the replica may hand over, on the monotonic clock, once it is to stop.
+    /// Monotonic deadline for the handover, set once a stop is requested.
     pub stop_deadline: Option<Duration>,
 }
 
-/// The last number that was executed, and when it was, on the monotonic clock.
+/// The last executed sequence number and the monotonic time at which it changed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LastExecution {
     executed: SequenceNumber,
@@ -61,7 +63,7 @@ pub struct LastExecution {
 }
 
 impl CoreThread {
-    /// Runs until it is told to stop, or another thread is gone.
+    /// Runs until a stop is requested or another thread exits.
     pub fn run(mut self) {
         let mut cpu = CpuClock::start();
         loop {
@@ -95,20 +97,20 @@ impl CoreThread {
         }
     }
 
-    /// Without room on the disk no vote can be kept, and more records than may wait have no place. Then nothing is taken in and no
-    /// timer expires: a full primary sends no heartbeats and no proposals, and the others replace it (R15).
+    /// Returns `true` while the disk or the journal backlog is full, so that no vote can be persisted. The core then handles no
+    /// messages and no timers. A blocked primary sends no heartbeats or proposals, and the others replace it (R15).
     fn is_blocked(&self) -> bool {
         self.backlog.is_full() || self.shared.journal_full.load(Ordering::Relaxed)
     }
 
-    /// Until the journal has come further. False when all is over.
+    /// Waits until the core is no longer blocked. Returns `false` if the replica is shutting down.
     fn wait_for_journal(&mut self) -> bool {
         let mut peers_up = BTreeSet::new();
         let mut evidence = Vec::new();
         while self.is_blocked() {
             let is_full = self.shared.journal_full.load(Ordering::Relaxed);
-            // What the others send to a full one is dropped, or it would hold up questions about this replica: they tell it
-            // again when it asks (R23). But not evidence, which they send only once (R17).
+            // While the disk is full, drop replica messages: a full queue would block ingress and with it status queries. Peers
+            // retransmit them on request (R23). Evidence is sent only once, so it is kept (R17).
             let replicas = if is_full { (*self.from_replicas).clone() } else { crossbeam_channel::never() };
             let clients = if is_full { (*self.from_clients).clone() } else { crossbeam_channel::never() };
             crossbeam_channel::select! {
@@ -138,7 +140,7 @@ impl CoreThread {
         true
     }
 
-    /// How far the journal is by now.
+    /// Passes the journal's latest durable position to the replica.
     fn poll_journal(&mut self) {
         let position = self.waker.position();
         if self.backlog.durable(position) {
@@ -146,7 +148,7 @@ impl CoreThread {
         }
     }
 
-    /// Hands in what is there: the executor's word first, replicas before clients.
+    /// Handles queued messages in priority order: executor, replicas, clients.
     fn handle_burst(&mut self) {
         while let Ok(message) = self.from_executor.try_recv() {
             message.tell(&mut self.replica, self.clock.now());
@@ -159,7 +161,7 @@ impl CoreThread {
         }
     }
 
-    /// Told to stop, a primary first hands over, for as long as it may.
+    /// Returns `true` once the thread should exit. A primary first hands over, until its deadline.
     fn should_exit(&mut self) -> bool {
         let now = self.clock.now();
         match self.stop.try_recv() {
@@ -182,7 +184,7 @@ impl CoreThread {
             CoreMessage::Request { origin, request, permit } => {
                 drop(permit);
                 let (client, timestamp, view) = (request.client, request.timestamp, self.replica.view().0);
-                tracing::debug!(event = "request", %client, request = timestamp.0, view, "a client's request");
+                tracing::debug!(event = "request", %client, request = timestamp.0, view, "received a client request");
                 if let Err(refusal) = self.replica.handle_request(now, *request) {
                     self.refuse(origin, client, timestamp, refusal);
                 }
@@ -198,7 +200,8 @@ impl CoreThread {
         self.sender.answer(connection, &ReplicaMessage::Refused { client, timestamp, view, refusal });
     }
 
-    /// False if the journal or the executor is gone, or takes nothing although it was told to stop: then this replica is over.
+    /// Performs the immediate actions and sends the rest to the journal thread. Returns `false` if the journal or executor thread
+    /// has exited, or if the journal queue stays full after a stop request.
     fn dispatch(&mut self, effects: Effects) -> bool {
         let (immediate, unpersisted) = effects.split();
         for action in immediate {
@@ -240,14 +243,14 @@ impl CoreThread {
         }
     }
 
-    /// False if the executor is gone.
+    /// Sends a command to the executor. Returns `false` if the executor has exited.
     fn send_to_executor(&self, command: Order) -> bool {
         if let Order::Execute(Ordered { body: Some(batch), .. }) = &command {
             let ahead = i128::from(batch.time()).saturating_sub(i128::from(self.clock.now().wall));
             self.shared.meters.proposed_time_ahead.store(i64::try_from(ahead).unwrap_or(i64::MAX), Ordering::Relaxed);
         }
         match command {
-            // Lost on a stalled executor: the next one replaces it.
+            // Dropped if the queue is full: the next stable checkpoint supersedes it.
             Order::Stable(_) => !is_disconnected(&self.executor.try_send(ExecutorMessage::Command(command))),
             Order::Answer { .. } => !is_disconnected(&send_client_query(&self.queries, ExecutorMessage::Command(command))),
             command => self.executor.send(ExecutorMessage::Command(command)).is_ok(),
@@ -272,6 +275,7 @@ impl CoreThread {
         }
     }
 
+    /// Copies the replica's status and evidence into the shared state.
     fn publish(&mut self, now: Now) {
         let stable = self.replica.stable_certificate();
         let mut status = self.shared.status();
@@ -287,7 +291,7 @@ impl CoreThread {
         };
         drop(status);
         let mut evidence = self.shared.evidence();
-        // Whoever was shown a proof finds it in the journal too (R17).
+        // Publish evidence only once it is durable, so that an audit of the journal finds all that was shown (R17).
         if evidence.len() != self.replica.evidence().len() && !self.backlog.has_pending_evidence() {
             *evidence = self.replica.evidence().iter().map(|evidence| (**evidence).clone()).collect();
         }

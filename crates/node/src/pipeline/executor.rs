@@ -1,3 +1,5 @@
+//! The executor thread: runs the service, replies to clients and handles state transfer.
+
 use crate::clock::Clock;
 use crate::pipeline::channels::ExecutorMessage;
 use crate::pipeline::inbox::Inbox;
@@ -18,16 +20,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The executor's thread: the service, and what goes with it.
+/// The service and the channel ends that the executor thread owns.
 pub struct ExecutorThread<S> {
     pub execution: Execution<S, FileDisk>,
     pub inbox: Inbox<ExecutorMessage>,
     pub core: Sender<FromExecutor>,
     pub sender: MessageSender,
     pub snapshots: SnapshotWriter,
-    /// For a state that differs from the certified one.
+    /// The disk on which a diverged state is saved for investigation.
     pub forensics: FileDisk,
-    /// Whose state it is.
+    /// The identity recorded in a saved diverged state.
     pub owner: Identity,
     pub shared: Arc<Shared>,
     pub clock: Clock,
@@ -35,7 +37,7 @@ pub struct ExecutorThread<S> {
 }
 
 impl<S: Service> ExecutorThread<S> {
-    /// Runs until it is told to stop or the core is gone.
+    /// Runs until a stop is requested or the core exits.
     pub fn run(mut self) -> Result<(), ExecutionError> {
         let mut cpu = CpuClock::start();
         self.sender.authorise(self.execution.authorised());
@@ -57,14 +59,15 @@ impl<S: Service> ExecutorThread<S> {
         }
     }
 
+    /// Publishes whether state transfer is waiting for free space, and logs when that changes.
     fn report_disk_space(&self) {
         let waits = self.execution.waits_for_room();
         match (self.shared.transfer_full.swap(waits, Ordering::Relaxed), waits) {
             (false, true) => tracing::error!(
                 event = "disk_full",
-                "the disk is full: the state that is being fetched waits for room; free some, and it goes on"
+                "the disk is full: state transfer is paused; free some space and it will resume"
             ),
-            (true, false) => tracing::info!(event = "disk_has_room", "there is room again for the state that is being fetched"),
+            (true, false) => tracing::info!(event = "disk_has_room", "the disk has free space again: state transfer resumes"),
             _ => {}
         }
     }
@@ -91,7 +94,7 @@ impl<S: Service> ExecutorThread<S> {
         Ok(())
     }
 
-    /// Whether it is a batch; counts what is in it.
+    /// Updates the execution counters. Returns `true` if the command executes a batch or a null request.
     fn count(&self, command: &Order) -> bool {
         let Order::Execute(Ordered { view, sequence, body }) = command else { return false };
         let meters = &self.shared.meters;
@@ -110,13 +113,13 @@ impl<S: Service> ExecutorThread<S> {
         true
     }
 
-    /// No promise rests on it: a disk that does not take it is told, and no more.
+    /// Saves a diverged state for investigation. Safety does not depend on it, so a failure is only logged.
     fn save_diverged(&mut self, state: &FrozenState, certificate: &StableCertificate) {
         match keep_for_forensics(&mut self.forensics, &self.owner, state, certificate) {
             Ok(Some(file)) => {
                 tracing::error!(event = "diverged", file, "kept the state that differs from the certified one in data/")
             }
-            Ok(None) => tracing::warn!(event = "diverged", "an earlier state is kept in data/ already: this one is not"),
+            Ok(None) => tracing::warn!(event = "diverged", "the diverged state was not saved: data/ already holds an earlier one"),
             Err(error) => tracing::error!(event = "diverged", %error, "cannot keep the state that differs from the certified one"),
         }
     }
@@ -139,13 +142,13 @@ impl<S: Service> ExecutorThread<S> {
             ExecutionEffect::Diverged { state, certificate } => self.save_diverged(&state, &certificate),
             ExecutionEffect::Poisoned { peer, what } => {
                 self.shared.refusals.count("poisoned_state", Source::Replica(peer));
-                tracing::error!(event = "refused", reason = "poisoned_state", %peer, %what, "a replica sent false state");
+                tracing::error!(event = "refused", reason = "poisoned_state", %peer, %what, "a replica sent invalid state");
             }
         }
     }
 }
 
-/// How long there is nothing to do, if nothing comes.
+/// Returns the time until the next execution timer expires.
 fn next_timeout<S: Service>(execution: &Execution<S, FileDisk>, clock: Clock) -> Duration {
     let now = clock.now().monotonic;
     let deadline = execution.poll_timeout();

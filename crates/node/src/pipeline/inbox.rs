@@ -1,15 +1,16 @@
+//! Priority scheduling between the executor's two queues.
+
 use crossbeam_channel::{Receiver, RecvTimeoutError, select_biased};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// So many things are done for each question that waits.
+/// The query queue has priority on one in this many receives.
 const QUERY_TURN: u32 = 8;
 
-/// What waits for the executor: batches before questions. But questions have their turn: a replica that is never done with batches
-/// answers all the same (R2, R23).
+/// The executor's input. Commands have priority, but queries get a regular turn so that a busy replica still answers (R2, R23).
 pub struct Inbox<T> {
     commands: Arc<Receiver<T>>,
-    /// What may wait, or be lost: questions of clients and replicas, and state.
+    /// Messages that may be delayed or dropped: queries from clients and replicas, and fetched state.
     queries: Arc<Receiver<T>>,
     taken: u32,
 }
@@ -19,7 +20,7 @@ impl<T> Inbox<T> {
         Self { commands, queries, taken: 0 }
     }
 
-    /// What is to be done next, if something comes within `wait`.
+    /// Receives the next message, waiting at most for the duration that `wait` returns.
     pub fn next(&mut self, wait: impl FnOnce() -> Duration) -> Result<T, RecvTimeoutError> {
         self.taken = self.taken.wrapping_add(1);
         let is_query_turn = self.taken.is_multiple_of(QUERY_TURN);
@@ -41,7 +42,7 @@ mod tests {
     use crossbeam_channel::unbounded;
 
     #[test]
-    fn r23_batches_come_first_and_questions_have_their_turn_all_the_same() {
+    fn r23_commands_have_priority_but_queries_are_not_starved() {
         let [(commands, first), (queries, second)] = [unbounded(), unbounded()];
         let mut inbox = Inbox::new(Arc::new(first), Arc::new(second));
         (0..20).for_each(|_| commands.send('o').unwrap());

@@ -1,3 +1,5 @@
+//! The journal thread: writes records in groups with one fsync each, then sends the messages that waited for them (R15).
+
 use crate::pipeline::channels::JournalWaker;
 use crate::pipeline::sender::MessageSender;
 use crate::shared::Shared;
@@ -12,15 +14,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// The journal is sealed when nothing has come for so long.
+/// The journal is sealed after this long without a record.
 const SEAL_AFTER: Duration = Duration::from_secs(1);
-/// What nobody waits for may share the sync of what comes within so long.
+/// Records that no action waits for are delayed this long, to share an fsync with later ones.
 const GROUP_DELAY: Duration = Duration::from_millis(20);
-/// Between two tries on a full disk.
+/// Interval between write attempts while the disk is full.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The journal's thread: makes records durable, and only then lets go what waits for them (R15). Runs until the core is
-/// gone. On a full disk it tries again and again; any other error is final.
+/// Runs until the core exits. A write to a full disk is retried indefinitely; any other error is fatal.
 pub fn run(
     journal: Journal<FileDisk>,
     inbox: &Receiver<Unpersisted>,
@@ -59,7 +60,7 @@ pub fn run(
                     tracing::error!(
                         event = "disk_full",
                         %error,
-                        "the disk is full: this replica takes no part in agreement until there is room; free some, and it goes on"
+                        "the disk is full: this replica takes no part in agreement; free some space and it will resume"
                     );
                 }
                 if !wait_for_retry(&mut writer, inbox) {
@@ -70,7 +71,7 @@ pub fn run(
             written => written?,
         };
         if shared.journal_full.swap(false, Ordering::Relaxed) {
-            tracing::info!(event = "disk_has_room", "there is room again: this replica goes on");
+            tracing::info!(event = "disk_has_room", "the disk has free space again: this replica resumes");
         }
         shared.journal_bytes.store(writer.bytes(), Ordering::Relaxed);
         shared.meters.journal_groups.observe(started.elapsed().as_secs_f64());
@@ -82,7 +83,7 @@ pub fn run(
                 Action::Broadcast(message) => sender.broadcast(message),
                 Action::Send(to, message) => sender.send(to, message),
                 Action::Tell(event) => log_event(&event, shared),
-                // The core hands these out at once; none of them waits for the journal.
+                // The core performs these immediately; they never wait for the journal.
                 Action::Execute(_) | Action::Stable(_) | Action::TransferState(_) | Action::Answer(..) => {}
             }
         }
@@ -91,7 +92,7 @@ pub fn run(
     }
 }
 
-/// What comes until then, or is there already.
+/// Receives the next effects, waiting until the deadline if there is one.
 fn next(inbox: &Receiver<Unpersisted>, until: Option<Instant>) -> Option<Unpersisted> {
     match until {
         Some(until) => inbox.recv_deadline(until).ok(),
@@ -99,7 +100,7 @@ fn next(inbox: &Receiver<Unpersisted>, until: Option<Instant>) -> Option<Unpersi
     }
 }
 
-/// Counts what the disk was given since it was told last.
+/// Adds the disk work done since `reported` to the metrics, and returns the new total.
 fn report_disk_work(writer: &mut JournalWriter<FileDisk>, reported: DiskWork, shared: &Shared) -> DiskWork {
     let work = writer.disk().work();
     shared.meters.journal_syncs.inc_by(work.syncs.saturating_sub(reported.syncs));
@@ -107,7 +108,8 @@ fn report_disk_work(writer: &mut JournalWriter<FileDisk>, reported: DiskWork, sh
     work
 }
 
-/// Until another try is due. Takes what the core has handed on before it knew: it is held up from now on. False if it is gone.
+/// Waits until the next write attempt is due, and meanwhile takes the effects that the core sent before it blocked. Returns
+/// `false` if the core has exited.
 fn wait_for_retry(writer: &mut JournalWriter<FileDisk>, inbox: &Receiver<Unpersisted>) -> bool {
     let Some(due) = Instant::now().checked_add(RETRY_INTERVAL) else { return true };
     loop {

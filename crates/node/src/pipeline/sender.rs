@@ -1,3 +1,5 @@
+//! Encodes outgoing messages and queues them on the network.
+
 use crate::clock::Clock;
 use crate::shared::Shared;
 use bytes::Bytes;
@@ -9,8 +11,8 @@ use pbft_storage::fail_point;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-/// Sends messages, from any thread, without ever waiting: what a peer's queue has no room for is dropped and counted by
-/// the network, and asked for again (R23).
+/// Sends messages from any thread without blocking. If a peer's queue is full, the network drops and counts the message, and the
+/// peer requests it again (R23).
 #[derive(Clone)]
 pub struct MessageSender(Arc<Inner>);
 
@@ -18,14 +20,14 @@ struct Inner {
     endpoint: Endpoint,
     clock: Clock,
     others: BTreeMap<ReplicaId, PublicKey>,
-    /// The highest wire version that each of them speaks; the lowest where it is not known.
+    /// The highest wire version of each peer. A peer without an entry is assumed to speak the lowest.
     versions: RwLock<BTreeMap<ReplicaId, u16>>,
     replicas: Vec<PublicKey>,
     clients: RwLock<BTreeMap<ClientId, PublicKey>>,
     directory: Directory,
     outbound: Option<Mutex<Outbound>>,
     shared: Arc<Shared>,
-    /// How many bytes of replies share a frame.
+    /// Maximum bytes of replies packed into one frame.
     max_reply_frame_bytes: usize,
 }
 
@@ -56,7 +58,7 @@ impl MessageSender {
         }))
     }
 
-    /// From now on these clients may connect and are answered, and no others (R8).
+    /// Replaces the set of authorised clients and disconnects all others (R8).
     pub fn authorise(&self, clients: BTreeMap<ClientId, PublicKey>) {
         let keys: BTreeSet<PublicKey> = clients.values().copied().collect();
         let replicas = self.0.replicas.iter().map(|key| (*key, Class::Replica));
@@ -69,12 +71,12 @@ impl MessageSender {
         }
     }
 
-    /// A replica has said which wire version it speaks.
+    /// Records the highest wire version that a replica speaks.
     pub fn set_wire_version(&self, replica: ReplicaId, version: u16) {
         self.0.versions.write().unwrap_or_else(PoisonError::into_inner).insert(replica, version);
     }
 
-    /// Whether a replica knows a message of this wire version.
+    /// Returns whether a replica understands messages of this wire version.
     fn supports(&self, replica: ReplicaId, version: u16) -> bool {
         let spoken = || self.0.versions.read().unwrap_or_else(PoisonError::into_inner).get(&replica).copied();
         version <= *WIRE_VERSIONS.start() || spoken().is_some_and(|spoken| version <= spoken)
@@ -105,13 +107,14 @@ impl MessageSender {
         self.route(Traffic::Leaving { to, message: Box::new(message) });
     }
 
-    /// Lets the outbound see what has come.
+    /// Shows a received message to the `Outbound` hook, if there is one.
     pub fn received(&self, from: ReplicaId, message: &Message) {
         if self.0.outbound.is_some() {
             self.route(Traffic::Received { from, message });
         }
     }
 
+    /// Runs traffic through the `Outbound` hook, if there is one, and sends the result.
     fn route(&self, traffic: Traffic<'_>) {
         let messages = match &self.0.outbound {
             Some(outbound) => {
@@ -142,7 +145,7 @@ impl MessageSender {
         fail_point("send", "message");
     }
 
-    /// The client that replies or a refusal are for.
+    /// Returns the transport key of the client to which replies or a refusal are addressed.
     fn client(&self, message: &ReplicaMessage) -> Option<PublicKey> {
         let client = match message {
             ReplicaMessage::Replies(replies) => replies.first()?.client,
@@ -152,7 +155,7 @@ impl MessageSender {
         self.0.clients.read().unwrap_or_else(PoisonError::into_inner).get(&client).copied()
     }
 
-    /// Replies go to every connection of their client; those of one client share frames.
+    /// Sends replies to every connection of their client. Replies to the same client share frames.
     pub fn reply(&self, replies: Vec<Reply>) {
         let mut by_client: BTreeMap<ClientId, Vec<Reply>> = BTreeMap::new();
         for reply in replies {
@@ -180,7 +183,7 @@ impl MessageSender {
         frames
     }
 
-    /// Answers on the connection that a question came on; a refusal passes the outbound, if there is one.
+    /// Responds on the connection that a query or request came from. Refusals go through the `Outbound` hook, if there is one.
     pub fn answer(&self, connection: ConnectionId, message: &ReplicaMessage) {
         if self.0.outbound.is_some() && matches!(message, ReplicaMessage::Refused { .. }) {
             return self.route(Traffic::Answering { message: Box::new(message.clone()) });
@@ -197,7 +200,7 @@ impl MessageSender {
     }
 }
 
-/// Votes before bodies and requests, those before evidence, which may be as large, and state.
+/// Chooses a message's lane. Votes come first, then batches and requests, then evidence and state, which can be as large.
 const fn lane(message: &Message) -> Lane {
     match message {
         Message::PrePrepare { .. } | Message::Body(_) | Message::Committed { .. } | Message::Request(_) => Lane::Bodies,
@@ -206,7 +209,7 @@ const fn lane(message: &Message) -> Lane {
     }
 }
 
-/// Whether a message belongs to state transfer, which the executor handles.
+/// Returns whether a message belongs to state transfer, which the executor handles.
 pub fn is_for_executor(message: &VerifiedMessage) -> bool {
     matches!(message, VerifiedMessage::FetchState(_) | VerifiedMessage::State(_))
 }
@@ -220,7 +223,7 @@ mod tests {
     };
 
     #[test]
-    fn r19_votes_wait_for_no_client_s_requests_nor_for_evidence() {
+    fn r19_requests_and_evidence_do_not_use_the_votes_lane() {
         let (key, domain) = (SecretKey::from_seed(&[1; 32]), Domain { cluster: Digest::ZERO, epoch: Epoch(0) });
         let request =
             Request { client: ClientId(key.public()), timestamp: Timestamp(1), operations: Blobs::new(&[vec![0; 1 << 20]]) };

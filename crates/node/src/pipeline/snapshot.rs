@@ -1,3 +1,5 @@
+//! The snapshot thread: writes stable states to disk so that the journal can be compacted.
+
 use crate::error::RunError;
 use crate::pipeline::channels::ExecutorMessage;
 use crate::shared::Shared;
@@ -14,25 +16,25 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// After a snapshot that found no room the next is tried after this; each time after twice as long, up to the longest. What it
-/// writes until it knows takes the journal's room.
+/// Base of the delay before retrying a snapshot on a full disk; it doubles with each failure, up to the maximum. Retries are
+/// spaced out because a failing attempt uses space that the journal needs.
 const BASE_RETRY_DELAY: Duration = Duration::from_secs(5);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 type StableState = (FrozenState, StableCertificate);
 
-/// Has snapshots written by a thread of their own, so that execution never waits.
+/// The executor's handle to the snapshot thread. It never blocks.
 pub struct SnapshotWriter {
-    /// Taken only while nothing is being written.
+    /// A rendezvous channel: a state is accepted only while the thread is idle.
     due: Sender<StableState>,
-    /// A fetched state; the newest one waits.
+    /// Holds the newest fetched state until the thread takes it.
     installed: (Sender<StableState>, Receiver<StableState>),
     last_size: Arc<AtomicU64>,
     policy: SnapshotPolicy,
     shared: Arc<Shared>,
 }
 
-/// The thread's side.
+/// The state that the snapshot thread owns.
 struct SnapshotThread {
     snapshots: Snapshots<FileDisk>,
     due: Receiver<StableState>,
@@ -44,8 +46,8 @@ struct SnapshotThread {
 }
 
 impl SnapshotWriter {
-    /// Starts the thread. It ends when the writer is dropped; a failed write or a panic of the service is told to `failed`. What
-    /// finds no room is tried again, or a newer state in its place.
+    /// Starts the thread, which exits when the writer is dropped. A write error or a panic in the service is passed to `failed`.
+    /// On a full disk the thread retries, with a newer state if there is one.
     pub fn start(
         snapshots: Snapshots<FileDisk>,
         policy: SnapshotPolicy,
@@ -74,7 +76,8 @@ impl SnapshotWriter {
         Ok((Self { due, installed, last_size, policy, shared }, thread))
     }
 
-    /// Saves this state if it is time; whatever the journal's size if it was fetched, because replay cannot reach it.
+    /// Saves the state if a snapshot is due. A fetched (`installed`) state is always saved, because journal replay cannot reach
+    /// it.
     pub fn consider(&self, stable: StableState, installed: bool) {
         if installed {
             return self.save_installed(stable);
@@ -82,7 +85,7 @@ impl SnapshotWriter {
         let journal_bytes = self.shared.journal_bytes.load(Ordering::Relaxed);
         let is_retry = self.shared.snapshots_full.load(Ordering::Relaxed);
         if is_retry || self.policy.is_due(journal_bytes, self.last_size.load(Ordering::Relaxed)) {
-            // Busy with the one before: the next checkpoint will do.
+            // If the thread is busy, skip this state; a later checkpoint will be saved instead.
             let _ = self.due.try_send(stable);
         }
     }
@@ -111,8 +114,8 @@ impl SnapshotThread {
         Ok(())
     }
 
-    /// The state to be saved next; none when all is over. One that found no room waits for so long, and a newer one takes its
-    /// place meanwhile: only the newest stable state is held.
+    /// Returns the next state to save, or `None` on shutdown. A `unsaved` state is retried after `delay`, unless a newer one
+    /// replaces it meanwhile, so only one state is held.
     fn next(&self, unsaved: Option<StableState>, delay: Duration) -> Option<StableState> {
         let Some(mut unsaved) = unsaved else {
             return crossbeam_channel::select! {
@@ -133,10 +136,10 @@ impl SnapshotThread {
         }
     }
 
-    /// False if there is no room.
+    /// Writes a snapshot. Returns `false` if the disk is full.
     fn save(&mut self, (state, certificate): &StableState) -> Result<bool, SnapshotError> {
         let sequence = certificate.sequence;
-        // The core is gone only when all is over, here as below.
+        // Sends to the core fail only during shutdown.
         let _ = self.core.send(FromExecutor::SnapshotStarted(sequence));
         let (mut cpu, started) = (CpuClock::start(), Instant::now());
         let result = save_snapshot(&mut self.snapshots, state, certificate);
@@ -150,16 +153,16 @@ impl SnapshotThread {
             }
             Err(SnapshotError::Full(error)) => {
                 self.shared.snapshots_full.store(true, Ordering::Relaxed);
-                tracing::error!(event = "disk_full", %error, sequence = sequence.0, "no room for a snapshot; it is tried again");
+                tracing::error!(event = "disk_full", %error, sequence = sequence.0, "no disk space for a snapshot; will retry");
                 return Ok(false);
             }
             Err(error) => return Err(error),
         }
         if self.shared.snapshots_full.swap(false, Ordering::Relaxed) {
-            tracing::info!(event = "disk_has_room", "there is room again for snapshots");
+            tracing::info!(event = "disk_has_room", "the disk has free space again: snapshots resume");
         }
         let _ = self.core.send(FromExecutor::Snapshot(sequence));
-        // Lost on a busy executor: the next transfer finds what was fetched and passes over it.
+        // Dropped if the executor's queue is full. That is harmless: the next transfer skips the leftover chunks.
         let _ = self.executor.try_send(ExecutorMessage::Command(Order::Saved(sequence)));
         Ok(true)
     }

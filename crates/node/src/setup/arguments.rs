@@ -1,4 +1,4 @@
-//! The command line of `pbftd`. Here, so that man pages and completions can be made of it.
+//! The command line of `pbftd`. It is in the library so that `pbft` can generate man pages and completions from it.
 
 use crate::setup::config::LogFormat;
 use clap::{Parser, Subcommand};
@@ -13,70 +13,70 @@ use std::path::PathBuf;
     after_help = "Examples:\n  pbftd check --home net/replica-0\n  pbftd start --home net/replica-0 --log-format json"
 )]
 pub struct Arguments {
-    /// What to do.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// What `pbftd` can do.
+/// The subcommands of `pbftd`.
 #[derive(Subcommand)]
 pub enum Command {
-    /// Run one replica in the foreground; SIGTERM or Ctrl-C ends it cleanly, a primary after it handed over.
+    /// Run one replica in the foreground. SIGTERM or Ctrl-C stops it cleanly; a primary first hands over to the next replica.
     #[command(after_help = "Examples:\n  pbftd start --home net/replica-0\n  pbftd start --home net/replica-0 --rejoin")]
     Start {
-        /// Which.
+        /// The replica's home and address overrides.
         #[command(flatten)]
         home: HomeArguments,
-        /// Come back after the disk was lost, as a learner: it follows and serves, and never votes under this key again. Only where
-        /// data/ holds no journal; later starts need it no more.
+        /// Rejoin as a learner after losing the disk. A learner follows the cluster and serves clients, but never votes with this
+        /// key again. Allowed only if data/ holds no journal; omit the flag on later starts.
         #[arg(long)]
         rejoin: bool,
-        /// How log lines on standard error look: text or json. PBFT_LOG filters them, for example PBFT_LOG=debug.
+        /// Format of the log on standard error: text or json. PBFT_LOG sets the filter, for example PBFT_LOG=debug.
         #[arg(long, env = "PBFT_LOG_FORMAT", default_value = "text")]
         log_format: LogFormat,
     },
-    /// Let a replica that stopped voting over its state fetch a certified one: when it next starts, it takes the state of the newest
-    /// stable checkpoint from the others, and votes again once that is on its disk. What it signed stays remembered; the state that
-    /// differed stays in data/. The replica must not run.
+    /// Repair a stopped replica that halted because its state diverged. On its next start it fetches the state of the newest
+    /// stable checkpoint from the others, and votes again once that state is on disk. Its earlier votes are kept, and the
+    /// diverged state stays in data/.
     #[command(after_help = "Example:\n  pbftd repair --from-certificate --home net/replica-0")]
     Repair {
-        /// Which.
+        /// The replica's home and address overrides.
         #[command(flatten)]
         home: HomeArguments,
-        /// The operator's word: the own state is given up for the one that a quorum certified.
+        /// Confirm that the local state is to be replaced with the one that a quorum certified.
         #[arg(long, required = true)]
         from_certificate: bool,
     },
-    /// Ask a replica that runs whether it is ready, as `/readyz` tells: exit code 0 if it is, otherwise 1, with the reason. For
-    /// containers, which have no curl.
+    /// Query `/readyz` of a running replica. Exits with 0 if it is ready; otherwise prints the reason and exits with 1. Meant for
+    /// containers without curl.
     #[command(after_help = "Example:\n  pbftd healthcheck --home net/replica-0")]
     Healthcheck {
-        /// Which.
+        /// The replica's home and address overrides.
         #[command(flatten)]
         home: HomeArguments,
     },
-    /// Check a home without starting anything: configuration, genesis, keys.
+    /// Check a home's configuration, genesis and keys without starting the replica.
     #[command(after_help = "Example:\n  pbftd check --home net/replica-0")]
     Check {
-        /// Which.
+        /// The replica's home and address overrides.
         #[command(flatten)]
         home: HomeArguments,
     },
 }
 
-/// Which home, and where it listens.
+/// A replica's home directory, and overrides for the addresses in its configuration.
 #[derive(clap::Args)]
 pub struct HomeArguments {
-    /// The replica's folder, as `pbft testnet` makes it.
+    /// The replica's home directory, as created by `pbft testnet`.
     #[arg(long, env = "PBFT_HOME")]
     pub home: PathBuf,
-    /// Listen here instead of where config.toml says.
+    /// UDP address to listen on; overrides `listen` in config.toml.
     #[arg(long, env = "PBFT_LISTEN")]
     pub listen: Option<SocketAddr>,
-    /// Listen here for clients instead of where config.toml says.
+    /// UDP address to listen on for clients; overrides `listen_clients` in config.toml.
     #[arg(long, env = "PBFT_LISTEN_CLIENTS")]
     pub listen_clients: Option<SocketAddr>,
-    /// Tell over HTTP here how the replica is, instead of where config.toml says.
+    /// Address of the HTTP monitoring endpoints; overrides `http` in config.toml.
     #[arg(long, env = "PBFT_HTTP")]
     pub http: Option<SocketAddr>,
 }

@@ -1,3 +1,7 @@
+//! A replica's local settings, with their defaults and validation.
+//!
+//! The field comments of the `*Config` structs are the source of `docs/configuration.md`.
+
 use pbft_message::{Genesis, ReplicaId};
 use pbft_protocol::agreement::{Limits, Timing};
 use serde::{Deserialize, Serialize};
@@ -6,83 +10,84 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 use std::time::Duration;
 
-/// At a lower rate an answer would take longer than a replica waits for it.
+/// Lowest state transfer rate, in bytes a second. Below it, a response takes longer than the requester waits.
 const MIN_TRANSFER_RATE: u64 = 1 << 20;
 
-/// `config.toml` of a replica: what is its own business, not the cluster's.
+/// A replica's `config.toml`: local settings, which are not part of the genesis.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReplicaConfig {
-    /// This replica's number.
+    /// This replica's ID: its index in the genesis.
     pub replica: ReplicaId,
-    /// Where it listens (UDP).
+    /// UDP address to listen on.
     pub listen: SocketAddr,
-    /// Where it listens for clients (UDP), so that firewalls can tell them from replicas: `listen` is then for replicas
-    /// alone. By default clients come to `listen` too.
+    /// Optional separate UDP address for clients, so that a firewall can treat them differently; `listen` then accepts only
+    /// replicas. By default clients use `listen` too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listen_clients: Option<SocketAddr>,
-    /// Where it tells how it is (HTTP over TCP): `/metrics`, `/healthz`, `/readyz`, `/status`. Anyone who reaches it may
-    /// read. By default on this machine only, 127.0.0.1, with the port number of `listen`.
+    /// TCP address of the HTTP endpoints `/metrics`, `/healthz`, `/readyz` and `/status`, which have no authentication. Defaults
+    /// to 127.0.0.1 with the port number of `listen`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<SocketAddr>,
-    /// Where each replica is reached, in the order of their numbers: `host:port`.
+    /// The `host:port` of every replica, in order of replica ID.
     pub replicas: Vec<String>,
-    /// How long it waits for what.
+    /// Timeouts and intervals.
     #[serde(default)]
     pub timing: TimingConfig,
-    /// How much it takes in.
+    /// Limits on memory, rates and connections.
     #[serde(default)]
     pub limits: LimitsConfig,
 }
 
-/// Timers; the defaults suit one site. Across continents use 2 s, 16 s and 400 ms for the first three.
+/// Timeouts and intervals. The defaults suit a single site; across continents use 2 s, 16 s and 400 ms for the first three.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TimingConfig {
-    /// How long an ordered request, a heartbeat or a new-view may take before the primary is suspected.
+    /// Time allowed for ordering a request, for a heartbeat or for a NEW-VIEW before the primary is suspected.
     #[serde(with = "humantime_serde")]
     pub base_timeout: Duration,
-    /// Failed view changes double the time-out up to this.
+    /// Upper limit of the timeout, which doubles with each failed view change.
     #[serde(with = "humantime_serde")]
     pub max_timeout: Duration,
-    /// The primary shows that it lives this often; less than half of `base_timeout`.
+    /// Interval between the primary's heartbeats. Must be less than half of `base_timeout`.
     #[serde(with = "humantime_serde")]
     pub heartbeat: Duration,
-    /// Replicas tell each other where they stand this often.
+    /// Interval between the STATUS messages in which replicas report their progress.
     #[serde(with = "humantime_serde")]
     pub status: Duration,
-    /// After this long without work the primary completes a checkpoint.
+    /// Idle time after which the primary completes a checkpoint.
     #[serde(with = "humantime_serde")]
     pub idle_checkpoint: Duration,
-    /// How far a proposed time may lie ahead of the own clock.
+    /// Maximum time that a proposal's timestamp may be ahead of the local clock.
     #[serde(with = "humantime_serde")]
     pub clock_drift: Duration,
 }
 
-/// Bounds; what follows for memory is printed at the start.
+/// Resource limits. The resulting memory bound is logged at startup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LimitsConfig {
-    /// Batches in flight.
+    /// Maximum number of batches in flight.
     pub pipeline: u64,
-    /// Requests in a batch.
+    /// Maximum number of requests in a batch.
     pub batch_requests: usize,
-    /// Requests that wait to be ordered.
+    /// Maximum number of requests waiting to be ordered.
     pub pending_requests: usize,
-    /// Bytes of requests that wait to be ordered. Those that replicas pass on may take as much again.
+    /// Maximum bytes of requests waiting to be ordered. Requests relayed by replicas may use the same amount again.
     pub pending_bytes: usize,
-    /// Bytes of batches held for agreement and for replicas that lag. The same at all replicas: a primary with more than
-    /// twice as many as others may propose more than they have room for, and is then replaced.
+    /// Maximum bytes of batches held for agreement and for lagging replicas. Use the same value everywhere: a primary with more
+    /// than twice the others' limit may propose more than they can hold, and is then replaced.
     pub body_bytes: usize,
-    /// The journal begins anew at a snapshot once it has grown by this many bytes; sooner the first time, in turn.
+    /// Journal growth, in bytes, that triggers a snapshot and compaction. The first snapshot after a start comes earlier, so that
+    /// replicas take turns.
     pub journal_bytes: u64,
-    /// Bytes of state a second that are served to replicas that were away, together; at least 1 MiB. Less disturbs the
-    /// cluster less, more brings them back sooner.
+    /// Total rate at which state is served to lagging replicas; at least 1 MiB. A lower rate disturbs the cluster less, a higher
+    /// one speeds up recovery.
     pub transfer_bytes_per_second: u64,
-    /// Connections of clients, together. One client has 16 at most, and two once half of all are taken.
+    /// Maximum number of client connections. One client may have 16, or two once half of the total are in use.
     pub client_connections: usize,
-    /// Requests and questions a second of one client, after a burst of one second's; what is beyond is refused as `Busy`. Of
-    /// questions 100 at most are answered.
+    /// Per-client rate limit for requests and queries, with a burst of one second. Excess requests are refused as `Busy`. At most
+    /// 100 queries a second are answered.
     pub client_requests_per_second: u32,
 }
 
@@ -145,18 +150,18 @@ impl LimitsConfig {
 }
 
 impl ReplicaConfig {
-    /// Where the replica tells how it is.
+    /// The address of the HTTP monitoring endpoints.
     pub fn http_address(&self) -> SocketAddr {
         self.http.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, self.listen.port()).into())
     }
 
-    /// An address that two replicas are to have. Whoever runs with it lacks one of them, and `pbft doctor` says so.
+    /// Returns an address that `replicas` lists twice. One of the two replicas is then unreachable, which `pbft doctor` reports.
     pub fn repeated_address(&self) -> Option<&String> {
         let mut known = BTreeSet::new();
         self.replicas.iter().find(|address| !known.insert(*address))
     }
 
-    /// What is wrong with it, if anything: one sentence that names the setting.
+    /// Validates the settings against the genesis. Returns the first problem as a sentence that names the setting.
     pub fn problem(&self, genesis: &Genesis) -> Option<String> {
         let (timing, limits) = (&self.timing, &self.limits);
         if self.listen_clients.is_some_and(|clients| clients.port() == self.listen.port() && clients.port() != 0) {
@@ -199,26 +204,26 @@ impl ReplicaConfig {
         }
         if limits.transfer_bytes_per_second < MIN_TRANSFER_RATE {
             return Some(format!(
-                "limits.transfer_bytes_per_second must be at least {MIN_TRANSFER_RATE}: below it answers come too late"
+                "limits.transfer_bytes_per_second must be at least {MIN_TRANSFER_RATE}, or state transfer requests time out"
             ));
         }
         None
     }
 }
 
-/// The first of these that is no `host:port`.
+/// Returns the first address that is not of the form `host:port`.
 pub fn malformed_address(addresses: &[String]) -> Option<&String> {
     let is_address = |text: &str| text.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
     addresses.iter().find(|text| !is_address(text))
 }
 
-/// How log lines look.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
@@ -229,7 +234,7 @@ impl FromStr for LogFormat {
         match text {
             "text" => Ok(Self::Text),
             "json" => Ok(Self::Json),
-            other => Err(format!("{other} is no log format: text or json")),
+            other => Err(format!("unknown log format {other}: use text or json")),
         }
     }
 }
@@ -239,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_needs_a_port_and_belongs_to_one_replica() {
+    fn malformed_and_repeated_addresses_are_detected() {
         let addresses = |list: &[&str]| list.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
         let good = ["a.example.org:7100", "[::1]:7100", "a.example.org:7101"];
         assert_eq!(malformed_address(&addresses(&good)), None);

@@ -1,3 +1,5 @@
+//! Loading, checking and initialising a replica's home directory.
+
 use crate::exit::ExitCode;
 use crate::setup::config::ReplicaConfig;
 use pbft_crypto::{Digest, KeyFileError, PublicKey, SecretKey, read_secret_key};
@@ -8,14 +10,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A replica's folder, read and checked: `config.toml`, `genesis.toml`, `keys/signing.key`, `keys/transport.key`, `data/`.
+/// A replica's validated home directory: `config.toml`, `genesis.toml`, `keys/signing.key`, `keys/transport.key` and `data/`.
 #[derive(Debug)]
 pub struct Home {
-    /// The folder.
+    /// The path of the directory.
     pub path: PathBuf,
-    /// Its configuration.
+    /// The replica's local settings.
     pub config: ReplicaConfig,
-    /// The cluster.
+    /// The definition of the cluster.
     pub genesis: Arc<Genesis>,
     /// Signs votes.
     pub signing_key: SecretKey,
@@ -23,7 +25,7 @@ pub struct Home {
     pub transport_key: SecretKey,
 }
 
-/// Why a home is not usable.
+/// An error from loading or initialising a home.
 #[derive(Debug, thiserror::Error)]
 pub enum HomeError {
     /// A file is missing or unreadable.
@@ -31,23 +33,23 @@ pub enum HomeError {
     Read {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A file is no valid TOML of its kind; the text names the line.
+    /// A file is not valid TOML or does not have the expected fields.
     #[error("{path} is not valid: {reason}")]
     Syntax {
         /// The file.
         path: PathBuf,
-        /// What is wrong, with the line.
+        /// The error, with its line and column.
         reason: String,
     },
-    /// The genesis describes no cluster.
+    /// The genesis is invalid.
     #[error("{path}: {source}")]
     Genesis {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The validation error.
         source: GenesisError,
     },
     /// A key file is unusable.
@@ -58,7 +60,7 @@ pub enum HomeError {
     Config {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The validation error.
         reason: String,
     },
     /// The key is not the one that the genesis names.
@@ -69,7 +71,7 @@ pub enum HomeError {
         /// The replica.
         replica: ReplicaId,
     },
-    /// A published development key in a cluster that is not for tests.
+    /// A published development key is used outside a test network.
     #[error("{path} is a published development key, and this genesis is no test network: make keys of your own (pbft keygen)")]
     DevelopmentKey {
         /// The key file.
@@ -77,34 +79,34 @@ pub enum HomeError {
     },
     /// There is no journal.
     #[error(
-        "{path} holds no journal. A key without its journal must not vote (R16). Is this the right home? \
-         If its disk is lost, start it with --rejoin: it then follows, and never votes. A new replica's key and journal are made \
-         together by pbft keygen --replica"
+        "{path} holds no journal, and a replica must not vote without its journal. Check that this is the right home. \
+         If the disk was lost, start with --rejoin: the replica then follows the cluster but never votes. \
+         For a new replica, pbft keygen --replica creates the key and the journal together"
     )]
     NoJournal {
         /// The data directory.
         path: PathBuf,
     },
-    /// The data directory could not be made.
+    /// The data directory could not be created.
     #[error("cannot initialise {path}: {source}")]
     CreateData {
         /// The directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
     /// The data directory is in use or not accessible.
     #[error(transparent)]
     Lock(#[from] LockError),
-    /// A journal is there already, or cannot be written.
+    /// The journal already exists or cannot be written.
     #[error(transparent)]
     CreateJournal(#[from] CreateError),
 }
 
-/// What to do about a file that does not open.
+/// Returns a hint to append to the error for a file that cannot be opened.
 fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
-        io::ErrorKind::PermissionDenied => "; give it to the user that the replica runs as (chown)",
+        io::ErrorKind::PermissionDenied => "; make the user that runs the replica its owner (chown)",
         io::ErrorKind::NotFound => "; is this a replica's home? pbftd keeps config.toml, genesis.toml, keys/ and data/ there",
         _ => "",
     }
@@ -121,14 +123,14 @@ impl HomeError {
 }
 
 impl Home {
-    /// Reads and checks a home. Nothing is changed and nothing is started.
+    /// Reads and validates a home without modifying it.
     pub fn load(path: &Path) -> Result<Self, HomeError> {
         let genesis_path = path.join("genesis.toml");
         let genesis: Genesis = read_toml(&genesis_path)?;
         genesis.check().map_err(|source| HomeError::Genesis { path: genesis_path, source })?;
         let config_path = path.join("config.toml");
         if !read_toml::<toml::Table>(&config_path)?.contains_key("listen") {
-            let reason = "it has no listen: this may be a client's folder; give the home of a replica".to_owned();
+            let reason = "it has no listen setting, so this may be a client's folder; pass the home of a replica".to_owned();
             return Err(HomeError::Config { path: config_path, reason });
         }
         let config: ReplicaConfig = read_toml(&config_path)?;
@@ -141,12 +143,13 @@ impl Home {
         Ok(Self { path: path.to_owned(), config, genesis: Arc::new(genesis), signing_key, transport_key })
     }
 
-    /// Where the journal and the snapshots are.
+    /// The directory that holds the journal and the snapshots.
     pub fn data(&self) -> PathBuf {
         self.path.join("data")
     }
 
-    /// Whether there is a journal at all, and this user may use what is there. Whose it is, and whether it is sound, is seen when it is opened.
+    /// Checks that a journal exists and that this user can read and write the data files. The journal's identity and integrity
+    /// are checked later, when it is opened.
     pub fn check_data(&self) -> Result<(), HomeError> {
         let path = self.data();
         let unreadable = |path: &Path, source| HomeError::Read { path: path.to_owned(), source };
@@ -168,14 +171,16 @@ impl Home {
         if found { Ok(()) } else { Err(HomeError::NoJournal { path }) }
     }
 
-    /// Whose promises the journal holds.
+    /// The cluster and signing key that the journal must belong to.
     pub(crate) fn identity(&self) -> Identity {
         Identity { cluster: self.genesis.cluster_id(), owner: self.signing_key.public() }
     }
 }
 
-/// Makes `data/` with an empty journal for a new replica. One command makes a key and its journal together: a key whose
-/// journal is lost must not vote again (R16). A `cluster` that is not known yet is `Digest::ZERO`: the first start binds it.
+/// Creates `data/` with an empty journal for a new replica.
+///
+/// Call it only together with creating the key: a key whose journal is lost must not vote again (R16). If the cluster is not
+/// known yet, pass `Digest::ZERO`; the first start then binds the journal to its cluster.
 pub fn initialise_data(home: &Path, cluster: Digest, owner: PublicKey) -> Result<(), HomeError> {
     let path = home.join("data");
     let io_error = |source| HomeError::CreateData { path: path.clone(), source };
@@ -186,14 +191,14 @@ pub fn initialise_data(home: &Path, cluster: Digest, owner: PublicKey) -> Result
     Ok(())
 }
 
-/// Marks a journal's frames.
+/// Generates the secret that marks a journal's frames.
 pub(crate) fn random_secret() -> io::Result<[u8; 32]> {
     let mut secret = [0; 32];
     getrandom::fill(&mut secret).map_err(|error| io::Error::other(error.to_string()))?;
     Ok(secret)
 }
 
-/// Whether a key is one of the published development keys: they are made from seeds that anyone can guess.
+/// Returns `true` for the published development keys, which are derived from guessable seeds.
 pub fn is_development_key(key: &SecretKey) -> bool {
     let seed = key.seed();
     let (text, number) = seed.split_at(24);
@@ -223,11 +228,11 @@ fn read_toml<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, HomeError
     toml::from_str(&text).map_err(|error| HomeError::Syntax { path: path.to_owned(), reason: toml_mistake(&text, &error) })
 }
 
-/// A mistake in a TOML file in one line: its place, and what is wrong there.
+/// Formats a TOML error as one line, with its position in `text`.
 pub fn toml_mistake(text: &str, error: &toml::de::Error) -> String {
     let mut message = error.message().lines().collect::<Vec<_>>().join(" ");
     if message == "invalid socket address syntax" {
-        message.push_str(": an IP address of this machine and a port are wanted, such as 0.0.0.0:7100");
+        message.push_str(": expected an IP address of this machine and a port, such as 0.0.0.0:7100");
     }
     let Some(before) = error.span().and_then(|span| text.get(..span.start)) else { return message };
     let line = before.matches('\n').count().saturating_add(1);
@@ -240,7 +245,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_to_listen_at_is_told_what_is_wanted() {
+    fn host_name_in_listen_gives_a_helpful_error() {
         let text = "replica = 0\nlisten = \"alpha.example.org:7400\"\nreplicas = []";
         let message = toml_mistake(text, &toml::from_str::<ReplicaConfig>(text).unwrap_err());
         assert!(message.starts_with("line 2, column 10: ") && message.contains("such as 0.0.0.0:7100"), "{message}");

@@ -1,14 +1,16 @@
+//! Parallel verification of journal records at startup.
+
 use pbft_message::Authenticator;
 use pbft_protocol::agreement::{Record, RecoverError, VerifiedRecord};
 use rayon::prelude::*;
 use std::time::{Duration, Instant};
 
-/// So many records are shared among the cores at a time.
+/// Number of records verified in parallel at a time.
 const CHUNK_RECORDS: usize = 256;
-/// Between two lines about it in the log.
+/// Minimum interval between progress lines in the log.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Checks a journal's records again, on all cores, and tells how far it is.
+/// Verifies the signatures in the records on the current rayon pool, and logs progress.
 pub fn verify(authenticator: &Authenticator, records: Vec<Record>) -> Result<Vec<VerifiedRecord>, RecoverError> {
     let total = records.len();
     let mut verified = Vec::with_capacity(total);

@@ -1,4 +1,4 @@
-//! What an operator does to a replica that lost its disk, or whose state differs (R9, R16).
+//! Operator actions: rejoining after a lost disk (R16) and repairing a diverged state (R9).
 
 use crate::exit::{ExitCode, recovery_exit_code};
 use crate::setup::home::{Home, HomeError, random_secret};
@@ -8,13 +8,13 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Where a journal is made that does not count yet, in `data/`.
+/// The subdirectory of `data/` in which a learner's journal is built before it is moved into place.
 const STAGING_DIRECTORY: &str = "rejoin";
 
-/// Why a replica does not come back as a learner, or is not repaired.
+/// An error from [`rejoin()`] or [`repair`].
 #[derive(Debug, thiserror::Error)]
 pub enum OperatorError {
-    /// There is a journal.
+    /// The replica still has a journal.
     #[error(
         "{path} holds a journal: --rejoin is for a replica that lost its own. If it rejoined before, start it without --rejoin; \
          if this one is damaged or was rolled back, move {path} away first"
@@ -29,28 +29,28 @@ pub enum OperatorError {
     /// The data directory is in use or not accessible.
     #[error(transparent)]
     Lock(#[from] LockError),
-    /// The learner's journal could not be made.
-    #[error("cannot make a learner's journal in {path}: {source}")]
+    /// The learner's journal could not be created.
+    #[error("cannot create a learner's journal in {path}: {source}")]
     Rejoin {
         /// The data directory.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: RejoinError,
     },
-    /// The learner's journal could not be put into its place.
-    #[error("cannot make a learner's journal in {path}: {source}")]
+    /// The learner's journal could not be moved into place.
+    #[error("cannot create a learner's journal in {path}: {source}")]
     Io {
         /// The data directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// There is nothing to repair, or it cannot be.
+    /// The replica needs no repair, or cannot be repaired.
     #[error("{path}: {source}")]
     Repair {
         /// The data directory.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: RepairError,
     },
 }
@@ -71,18 +71,18 @@ impl OperatorError {
     }
 }
 
-/// Makes `data/` for a replica that lost it: with a journal that says above all that this key never votes again (R16).
-/// Snapshots that are there stay, and are checked when it starts.
+/// Recreates `data/` for a replica that lost it. The new journal's first record marks the replica as a learner, so its key never
+/// votes again (R16). Existing snapshots are kept and are checked at startup.
 pub fn rejoin(home: &Home) -> Result<(), OperatorError> {
     let path = home.data();
     let io_error = |source| OperatorError::Io { path: path.clone(), source };
     fs::create_dir_all(&path).map_err(io_error)?;
-    // Locked until the end.
+    // Holds the directory lock until this function returns.
     let _data = FileDisk::open(&path)?;
     match home.check_data() {
         Err(HomeError::NoJournal { .. }) => {}
         Ok(()) => return Err(OperatorError::HasJournal { path }),
-        // One that cannot be read is there all the same.
+        // An unreadable journal still counts as a journal.
         Err(error) => return Err(error.into()),
     }
     let staging = path.join(STAGING_DIRECTORY);
@@ -96,20 +96,20 @@ pub fn rejoin(home: &Home) -> Result<(), OperatorError> {
     move_into_place(&staging, &path).map_err(io_error)
 }
 
-/// The one segment gets its place at once: a journal without its first record would vote.
+/// Moves the single segment into `data` with an atomic rename: a journal without its learner record would allow voting.
 fn move_into_place(staging: &Path, data: &Path) -> io::Result<()> {
     let files: Vec<_> = fs::read_dir(staging)?.collect::<Result<_, _>>()?;
     let segments = files.iter().map(fs::DirEntry::file_name).filter(|name| is_segment(&name.to_string_lossy()));
     let [segment] = &segments.collect::<Vec<_>>()[..] else {
-        return Err(io::Error::other("a new journal is not one segment"));
+        return Err(io::Error::other("the new journal does not consist of exactly one segment"));
     };
     fs::rename(staging.join(segment), data.join(segment))?;
     File::open(data)?.sync_all()?;
     fs::remove_dir_all(staging)
 }
 
-/// The operator's word that the state of a replica that halted over it is to be replaced by a certified one (R9). Gives what
-/// halted it. The replica must not run.
+/// Marks a replica that halted on a diverged state for repair: its next start fetches a certified state (R9). Returns the alarm
+/// that halted it. The replica must not be running.
 pub fn repair(home: &Home) -> Result<String, OperatorError> {
     home.check_data()?;
     let path = home.data();

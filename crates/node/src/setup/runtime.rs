@@ -1,11 +1,13 @@
+//! The tokio runtime on which a replica runs.
+
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::runtime::Builder;
 
-/// Runs a replica on a runtime of its own. What hangs when it has ended, like the lookup of a name, holds up nobody.
+/// Runs `replica` on a new runtime. Returns without waiting for blocked background tasks such as name lookups.
 ///
-/// Its threads are named `pbft-net-N`. There is one for every two processors: what a frame costs beyond its copy, decoding and
-/// signatures, is not done here, and every further thread is one more to be woken.
+/// The runtime's threads are named `pbft-net-N`. There is one per two CPUs: decoding and signature checks run elsewhere, and more
+/// threads would only add wake-ups.
 pub fn block_on<F: Future>(replica: F) -> io::Result<F::Output> {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let count = AtomicUsize::new(0);
@@ -22,7 +24,7 @@ mod tests {
     use std::sync::mpsc;
 
     #[test]
-    fn what_hangs_at_the_end_holds_up_nobody() {
+    fn blocked_task_does_not_delay_shutdown() {
         let (release, hangs) = mpsc::channel::<()>();
         let output = block_on(async move {
             let (began, begins) = tokio::sync::oneshot::channel();
@@ -32,7 +34,7 @@ mod tests {
             });
             begins.await
         });
-        assert!(matches!(output, Ok(Ok(()))), "it ended, and the task is still there to be released");
+        assert!(matches!(output, Ok(Ok(()))), "block_on must return while the task is still blocked");
         release.send(()).unwrap();
     }
 }

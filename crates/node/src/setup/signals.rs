@@ -1,8 +1,10 @@
+//! Turns termination signals into a cancellation token.
+
 use std::io;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-/// A token that SIGTERM and Ctrl-C cancel. Call it within a tokio runtime.
+/// Returns a token that SIGTERM or SIGINT (Ctrl-C) cancels. Must be called within a tokio runtime.
 pub fn stop_on_signals() -> io::Result<CancellationToken> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let stop = CancellationToken::new();

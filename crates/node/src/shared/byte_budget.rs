@@ -1,14 +1,16 @@
+//! Limits the bytes of client requests queued for the core (R19).
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// How many bytes of clients' requests may wait for the core, whatever their number.
+/// Maximum total size of the client requests queued for the core.
 pub const MAX_QUEUED_REQUEST_BYTES: usize = 64 << 20;
 
-/// What is left of `MAX_QUEUED_REQUEST_BYTES`.
+/// The unused part of [`MAX_QUEUED_REQUEST_BYTES`].
 #[derive(Debug)]
 pub struct ByteBudget(Arc<AtomicUsize>);
 
-/// What one request takes of it; given back when dropped, whatever becomes of the request.
+/// One request's share of the budget, returned on drop.
 #[derive(Debug)]
 pub struct Permit {
     left: Arc<AtomicUsize>,
@@ -28,13 +30,13 @@ impl Default for ByteBudget {
 }
 
 impl ByteBudget {
-    /// Takes room for a request, if there is any.
+    /// Takes `bytes` from the budget, or returns `None` if too little is left.
     pub fn take(&self, bytes: usize) -> Option<Permit> {
         self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(bytes)).ok()?;
         Some(Permit { left: self.0.clone(), bytes })
     }
 
-    /// How many bytes are taken, and the most.
+    /// Returns the bytes in use and the limit.
     pub fn waiting(&self) -> (usize, usize) {
         (MAX_QUEUED_REQUEST_BYTES.saturating_sub(self.0.load(Ordering::Relaxed)), MAX_QUEUED_REQUEST_BYTES)
     }
@@ -45,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn r19_requests_that_wait_are_bounded_in_bytes_and_each_gives_back_what_it_took() {
+    fn r19_queued_requests_are_bounded_in_bytes_and_permits_are_returned() {
         let budget = ByteBudget::default();
         let large = budget.take(MAX_QUEUED_REQUEST_BYTES - 3).unwrap();
         assert!(budget.take(4).is_none());

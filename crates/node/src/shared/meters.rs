@@ -1,4 +1,4 @@
-//! What a replica counts as it works, for whoever looks. Nothing of it decides anything.
+//! Counters and histograms that the threads update as they work. They never influence the protocol.
 
 use pbft_protocol::agreement::{Alarm, Reason, Timer};
 use prometheus_client::metrics::counter::Counter;
@@ -8,22 +8,22 @@ use prometheus_client::registry::Registry;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// What CPU time is spent on. QUIC is what is left of the process.
+/// A stage of processing to which CPU time is attributed. The remainder of the process's time is QUIC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// Signatures of others, and the digests they cover.
+    /// Verifying signatures and computing the digests that they cover.
     Verify,
-    /// Messages from bytes and to bytes.
+    /// Encoding and decoding messages.
     Codec,
-    /// The Merkle trees of checkpoints.
+    /// Computing the Merkle trees of checkpoints.
     Hash,
-    /// The core.
+    /// Running the replica state machine.
     Agreement,
-    /// Records to bytes, and to the disk.
+    /// Encoding and writing journal records.
     Journal,
-    /// The service, and state for others.
+    /// Running the service and serving state to peers.
     Execute,
-    /// Snapshots to the disk.
+    /// Writing snapshots.
     Snapshot,
 }
 
@@ -44,7 +44,7 @@ impl Stage {
     }
 }
 
-/// Counters of one kind, told apart by the value of one label.
+/// A family of counters with one label.
 #[derive(Clone, Debug)]
 pub struct Counters {
     label: &'static str,
@@ -52,7 +52,7 @@ pub struct Counters {
 }
 
 impl Counters {
-    /// Those that are known before they happen begin at 0.
+    /// Creates the family. The `known` label values are exported as 0 from the start.
     fn new(label: &'static str, known: impl IntoIterator<Item = &'static str>) -> Self {
         let counters = Self { label, family: Family::default() };
         known.into_iter().for_each(|name| counters.add(name, 0));
@@ -69,22 +69,22 @@ impl Counters {
 pub struct Meters {
     stages: [AtomicU64; Stage::ALL.len()],
 
-    /// From replicas, by type.
+    /// Messages received from replicas, by type.
     pub messages_received: Counters,
-    /// To replicas, by type; one for each receiver.
+    /// Messages sent to replicas, by type, counted once per recipient.
     pub messages_sent: Counters,
-    /// From clients.
+    /// Requests received from clients.
     pub requests_received: Counter,
-    /// To clients: results of requests.
+    /// Replies sent to clients.
     pub replies_sent: Counter,
-    /// Messages and requests whose signatures were found good.
+    /// Messages and requests with valid signatures.
     pub verified: Counters,
-    /// How often signatures were verified together.
+    /// Groups of signatures verified together.
     pub verify_bursts: Counter,
 
-    /// Messages without effect in the core, as late and repeated ones are, by reason.
+    /// Messages that had no effect, such as late and duplicate ones, by reason.
     pub ignored: Counters,
-    /// Turns of the core's loop.
+    /// Iterations of the core's loop.
     pub core_turns: Counter,
     /// Timers that expired, by name.
     pub timers_expired: Counters,
@@ -96,42 +96,42 @@ pub struct Meters {
     pub checkpoints: Counter,
     /// Alarms, by name.
     pub alarms: Counters,
-    /// How far the time of the last executed batch was ahead of the own clock, in microseconds.
+    /// Lead of the last executed batch's timestamp over the local clock, in microseconds.
     pub proposed_time_ahead: AtomicI64,
 
-    /// Files and directories of the journal made durable.
+    /// Fsyncs of journal files and directories.
     pub journal_syncs: Counter,
-    /// Bytes given to the disk for the journal, the zeros of new segments included.
+    /// Bytes written for the journal, including the zeros that fill new segments.
     pub journal_written_bytes: Counter,
-    /// Records in the journal's groups.
+    /// Records made durable.
     pub journal_records: Counter,
-    /// How long a group took to become durable.
+    /// Time to make a group of records durable.
     pub journal_groups: Histogram,
 
-    /// Batches executed; null requests aside.
+    /// Batches executed, excluding null requests.
     pub batches_executed: Counter,
     /// Null requests executed.
     pub null_requests_executed: Counter,
     /// Requests in executed batches.
     pub requests_executed: Counter,
-    /// Operations in these.
+    /// Operations in executed batches.
     pub operations_executed: Counter,
-    /// How long a batch took to execute, at checkpoints with the hashing.
+    /// Time to execute a batch, including hashing at checkpoints.
     pub executions: Histogram,
-    /// States of checkpoints that were to be fetched.
+    /// State transfers started.
     pub transfers: Counter,
-    /// States that were installed.
+    /// Fetched states installed.
     pub installed: Counter,
-    /// Bytes of chunks that were fetched for them.
+    /// Bytes of chunks fetched for installed states.
     pub fetched_bytes: Counter,
 
-    /// How long a snapshot took to become durable.
+    /// Time to make a snapshot durable.
     pub snapshots: Histogram,
-    /// Bytes in the last one.
+    /// Size of the last snapshot.
     pub snapshot_bytes: AtomicU64,
 }
 
-/// From 20 microseconds to 10 seconds.
+/// A histogram with buckets from 20 microseconds to 10 seconds.
 fn durations() -> Histogram {
     let decades = [1e-5, 1e-4, 1e-3, 1e-2, 1e-1, 1.0];
     Histogram::new(decades.into_iter().flat_map(|decade| [2.0 * decade, 5.0 * decade, 10.0 * decade]))
@@ -174,7 +174,7 @@ impl Default for Meters {
 }
 
 impl Meters {
-    /// CPU time was spent on a stage.
+    /// Adds CPU time to a stage.
     pub fn add_cpu_time(&self, stage: Stage, time: Duration) {
         if let Some(cpu_times) = self.stages.get(stage as usize) {
             cpu_times.fetch_add(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
@@ -187,8 +187,7 @@ impl Meters {
         Stage::ALL.into_iter().zip(cpu_times)
     }
 
-    /// Makes the counters known by their names, without the `_total` that is added to counters, and help texts, without the
-    /// full stop.
+    /// Registers the metrics. The registry appends `_total` to counter names and a full stop to help texts.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("pbft");
         self.register_messages(registry);
@@ -199,52 +198,52 @@ impl Meters {
 
     fn register_messages(&self, registry: &mut Registry) {
         let received = self.messages_received.family.clone();
-        registry.register("messages_received", "Messages from replicas that decoded, by type", received);
+        registry.register("messages_received", "Messages received from replicas and decoded, by type", received);
         let sent = self.messages_sent.family.clone();
-        registry.register("messages_sent", "Messages to replicas, one for each receiver, by type", sent);
+        registry.register("messages_sent", "Messages sent to replicas, once per recipient, by type", sent);
         let requests = self.requests_received.clone();
-        registry.register("requests_received", "Requests from clients that decoded, refused ones included", requests);
+        registry.register("requests_received", "Requests received from clients and decoded, including refused ones", requests);
         registry.register("replies_sent", "Replies to clients", self.replies_sent.clone());
-        registry.register("verified", "What was verified: its signatures are good", self.verified.family.clone());
+        registry.register("verified", "Messages and requests with valid signatures", self.verified.family.clone());
         let bursts = self.verify_bursts.clone();
-        registry.register("verify_bursts", "How often messages or requests were verified together", bursts);
+        registry.register("verify_bursts", "Groups of messages or requests verified together", bursts);
     }
 
     fn register_agreement(&self, registry: &mut Registry) {
         let ignored = self.ignored.family.clone();
-        let help = "Messages of replicas that had no effect, as is ordinary for late and repeated ones, by reason";
+        let help = "Replica messages that had no effect, such as late and duplicate ones, by reason";
         registry.register("messages_ignored", help, ignored);
-        registry.register("core_turns", "Turns of the core's loop, each for a burst of messages", self.core_turns.clone());
+        registry.register("core_turns", "Iterations of the core's loop, one per burst of messages", self.core_turns.clone());
         registry.register("timers_expired", "Timers that expired, by timer", self.timers_expired.family.clone());
         registry.register("view_changes", "Views that this replica left, by reason", self.view_changes.family.clone());
         registry.register("views_entered", "Views that this replica entered", self.views_entered.clone());
         registry.register("checkpoints_stable", "Checkpoints that became stable", self.checkpoints.clone());
-        registry.register("alarms", "Alarms: what a correct cluster never shows, by alarm", self.alarms.family.clone());
+        registry.register("alarms", "Alarms raised, by alarm; a correct cluster raises none", self.alarms.family.clone());
     }
 
     fn register_journal(&self, registry: &mut Registry) {
         let syncs = self.journal_syncs.clone();
-        registry.register("journal_syncs", "Files and directories of the journal made durable", syncs);
+        registry.register("journal_syncs", "Fsyncs of journal files and directories", syncs);
         let written = self.journal_written_bytes.clone();
-        registry.register("journal_written_bytes", "Bytes written for the journal, zeros of new segments included", written);
+        registry.register("journal_written_bytes", "Bytes written for the journal, including zeros in new segments", written);
         registry.register("journal_records", "Records made durable", self.journal_records.clone());
         let groups = self.journal_groups.clone();
-        registry.register("journal_group_duration_seconds", "How long a group of records took to become durable", groups);
+        registry.register("journal_group_duration_seconds", "Time to make a group of records durable", groups);
         let snapshots = self.snapshots.clone();
-        registry.register("snapshot_duration_seconds", "How long a snapshot took to become durable", snapshots);
+        registry.register("snapshot_duration_seconds", "Time to make a snapshot durable", snapshots);
     }
 
     fn register_execution(&self, registry: &mut Registry) {
-        registry.register("batches_executed", "Batches executed, null requests aside", self.batches_executed.clone());
+        registry.register("batches_executed", "Batches executed, excluding null requests", self.batches_executed.clone());
         registry.register("null_requests_executed", "Null requests executed", self.null_requests_executed.clone());
         registry.register("requests_executed", "Requests in executed batches", self.requests_executed.clone());
         registry.register("operations_executed", "Operations in executed batches", self.operations_executed.clone());
-        let help = "How long a batch took to execute, at checkpoints with the hashing";
+        let help = "Time to execute a batch, including hashing at checkpoints";
         registry.register("execution_duration_seconds", help, self.executions.clone());
-        registry.register("state_transfers_started", "States of checkpoints that were to be fetched", self.transfers.clone());
+        registry.register("state_transfers_started", "State transfers started", self.transfers.clone());
         registry.register("states_installed", "Fetched states that were installed", self.installed.clone());
         let fetched = self.fetched_bytes.clone();
-        registry.register("state_fetched_bytes", "Bytes of chunks that were fetched for installed states", fetched);
+        registry.register("state_fetched_bytes", "Bytes of chunks fetched for installed states", fetched);
     }
 }
 
@@ -254,7 +253,7 @@ mod tests {
     use prometheus_client::encoding::prometheus_text::encode;
 
     #[test]
-    fn each_stage_has_a_count_of_its_own() {
+    fn each_stage_has_its_own_counter() {
         let meters = Meters::default();
         for (number, stage) in (1..).zip(Stage::ALL) {
             meters.add_cpu_time(stage, Duration::from_secs(number));
@@ -264,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_before_it_happens_is_there_with_0_and_the_rest_comes_by_its_first_time() {
+    fn known_labels_start_at_zero_and_others_appear_on_first_use() {
         let meters = Meters::default();
         meters.view_changes.add("no_heartbeat", 2);
         meters.messages_sent.add("commit", 3);

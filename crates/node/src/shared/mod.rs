@@ -1,3 +1,5 @@
+//! State that the replica's threads share outside their channels: published status, counters and ingress budgets.
+
 pub mod byte_budget;
 pub mod meters;
 pub mod refusals;
@@ -17,39 +19,39 @@ use std::time::Duration;
 /// Maximum total size of the records that are not yet durable.
 pub const MAX_JOURNAL_BACKLOG_BYTES: usize = 64 << 20;
 
-/// What threads tell each other in passing, for status, metrics and greetings. Nothing of it decides anything in the protocol.
+/// State shared by all threads, for status, metrics, handshakes and flow control. The replica state machine never reads it.
 #[derive(Debug)]
 pub struct Shared {
     status: Mutex<ReplicaStatus>,
     details: Mutex<Option<StatusDetails>>,
     evidence: Mutex<Vec<Evidence>>,
-    /// What was refused, by reason.
+    /// Refusal counts.
     pub refusals: Refusals,
-    /// What was done since the start.
+    /// Counters and histograms since startup.
     pub meters: Meters,
-    /// Room for requests that wait for the core.
+    /// Budget for the client requests queued for the core.
     pub request_budget: ByteBudget,
-    /// Bodies that others were asked for.
+    /// Batch bodies requested from peers.
     pub requested_bodies: RequestedBodies,
-    /// Bytes in the journal since it last began anew.
+    /// Bytes in the journal since the last compaction.
     pub journal_bytes: AtomicU64,
-    /// The journal waits for room on the disk, and with it every vote.
+    /// Set while the journal, and so every vote, waits for free space.
     pub journal_full: AtomicBool,
-    /// The last snapshot found no room; the next stable state is to be saved.
+    /// Set if the last snapshot failed for lack of space. The next stable state is then saved regardless of the journal's size.
     pub snapshots_full: AtomicBool,
-    /// A state that is being fetched finds no room.
+    /// Set while state transfer waits for free space.
     pub transfer_full: AtomicBool,
-    /// When each replica was last heard, in milliseconds on the monotonic clock, from 1 on; 0 for never.
+    /// Monotonic time of each replica's last message, in milliseconds plus 1; 0 means never.
     heard: Vec<AtomicU64>,
 }
 
-/// Where the replica stands, as of the core's last turn.
+/// The replica's status, published by the core after each iteration of its loop.
 #[derive(Clone, Debug, Default)]
 pub struct ReplicaStatus {
     pub view: View,
     pub active: bool,
     pub non_voting: Option<Silence>,
-    /// What stopped its votes for good.
+    /// The alarm that stopped the replica from voting.
     pub halted: Option<Alarm>,
     pub executed: SequenceNumber,
     pub stable_checkpoint: SequenceNumber,
@@ -58,35 +60,35 @@ pub struct ReplicaStatus {
 }
 
 impl ReplicaStatus {
-    /// What stopped its votes, in words, and whether that is being mended.
+    /// Describes the alarm that stopped the replica from voting, and whether a repair is under way.
     pub fn alarm(&self) -> Option<String> {
         let under_repair = if let Some(Silence::Repairing(_)) = self.non_voting { "under repair: " } else { "" };
         self.halted.map(|alarm| format!("{under_repair}{alarm}"))
     }
 }
 
-/// What costs more to tell, and is told less often.
+/// The parts of the status that are expensive to collect, and so are refreshed less often.
 #[derive(Clone, Debug)]
 pub struct StatusDetails {
-    /// When, on the monotonic clock.
+    /// Monotonic time of this refresh.
     pub at: Duration,
-    /// When something was last executed, on the monotonic clock.
+    /// Monotonic time at which execution last advanced.
     pub executed_at: Duration,
-    /// What a new connection is greeted with.
+    /// The STATUS sent in the hello of a new connection.
     pub status: Status,
     pub progress: Progress,
     pub held: Held,
     pub bounds: Held,
-    /// The running timers, and when they expire.
+    /// The running timers and their deadlines.
     pub timers: Vec<(Timer, Duration)>,
     pub peers: Vec<PeerProgress>,
-    /// Bytes of records that wait for the journal.
+    /// Bytes of records that are not yet durable.
     pub journal_waiting: usize,
     pub delays: RequestDelays,
 }
 
 impl Shared {
-    /// For one of so many replicas.
+    /// Creates the state for a cluster of `replicas` replicas.
     pub fn new(replicas: usize) -> Self {
         Self {
             status: Mutex::default(),
@@ -116,19 +118,19 @@ impl Shared {
         self.evidence.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Something waits for room on the disk.
+    /// Returns `true` if the journal, a snapshot or state transfer is waiting for free space.
     pub fn is_disk_full(&self) -> bool {
         [&self.journal_full, &self.snapshots_full, &self.transfer_full].into_iter().any(|full| full.load(Ordering::Relaxed))
     }
 
-    /// A replica said something, at this time on the monotonic clock.
+    /// Records that a message from `replica` arrived at the monotonic time `now`.
     pub fn record_message(&self, replica: ReplicaId, now: Duration) {
         if let Some(heard) = self.heard.get(replica.0 as usize) {
             heard.store(millis(now).saturating_add(1), Ordering::Relaxed);
         }
     }
 
-    /// For how long a replica has said nothing; none if it never said anything.
+    /// Time since the last message from `replica`, or `None` if it has sent none.
     pub fn silent_for(&self, replica: ReplicaId, now: Duration) -> Option<Duration> {
         let heard = self.heard.get(replica.0 as usize)?.load(Ordering::Relaxed).checked_sub(1)?;
         Some(now.saturating_sub(Duration::from_millis(heard)))
@@ -144,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replica_is_silent_since_it_was_last_heard() {
+    fn silence_is_measured_from_the_last_message() {
         let shared = Shared::new(4);
         let at = Duration::from_millis;
         assert_eq!(shared.silent_for(ReplicaId(1), at(500)), None);

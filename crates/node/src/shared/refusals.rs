@@ -1,21 +1,23 @@
+//! Counts and logs refused messages, requests and connections.
+
 use pbft_crypto::PublicKey;
 use pbft_message::{ReplicaId, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Who sent what was refused.
+/// The sender of something that was refused.
 #[derive(Clone, Copy, Debug)]
 pub enum Source {
     /// A replica.
     Replica(ReplicaId),
-    /// Whoever has this transport key, with the timestamp of a request, which may name another client as its author.
+    /// The transport key that sent a request, and the request's timestamp. The request may claim another client as its author.
     Client(PublicKey, Timestamp),
-    /// Whoever has this transport key.
+    /// A peer known only by its transport key.
     Key(PublicKey),
 }
 
-/// Senders are counted one by one if they are replicas, together otherwise: clients are many.
+/// The key under which refusals are counted: replicas individually, all others by kind because clients are many.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Origin {
     Replica(ReplicaId),
@@ -34,7 +36,7 @@ impl Origin {
     }
 }
 
-/// What was refused, by origin and by reason. Each of these is logged at most once a second: a flood must not fill the disk.
+/// Refusal counts by origin and reason. Each pair is logged at most once a second, so a flood cannot fill the disk.
 #[derive(Debug, Default)]
 pub struct Refusals(Mutex<BTreeMap<(Origin, &'static str), Counter>>);
 
@@ -70,17 +72,17 @@ impl Refusals {
         }
     }
 
-    /// How often what was refused, by reason.
+    /// Totals by reason.
     pub fn by_reason(&self) -> BTreeMap<&'static str, u64> {
         self.sums(|_, reason| Some(reason))
     }
 
-    /// The same, told apart by the kind of sender.
+    /// Totals by kind of sender and reason.
     pub fn by_kind(&self) -> BTreeMap<(&'static str, &'static str), u64> {
         self.sums(|origin, reason| Some((origin.name(), reason)))
     }
 
-    /// How much of each replica was refused.
+    /// Totals by replica.
     pub fn by_replica(&self) -> BTreeMap<ReplicaId, u64> {
         self.sums(|origin, _| match origin {
             Origin::Replica(replica) => Some(replica),

@@ -4,15 +4,15 @@ use pbft_crypto::Digest;
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
-/// Questions for bodies that may be open; more than one asks at a time.
+/// Maximum number of outstanding requests remembered. It exceeds the number that a replica has open at once.
 pub const MAX_REQUESTED: usize = 1024;
 
-/// The bodies that were asked for and have not come, the newest.
+/// The digests of the most recently requested bodies that have not arrived yet.
 #[derive(Debug, Default)]
 pub struct RequestedBodies(Mutex<VecDeque<Digest>>);
 
 impl RequestedBodies {
-    /// A replica is being asked for this body.
+    /// Records a request for the body with this digest.
     pub fn insert(&self, digest: Digest) {
         let mut requested_bodies = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if requested_bodies.contains(&digest) {
@@ -24,7 +24,7 @@ impl RequestedBodies {
         requested_bodies.push_back(digest);
     }
 
-    /// Whether it was asked for; the next one of its kind is not.
+    /// Removes the request for this body, and returns whether there was one.
     pub fn take(&self, digest: &Digest) -> bool {
         let mut requested_bodies = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let index = requested_bodies.iter().position(|requested_bodies| requested_bodies == digest);

@@ -1,4 +1,4 @@
-//! What a replica tells clients that ask for its report, beyond where it stands.
+//! Builds the diagnostic part of the report that `pbft doctor` and other clients request.
 
 use crate::shared::{StatusDetails, millis};
 use crate::telemetry::inspector::Inspector;
@@ -7,7 +7,7 @@ use pbft_message::{Condition, PeerReport};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 impl Inspector {
-    /// How this replica is, and what it waits for.
+    /// Collects the replica's health, progress, timers and view of its peers.
     pub fn condition(&self) -> Condition {
         let details = self.shared.details().clone();
         let now = self.clock.now().monotonic;

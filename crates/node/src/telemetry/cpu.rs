@@ -1,7 +1,9 @@
+//! CPU time measurement for the per-stage metrics.
+
 use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
 
-/// The calling thread's CPU time, by laps. Reading it is a system call: once a burst, not once a message.
+/// A stopwatch for the calling thread's CPU time. Each reading is a system call, so read it once per burst, not per message.
 #[derive(Debug)]
 pub struct CpuClock(Duration);
 
@@ -10,12 +12,12 @@ impl CpuClock {
         Self(thread_cpu())
     }
 
-    /// The CPU time of this thread since the last lap. To be called on the thread that started it.
+    /// Returns the CPU time used since the last lap. Must be called on the thread that started the clock.
     pub fn lap(&mut self) -> Duration {
         self.lap_until(thread_cpu())
     }
 
-    /// The same, up to a moment that has passed.
+    /// Like [`lap`](Self::lap), but ends the lap at an earlier reading of [`thread_cpu`].
     pub fn lap_until(&mut self, reading: Duration) -> Duration {
         reading.saturating_sub(std::mem::replace(&mut self.0, reading))
     }
@@ -40,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn laps_add_up_to_what_the_thread_has_used() {
+    fn laps_do_not_exceed_thread_cpu_time() {
         let before = thread_cpu();
         let mut clock = CpuClock::start();
         let laps = clock.lap() + clock.lap();

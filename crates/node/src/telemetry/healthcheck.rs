@@ -1,13 +1,14 @@
+//! A minimal HTTP client for `/readyz`, used by `pbftd healthcheck`.
+
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// How long each step may take.
+/// Timeout for each of connecting, writing and reading.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// The longest answer that is read.
 const MAX_RESPONSE_BYTES: u64 = 64 << 10;
 
-/// Asks the replica that serves `address` whether it is ready: true, or false with its reason in words.
+/// Queries `/readyz` at `address`. Returns whether the replica is ready, and the response body, which gives the reason if not.
 pub fn healthcheck(address: SocketAddr) -> io::Result<(bool, String)> {
     let mut stream = TcpStream::connect_timeout(&reachable(address), TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
@@ -20,7 +21,7 @@ pub fn healthcheck(address: SocketAddr) -> io::Result<(bool, String)> {
     Ok((is_ready, body.to_owned()))
 }
 
-/// Who listens everywhere is reached on this machine.
+/// Replaces a wildcard listen address with the loopback address.
 fn reachable(address: SocketAddr) -> SocketAddr {
     let ip = match address.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),

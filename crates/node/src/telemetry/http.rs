@@ -1,3 +1,5 @@
+//! The HTTP server for `/metrics`, `/healthz`, `/readyz` and `/status`.
+
 use crate::telemetry::inspector::Inspector;
 use crate::telemetry::{metrics, status_page};
 use http_body_util::Full;
@@ -17,37 +19,38 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Connections at a time. One more ends the oldest, so that those who say nothing keep nobody out.
+/// Maximum number of open connections. A new one evicts the oldest, so idle connections cannot lock others out.
 const MAX_CONNECTIONS: usize = 16;
-/// Connections that wait in the system's queue.
+/// Length of the kernel's accept queue.
 const BACKLOG: u32 = 64;
-/// Between two connections, each of which brings one request: whoever asks without end takes only a little CPU time.
+/// Minimum interval between accepts. Each connection carries one request, so this bounds the CPU time spent on HTTP.
 const ACCEPT_INTERVAL: Duration = Duration::from_millis(10);
-/// How long a request may take to arrive, and its answer to leave.
+/// Time allowed for receiving a request and sending its response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// The longest request line with all headers.
+/// Maximum size of the request line and headers.
 const MAX_REQUEST_BYTES: usize = 8 << 10;
 const MAX_REQUEST_HEADERS: usize = 64;
 
-/// The address could not be had.
+/// The HTTP address could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum HttpError {
-    /// Another process, or another replica of this machine, has the port.
+    /// Another process, possibly another replica, is using the port.
     #[error(
-        "TCP address {0} (http) is already in use: stop what listens there, or set http in config.toml to another address; by default it is the port of listen"
+        "TCP address {0} (http) is already in use: stop what listens there, or set http in config.toml to another address; \
+         by default it is the port of listen"
     )]
     AddressInUse(SocketAddr),
-    /// The system refused it.
+    /// The operating system refused the socket.
     #[error("cannot listen on TCP address {address} (http): {source}. Set http in config.toml to an address of this machine")]
     Socket {
-        /// The address asked for.
+        /// The requested address.
         address: SocketAddr,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// Opens the address. To be called within a tokio runtime.
+/// Binds the address. Must be called within a tokio runtime.
 pub fn listen(address: SocketAddr) -> Result<TcpListener, HttpError> {
     bind(address).map_err(|source| match source.kind() {
         io::ErrorKind::AddrInUse => HttpError::AddressInUse(address),
@@ -57,21 +60,20 @@ pub fn listen(address: SocketAddr) -> Result<TcpListener, HttpError> {
 
 fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = if address.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
-    // A restart finds connections of the process before in TIME_WAIT.
+    // After a restart, connections of the previous process may still be in TIME_WAIT.
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     socket.listen(BACKLOG)
 }
 
-/// Answers for ever. Nobody who connects can change anything, or make the replica hold or do more than a little: connections
-/// are few, short, slow to be taken and bring one small request each.
+/// Serves requests forever. All endpoints are read-only, and connections are limited in number, rate, duration and request size.
 pub async fn serve(listener: TcpListener, inspector: Arc<Inspector>) {
     let mut connections = VecDeque::new();
     let mut accept_timer = interval(ACCEPT_INTERVAL);
     accept_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         accept_timer.tick().await;
-        // An error is of that one connection, or a shortage that may pass.
+        // An accept error concerns a single connection or a temporary shortage.
         let Ok((stream, _)) = listener.accept().await else { continue };
         connections.retain(|connection: &AbortOnDropHandle<_>| !connection.is_finished());
         if connections.len() >= MAX_CONNECTIONS {
@@ -84,7 +86,7 @@ pub async fn serve(listener: TcpListener, inspector: Arc<Inspector>) {
     }
 }
 
-/// One request and its answer. What goes wrong is the other side's affair.
+/// Serves one request. Errors are the client's problem and are ignored.
 async fn handle_connection(stream: TcpStream, inspector: Arc<Inspector>) {
     let service = service_fn(move |request| handle_request(request, inspector.clone()));
     let mut server = http1::Builder::new();
@@ -98,14 +100,14 @@ async fn handle_connection(stream: TcpStream, inspector: Arc<Inspector>) {
 
 async fn handle_request(request: Request<Incoming>, inspector: Arc<Inspector>) -> Result<Response<Full<Bytes>>, Infallible> {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
-        let mut refused = text(StatusCode::METHOD_NOT_ALLOWED, "only GET: nothing can be changed here\n".to_owned());
+        let mut refused = text(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are allowed\n".to_owned());
         refused.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
         return Ok(refused);
     }
     let path = request.uri().path().to_owned();
-    // Off the threads that serve the network.
+    // Render the page on a blocking thread, to keep the network threads free.
     let page = tokio::task::spawn_blocking(move || page(&path, &inspector)).await;
-    Ok(page.unwrap_or_else(|_| text(StatusCode::INTERNAL_SERVER_ERROR, "a defect of this program\n".to_owned())))
+    Ok(page.unwrap_or_else(|_| text(StatusCode::INTERNAL_SERVER_ERROR, "internal error: this is a bug\n".to_owned())))
 }
 
 fn page(path: &str, inspector: &Arc<Inspector>) -> Response<Full<Bytes>> {
@@ -117,7 +119,7 @@ fn page(path: &str, inspector: &Arc<Inspector>) -> Response<Full<Bytes>> {
             Some(reason) => text(StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")),
         },
         "/status" => response(StatusCode::OK, "application/json", status_page::page(inspector)),
-        _ => text(StatusCode::NOT_FOUND, "there are /metrics, /healthz, /readyz and /status\n".to_owned()),
+        _ => text(StatusCode::NOT_FOUND, "not found: try /metrics, /healthz, /readyz or /status\n".to_owned()),
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a replica tells of itself over HTTP: to Prometheus, to whoever restarts or routes, and to people.
+//! Read-only access to a replica's state, for metrics, `/status`, `/readyz` and client reports.
 
 use crate::clock::Clock;
 use crate::setup::home::Home;
@@ -15,24 +15,24 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
-/// All that can be looked at; nothing can be changed through it.
+/// A read-only view of a replica.
 pub struct Inspector {
     pub(super) replica: ReplicaId,
     pub(super) genesis: Arc<Genesis>,
     pub(super) shared: Arc<Shared>,
     pub(super) clock: Clock,
-    /// Where the journal is.
+    /// The data directory.
     pub(super) data: PathBuf,
     pub(super) started_at: SystemTime,
     pub(super) client_connections: usize,
     pub(super) clock_drift: Duration,
-    /// What the replica may hold by its limits, in bytes; the service's state aside.
+    /// Memory bound in bytes that follows from the limits, excluding the service's state.
     pub(super) memory_bound: u64,
-    /// Set once the journal is read and the replica takes part.
+    /// Set once recovery has finished and the threads are running.
     pub(super) running: OnceLock<Running>,
 }
 
-/// What there is to look at once the replica takes part.
+/// The parts of a replica that exist only after recovery.
 pub struct Running {
     pub endpoint: Endpoint,
     pub queues: Vec<QueueGauge>,
@@ -54,7 +54,7 @@ impl Inspector {
         }
     }
 
-    /// The replica takes part from now on.
+    /// Marks the replica as running.
     pub fn started(&self, running: Running) {
         let _ = self.running.set(running);
     }
@@ -63,22 +63,22 @@ impl Inspector {
         self.running.get().map_or(&[], |running| &running.queues)
     }
 
-    /// What there is to know of a replica's connection, or with no peer of those of all clients together.
+    /// Connection statistics for one replica, or for all clients together if `peer` is `None`.
     pub(super) fn usage(&self, peer: Option<PublicKey>) -> Usage {
         self.running.get().map(|running| running.endpoint.usage(peer)).unwrap_or_default()
     }
 
-    /// The most bytes that may wait on a lane to a peer of this class.
+    /// Maximum bytes queued on one lane to a peer of this class.
     pub(super) fn queue_bytes(&self, class: Class) -> usize {
         self.running.get().map_or(0, |running| running.endpoint.queue_bytes(class))
     }
 
-    /// Connections that were refused or went wrong, by reason.
+    /// Counts of refused and failed connections, by reason.
     pub(super) fn connections_refused(&self) -> Vec<(&'static str, u64)> {
         self.running.get().map(|running| running.endpoint.counters()).unwrap_or_default()
     }
 
-    /// What was refused of others, by reason. That a replica is away, or comes back, is no refusal.
+    /// Counts of all refusals, by reason. Unreachable peers and replaced connections are not refusals.
     pub fn refused(&self) -> BTreeMap<String, u64> {
         let network = self.connections_refused().into_iter();
         let network = network.filter(|(name, count)| *count > 0 && !matches!(*name, "connection_replaced" | "unreachable"));
@@ -99,11 +99,12 @@ impl Inspector {
         self.shared.journal_full.load(Ordering::Relaxed)
     }
 
-    /// Why it is not ready; none if it is.
+    /// Returns the reason why the replica is not ready, or `None` if it is ready.
     pub(super) fn unready(&self) -> Option<Unready> {
         let status = self.shared.status().clone();
         let details = self.shared.details().clone().filter(|_| self.running.get().is_some());
-        // Who has yet to hear its witnesses votes as soon as a quorum is there; who has not said yet may vote.
+        // A recovering peer counts as a voter: it votes as soon as a quorum is reachable. So does one that has sent no status
+        // yet.
         let reported = |peer| details.as_ref()?.peers.iter().find(|reported| reported.replica == peer)?.status.as_ref();
         let votes = |peer| reported(peer).is_none_or(|status| status.votes || status.asks.is_some());
         let heard = |peer| self.silent_for(peer).is_some_and(|silent| silent < PEER_TIMEOUT);

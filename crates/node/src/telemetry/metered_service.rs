@@ -1,21 +1,23 @@
+//! A service wrapper that separates the CPU time of hashing from that of execution.
+
 use crate::telemetry::cpu::thread_cpu;
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Tells execution and hashing apart: the executor asks for a service's state only to hash it, after it has executed.
+/// Records when hashing starts. The executor asks for the service's state only after executing, and only to hash it.
 pub struct Metered<S> {
     service: S,
     started: HashingStart,
 }
 
-/// The executor thread's CPU time when hashing began; 0 for not at all.
+/// The executor thread's CPU time in nanoseconds when hashing started, or 0 if it has not.
 #[derive(Clone, Debug, Default)]
 pub struct HashingStart(Arc<AtomicU64>);
 
 impl HashingStart {
-    /// When hashing began since this was last asked.
+    /// Returns and clears the start time.
     pub fn take(&self) -> Option<Duration> {
         Some(self.0.swap(0, Ordering::Relaxed)).filter(|nanos| *nanos > 0).map(Duration::from_nanos)
     }

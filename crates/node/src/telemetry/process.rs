@@ -1,4 +1,4 @@
-//! What the system says of this process. Where it says nothing, nothing is reported.
+//! Resource usage as reported by the operating system. A value that is unavailable is `None`.
 
 use rustix::fs::statvfs;
 use rustix::param::page_size;
@@ -6,7 +6,7 @@ use rustix::process::{Resource, getrlimit};
 use std::fs;
 use std::path::Path;
 
-/// Bytes of memory: reserved, and in use.
+/// Memory usage of this process.
 pub struct Memory {
     pub virtual_bytes: u64,
     pub resident_bytes: u64,
@@ -19,23 +19,23 @@ pub fn memory() -> Option<Memory> {
     Some(Memory { virtual_bytes: bytes()?, resident_bytes: bytes()? })
 }
 
-/// Open files, sockets among them.
+/// Number of open file descriptors, sockets included.
 pub fn open_files() -> Option<usize> {
     Some(fs::read_dir("/proc/self/fd").ok()?.count())
 }
 
-/// How many there may be; none if there is no limit.
+/// Limit on open file descriptors, or `None` if unlimited.
 pub fn max_open_files() -> Option<u64> {
     getrlimit(Resource::Nofile).current
 }
 
-/// Bytes of a disk: all of them, and those that this process may still fill.
+/// The total size of a file system and the space available to this process.
 pub struct DiskSpace {
     pub size_bytes: u64,
     pub free_bytes: u64,
 }
 
-/// The room on the disk that a folder is on.
+/// Returns the size and free space of the file system that holds `folder`.
 pub fn disk_space(folder: &Path) -> Option<DiskSpace> {
     let disk = statvfs(folder).ok()?;
     let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_process_is_not_empty() {
+    fn resource_usage_is_plausible() {
         let memory = memory().unwrap();
         assert!(memory.resident_bytes > 0 && memory.virtual_bytes >= memory.resident_bytes);
         let space = disk_space(Path::new("/")).unwrap();

@@ -1,10 +1,10 @@
+//! Measures the length of channels for metrics and `/status`.
+
 use crossbeam_channel::Receiver;
-use std::fmt;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// A bounded queue between threads, looked at from outside. It does not keep the queue alive: whoever sends still learns when
-/// nobody takes any more.
+/// Observes a bounded channel through a weak reference, so that each end still notices when the other is dropped.
 pub struct QueueGauge {
     pub name: &'static str,
     pub limit: usize,
@@ -12,27 +12,21 @@ pub struct QueueGauge {
 }
 
 impl QueueGauge {
-    /// A queue between threads; the taker has the receiver.
+    /// Observes a crossbeam channel through its receiver.
     pub fn crossbeam<T: Send + 'static>(name: &'static str, receiver: &Arc<Receiver<T>>) -> Self {
         let (limit, receiver) = (receiver.capacity().unwrap_or(usize::MAX), Arc::downgrade(receiver));
         Self { name, limit, length: Box::new(move || Some(receiver.upgrade()?.len())) }
     }
 
-    /// A queue between tasks.
+    /// Observes a tokio channel through its sender.
     pub fn tokio<T: Send + 'static>(name: &'static str, sender: &mpsc::Sender<T>) -> Self {
         let (limit, sender) = (sender.max_capacity(), sender.downgrade());
         Self { name, limit, length: Box::new(move || sender.upgrade().map(|sender| limit.saturating_sub(sender.capacity()))) }
     }
 
-    /// How many wait in it; none once both ends are gone.
+    /// The number of queued items, or 0 once the observed end is dropped.
     pub fn length(&self) -> usize {
         (self.length)().unwrap_or(0)
-    }
-}
-
-impl fmt::Debug for QueueGauge {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{} {}/{}", self.name, self.length(), self.limit)
     }
 }
 
@@ -41,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_queue_of_threads_is_measured_and_its_end_is_still_noticed() {
+    fn crossbeam_gauge_measures_without_keeping_the_channel_open() {
         let (sender, receiver) = crossbeam_channel::bounded(3);
         let receiver = Arc::new(receiver);
         let queue = QueueGauge::crossbeam("core", &receiver);
@@ -54,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_of_tasks_is_measured_and_its_end_is_still_noticed() {
+    fn tokio_gauge_measures_without_keeping_the_channel_open() {
         let (sender, mut receiver) = mpsc::channel(2);
         let queue = QueueGauge::tokio("network", &sender);
         sender.try_send(()).unwrap();

@@ -1,52 +1,54 @@
+//! Decides whether a replica is ready, as reported by `/readyz`.
+
 use crate::shared::{ReplicaStatus, StatusDetails};
 use pbft_protocol::agreement::{Alarm, Silence};
 use std::time::Duration;
 
-/// A replica that says nothing for so long counts as away: those that run say where they stand twice a second.
+/// A peer that sends nothing for this long counts as unreachable. By default, replicas send their status twice a second.
 pub const PEER_TIMEOUT: Duration = Duration::from_secs(3);
-/// A replica that lags and executes nothing for so long is behind, however little it lags.
+/// A lagging replica that executes nothing for this long counts as behind, however small the lag.
 const LAG_TIMEOUT: Duration = Duration::from_secs(2);
-/// The core turns at least once a second, unless it waits for another thread.
+/// The core counts as stalled after this long. Its loop runs at least once a second unless another thread blocks it.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What decides whether a replica is ready.
+/// The inputs of the readiness decision.
 pub struct ReadinessInputs<'a> {
-    /// Now, on the monotonic clock.
+    /// The current monotonic time.
     pub now: Duration,
     pub status: &'a ReplicaStatus,
-    /// None until the core has turned once.
+    /// `None` until the core's loop has run once.
     pub details: Option<&'a StatusDetails>,
-    /// Replicas that are heard and vote, or will; this one counts if it does.
+    /// Number of reachable replicas that vote or will vote after recovery, this one included.
     pub present: usize,
     pub quorum: usize,
-    /// The disk takes no more promises.
+    /// Whether the journal is waiting for free space.
     pub disk_full: bool,
-    /// How many numbers a replica may lag by while others go on.
+    /// The largest lag, in sequence numbers, that is tolerated while execution progresses.
     pub checkpoint_interval: u64,
 }
 
-/// Why a replica is not ready: not in the active view, behind, or of no use to others.
+/// The reason why a replica is not ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unready {
     #[error("starting: the journal is being read")]
     Starting,
-    #[error("the core has not turned for {} s: a thread hangs, or the disk does", .0.as_secs())]
+    #[error("the core has been stalled for {} s: a thread or the disk is hanging", .0.as_secs())]
     Stalled(Duration),
     #[error("halted: {0}")]
     Halted(Alarm),
     #[error("under repair: {0}")]
     Repairing(Alarm),
-    #[error("back from its disk: a quorum has yet to say what it holds of this replica's votes")]
+    #[error("recovering: waiting for a quorum to report this replica's earlier votes")]
     Recovering,
-    #[error("the disk is full: this replica promises nothing until there is room")]
+    #[error("the disk is full: this replica does not vote until space is freed")]
     DiskFull,
-    #[error("no quorum: {present} of the {quorum} votes that it takes are to be had, with this replica's if it votes")]
+    #[error("no quorum: {present} of {quorum} required voting replicas are reachable")]
     NoQuorum { present: usize, quorum: usize },
-    #[error("a view change is under way: view {view} is not entered, its primary is replica {primary}")]
+    #[error("a view change is under way: waiting to enter view {view}, whose primary is replica {primary}")]
     ViewChange { view: u64, primary: u32 },
     #[error("behind: the state of checkpoint {0} is being fetched")]
     Transferring(u64),
-    #[error("behind: number {executed} is executed here, {elsewhere} elsewhere")]
+    #[error("behind: executed up to sequence number {executed}, while other replicas are at {elsewhere}")]
     Behind { executed: u64, elsewhere: u64 },
 }
 
@@ -73,8 +75,8 @@ pub const REASONS: [&str; 10] =
     ["starting", "still", "halted", "repairing", "recovering", "disk_full", "no_quorum", "view_change", "transferring", "behind"];
 
 impl ReadinessInputs<'_> {
-    /// Why the replica is not ready, the gravest reason first; none if it is. A learner is ready when it follows: it
-    /// does all that it ever will.
+    /// Returns the most serious reason why the replica is not ready, or `None`. A learner is ready when it is up to date, since
+    /// it will never vote.
     pub fn unready(&self) -> Option<Unready> {
         let Some(StatusDetails { at, executed_at, progress, .. }) = self.details else { return Some(Unready::Starting) };
         let stalled = self.now.saturating_sub(*at);
@@ -153,7 +155,7 @@ mod tests {
         }
     }
 
-    /// What is said of a replica that differs from one in order by this.
+    /// Applies `change` to a healthy replica and returns its readiness.
     fn with(change: impl FnOnce(&mut ReplicaStatus, &mut StatusDetails, &mut ReadinessInputs<'_>)) -> Option<Unready> {
         let mut status = ReplicaStatus { active: true, ..ReplicaStatus::default() };
         let (mut details, nothing) = (details(), ReplicaStatus::default());
@@ -171,13 +173,13 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_in_order_is_ready_and_so_is_a_learner_that_follows() {
+    fn healthy_replica_and_up_to_date_learner_are_ready() {
         assert_eq!(with(|_, _, _| {}), None);
         assert_eq!(with(|status, _, _| status.non_voting = Some(Silence::Learner)), None);
     }
 
     #[test]
-    fn a_replica_without_a_quorum_a_view_or_a_disk_is_not_ready() {
+    fn no_quorum_view_change_full_disk_and_stall_are_not_ready() {
         assert_eq!(with(|_, _, inputs| inputs.present = 2), Some(Unready::NoQuorum { present: 2, quorum: 3 }));
         assert_eq!(with(|status, _, _| status.active = false), Some(Unready::ViewChange { view: 2, primary: 2 }));
         assert_eq!(with(|_, _, inputs| inputs.disk_full = true), Some(Unready::DiskFull));
@@ -186,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_does_not_vote_says_why() {
+    fn non_voting_replica_reports_the_reason() {
         let alarm = Alarm::Diverged(SequenceNumber(4));
         let non_voting = |reason| with(move |status, _, _| status.non_voting = Some(reason));
         assert_eq!(non_voting(Silence::Halted(alarm)), Some(Unready::Halted(alarm)));
@@ -195,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lag_counts_once_it_is_long_or_stands_still() {
+    fn lag_counts_if_large_or_without_progress() {
         let lags = |elsewhere, executed_ago| {
             with(move |_, details, _| {
                 details.progress.executed_elsewhere = SequenceNumber(elsewhere);
@@ -212,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn every_reason_has_its_name_and_is_said_in_words() {
+    fn every_reason_has_a_name_and_a_message() {
         let alarm = Alarm::Diverged(SequenceNumber(4));
         let all = [
             Unready::Starting,

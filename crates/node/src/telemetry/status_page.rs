@@ -1,4 +1,6 @@
-//! `/status`, as JSON.
+//! The JSON document served at `/status`.
+
+#![allow(missing_docs, reason = "the fields are described in the manual")]
 
 use crate::shared::{ReplicaStatus, StatusDetails, millis};
 use crate::telemetry::inspector::Inspector;
@@ -10,34 +12,33 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Where a replica stands, as `/status` tells it. Times are in milliseconds.
+/// The document served at `/status`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the names say it, and docs/operations.md")]
 pub struct StatusPage {
     pub replica: ReplicaId,
     pub cluster: String,
     pub cluster_name: String,
     pub version: String,
     pub pid: u32,
-    /// Since 1970, by this replica's clock.
+    /// Milliseconds since the Unix epoch, by this replica's clock.
     pub time_ms: u64,
     pub uptime_ms: u64,
     pub ready: bool,
-    /// In words.
+    /// The reason why the replica is not ready, as text.
     pub unready: Option<String>,
-    /// starting, primary, backup or learner.
+    /// One of `starting`, `primary`, `backup` and `learner`.
     pub role: String,
     pub view: u64,
     pub active: bool,
     pub view_changes: u64,
-    /// What stopped its votes.
+    /// The alarm that stopped the replica from voting.
     pub alarm: Option<String>,
     pub executed: u64,
     pub stable_checkpoint: u64,
     pub state_root: Option<String>,
     pub requests_executed: u64,
     pub operations_executed: u64,
-    /// None until the journal is read.
+    /// `None` until recovery has finished.
     pub progress: Option<ProgressPart>,
     pub peers: Vec<PeerPart>,
     pub clients: ClientsPart,
@@ -47,9 +48,8 @@ pub struct StatusPage {
     pub refused: BTreeMap<String, u64>,
 }
 
-/// More of where agreement stands.
+/// Details of the progress of agreement.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "as above")]
 pub struct ProgressPart {
     pub primary: ReplicaId,
     pub committed: u64,
@@ -58,36 +58,34 @@ pub struct ProgressPart {
     /// The checkpoint whose state is being fetched.
     pub transferring: Option<u64>,
     pub timeout_ms: u64,
-    /// Why it suspects the primary.
+    /// The reason why the replica suspects the primary.
     pub suspicion: Option<String>,
-    /// For how long the primary has owed the request that is owed longest.
+    /// Age of the oldest request for which the primary is being timed.
     pub request_owed_ms: u64,
-    /// When running timers expire.
+    /// Time until each running timer expires.
     pub timers_ms: BTreeMap<String, u64>,
     pub held: BTreeMap<String, Occupancy>,
 }
 
-/// How full something is.
+/// The current size and the limit of a queue or buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "as above")]
 pub struct Occupancy {
     pub length: usize,
     pub limit: usize,
 }
 
-/// Another replica, as seen from here.
+/// The local view of another replica.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "as above")]
 pub struct PeerPart {
     pub replica: ReplicaId,
     pub up: bool,
-    /// None if it never said anything.
+    /// Time since the peer's last message; `None` if it has sent none.
     pub silent_ms: Option<u64>,
     pub round_trip_us: Option<u64>,
     pub sent_bytes: u64,
     pub received_bytes: u64,
     pub refused: u64,
-    /// What it says of itself; none before its first word.
+    /// This and the next three fields come from the peer's last STATUS; `None` before the first.
     pub view: Option<u64>,
     pub active: Option<bool>,
     pub executed: Option<u64>,
@@ -95,9 +93,8 @@ pub struct PeerPart {
     pub suspects_primary: bool,
 }
 
-/// The clients, together.
+/// Totals over all clients.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "as above")]
 pub struct ClientsPart {
     pub connections: usize,
     pub limit: usize,
@@ -105,9 +102,8 @@ pub struct ClientsPart {
     pub received_bytes: u64,
 }
 
-/// The disk of the journal.
+/// The journal's disk.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "as above")]
 pub struct DiskPart {
     pub full: bool,
     pub free_bytes: Option<u64>,
@@ -116,17 +112,16 @@ pub struct DiskPart {
     pub syncs: u64,
 }
 
-/// A proof of a lie.
+/// One piece of evidence of Byzantine behaviour.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "as above")]
 pub struct EvidencePart {
     pub accused: ReplicaId,
     pub kind: String,
 }
 
-/// The page, as text.
+/// Renders the document.
 pub fn page(inspector: &Inspector) -> String {
-    // It holds nothing that JSON cannot say.
+    // Serialization cannot fail: all map keys are strings.
     let text = serde_json::to_string_pretty(&status(inspector)).unwrap_or_default();
     text + "\n"
 }

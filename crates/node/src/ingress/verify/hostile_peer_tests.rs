@@ -1,4 +1,4 @@
-//! What hostile replicas and clients send, through a real intake. The test plays the core and the executor.
+//! Tests of a real [`Ingress`] against hostile replicas and clients. The tests stand in for the core and the executor.
 
 use super::*;
 use crate::pipeline::sender::MessageSender;
@@ -16,7 +16,7 @@ use tempfile::NamedTempFile;
 
 const MIB: usize = 1 << 20;
 
-/// The keys of replica `id` are 2 id + 1 and 2 id + 2, those of the two clients 100 to 103.
+/// Derives a key from a seed. Replica `id` uses seeds `2 * id + 1` and `2 * id + 2`; the two clients use 100 to 103.
 fn secret(number: u8) -> SecretKey {
     SecretKey::from_seed(&[number; 32])
 }
@@ -57,13 +57,13 @@ fn endpoint(key: u8, knows: u8) -> (Endpoint, mpsc::Receiver<Inbound>) {
     (Endpoint::bind(settings, directory, Arc::new(AnyHello), channels).unwrap(), arriving)
 }
 
-/// The intake of replica 3, in view 0.
+/// The ingress of replica 3 in view 0. Its clock is frozen, so rate limits do not depend on the speed of the machine.
 struct Fixture {
     ingress: Ingress,
     domain: Domain,
     core: Receiver<CoreMessage>,
     executor: Receiver<ExecutorMessage>,
-    /// What everything comes on: the intake needs one that exists.
+    /// An open connection, used for all frames.
     connection: ConnectionId,
     _clients: Receiver<CoreMessage>,
     _peer: Endpoint,
@@ -74,7 +74,7 @@ impl Fixture {
         let (genesis, clock) = (genesis(), Clock::start());
         let ((endpoint, mut arriving), (peer, _)) = (endpoint(8, 101), endpoint(101, 8));
         let _dial = peer.dial(secret(8).public(), endpoint.local_address().unwrap()).unwrap();
-        let Some(Inbound::Up { connection, .. }) = arriving.recv().await else { panic!("nobody came") };
+        let Some(Inbound::Up { connection, .. }) = arriving.recv().await else { panic!("the peer did not connect") };
 
         let (replica, shared) = (ReplicaId(3), Arc::new(Shared::new(4)));
         let config = ReplicaConfig {
@@ -118,7 +118,7 @@ impl Fixture {
         Signer::new(ReplicaId(id.into()), self.domain, secret(2 * id + 1))
     }
 
-    /// A replica sends this so often, each time alone. How many reach the core.
+    /// Delivers `message` from replica `id` repeatedly, one per burst. Returns the number that reached the core.
     fn replica_sends(&mut self, id: u8, message: &Message, times: usize) -> usize {
         let (peer, lane, bytes) = (secret(2 * id + 2).public(), Lane::Votes, Bytes::from(codec::encode(message)));
         for _ in 0..times {
@@ -147,7 +147,7 @@ impl Fixture {
         sign_request(request, &self.domain, &secret(key))
     }
 
-    /// A valid batch of a MiB.
+    /// A valid batch of 1 MiB.
     fn body(&self) -> Blob {
         let request = self.ingress.authenticator.verify_requests(vec![self.request(MIB, 100)]).remove(0).unwrap();
         Batch::of_verified(1, vec![request]).bytes().clone()
@@ -155,7 +155,7 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r19_batches_of_other_views_are_verified_for_so_many_bytes_and_those_of_this_view_always() {
+async fn r19_proposals_are_budgeted_only_outside_the_current_view() {
     let mut fixture = Fixture::new().await;
     let body = fixture.body();
     let propose = |fixture: &Fixture, id: u8| {
@@ -167,16 +167,16 @@ async fn r19_batches_of_other_views_are_verified_for_so_many_bytes_and_those_of_
     let (peer, lane, bytes) = (secret(2).public(), Lane::Votes, Bytes::from(codec::encode(&current)));
     let burst = vec![Inbound::Frame { peer, connection: fixture.connection, lane, bytes }; 64];
     assert!(fixture.ingress.handle_replica_burst(burst));
-    assert_eq!(fixture.core.try_iter().count(), 19, "no more at a time, whatever the lane");
+    assert_eq!(fixture.core.try_iter().count(), 19, "a burst is limited in bytes on any lane");
     let verified = fixture.replica_sends(1, &next_view, 100);
     assert!((15..100).contains(&verified), "{verified}");
     assert_eq!(fixture.replica_sends(0, &current, 100), 100);
     let heartbeat = Message::Heartbeat { view: View(0), counter: 1 };
-    assert_eq!(fixture.replica_sends(1, &heartbeat, 100), 100, "all else of that replica is heard");
+    assert_eq!(fixture.replica_sends(1, &heartbeat, 100), 100, "the replica's other messages still pass");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r19_bodies_that_nobody_asked_for_are_verified_for_so_many_bytes() {
+async fn r19_unsolicited_bodies_are_budgeted() {
     let mut fixture = Fixture::new().await;
     let body = Message::Body(fixture.body());
     let verified = fixture.replica_sends(1, &body, 100);
@@ -184,7 +184,7 @@ async fn r19_bodies_that_nobody_asked_for_are_verified_for_so_many_bytes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r19_large_requests_that_a_replica_passes_on_do_not_fill_a_burst() {
+async fn r19_large_relayed_requests_do_not_fill_a_burst() {
     let mut fixture = Fixture::new().await;
     let (peer, lane, bytes) =
         (secret(2).public(), Lane::Votes, Bytes::from(codec::encode(&Message::Request(fixture.request(MIB, 100)))));
@@ -192,7 +192,7 @@ async fn r19_large_requests_that_a_replica_passes_on_do_not_fill_a_burst() {
     assert_eq!(fixture.core.try_iter().count(), 19);
 }
 
-/// What replica 0 proposes in a view, and is no batch.
+/// A proposal by replica 0 whose body does not decode as a batch.
 fn invalid_batch(fixture: &Fixture, view: u64, bytes: usize) -> (Signed<PrePrepare>, Blob) {
     let body = Blob::from(vec![1; bytes]);
     let (digest, replica) = (batch_digest(&body), ReplicaId(0));
@@ -200,9 +200,9 @@ fn invalid_batch(fixture: &Fixture, view: u64, bytes: usize) -> (Signed<PrePrepa
     (fixture.signer(0).sign(header).into_inner(), body)
 }
 
-/// Over long distances a correct replica answers each status with many batches that have come meanwhile (R23).
+/// Over a slow link a correct replica answers each status with many batches that have meanwhile arrived (R23).
 #[tokio::test(flavor = "multi_thread")]
-async fn r19_a_replica_that_says_more_than_is_heard_is_not_said_to_misbehave() {
+async fn r19_throttled_messages_are_not_counted_as_refusals() {
     let mut fixture = Fixture::new().await;
     let (view, sequence, digest) = (View(0), SequenceNumber(1), Digest::ZERO);
     let commit = |id: u8| {
@@ -216,7 +216,7 @@ async fn r19_a_replica_that_says_more_than_is_heard_is_not_said_to_misbehave() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r19_what_is_proven_is_not_verified_again_whoever_sends_it() {
+async fn r19_known_evidence_is_not_verified_again() {
     let mut fixture = Fixture::new().await;
     let proof = |fixture: &Fixture, view| {
         let (header, body) = invalid_batch(fixture, view, 1);
@@ -231,7 +231,7 @@ async fn r19_what_is_proven_is_not_verified_again_whoever_sends_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r19_a_primary_whose_batches_are_invalid_is_not_heard_for_a_while() {
+async fn r19_primary_with_invalid_batches_is_throttled() {
     let mut fixture = Fixture::new().await;
     let (header, body) = invalid_batch(&fixture, 0, MIB);
     let verified = fixture.replica_sends(0, &Message::PrePrepare { header, body }, 100);
@@ -239,7 +239,7 @@ async fn r19_a_primary_whose_batches_are_invalid_is_not_heard_for_a_while() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r19_a_replica_whose_signatures_fail_is_not_heard_for_a_while() {
+async fn r19_replica_with_bad_signatures_is_throttled() {
     let mut fixture = Fixture::new().await;
     let (view, sequence, digest) = (View(0), SequenceNumber(1), Digest::ZERO);
     let vote = |fixture: &Fixture, key: u8, replica| {
@@ -253,7 +253,7 @@ async fn r19_a_replica_whose_signatures_fail_is_not_heard_for_a_while() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r19_a_client_whose_signatures_fail_waits_and_others_do_not() {
+async fn r19_client_with_bad_signatures_is_throttled_and_others_are_not() {
     let mut fixture = Fixture::new().await;
     let (forged, valid) = (fixture.request(1, 99), fixture.request(1, 100));
     fixture.client_sends(101, &ClientMessage::Request(forged), 1000);
@@ -264,9 +264,9 @@ async fn r19_a_client_whose_signatures_fail_waits_and_others_do_not() {
     assert_eq!(fixture.ingress.meters().requests_received.get(), 1100, "refused ones included");
 }
 
-/// An operator revokes for good whom the log names.
+/// An operator may permanently revoke the client that the log names.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_names_who_sent_a_forged_request_and_not_whose_it_pretends_to_be() {
+async fn log_names_the_sender_of_a_forged_request_not_the_claimed_author() {
     let mut fixture = Fixture::new().await;
     let log = NamedTempFile::new().unwrap();
     let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(Mutex::new(log.reopen().unwrap())).finish();
@@ -279,15 +279,15 @@ async fn the_log_names_who_sent_a_forged_request_and_not_whose_it_pretends_to_be
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r19_a_client_that_asks_without_end_is_answered_some_of_the_time() {
+async fn r19_client_queries_are_rate_limited() {
     let mut fixture = Fixture::new().await;
     fixture.client_sends(101, &ClientMessage::Report { query: 1 }, 5000);
     assert!(fixture.refused("throttled") > 1000, "{}", fixture.refused("throttled"));
 }
 
-/// `pbft doctor` looks twice, and what it does not hear the second time it does not tell.
+/// `pbft doctor` queries twice and reports only findings that the second answer confirms.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_was_shown_large_evidence_is_answered_when_it_looks_again() {
+async fn second_query_after_large_evidence_is_answered() {
     let mut fixture = Fixture::new().await;
     let body = fixture.body();
     let (view, sequence, digest, replica) = (View(0), SequenceNumber(1), batch_digest(&body), ReplicaId(0));
@@ -301,7 +301,7 @@ async fn a_client_that_was_shown_large_evidence_is_answered_when_it_looks_again(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r19_clients_questions_leave_room_for_those_of_replicas() {
+async fn r19_client_queries_leave_queue_capacity_for_replicas() {
     let mut fixture = Fixture::new().await;
     let client = ClientId(secret(100).public());
     fixture.client_sends(101, &ClientMessage::RequestStatus { query: 1, client, timestamp: Timestamp(1) }, 100);
@@ -311,7 +311,7 @@ async fn r19_clients_questions_leave_room_for_those_of_replicas() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r19_a_replica_that_connects_without_end_is_greeted_some_of_the_time() {
+async fn r19_replica_reconnects_are_budgeted() {
     let mut fixture = Fixture::new().await;
     let (peer, hello) = (secret(4).public(), Bytes::from_static(b"hello"));
     for _ in 0..1000 {

@@ -1,7 +1,9 @@
+//! Turns the events of the replica state machine into log lines and metrics.
+
 use crate::shared::Shared;
 use pbft_protocol::agreement::Event;
 
-/// Counts and logs what the replica tells.
+/// Logs an event and updates its counter.
 pub fn log_event(event: &Event, shared: &Shared) {
     let meters = &shared.meters;
     let in_view = shared.status().view.0;
@@ -20,14 +22,29 @@ pub fn log_event(event: &Event, shared: &Shared) {
         }
         Event::Evidence { accused, kind } => {
             let kind = kind.name();
-            tracing::error!(event = "evidence", accused = accused.0, kind, view = in_view, "a replica lied, provably");
+            tracing::error!(
+                event = "evidence",
+                accused = accused.0,
+                kind,
+                view = in_view,
+                "found evidence that a replica is Byzantine"
+            );
         }
         Event::Recovered => {
-            tracing::info!(event = "recovered", view = in_view, "the journal holds all that the others know of: taking part");
+            tracing::info!(
+                event = "recovered",
+                view = in_view,
+                "the journal holds every vote that peers reported: rejoining agreement"
+            );
         }
         Event::Repaired { sequence } => {
             let sequence = sequence.0;
-            tracing::warn!(event = "repaired", sequence, view = in_view, "a certified state has taken the place of the own one");
+            tracing::warn!(
+                event = "repaired",
+                sequence,
+                view = in_view,
+                "a certified state has taken the place of the diverged one"
+            );
         }
         Event::Alarm(alarm) => {
             meters.alarms.add(alarm.name(), 1);

@@ -1,3 +1,5 @@
+//! Rate limiting of log lines per call site.
+
 use pbft_replica::Bucket;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -9,29 +11,29 @@ use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 
-/// How often one place in the code may say one more line, and in what time the 50 that may come together.
+/// Each call site may log one line per interval, after a burst of 50 lines.
 const INTERVAL: Duration = Duration::from_millis(100);
 const BURST: Duration = Duration::from_secs(5);
 
-/// How often it is said what was left out.
+/// Interval between reports of dropped lines.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The levels, gravest first.
+/// The log levels, most severe first.
 const LEVELS: [Level; 5] = [Level::ERROR, Level::WARN, Level::INFO, Level::DEBUG, Level::TRACE];
 
 /// Log lines of this process, by level.
 static LINES: [AtomicU64; LEVELS.len()] = [const { AtomicU64::new(0) }; LEVELS.len()];
 static DROPPED: AtomicU64 = AtomicU64::new(0);
-/// Lines left out since the last report, by event.
+/// Lines dropped since the last report, by event name.
 static UNREPORTED: Mutex<BTreeMap<String, u64>> = Mutex::new(BTreeMap::new());
 
-/// How many lines of each level there were, and how many were left out.
+/// Returns the number of lines logged at each level, and the number dropped.
 pub fn line_counts() -> (impl Iterator<Item = (Level, u64)>, u64) {
     let counts = LEVELS.into_iter().zip(&LINES).map(|(level, count)| (level, count.load(Ordering::Relaxed)));
     (counts, DROPPED.load(Ordering::Relaxed))
 }
 
-/// Says every so often how many lines were left out.
+/// Periodically logs how many lines were dropped.
 pub async fn report_dropped_periodically() {
     loop {
         tokio::time::sleep(REPORT_INTERVAL).await;
@@ -42,15 +44,14 @@ pub async fn report_dropped_periodically() {
 fn report_dropped() {
     let unreported = std::mem::take(&mut *UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner));
     for (what, lines) in unreported {
-        tracing::warn!(event = "lines_left_out", what, lines, "left out log lines that came too fast");
+        tracing::warn!(event = "lines_left_out", what, lines, "dropped log lines that exceeded the rate limit");
     }
 }
 
-/// A place in the code.
+/// The file and line of a log statement.
 type CallSite = (Option<&'static str>, Option<u32>);
 
-/// Lets each place in the code say only so much: whoever can make a replica write a line must not fill its disk, nor bury what
-/// others say.
+/// Limits the rate of each log statement, so that a peer that can provoke one cannot fill the disk or bury other lines.
 #[derive(Debug)]
 pub struct LogRateLimiter {
     started: Instant,
@@ -90,7 +91,7 @@ impl<S: Subscriber> Layer<S> for LogRateLimiter {
     }
 }
 
-/// What an event calls itself; places without a name are named by file and line. The code has only so many.
+/// Extracts the `event` field, with the file and line as a fallback. Both come from the source, so the set of names is bounded.
 struct EventName(String);
 
 impl Visit for EventName {
@@ -108,7 +109,7 @@ mod tests {
     use super::*;
     use tracing_subscriber::layer::SubscriberExt;
 
-    /// The lines that are written, as a subscriber counts them.
+    /// A layer that counts the lines written.
     struct Written(std::sync::Arc<AtomicU64>);
 
     impl<S: Subscriber> Layer<S> for Written {
@@ -118,16 +119,16 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_is_cut_and_told_and_leaves_other_places_alone() {
+    fn flood_is_limited_and_reported_without_affecting_other_call_sites() {
         let written = std::sync::Arc::new(AtomicU64::new(0));
         let subscriber = tracing_subscriber::registry().with(Written(written.clone())).with(LogRateLimiter::default());
         tracing::subscriber::with_default(subscriber, || {
             for _ in 0..10_000 {
-                tracing::warn!(event = "flooding", "a line that someone provokes");
+                tracing::warn!(event = "flooding", "a line that a peer can provoke");
             }
             let flood_lines = written.swap(0, Ordering::Relaxed);
             assert!((50..1_000).contains(&flood_lines), "{flood_lines}");
-            tracing::warn!(event = "other", "a line of another place");
+            tracing::warn!(event = "other", "a line from another call site");
             assert_eq!(written.swap(0, Ordering::Relaxed), 1);
             assert!(UNREPORTED.lock().unwrap().get("flooding").is_some_and(|lines| *lines == 10_000 - flood_lines));
             report_dropped();

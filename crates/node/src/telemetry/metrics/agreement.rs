@@ -1,4 +1,4 @@
-//! Where agreement stands.
+//! Metrics for readiness, views, sequence numbers, requests, timers and evidence.
 
 use crate::shared::{ReplicaStatus, StatusDetails};
 use crate::telemetry::inspector::Inspector;
@@ -25,14 +25,10 @@ pub fn write(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
 }
 
 fn readiness(inspector: &Inspector, writer: &mut Writer<'_>, status: &ReplicaStatus) -> Result {
-    writer.gauge("pbft_replicas", "Replicas of the cluster.", inspector.genesis.replica_count())?;
-    writer.gauge("pbft_quorum", "Replicas that a quorum takes.", inspector.genesis.quorum())?;
+    writer.gauge("pbft_replicas", "Number of replicas in the cluster.", inspector.genesis.replica_count())?;
+    writer.gauge("pbft_quorum", "Number of replicas in a quorum.", inspector.genesis.quorum())?;
     let unready = inspector.unready().map(Unready::name);
-    writer.flag(
-        "pbft_ready",
-        "Whether the replica is in the active view, not behind, and of use; as /readyz.",
-        unready.is_none(),
-    )?;
+    writer.flag("pbft_ready", "Whether the replica is ready, as reported by /readyz.", unready.is_none())?;
     let reasons = REASONS.map(|name| (vec![("reason", name)], u32::from(unready == Some(name))));
     writer.gauges("pbft_unready", "1 for the reason why the replica is not ready.", reasons)?;
     let non_voting = status.non_voting.map(Silence::name);
@@ -42,30 +38,34 @@ fn readiness(inspector: &Inspector, writer: &mut Writer<'_>, status: &ReplicaSta
 
 fn view(inspector: &Inspector, writer: &mut Writer<'_>, details: &StatusDetails) -> Result {
     let progress = &details.progress;
-    writer.gauge("pbft_view", "The view that the replica is in or wants to enter.", progress.view.0)?;
+    writer.gauge("pbft_view", "The view that the replica is in or is changing to.", progress.view.0)?;
     writer.flag("pbft_view_active", "Whether the replica has entered the view.", progress.active)?;
     let primary = progress.active && progress.primary == inspector.replica;
     writer.flag("pbft_is_primary", "Whether the replica is the primary of the view that it has entered.", primary)?;
     let reasons = Reason::ALL.map(|reason| (vec![("reason", reason.name())], u32::from(progress.suspicion == Some(reason))));
     writer.gauges("pbft_suspects_primary", "1 for the reason why the replica suspects its primary.", reasons)?;
     let timeout = progress.timeout.as_secs_f64();
-    writer.gauge("pbft_view_timeout_seconds", "How long the primary may take now; doubled by failed view changes.", timeout)
+    writer.gauge("pbft_view_timeout_seconds", "Current timeout for the primary; doubles with each failed view change.", timeout)
 }
 
 fn sequence_numbers(writer: &mut Writer<'_>, details: &StatusDetails) -> Result {
     let progress = &details.progress;
     let all = [
-        ("pbft_committed_sequence", "Every number up to this one is committed here, with its batch.", progress.committed),
-        ("pbft_executed_sequence", "The last number that was executed.", progress.executed),
+        (
+            "pbft_committed_sequence",
+            "Highest sequence number up to which all batches are committed and held locally.",
+            progress.committed,
+        ),
+        ("pbft_executed_sequence", "Last executed sequence number.", progress.executed),
         (
             "pbft_executed_elsewhere_sequence",
-            "The last number that f + 1 other replicas say they have executed: one of them is right.",
+            "Highest sequence number that f + 1 other replicas report as executed.",
             progress.executed_elsewhere,
         ),
         ("pbft_stable_checkpoint_sequence", "The stable checkpoint, which is the low watermark.", progress.low_watermark),
         (
             "pbft_high_watermark_sequence",
-            "The highest number that may be ordered before the next checkpoint.",
+            "Highest sequence number that may be ordered before the next stable checkpoint.",
             progress.high_watermark,
         ),
     ];
@@ -78,40 +78,44 @@ fn sequence_numbers(writer: &mut Writer<'_>, details: &StatusDetails) -> Result 
 
 fn requests(inspector: &Inspector, writer: &mut Writer<'_>, details: &StatusDetails) -> Result {
     let (progress, now) = (&details.progress, inspector.clock.now().monotonic);
-    writer.gauge("pbft_requests_waiting_bytes", "Bytes of requests that wait to be ordered.", progress.request_bytes)?;
+    writer.gauge("pbft_requests_waiting_bytes", "Bytes of requests waiting to be ordered.", progress.request_bytes)?;
     let age = progress.watched_since.map_or(Duration::ZERO, |since| now.saturating_sub(since)).as_secs_f64();
-    writer.gauge("pbft_request_watched_seconds", "For how long the primary has owed the request that is owed longest.", age)?;
+    writer.gauge("pbft_request_watched_seconds", "Age of the oldest request for which the primary is being timed.", age)?;
     writer.delays(
         "pbft_ordering_delay_seconds",
-        "From when a request was first held here until the primary proposed it, as seen here.",
+        "Time from receiving a request until its proposal is seen, at this replica.",
         &details.delays.proposed,
     )?;
     writer.delays(
         "pbft_commit_delay_seconds",
-        "From when a request was first held here until it was committed here, with all before it.",
+        "Time from receiving a request until it and all earlier ones are committed, at this replica.",
         &details.delays.committed,
     )?;
     let ahead = Duration::from_micros(inspector.shared.meters.proposed_time_ahead.load(Ordering::Relaxed).unsigned_abs());
     let behind = inspector.shared.meters.proposed_time_ahead.load(Ordering::Relaxed) < 0;
     let ahead = if behind { -ahead.as_secs_f64() } else { ahead.as_secs_f64() };
-    writer.gauge("pbft_proposed_time_ahead_seconds", "How far the last batch's time was ahead of the own clock.", ahead)?;
+    writer.gauge("pbft_proposed_time_ahead_seconds", "Lead of the last batch's timestamp over the local clock.", ahead)?;
     let drift = inspector.clock_drift.as_secs_f64();
-    writer.gauge("pbft_clock_drift_limit_seconds", "How far a proposed time may be ahead before the proposal waits.", drift)
+    writer.gauge("pbft_clock_drift_limit_seconds", "Maximum lead of a proposal's timestamp before it is deferred.", drift)
 }
 
 fn timers(inspector: &Inspector, writer: &mut Writer<'_>, details: &StatusDetails) -> Result {
     let now = inspector.clock.now().monotonic;
     let running: BTreeMap<Timer, Duration> = details.timers.iter().copied().collect();
     let flags = Timer::ALL.map(|timer| (vec![("timer", timer.name())], u32::from(running.contains_key(&timer))));
-    writer.gauges("pbft_timer_running", "Whether a timer runs.", flags)?;
+    writer.gauges("pbft_timer_running", "Whether the timer is running.", flags)?;
     let left = running.iter().map(|(timer, deadline)| (vec![("timer", timer.name())], deadline.saturating_sub(now).as_secs_f64()));
-    writer.gauges("pbft_timer_left_seconds", "When a running timer expires.", left)
+    writer.gauges("pbft_timer_left_seconds", "Time until a running timer expires.", left)
 }
 
 fn held(writer: &mut Writer<'_>, details: &StatusDetails) -> Result {
     let samples = |held: [(&'static str, usize); 8]| held.map(|(what, count)| (vec![("what", what)], count));
-    writer.gauges("pbft_held", "What the core holds for others, in pieces or bytes.", samples(details.held.named()))?;
-    writer.gauges("pbft_held_limit", "The most that the core holds of it.", samples(details.bounds.named()))
+    writer.gauges(
+        "pbft_held",
+        "Items or bytes that the core holds for peers and clients, by kind.",
+        samples(details.held.named()),
+    )?;
+    writer.gauges("pbft_held_limit", "Limit of pbft_held, by kind.", samples(details.bounds.named()))
 }
 
 fn evidence(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
@@ -122,7 +126,7 @@ fn evidence(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
         *count = count.saturating_add(1);
     }
     let total = counts.values().fold(0_u64, |sum, count| sum.saturating_add(*count));
-    writer.gauge("pbft_evidence_held", "Proofs of lies that the replica holds.", total)?;
+    writer.gauge("pbft_evidence_held", "Pieces of evidence of Byzantine behaviour that the replica holds.", total)?;
     let samples = counts.iter().map(|((accused, kind), count)| (vec![("accused", accused.as_str()), ("kind", *kind)], *count));
-    writer.gauges("pbft_evidence", "Proofs of lies, by who lied and how.", samples)
+    writer.gauges("pbft_evidence", "Pieces of evidence, by accused replica and kind.", samples)
 }

@@ -1,4 +1,4 @@
-//! The process, its disk, its log, and where its CPU time goes.
+//! Metrics for the process, CPU time by stage, queues, the disk and the log.
 
 use crate::shared::MAX_JOURNAL_BACKLOG_BYTES;
 use crate::telemetry::cpu::process_cpu;
@@ -20,18 +20,18 @@ pub fn write(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
 fn process_metrics(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     writer.counter("process_cpu_seconds", "CPU time of the process, user and system.", process_cpu().as_secs_f64())?;
     let started = inspector.started_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
-    writer.gauge("process_start_time_seconds", "When the replica started, in seconds since 1970.", started)?;
+    writer.gauge("process_start_time_seconds", "Start time of the replica, in seconds since the Unix epoch.", started)?;
     if let Some(memory) = process::memory() {
-        writer.gauge("process_resident_memory_bytes", "Memory in use.", memory.resident_bytes)?;
-        writer.gauge("process_virtual_memory_bytes", "Memory reserved.", memory.virtual_bytes)?;
+        writer.gauge("process_resident_memory_bytes", "Resident memory size.", memory.resident_bytes)?;
+        writer.gauge("process_virtual_memory_bytes", "Virtual memory size.", memory.virtual_bytes)?;
     }
     if let Some(open) = process::open_files() {
         writer.gauge("process_open_fds", "Open files and sockets.", open)?;
     }
     if let Some(max) = process::max_open_files() {
-        writer.gauge("process_max_fds", "The most open files and sockets.", max)?;
+        writer.gauge("process_max_fds", "Maximum number of open files and sockets.", max)?;
     }
-    let bound = "The most memory that this replica's limits let it hold, the service's state aside.";
+    let bound = "Memory bound that follows from the limits, excluding the service's state.";
     writer.gauge("pbft_memory_limit_bytes", bound, inspector.memory_bound)?;
     let (replica, cluster) = (inspector.replica.to_string(), inspector.genesis.cluster_id().to_string());
     let labels = vec![
@@ -40,39 +40,39 @@ fn process_metrics(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
         ("cluster_name", inspector.genesis.name.as_str()),
         ("version", crate::VERSION),
     ];
-    writer.gauges("pbft_build_info", "1, with the replica's number, its cluster and this program's version.", [(labels, 1)])
+    writer.gauges("pbft_build_info", "Always 1; labelled with the replica ID, cluster and version.", [(labels, 1)])
 }
 
 fn stages(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     let spent = inspector.shared.meters.cpu_times();
     let spent = spent.map(|(stage, time)| (vec![("stage", stage.name())], time.as_secs_f64()));
-    writer.counters("pbft_stage_cpu_seconds", "CPU time by stage; QUIC is what is left of the process.", spent)?;
+    writer.counters("pbft_stage_cpu_seconds", "CPU time by stage; the rest of the process's time is QUIC.", spent)?;
     let queues = || inspector.queues().iter();
     let lengths = queues().map(|queue| (vec![("queue", queue.name)], queue.length()));
-    writer.gauges("pbft_queue_length", "What waits in a queue between threads.", lengths)?;
+    writer.gauges("pbft_queue_length", "Items in a queue between threads.", lengths)?;
     let limits = queues().map(|queue| (vec![("queue", queue.name)], queue.limit));
-    writer.gauges("pbft_queue_limit", "The most that may wait in a queue between threads.", limits)
+    writer.gauges("pbft_queue_limit", "Capacity of a queue between threads.", limits)
 }
 
 fn disk(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     let shared = &inspector.shared;
     let bytes = shared.journal_bytes.load(Ordering::Relaxed);
-    writer.gauge("pbft_journal_bytes", "Bytes in the journal since it last began anew.", bytes)?;
+    writer.gauge("pbft_journal_bytes", "Bytes in the journal since the last compaction.", bytes)?;
     let waiting = shared.details().as_ref().map_or(0, |details| details.journal_waiting);
-    writer.gauge("pbft_journal_waiting_bytes", "Bytes of records that wait to become durable.", waiting)?;
+    writer.gauge("pbft_journal_waiting_bytes", "Bytes of records waiting to become durable.", waiting)?;
     let max = MAX_JOURNAL_BACKLOG_BYTES;
-    writer.gauge("pbft_journal_waiting_limit_bytes", "The most bytes of records that may wait to become durable.", max)?;
+    writer.gauge("pbft_journal_waiting_limit_bytes", "Maximum bytes of records waiting to become durable.", max)?;
     let full = shared.journal_full.load(Ordering::Relaxed);
-    writer.flag("pbft_journal_full", "Whether the journal, and with it every vote, waits for room on the disk.", full)?;
+    writer.flag("pbft_journal_full", "Whether the journal, and so every vote, is waiting for free disk space.", full)?;
     let full = shared.snapshots_full.load(Ordering::Relaxed);
-    writer.flag("pbft_snapshots_full", "Whether the last snapshot found no room on the disk.", full)?;
+    writer.flag("pbft_snapshots_full", "Whether the last snapshot failed for lack of disk space.", full)?;
     let full = shared.transfer_full.load(Ordering::Relaxed);
-    writer.flag("pbft_state_transfer_full", "Whether a state that is being fetched finds no room on the disk.", full)?;
+    writer.flag("pbft_state_transfer_full", "Whether state transfer is waiting for free disk space.", full)?;
     let bytes = shared.meters.snapshot_bytes.load(Ordering::Relaxed);
-    writer.gauge("pbft_snapshot_bytes", "Bytes of the last snapshot since the start; 0 for none.", bytes)?;
+    writer.gauge("pbft_snapshot_bytes", "Size of the last snapshot since startup; 0 if there is none.", bytes)?;
     if let Some(space) = process::disk_space(&inspector.data) {
-        writer.gauge("pbft_disk_free_bytes", "Room on the disk of the journal.", space.free_bytes)?;
-        writer.gauge("pbft_disk_size_bytes", "Size of the disk of the journal.", space.size_bytes)?;
+        writer.gauge("pbft_disk_free_bytes", "Free space on the journal's disk.", space.free_bytes)?;
+        writer.gauge("pbft_disk_size_bytes", "Size of the journal's disk.", space.size_bytes)?;
     }
     Ok(())
 }
@@ -82,5 +82,5 @@ fn log_lines(writer: &mut Writer<'_>) -> Result {
     let lines: Vec<(String, u64)> = lines.map(|(level, count)| (level.to_string().to_lowercase(), count)).collect();
     let lines = lines.iter().map(|(level, count)| (vec![("level", level.as_str())], *count));
     writer.counters("pbft_log_lines", "Log lines of the process, by level.", lines)?;
-    writer.counter("pbft_log_lines_left_out", "Log lines that came too fast and were left out.", dropped)
+    writer.counter("pbft_log_lines_left_out", "Log lines dropped by the rate limiter.", dropped)
 }

@@ -15,7 +15,7 @@ use std::fmt::{self, Debug, Formatter};
 use std::sync::Arc;
 use writer::Writer;
 
-/// All metrics as they are now.
+/// Renders the current value of every metric.
 pub fn page(inspector: &Arc<Inspector>) -> String {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(Metrics(inspector.clone())));
@@ -26,7 +26,7 @@ pub fn page(inspector: &Arc<Inspector>) -> String {
     text
 }
 
-/// What is not counted as it happens but looked up when somebody asks.
+/// Collects the metrics that are read at scrape time, as opposed to the counters in `Meters`.
 struct Metrics(Arc<Inspector>);
 
 impl Debug for Metrics {

@@ -1,4 +1,4 @@
-//! Other replicas, clients, and what was refused of them.
+//! Metrics for peers, clients and refusals.
 
 use crate::telemetry::inspector::Inspector;
 use crate::telemetry::metrics::writer::{Labels, Writer};
@@ -8,7 +8,7 @@ use pbft_protocol::agreement::PeerProgress;
 use std::collections::BTreeMap;
 use std::fmt::Result;
 
-/// Another replica, as seen from here.
+/// The local view of another replica.
 struct Peer {
     name: String,
     id: ReplicaId,
@@ -49,9 +49,9 @@ fn connections(inspector: &Inspector, writer: &mut Writer<'_>, peers: &[Peer]) -
     let up = peers.iter().map(|peer| (label(peer), usize::from(peer.usage.up > 0)));
     writer.gauges("pbft_peer_up", "Whether a connection to the replica is up.", up)?;
     let silent = peers.iter().filter_map(|peer| Some((label(peer), inspector.silent_for(peer.id)?.as_secs_f64())));
-    writer.gauges("pbft_peer_silent_seconds", "For how long the replica has said nothing.", silent)?;
+    writer.gauges("pbft_peer_silent_seconds", "Time since the last message from the replica.", silent)?;
     let connections = peers.iter().map(|peer| (label(peer), peer.usage.traffic.connections));
-    writer.counters("pbft_peer_connections", "Connections to the replica that came up.", connections)?;
+    writer.counters("pbft_peer_connections", "Connections established with the replica.", connections)?;
     let sent = peers.iter().map(|peer| (label(peer), peer.usage.traffic.sent_bytes));
     writer.counters("pbft_peer_sent_bytes", "UDP payload sent to the replica.", sent)?;
     let received = peers.iter().map(|peer| (label(peer), peer.usage.traffic.received_bytes));
@@ -59,46 +59,46 @@ fn connections(inspector: &Inspector, writer: &mut Writer<'_>, peers: &[Peer]) -
     let lost = peers.iter().map(|peer| (label(peer), peer.usage.traffic.lost_packets));
     writer.counters("pbft_peer_lost_packets", "Packets sent to the replica that are believed lost.", lost)?;
     let round_trips = peers.iter().filter_map(|peer| Some((label(peer), peer.usage.round_trip?.as_secs_f64())));
-    writer.gauges("pbft_peer_round_trip_seconds", "The time to the replica and back.", round_trips)?;
+    writer.gauges("pbft_peer_round_trip_seconds", "Round-trip time to the replica.", round_trips)?;
     let lanes: Vec<(&Peer, String, usize)> = peers
         .iter()
         .flat_map(|peer| peer.usage.queued_bytes.iter().map(move |(lane, bytes)| (peer, lane.to_string(), *bytes)))
         .collect();
     let queued = lanes.iter().map(|(peer, lane, bytes)| (vec![("peer", peer.name.as_str()), ("lane", lane.as_str())], *bytes));
-    writer.gauges("pbft_peer_queued_bytes", "Bytes that wait to be sent to the replica, by lane.", queued)?;
+    writer.gauges("pbft_peer_queued_bytes", "Bytes queued for the replica, by lane.", queued)?;
     let limit = inspector.queue_bytes(Class::Replica);
-    writer.gauge("pbft_peer_queued_limit_bytes", "The most bytes that may wait on a lane to a replica.", limit)
+    writer.gauge("pbft_peer_queued_limit_bytes", "Maximum bytes queued on one lane to a replica.", limit)
 }
 
-/// What the others say of themselves.
+/// Writes the progress that peers report in their STATUS messages.
 fn peer_progress(writer: &mut Writer<'_>, peers: &[Peer]) -> Result {
     let statuses = || peers.iter().filter_map(|peer| Some((label(peer), peer.progress.as_ref()?.status.as_ref()?)));
     let views = statuses().map(|(label, status)| (label, status.view.0));
-    writer.gauges("pbft_peer_view", "The view that the replica says it is in.", views)?;
+    writer.gauges("pbft_peer_view", "The view that the replica reports.", views)?;
     let active = statuses().map(|(label, status)| (label, u32::from(status.active)));
-    writer.gauges("pbft_peer_view_active", "Whether the replica says that it has entered it.", active)?;
+    writer.gauges("pbft_peer_view_active", "Whether the replica reports that it has entered its view.", active)?;
     let executed = statuses().map(|(label, status)| (label, status.executed.0));
-    writer.gauges("pbft_peer_executed_sequence", "The last number that the replica says it has executed.", executed)?;
+    writer.gauges("pbft_peer_executed_sequence", "Last executed sequence number that the replica reports.", executed)?;
     let stable = statuses().map(|(label, status)| (label, status.low_watermark.0));
-    writer.gauges("pbft_peer_stable_checkpoint_sequence", "The stable checkpoint that the replica says it has.", stable)?;
+    writer.gauges("pbft_peer_stable_checkpoint_sequence", "The stable checkpoint that the replica reports.", stable)?;
     let suspects = |peer: &Peer| u32::from(peer.progress.as_ref().is_some_and(|progress| progress.suspects));
     let suspects = peers.iter().map(|peer| (label(peer), suspects(peer)));
-    writer.gauges("pbft_peer_suspects_primary", "Whether the replica suspects the primary of the own view.", suspects)
+    writer.gauges("pbft_peer_suspects_primary", "Whether the replica suspects the primary of the local view.", suspects)
 }
 
 fn client_metrics(inspector: &Inspector, writer: &mut Writer<'_>, clients: &Usage) -> Result {
-    writer.gauge("pbft_client_connections", "Connections of clients that are up.", clients.up)?;
+    writer.gauge("pbft_client_connections", "Open client connections.", clients.up)?;
     let limit = inspector.client_connections;
-    writer.gauge("pbft_client_connections_limit", "The most connections of clients.", limit)?;
+    writer.gauge("pbft_client_connections_limit", "Maximum number of client connections.", limit)?;
     let opened = clients.traffic.connections;
-    writer.counter("pbft_client_connections_opened", "Connections of clients that came up.", opened)?;
+    writer.counter("pbft_client_connections_opened", "Client connections established.", opened)?;
     writer.counter("pbft_client_sent_bytes", "UDP payload sent to clients.", clients.traffic.sent_bytes)?;
     writer.counter("pbft_client_received_bytes", "UDP payload received from clients.", clients.traffic.received_bytes)?;
     let queued = clients.queued_bytes.iter().fold(0, |sum: usize, (_, bytes)| sum.saturating_add(*bytes));
-    writer.gauge("pbft_client_queued_bytes", "Bytes that wait to be sent to clients.", queued)?;
+    writer.gauge("pbft_client_queued_bytes", "Bytes queued for clients.", queued)?;
     let (waiting, limit) = inspector.shared.request_budget.waiting();
-    writer.gauge("pbft_client_waiting_bytes", "Bytes of requests that wait for the core.", waiting)?;
-    writer.gauge("pbft_client_waiting_limit_bytes", "The most bytes of requests that may wait for the core.", limit)
+    writer.gauge("pbft_client_waiting_bytes", "Bytes of requests queued for the core.", waiting)?;
+    writer.gauge("pbft_client_waiting_limit_bytes", "Maximum bytes of requests queued for the core.", limit)
 }
 
 fn refused(inspector: &Inspector, writer: &mut Writer<'_>, peers: &[Peer]) -> Result {
@@ -106,8 +106,8 @@ fn refused(inspector: &Inspector, writer: &mut Writer<'_>, peers: &[Peer]) -> Re
     let by_kind = inspector.shared.refusals.by_kind().into_iter();
     let all = by_kind.chain(network.into_iter().map(|(reason, count)| (("connection", reason), count)));
     let all = all.map(|((from, reason), count)| (vec![("from", from), ("reason", reason)], count));
-    writer.counters("pbft_refused", "What was refused or went wrong, by who sent it and by reason.", all)?;
+    writer.counters("pbft_refused", "Refused messages and failed connections, by kind of sender and reason.", all)?;
     let by_replica = inspector.shared.refusals.by_replica();
     let by_replica = peers.iter().map(|peer| (label(peer), by_replica.get(&peer.id).copied().unwrap_or(0)));
-    writer.counters("pbft_peer_refused", "What of a replica was refused because no correct one sends it.", by_replica)
+    writer.counters("pbft_peer_refused", "Messages from the replica that were refused as invalid.", by_replica)
 }

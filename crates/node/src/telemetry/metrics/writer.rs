@@ -1,3 +1,5 @@
+//! A helper that encodes counters, gauges and histograms.
+
 use pbft_protocol::agreement::Delays;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeCounterValue, EncodeGaugeValue, EncodeMetric, NoLabelSet};
 use prometheus_client::metrics::MetricType;
@@ -5,7 +7,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use std::fmt::Result;
 
-/// Writes metrics, each with its help text and type. A name is as Prometheus has it, but for the `_total` of counters.
+/// Writes metrics with their help text and type. Counter names are given without the `_total` suffix.
 pub struct Writer<'a>(DescriptorEncoder<'a>);
 
 /// The labels of a sample.
@@ -24,12 +26,12 @@ impl<'a> Writer<'a> {
         ConstGauge::new(value).encode(self.0.encode_descriptor(name, help, None, MetricType::Gauge)?)
     }
 
-    /// 1 for yes, 0 for no.
+    /// Writes a boolean as a gauge of 0 or 1.
     pub fn flag(&mut self, name: &str, help: &str, value: bool) -> Result {
         self.gauge(name, help, u32::from(value))
     }
 
-    /// One counter for each set of labels.
+    /// Writes one counter for each set of labels.
     pub fn counters<'l, V: EncodeCounterValue>(
         &mut self,
         name: &str,
@@ -40,7 +42,7 @@ impl<'a> Writer<'a> {
         samples.into_iter().try_for_each(|(labels, value)| ConstCounter::new(value).encode(family.encode_family(&labels)?))
     }
 
-    /// One gauge for each set of labels.
+    /// Writes one gauge for each set of labels.
     pub fn gauges<'l, V: EncodeGaugeValue>(
         &mut self,
         name: &str,
@@ -51,7 +53,7 @@ impl<'a> Writer<'a> {
         samples.into_iter().try_for_each(|(labels, value)| ConstGauge::new(value).encode(family.encode_family(&labels)?))
     }
 
-    /// A histogram of seconds.
+    /// Writes a histogram of delays, in seconds.
     pub fn delays(&mut self, name: &str, help: &str, delays: &Delays) -> Result {
         let mut encoder = self.0.encode_descriptor(name, help, None, MetricType::Histogram)?;
         let classes: Vec<(f64, u64)> = delays.classes().map(|(bound, count)| (bound.as_secs_f64(), count)).collect();
