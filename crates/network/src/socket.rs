@@ -14,6 +14,8 @@ use std::{fmt, io};
 
 /// Socket buffer size. With Linux's default of 208 KiB, bursts on loopback lose packets.
 const SOCKET_BUFFER: usize = 4 << 20;
+/// The kernel settings that cap socket buffers.
+const BUFFER_SYSCTLS: &str = if cfg!(target_os = "linux") { "net.core.rmem_max and wmem_max" } else { "kern.ipc.maxsockbuf" };
 /// A connection is lost after this many milliseconds without a packet from the peer.
 const IDLE_TIMEOUT: VarInt = VarInt::from_u32(10_000);
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
@@ -46,12 +48,7 @@ fn bind_to(address: SocketAddr) -> io::Result<UdpSocket> {
     let _ = socket.set_send_buffer_size(SOCKET_BUFFER);
     let granted = socket.recv_buffer_size().unwrap_or(0);
     if granted < SOCKET_BUFFER {
-        tracing::info!(
-            event = "small_buffers",
-            granted,
-            wanted = SOCKET_BUFFER,
-            "small UDP buffers: raise net.core.rmem_max and wmem_max"
-        );
+        tracing::info!(event = "small_buffers", granted, wanted = SOCKET_BUFFER, "small UDP buffers: raise {BUFFER_SYSCTLS}");
     }
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;

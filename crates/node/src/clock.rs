@@ -12,6 +12,12 @@ impl Clock {
         Self(Instant::now())
     }
 
+    /// A clock whose monotonic time stays at zero, because its origin lies in the future.
+    #[cfg(test)]
+    pub fn frozen() -> Self {
+        Self(Instant::now() + std::time::Duration::from_secs(86_400))
+    }
+
     pub fn now(&self) -> Now {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Now { monotonic: self.0.elapsed(), wall: u64::try_from(wall.as_micros()).unwrap_or(u64::MAX) }

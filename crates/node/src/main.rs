@@ -6,11 +6,11 @@ use pbft_node::{
     ExitCode, Home, LogFormat, block_on, healthcheck, rejoin, repair, run_named_service, start_logging, stop_on_signals,
 };
 use std::io::{ErrorKind, Write};
-use tikv_jemallocator::Jemalloc;
 
 // jemalloc is faster than glibc's allocator and uses less memory (docs/performance.md). Other systems use their own.
+#[cfg(target_os = "linux")]
 #[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> std::process::ExitCode {
     let arguments = Arguments::parse();

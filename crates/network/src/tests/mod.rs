@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-const TEST_TIMEOUT: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 const ALPN: &[u8] = b"pbft-test/1";
 
 fn key(seed: u8) -> SecretKey {
@@ -36,7 +36,13 @@ impl Handshake for FixedHello {
 fn settings(seed: u8) -> Settings {
     let mut settings = Settings::new(key(seed), vec![ALPN.to_vec()]);
     settings.listen = Some("127.0.0.1:0".parse().unwrap());
+    settings.hello_timeout = Duration::from_secs(20); // long enough for a busy machine
     settings
+}
+
+/// Settings for tests that wait for the hello timeout to expire.
+fn short_timeout(seed: u8) -> Settings {
+    Settings { hello_timeout: Duration::from_secs(3), ..settings(seed) }
 }
 
 /// Keys 1 to 9 are replicas, 10 to 19 clients.

@@ -92,9 +92,7 @@ async fn a_hello_of_another_cluster_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_without_hello_is_closed_and_delivers_nothing() {
-    let mut hasty = settings(2);
-    hasty.hello_timeout = Duration::from_millis(300);
-    let mut b = Peer::with(hasty);
+    let mut b = Peer::with(short_timeout(2));
     let raw = RawPeer::connect(1, &b).await;
     let _bodies = raw.open(b"\x02\x01\0\0\0x").await;
     assert_eq!(raw.closed().await.0, 5);

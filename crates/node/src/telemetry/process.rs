@@ -1,9 +1,7 @@
 //! Resource usage as reported by the operating system. A value that is unavailable is `None`.
 
 use rustix::fs::statvfs;
-use rustix::param::page_size;
 use rustix::process::{Resource, getrlimit};
-use std::fs;
 use std::path::Path;
 
 /// Memory usage of this process.
@@ -12,16 +10,23 @@ pub struct Memory {
     pub resident_bytes: u64,
 }
 
+#[cfg(target_os = "linux")]
 pub fn memory() -> Option<Memory> {
-    let pages = fs::read_to_string("/proc/self/statm").ok()?;
+    let pages = std::fs::read_to_string("/proc/self/statm").ok()?;
     let mut pages = pages.split(' ').map_while(|pages| pages.parse::<u64>().ok());
-    let mut bytes = || Some(pages.next()?.saturating_mul(page_size() as u64));
+    let mut bytes = || Some(pages.next()?.saturating_mul(rustix::param::page_size() as u64));
     Some(Memory { virtual_bytes: bytes()?, resident_bytes: bytes()? })
+}
+
+#[cfg(not(target_os = "linux"))]
+pub const fn memory() -> Option<Memory> {
+    None
 }
 
 /// Number of open file descriptors, sockets included.
 pub fn open_files() -> Option<usize> {
-    Some(fs::read_dir("/proc/self/fd").ok()?.count())
+    let descriptors = if cfg!(target_os = "linux") { "/proc/self/fd" } else { "/dev/fd" };
+    Some(std::fs::read_dir(descriptors).ok()?.count())
 }
 
 /// Limit on open file descriptors, or `None` if unlimited.
@@ -48,8 +53,10 @@ mod tests {
 
     #[test]
     fn resource_usage_is_plausible() {
-        let memory = memory().unwrap();
-        assert!(memory.resident_bytes > 0 && memory.virtual_bytes >= memory.resident_bytes);
+        if cfg!(target_os = "linux") {
+            let memory = memory().unwrap();
+            assert!(memory.resident_bytes > 0 && memory.virtual_bytes >= memory.resident_bytes);
+        }
         let space = disk_space(Path::new("/")).unwrap();
         assert!(space.size_bytes >= space.free_bytes && space.size_bytes > 0);
         assert!(disk_space(Path::new("/does/not/exist")).is_none());

@@ -71,7 +71,7 @@ struct Fixture {
 
 impl Fixture {
     async fn new() -> Self {
-        let (genesis, clock) = (genesis(), Clock::start());
+        let (genesis, clock) = (genesis(), Clock::frozen());
         let ((endpoint, mut arriving), (peer, _)) = (endpoint(8, 101), endpoint(101, 8));
         let _dial = peer.dial(secret(8).public(), endpoint.local_address().unwrap()).unwrap();
         let Some(Inbound::Up { connection, .. }) = arriving.recv().await else { panic!("the peer did not connect") };
