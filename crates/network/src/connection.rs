@@ -1,11 +1,13 @@
-//! The life of one connection, from the end of the handshake to its `Down`.
+//! Runs one connection, from the end of the TLS handshake to its `Down` event.
 
 use crate::budget::Budget;
 use crate::endpoint::Shared;
 use crate::fault::Fault;
 use crate::frame::{Assembler, ChunkReader, coalesce};
+use crate::inbound::Inbound;
+use crate::lane::Lane;
 use crate::table::Link;
-use crate::{Inbound, Lane, tls};
+use crate::tls;
 use bytes::Bytes;
 use pbft_crypto::PublicKey;
 use quinn::VarInt;
@@ -16,35 +18,35 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// What the tasks of one connection share.
+/// State shared by the tasks of one connection.
 struct Session {
     shared: Arc<Shared>,
     connection: quinn::Connection,
     link: Arc<Link>,
     budget: Budget,
-    /// The peer's hello was accepted.
-    greeted: SetOnce<()>,
-    /// The peer's hello was delivered: frames may follow.
+    /// Set when the peer's hello is accepted.
+    hello_accepted: SetOnce<()>,
+    /// Set when `Up` has been delivered, after which frames may follow.
     up: SetOnce<Instant>,
     /// Lanes that the peer has opened.
     opened: Mutex<Vec<Lane>>,
 }
 
-/// How a connection ended.
+/// The outcome of a connection.
 pub(crate) struct Ended {
-    /// How long it was up.
+    /// Time for which the connection was up; zero if it never came up.
     pub was_up: Duration,
     pub fault: Fault,
 }
 
-/// Runs a connection until it ends or `stop` ends it.
+/// Runs a connection until it ends or `stop` is cancelled.
 pub(crate) async fn run(shared: &Arc<Shared>, connection: quinn::Connection, stop: &CancellationToken) -> Ended {
-    // The directory may have changed since the handshake asked it.
+    // Look the key up again: the directory may have changed since the TLS handshake.
     let known = tls::peer_key(&connection).and_then(|peer| Some((peer, shared.directory.class(&peer)?)));
     let Some((peer, class)) = known else {
         return refuse(shared, &connection, Fault::UnknownKey);
     };
-    let Some(place) = shared.table.admit(peer, class, &shared.settings, shared.budget(class)) else {
+    let Some(slot) = shared.table.admit(peer, class, &shared.settings, shared.budget(class)) else {
         return refuse(shared, &connection, Fault::TooManyConnections);
     };
     let window = shared.settings.of(class).window;
@@ -52,21 +54,21 @@ pub(crate) async fn run(shared: &Arc<Shared>, connection: quinn::Connection, sto
     connection.set_send_window(u64::from(window));
 
     let id = shared.table.next_id();
-    let link = Link::new(id, connection.clone(), (peer, class), &shared.settings, &place.budget);
+    let link = Link::new(id, connection.clone(), (peer, class), &shared.settings, &slot.budget);
     let session = Arc::new(Session {
         shared: shared.clone(),
         connection,
         link: Arc::new(link),
-        budget: place.budget.clone(),
-        greeted: SetOnce::new(),
+        budget: slot.budget.clone(),
+        hello_accepted: SetOnce::new(),
         up: SetOnce::new(),
         opened: Mutex::default(),
     });
     let mut tasks = Tasks::default();
     let fault = session.supervise(&mut tasks, stop).await;
-    // Close before the tasks drop their streams: the peer is to see the reason, not streams that end.
+    // Close before the tasks drop their streams, so that the peer sees the reason instead of ended streams.
     fault.close(&session.connection);
-    // Wait for their end: no `Up` or frame may follow the `Down`, and an `Up` just delivered must be known.
+    // Wait for the tasks: no `Up` or frame may follow `Down`, and `finish` must know whether `Up` was delivered.
     tasks.readers.shutdown().await;
     tasks.others.shutdown().await;
     Ended { was_up: session.finish(&fault).await, fault }
@@ -82,14 +84,14 @@ fn refuse(shared: &Shared, connection: &quinn::Connection, fault: Fault) -> Ende
 #[derive(Default)]
 struct Tasks {
     readers: JoinSet<Fault>,
-    /// The writers, and the watch over the hello.
+    /// The writers and the hello timeout.
     others: JoinSet<Fault>,
 }
 
 impl Session {
     /// Starts the tasks and waits for the first fault.
     async fn supervise(self: &Arc<Self>, tasks: &mut Tasks, stop: &CancellationToken) -> Fault {
-        let greeting = self.shared.greeter.greeting(self.link.class);
+        let greeting = self.shared.handshake.greeting(self.link.class);
         if greeting.is_empty() || !self.link.queue(Lane::Votes).push(greeting) {
             return Fault::Closed("our own hello is empty or longer than the queue".into());
         }
@@ -106,17 +108,17 @@ impl Session {
                     }
                     Err(error) => Fault::Lost(error),
                 },
-                Some(ended) = tasks.readers.join_next() => fault_of(ended),
-                Some(ended) = tasks.others.join_next() => fault_of(ended),
+                Some(ended) = tasks.readers.join_next() => task_fault(ended),
+                Some(ended) = tasks.others.join_next() => task_fault(ended),
                 fault = self.link.closing.wait() => fault.clone(),
                 () = stop.cancelled() => Fault::Stopped,
             };
             if !matches!(fault, Fault::Lost(_)) {
                 return fault;
             }
-            // The peer closed: what had arrived before is still delivered.
+            // The connection is lost: let the readers deliver the data that has already arrived.
             return tokio::select! {
-                worse = worst(&mut tasks.readers) => worse.unwrap_or(fault),
+                violation = drain_readers(&mut tasks.readers) => violation.unwrap_or(fault),
                 fault = self.link.closing.wait() => fault.clone(),
                 () = stop.cancelled() => Fault::Stopped,
             };
@@ -124,7 +126,7 @@ impl Session {
     }
 
     async fn watch_hello(self: Arc<Self>) -> Fault {
-        if timeout(self.shared.settings.hello_timeout, self.greeted.wait()).await.is_err() {
+        if timeout(self.shared.settings.hello_timeout, self.hello_accepted.wait()).await.is_err() {
             return Fault::HelloTimeout;
         }
         Fault::Lost(self.connection.closed().await)
@@ -139,7 +141,7 @@ impl Session {
 
     async fn write_frames(&self, lane: Lane) -> Result<std::convert::Infallible, Fault> {
         let mut stream = self.connection.open_uni().await?;
-        let _ = stream.set_priority(lane.priority()); // fails only on a closed stream, as the write then does
+        let _ = stream.set_priority(lane.priority()); // fails only on a closed stream, and then the write fails too
         stream.write_all(&[lane.tag()]).await?;
         loop {
             let mut batch = self.link.queue(lane).next_batch().await;
@@ -154,7 +156,7 @@ impl Session {
             Ok(never) => match never {},
             Err(fault) => fault,
         };
-        // Before the stream is dropped, for the reason given in `run`.
+        // Close before the stream is dropped, so that the peer sees the reason.
         if !matches!(fault, Fault::Lost(_)) {
             fault.close(&self.connection);
         }
@@ -166,7 +168,7 @@ impl Session {
         self.open_once(lane)?;
         let mut assembler = Assembler::new(lane, self.shared.settings.of(self.link.class).max_frame);
         if lane == Lane::Votes {
-            let (hello, _share) = reader.frame(&mut assembler, &self.budget).await?;
+            let (hello, _permit) = reader.frame(&mut assembler, &self.budget).await?;
             self.accept_hello(hello).await?;
         }
         tokio::select! {
@@ -175,7 +177,7 @@ impl Session {
         }
         let (peer, connection) = (self.link.peer, self.link.id);
         loop {
-            let (bytes, _share) = reader.frame(&mut assembler, &self.budget).await?;
+            let (bytes, _permit) = reader.frame(&mut assembler, &self.budget).await?;
             self.deliver(Inbound::Frame { peer, connection, lane, bytes }).await?;
         }
     }
@@ -189,16 +191,16 @@ impl Session {
         Ok(())
     }
 
-    /// Brings the connection up, in place of older ones of the same replica.
+    /// Checks the peer's hello and brings the connection up, replacing older connections of the same replica.
     async fn accept_hello(&self, hello: Bytes) -> Result<(), Fault> {
         let (peer, class) = (self.link.peer, self.link.class);
-        self.shared.greeter.accept_greeting(&peer, class, &hello).map_err(Fault::HelloRefused)?;
-        let _ = self.greeted.set(());
+        self.shared.handshake.accept_greeting(&peer, class, &hello).map_err(Fault::HelloRefused)?;
+        let _ = self.hello_accepted.set(());
         for older in self.shared.table.insert(&self.link) {
             older.close(Fault::Replaced);
             older.finished.wait().await;
         }
-        // Whoever was revoked before it was entered there was not found among those to be closed (R8).
+        // A key revoked before this connection entered the table was missed when its connections were closed (R8).
         if self.shared.directory.class(&peer) != Some(class) {
             return Err(Fault::UnknownKey);
         }
@@ -209,15 +211,15 @@ impl Session {
         Ok(())
     }
 
-    /// Waits while the channel is full: the stream is not read meanwhile, and the peer slows down.
+    /// Waits while the channel is full. The stream is not read meanwhile, which slows the peer down.
     async fn deliver(&self, inbound: Inbound) -> Result<(), Fault> {
         self.shared.channels.deliver(self.link.class, inbound).await
     }
 
-    /// Counts, tells the consumer, and lets a successor go on.
+    /// Counts the fault, delivers `Down` and unblocks a replacing connection. Returns the time for which the connection was up.
     async fn finish(&self, fault: &Fault) -> Duration {
         self.shared.table.remove(&self.link);
-        self.shared.counters.add_fault(fault, self.greeted.initialized());
+        self.shared.counters.add_fault(fault, self.hello_accepted.initialized());
         let (peer, class, connection): (PublicKey, _, _) = (self.link.peer, self.link.class, self.link.id);
         let mut was_up = Duration::ZERO;
         if let Some(since) = self.up.get() {
@@ -232,16 +234,16 @@ impl Session {
     }
 }
 
-/// What a task ended with. A panic can only come from the caller's greeter.
-fn fault_of(ended: Result<Fault, tokio::task::JoinError>) -> Fault {
+/// Converts a task's result to a fault. Only the caller's `Handshake` can make a task panic.
+fn task_fault(ended: Result<Fault, tokio::task::JoinError>) -> Fault {
     ended.unwrap_or_else(|error| Fault::Closed(error.to_string()))
 }
 
-/// Waits for all readers of a lost connection; returns the first misbehaviour that they find in what had arrived.
-async fn worst(readers: &mut JoinSet<Fault>) -> Option<Fault> {
+/// Waits for all readers of a lost connection, and returns the first protocol violation in the remaining data.
+async fn drain_readers(readers: &mut JoinSet<Fault>) -> Option<Fault> {
     let mut found = None;
     while let Some(ended) = readers.join_next().await {
-        let fault = fault_of(ended);
+        let fault = task_fault(ended);
         if found.is_none() && !matches!(fault, Fault::Lost(_)) {
             found = Some(fault);
         }

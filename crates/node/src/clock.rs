@@ -1,13 +1,21 @@
+//! The source of monotonic and wall-clock time.
+
 use pbft_protocol::Now;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-/// The only clock: threads share one, so that their times compare.
+/// A replica's clock. All threads use copies of one clock, so their monotonic times are comparable.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock(Instant);
 
 impl Clock {
     pub fn start() -> Self {
         Self(Instant::now())
+    }
+
+    /// A clock whose monotonic time stays at zero, because its origin lies in the future.
+    #[cfg(test)]
+    pub fn frozen() -> Self {
+        Self(Instant::now() + std::time::Duration::from_secs(86_400))
     }
 
     pub fn now(&self) -> Now {

@@ -1,27 +1,42 @@
-/// What a process's exit code says.
+//! Process exit codes, shared by `pbftd` and `pbft`.
+
+use pbft_replica::RecoveryError;
+use pbft_storage::{OpenError, SnapshotError};
+
+/// The exit code of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum ExitCode {
-    /// Yes.
+    /// Success.
     Yes = 0,
-    /// The answer is no: a failed check, a mismatch, a missing key, invalid evidence.
+    /// A negative answer: a failed check, a mismatch, a missing key or invalid evidence.
     No = 1,
-    /// Wrong use of the command line.
+    /// Invalid command line.
     Usage = 2,
-    /// Configuration, keys or genesis.
+    /// Invalid configuration, keys or genesis.
     Configuration = 3,
-    /// Refused by the cluster.
+    /// The cluster refused the request.
     Refused = 4,
-    /// No quorum or time-out: the outcome is unknown.
+    /// No quorum, or a timeout: the outcome is unknown.
     Unknown = 5,
-    /// Input, output or port.
+    /// An I/O error, or a port that cannot be opened.
     Io = 6,
-    /// Interrupted.
+    /// Interrupted by a signal.
     Interrupted = 130,
 }
 
 impl From<ExitCode> for std::process::ExitCode {
     fn from(code: ExitCode) -> Self {
         Self::from(code as u8)
+    }
+}
+
+/// The exit code for a failed recovery: `Io` if the disk failed, the only case in which a retry can help.
+pub(crate) const fn recovery_exit_code(error: &RecoveryError) -> ExitCode {
+    match error {
+        RecoveryError::Journal(OpenError::Disk(_))
+        | RecoveryError::Fetched(_)
+        | RecoveryError::Snapshot(SnapshotError::Disk(_) | SnapshotError::Full(_)) => ExitCode::Io,
+        _ => ExitCode::Configuration,
     }
 }

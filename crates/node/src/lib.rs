@@ -1,63 +1,45 @@
-//! One replica, wired: the pure core, the executor, the journal and the network, each on a thread of its own.
+//! Runs one replica: connects the pure core, the executor, the journal and the network with threads and channels.
 //!
 //! ```text
-//! QUIC -> Intake (decode, verify, batched) -> Core (one thread) -> Journal (one thread, group fsync) -> QUIC
+//! QUIC -> Ingress (decode, verify, batch) -> Core (one thread) -> Journal (one thread, group fsync) -> QUIC
 //!                                               | committed              | durable
 //!                                               v                        v
 //!                                            Executor (one thread)      Core
 //! ```
 //!
-//! [`run`] is all there is: a [`Home`], a service, and nothing or an [`Outbound`](pbft_protocol::Outbound) between
-//! the replica and the network.
+//! The entry point is [`run()`]. It takes a [`Home`], a service and, for Byzantine replicas in test networks, an
+//! [`Outbound`](pbft_protocol::Outbound) hook.
+//!
+//! `run` and `threads` wire the folders together. Each folder imports only from those after it: `ingress`, `pipeline`,
+//! `telemetry`, `shared`, `setup`.
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 
-mod admission;
-pub mod arguments;
-mod backlog;
 mod clock;
-mod config;
-mod core;
-mod cpu;
-mod executor;
+mod error;
 mod exit;
-mod greeter;
-mod healthcheck;
-mod home;
-mod http;
-mod inbox;
-mod intake;
-mod journal;
-mod log;
-mod metered;
-mod meters;
-mod postman;
-mod proofs;
-mod queries;
-mod queues;
-mod recovery;
-mod refusals;
-mod rejoin;
-mod room;
+mod ingress;
+mod pipeline;
 mod run;
-mod runtime;
+mod setup;
 mod shared;
-mod snapshots;
-mod stop;
+mod telemetry;
 mod threads;
-mod vain;
 
-/// The version of this build. One with fail points is not to be taken for another.
+/// The version of this build. A build with fail points has a suffix, so that it is not mistaken for a release.
 pub const VERSION: &str =
     if cfg!(pbft_fail_points) { concat!(env!("CARGO_PKG_VERSION"), "+fail-points") } else { env!("CARGO_PKG_VERSION") };
 
-pub use config::{LimitsConfig, ReplicaConfig, TimingConfig, malformed_address};
+pub use error::RunError;
 pub use exit::ExitCode;
-pub use healthcheck::healthcheck;
-pub use home::{Home, HomeError, initialise_data, is_development_key, toml_mistake};
-pub use http::{HttpError, StatusPage};
-pub use log::{LogFormat, start_logging};
-pub use rejoin::{OperatorError, rejoin, repair};
-pub use run::{RunError, run, run_named_service};
-pub use runtime::block_on;
-pub use stop::stop_on_signals;
+pub use run::{run, run_named_service};
+pub use setup::arguments;
+pub use setup::config::{LimitsConfig, LogFormat, ReplicaConfig, TimingConfig, malformed_address};
+pub use setup::home::{Home, HomeError, initialise_data, is_development_key, toml_mistake};
+pub use setup::rejoin::{OperatorError, rejoin, repair};
+pub use setup::runtime::block_on;
+pub use setup::signals::stop_on_signals;
+pub use telemetry::healthcheck::healthcheck;
+pub use telemetry::http::HttpError;
+pub use telemetry::log::start_logging;
+pub use telemetry::status_page::StatusPage;

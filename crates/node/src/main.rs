@@ -1,4 +1,4 @@
-//! `pbftd`: one honest replica.
+//! `pbftd`, the daemon that runs one honest replica.
 
 use clap::Parser;
 use pbft_node::arguments::{Arguments, Command, HomeArguments};
@@ -6,30 +6,30 @@ use pbft_node::{
     ExitCode, Home, LogFormat, block_on, healthcheck, rejoin, repair, run_named_service, start_logging, stop_on_signals,
 };
 use std::io::{ErrorKind, Write};
-use tikv_jemallocator::Jemalloc;
 
-// Faster than that of glibc, and holds less (docs/performance.md).
+// jemalloc is faster than glibc's allocator and uses less memory (docs/performance.md). Other systems use their own.
+#[cfg(target_os = "linux")]
 #[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> std::process::ExitCode {
     let arguments = Arguments::parse();
-    let ended = match arguments.command {
+    let outcome = match arguments.command {
         Command::Start { home, rejoin, log_format } => start(&home, rejoin, log_format),
-        Command::Repair { home, from_certificate: _ } => mend(&home),
-        Command::Healthcheck { home } => ask(&home),
+        Command::Repair { home, from_certificate: _ } => run_repair(&home),
+        Command::Healthcheck { home } => run_healthcheck(&home),
         Command::Check { home } => check(&home),
     };
-    ended
+    outcome
         .unwrap_or_else(|(message, code)| {
-            // Standard error may be gone, or full: the code says enough.
+            // If standard error is closed or full, the exit code has to suffice.
             let _ = writeln!(std::io::stderr(), "pbftd: {message}");
             code
         })
         .into()
 }
 
-type Ended = Result<ExitCode, (String, ExitCode)>;
+type Outcome = Result<ExitCode, (String, ExitCode)>;
 
 fn load(arguments: &HomeArguments) -> Result<Home, (String, ExitCode)> {
     let mut home = Home::load(&arguments.home).map_err(|error| (error.to_string(), error.exit_code()))?;
@@ -45,7 +45,7 @@ fn load(arguments: &HomeArguments) -> Result<Home, (String, ExitCode)> {
     Ok(home)
 }
 
-/// Tells people what was found. If they no longer listen, that is their business.
+/// Prints a line to standard output. A closed pipe is not an error.
 fn print(line: &str) -> Result<(), (String, ExitCode)> {
     match writeln!(std::io::stdout(), "{line}") {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
@@ -55,13 +55,13 @@ fn print(line: &str) -> Result<(), (String, ExitCode)> {
     }
 }
 
-fn check(arguments: &HomeArguments) -> Ended {
+fn check(arguments: &HomeArguments) -> Outcome {
     let home = load(arguments)?;
     home.check_data().map_err(|error| (error.to_string(), error.exit_code()))?;
     if let Some(address) = home.config.repeated_address() {
         let config = home.path.join("config.toml");
         return Err((
-            format!("{}: replicas lists {address} twice, and each has its own", config.display()),
+            format!("{}: replicas lists {address} twice; each replica needs its own address", config.display()),
             ExitCode::Configuration,
         ));
     }
@@ -77,22 +77,22 @@ fn check(arguments: &HomeArguments) -> Ended {
     Ok(ExitCode::Yes)
 }
 
-fn ask(arguments: &HomeArguments) -> Ended {
+fn run_healthcheck(arguments: &HomeArguments) -> Outcome {
     let address = load(arguments)?.config.http_address();
     let failed = |error| (format!("nobody answers at http://{address}/readyz: {error}"), ExitCode::No);
-    let (is_ready, words) = healthcheck(address).map_err(failed)?;
-    print(&words)?;
+    let (is_ready, body) = healthcheck(address).map_err(failed)?;
+    print(&body)?;
     Ok(if is_ready { ExitCode::Yes } else { ExitCode::No })
 }
 
-fn mend(arguments: &HomeArguments) -> Ended {
+fn run_repair(arguments: &HomeArguments) -> Outcome {
     let alarm = repair(&load(arguments)?).map_err(|error| (error.to_string(), error.exit_code()))?;
     print(&format!("was halted: {alarm}"))?;
-    print("the next start fetches the state of the newest stable checkpoint; votes follow once that is on the disk")?;
+    print("the next start fetches the state of the newest stable checkpoint; the replica votes again once that is on disk")?;
     Ok(ExitCode::Yes)
 }
 
-fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> Ended {
+fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> Outcome {
     start_logging(log_format);
     let home = load(arguments)?;
     if as_learner {
@@ -100,13 +100,13 @@ fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> 
         tracing::warn!(
             event = "rejoin",
             replica = home.config.replica.0,
-            "the journal is lost: this replica follows, and never votes"
+            "rejoining without the lost journal: this replica follows the cluster but never votes"
         );
     }
     let io_error = |error: std::io::Error| (error.to_string(), ExitCode::Io);
-    let ended = block_on(async {
+    let outcome = block_on(async {
         let stop = stop_on_signals().map_err(io_error)?;
         run_named_service(home, None, stop).await.map_err(|error| (error.to_string(), error.exit_code()))
     });
-    ended.map_err(io_error)?.map(|()| ExitCode::Yes)
+    outcome.map_err(io_error)?.map(|()| ExitCode::Yes)
 }

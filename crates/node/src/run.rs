@@ -1,115 +1,37 @@
-use crate::backlog::JOURNAL_BYTES;
+//! Starts a replica: recovers it from disk, opens its ports, spawns its threads and waits for shutdown.
+
 use crate::clock::Clock;
-use crate::greeter::ReplicaGreeter;
-use crate::http::{HttpError, Instruments, Running};
-use crate::intake::{BURST, BURST_BYTES};
-use crate::metered::Metered;
-use crate::postman::Postman;
-use crate::queues::Queue;
-use crate::room::CLIENT_BYTES;
-use crate::shared::Shared;
-use crate::threads::{Arriving, Common, FROM_REPLICAS, QUESTIONS};
-use crate::{ExitCode, Home, HomeError};
+use crate::error::RunError;
+use crate::ingress::handshake::ReplicaHandshake;
+use crate::ingress::verify::{BURST, BURST_BYTES};
+use crate::pipeline::channels::QUERY_QUEUE_CAPACITY;
+use crate::pipeline::sender::MessageSender;
+use crate::setup::home::{Home, HomeError};
+use crate::setup::recovery;
+use crate::shared::byte_budget::MAX_QUEUED_REQUEST_BYTES;
+use crate::shared::{MAX_JOURNAL_BACKLOG_BYTES, Shared};
+use crate::telemetry::http;
+use crate::telemetry::inspector::{Inspector, Running};
+use crate::telemetry::log::rate_limit::report_dropped_periodically;
+use crate::telemetry::metered_service::Metered;
+use crate::telemetry::queue_gauge::QueueGauge;
+use crate::threads;
+use crate::threads::{InboundReceiver, REPLICA_QUEUE_CAPACITY, Resources};
 use pbft_message::{Authenticator, Genesis, Parameters, Signer, alpn};
-use pbft_network::{BindError, Channels, Class, Dial, Directory, Endpoint, LARGE_FRAMES, SMALL_FRAME, Settings};
+use pbft_network::{Channels, Class, Dial, Directory, Endpoint, LARGE_FRAMES, SMALL_FRAME, Settings};
 use pbft_protocol::Outbound;
 use pbft_protocol::agreement::Config;
 use pbft_protocol::service::Service;
-use pbft_replica::{ExecutionError, GROUP_BYTES, Recovered, RecoveryError, recover};
+use pbft_replica::{GROUP_BYTES, Recovered, RecoveryError, recover};
 use pbft_services::kv::KeyValueStore;
 use pbft_services::null::NullService;
-use pbft_storage::{DiskError, FileDisk, Journal, JournalError, OpenError, SnapshotError};
+use pbft_storage::{FileDisk, Journal, OpenError, SnapshotError};
 use rayon::{ThreadPool, ThreadPoolBuilder};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-
-/// Why a replica did not start, or ended.
-#[derive(Debug, thiserror::Error)]
-pub enum RunError {
-    /// The home is not usable.
-    #[error(transparent)]
-    Home(#[from] HomeError),
-    /// The service that the genesis names is not built in.
-    #[error("the genesis names the service {0}, which this program does not have: kv or null")]
-    UnknownService(String),
-    /// The journal did not open.
-    #[error(
-        "the journal in {path} is not usable: {source}. If it is lost, move {path} away and start with --rejoin: the replica then \
-         follows, and never votes"
-    )]
-    Journal {
-        /// The data directory.
-        path: std::path::PathBuf,
-        /// Why.
-        source: OpenError,
-    },
-    /// The disk failed while the journal was opened. Nothing is known to be lost.
-    #[error("the disk under {path} failed: {source}; check it, and start again: what is durable is not lost")]
-    Disk {
-        /// The data directory.
-        path: std::path::PathBuf,
-        /// What the system said.
-        source: DiskError,
-    },
-    /// The disk does not hold what this replica can go on from.
-    #[error("cannot go on from {path}: {source}")]
-    Recovery {
-        /// The data directory.
-        path: std::path::PathBuf,
-        /// Why.
-        source: RecoveryError,
-    },
-    /// The port.
-    #[error(transparent)]
-    Bind(#[from] BindError),
-    /// The address for HTTP.
-    #[error(transparent)]
-    Http(#[from] HttpError),
-    /// The disk failed while running.
-    #[error("the replica ended so as not to contradict itself: {0}")]
-    JournalFailed(JournalError),
-    /// A snapshot could not be written.
-    #[error("the replica ended, a snapshot could not be written: {0}; check the disk, a restart goes on from what is durable")]
-    SnapshotFailed(SnapshotError),
-    /// Execution cannot go on.
-    #[error("execution cannot go on: {0}")]
-    Execution(ExecutionError),
-    /// A thread could not be started.
-    #[error("cannot start a thread: {0}")]
-    Thread(io::Error),
-    /// A thread ended that should not.
-    #[error("the thread {0} ended unexpectedly: a defect of this program or of the service; the log says more")]
-    ThreadEnded(&'static str),
-    /// A thread panicked.
-    #[error("the thread {0} panicked: a defect of this program or of the service; the log says more")]
-    Panicked(&'static str),
-}
-
-impl RunError {
-    /// The process's exit code for this error.
-    pub const fn exit_code(&self) -> ExitCode {
-        match self {
-            Self::Home(error) => error.exit_code(),
-            // A disk that failed may be well at the next start. What is damaged or another's stays so.
-            Self::UnknownService(_) | Self::Journal { .. } => ExitCode::Configuration,
-            Self::Recovery { source, .. } => of_recovery(source),
-            _ => ExitCode::Io,
-        }
-    }
-}
-
-/// Trying again helps only where the disk failed.
-pub(crate) const fn of_recovery(error: &RecoveryError) -> ExitCode {
-    match error {
-        RecoveryError::Journal(OpenError::Disk(_))
-        | RecoveryError::Fetched(_)
-        | RecoveryError::Snapshot(SnapshotError::Disk(_) | SnapshotError::Full(_)) => ExitCode::Io,
-        _ => ExitCode::Configuration,
-    }
-}
 
 /// Runs a replica of the built-in service that its genesis names, until `stop` is cancelled.
 pub async fn run_named_service(home: Home, outbound: Option<Outbound>, stop: CancellationToken) -> Result<(), RunError> {
@@ -123,10 +45,11 @@ pub async fn run_named_service(home: Home, outbound: Option<Outbound>, stop: Can
     }
 }
 
-/// Runs one replica of `service` until `stop` is cancelled. `outbound` stands between it and the network; an honest
-/// replica has none. Needs a multi-threaded tokio runtime.
+/// Runs one replica of `service` until `stop` is cancelled. Needs a multi-threaded tokio runtime.
 ///
-/// A daemon of your own service is little more than this; `service.name` in the genesis is for it to compare:
+/// `outbound` intercepts outgoing messages; an honest replica passes `None`.
+///
+/// A daemon for your own service needs little more than the following. Checking `service.name` in the genesis is up to you.
 ///
 /// ```no_run
 /// use pbft_node::{Home, LogFormat, block_on, run, start_logging, stop_on_signals};
@@ -140,42 +63,43 @@ pub async fn run_named_service(home: Home, outbound: Option<Outbound>, stop: Can
 /// ```
 pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>, stop: CancellationToken) -> Result<(), RunError> {
     let clock = Clock::start();
-    // Whoever starts a replica twice is told that, and not that its ports are in use.
+    // Lock the data directory first, so that a second start reports the lock and not a port in use.
     home.check_data()?;
     let disk = FileDisk::open(&home.data()).map_err(HomeError::Lock)?;
     let shared = Arc::new(Shared::new(home.genesis.replica_count()));
-    let instruments = Arc::new(Instruments::new(&home, shared.clone(), clock, memory_bound(&home)));
+    let inspector = Arc::new(Inspector::new(&home, shared.clone(), clock, memory_bound(&home)));
     let http = home.config.http_address();
-    // Before the journal is read, which may take long: whoever asks then hears that the replica is starting.
-    let mut watching = JoinSet::new();
-    watching.spawn(crate::http::serve(crate::http::listen(http)?, instruments.clone()));
-    watching.spawn(crate::log::report_left_out_regularly());
+    // Serve HTTP before recovery, which may take long, so that `/readyz` reports that the replica is starting.
+    let mut telemetry = JoinSet::new();
+    telemetry.spawn(http::serve(http::listen(http)?, inspector.clone()));
+    telemetry.spawn(report_dropped_periodically());
 
     let (service, hashing) = Metered::new(service);
     let authenticator = Authenticator::new(home.genesis.clone());
     let (home, pool) = (Arc::new(home), verification_pool()?);
     let read = {
         let (home, authenticator) = (home.clone(), authenticator.clone());
-        move || open((&home, disk), service, &authenticator, clock, &pool).map(|recovered| (recovered, pool))
+        move || recover_replica((&home, disk), service, &authenticator, clock, &pool).map(|recovered| (recovered, pool))
     };
     let (recovered, pool) = tokio::select! {
-        // It may take long, and to end in the midst of it is no worse than a crash.
+        // Recovery may take long, and abandoning it is no worse than a crash.
         () = stop.cancelled() => return Ok(()),
         recovered = tokio::task::spawn_blocking(read) => recovered.unwrap_or(Err(RunError::Panicked("recovery")))?,
     };
     let (channels, from_replicas, from_clients) = channels();
-    let of_network = |(name, sender)| Queue::of_tasks(name, sender);
-    let mut queues: Vec<Queue> =
-        [("intake_replicas", &channels.replicas), ("intake_clients", &channels.clients)].map(of_network).into();
-    let greeter = Arc::new(ReplicaGreeter::new(home.config.replica, &home.genesis, shared.clone()));
+    let gauge = |(name, sender)| QueueGauge::tokio(name, sender);
+    let mut queues: Vec<QueueGauge> =
+        [("intake_replicas", &channels.replicas), ("intake_clients", &channels.clients)].map(gauge).into();
+    let handshake = Arc::new(ReplicaHandshake::new(home.config.replica, &home.genesis, shared.clone()));
     let directory = directory(&home.genesis);
-    let endpoint = Endpoint::bind(settings(&home), directory.clone(), greeter, channels)?;
-    let postman = Postman::new(endpoint.clone(), clock, home.config.replica, &home.genesis, outbound, (directory, shared.clone()));
-    let common = Common { authenticator, pool, clock, shared, instruments: instruments.clone(), postman };
-    let threads = crate::threads::start(&home, (recovered, hashing), common, (from_replicas, from_clients), &mut queues)?;
+    let endpoint = Endpoint::bind(settings(&home), directory.clone(), handshake, channels)?;
+    let sender =
+        MessageSender::new(endpoint.clone(), clock, home.config.replica, &home.genesis, outbound, (directory, shared.clone()));
+    let resources = Resources { authenticator, pool, clock, shared, inspector: inspector.clone(), sender };
+    let threads = threads::start(&home, (recovered, hashing), resources, (from_replicas, from_clients), &mut queues)?;
     let _dials = dial_others(&home, &endpoint)?;
-    instruments.started(Running { endpoint: endpoint.clone(), queues });
-    drop(instruments);
+    inspector.started(Running { endpoint: endpoint.clone(), queues });
+    drop(inspector);
     let listen = home.config.listen;
     tracing::info!(
         event = "ready",
@@ -186,15 +110,15 @@ pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>,
         memory_bound_mb = memory_bound(&home) >> 20,
         "replica ready"
     );
-    let ended = threads.wait(stop).await;
-    watching.shutdown().await;
+    let result = threads.wait(stop).await;
+    telemetry.shutdown().await;
     endpoint.shutdown().await;
     tracing::info!(event = "stopped", replica = home.config.replica.0, "replica stopped");
-    ended
+    result
 }
 
-/// Journal, newest snapshot, core and executor as they were.
-fn open<S: Service>(
+/// Recovers the core and the executor from the journal and the newest snapshot.
+fn recover_replica<S: Service>(
     (home, disk): (&Home, FileDisk),
     service: S,
     authenticator: &Authenticator,
@@ -208,7 +132,7 @@ fn open<S: Service>(
     let signer = Signer::new(home.config.replica, *authenticator.domain(), home.signing_key.clone());
     tracing::info!(event = "recovering", data = %home.data().display(), "reading the journal and the newest snapshot");
     let disks = (disk.share(), disk.share(), disk);
-    let verify = |records| pool.install(|| crate::recovery::verify(authenticator, records));
+    let verify = |records| pool.install(|| recovery::verify(authenticator, records));
     let recovered = recover(disks, &home.identity(), service, config, signer, clock.now(), verify);
     let recovered = recovered.map_err(|error| match error {
         RecoveryError::Journal(OpenError::Disk(source)) | RecoveryError::Fetched(source) => disk_error(source),
@@ -222,18 +146,22 @@ fn open<S: Service>(
             file = torn.file,
             offset = torn.offset,
             bytes = torn.bytes,
-            "cut a torn tail that was never acknowledged"
+            "truncated a torn write at the end of the journal; it was never acknowledged"
         );
     }
     if let Some(damaged) = &recovered.damaged {
-        tracing::error!(event = "damaged_snapshot", error = %damaged, "a snapshot is damaged, check the disk: going on from an older state, by the journal or by what the others have");
+        tracing::error!(
+            event = "damaged_snapshot",
+            error = %damaged,
+            "a snapshot is damaged, check the disk: recovering from an older state, using the journal or state transfer"
+        );
     }
     Ok(recovered)
 }
 
-fn channels() -> (Channels, Arriving, Arriving) {
+fn channels() -> (Channels, InboundReceiver, InboundReceiver) {
     let (replicas, from_replicas) = mpsc::channel(LARGE_FRAMES);
-    // With fewer places a whole burst would never be there, and many clients would make small batches.
+    // The queue must hold a whole burst, or many clients would produce small batches.
     let (clients, from_clients) = mpsc::channel(BURST);
     (Channels { replicas, clients }, from_replicas, from_clients)
 }
@@ -245,64 +173,69 @@ fn settings(home: &Home) -> Settings {
     settings.listen_clients = home.config.listen_clients;
     settings.replicas.max_frame = frame(home.genesis.max_message_bytes());
     settings.replicas.queue_bytes = home.genesis.max_message_bytes().saturating_mul(4);
-    // Room for a request beyond its limit, so that its client hears TooLarge.
+    // Accept frames beyond the request limit, so that the client gets `TooLarge` instead of a closed connection.
     settings.clients.max_frame = frame(home.genesis.parameters.max_request_bytes.saturating_mul(2));
     settings.clients.queue_bytes = home.genesis.service.max_result_bytes.saturating_mul(2).max(home.genesis.max_message_bytes());
     settings.max_client_connections = home.config.limits.client_connections;
     settings
 }
 
-/// The replicas. Who the clients are, the state says, and the executor tells (R8).
+/// The initial directory holds only the replicas. The executor adds the clients from the replicated state (R8).
 fn directory(genesis: &Genesis) -> Directory {
     let replicas = genesis.transport_keys().map(|(_, key)| (key, Class::Replica));
     Directory::new(replicas)
 }
 
-/// Named `pbft-verify-N`, one thread a core.
+/// Creates the verification pool: one thread per CPU, named `pbft-verify-N`.
 fn verification_pool() -> Result<ThreadPool, RunError> {
     let pool = ThreadPoolBuilder::new().thread_name(|number| format!("pbft-verify-{number}")).build();
     pool.map_err(|error| RunError::Thread(io::Error::other(error)))
 }
 
-/// Of two replicas the one with the lower number dials.
+/// Dials the replicas with a higher ID; those with a lower ID dial this one.
 fn dial_others(home: &Home, endpoint: &Endpoint) -> Result<Vec<Dial>, RunError> {
     let replicas = home.genesis.transport_keys().zip(&home.config.replicas);
     let others = replicas.filter(|((replica, _), _)| *replica > home.config.replica);
     others.map(|((_, key), address)| Ok(endpoint.dial(key, address)?)).collect()
 }
 
-/// What a vote or a remembered request takes at most, with its place in a map.
-const ENTRY: usize = 256;
+/// Upper bound on the size of a vote or a client table entry, including map overhead.
+const ENTRY_BYTES: usize = 256;
 
-/// What agreement and the table of clients hold beside bodies and results (R8, R9).
-fn kept(genesis: &Genesis) -> usize {
+/// Memory bound for the agreement log and the client table, excluding batch bodies and results (R8, R9).
+fn protocol_memory_bound(genesis: &Genesis) -> usize {
     let replicas = genesis.replica_count();
     let window = usize::try_from(genesis.parameters.log_window).unwrap_or(usize::MAX);
-    // For each number two votes of everybody, and two certificates; commit certificates also one window below h and one above.
-    let slots = window.saturating_mul(replicas).saturating_mul(6).saturating_mul(ENTRY);
-    // Everybody's view-change, the new-view of this view, and the own one of the next.
+    // Per sequence number: two votes from each replica and two certificates. Commit certificates are also kept for one window
+    // below the log and one above.
+    let slots = window.saturating_mul(replicas).saturating_mul(6).saturating_mul(ENTRY_BYTES);
+    // All replicas' VIEW-CHANGE messages, the current NEW-VIEW and this replica's next one.
     let view_changes = genesis.max_message_bytes().saturating_mul(2);
     let Parameters { max_clients, requests_in_flight, .. } = genesis.parameters;
-    // The executor's, and what the core keeps of it.
-    let clients = max_clients.saturating_mul(requests_in_flight).saturating_mul(ENTRY);
+    // The executor's client table and the core's copy.
+    let clients = max_clients.saturating_mul(requests_in_flight).saturating_mul(ENTRY_BYTES);
     slots.saturating_add(view_changes).saturating_add(clients)
 }
 
-/// What follows from the limits, in bytes: requests and batches, what is signed and not settled, the clients' table, frames on
-/// their way in, connections. Evidence and the service's own state come on top.
+/// The memory bound in bytes that follows from the limits: requests, batches, votes, the client table, incoming frames and
+/// connections. It excludes evidence and the service's state.
 fn memory_bound(home: &Home) -> u64 {
     let settings = settings(home);
     let limits = &home.config.limits;
     let others = (home.genesis.replica_count() as u64).saturating_sub(1);
-    let from_replicas = LARGE_FRAMES.saturating_add(FROM_REPLICAS).saturating_add(QUESTIONS) as u64;
+    let from_replicas = LARGE_FRAMES.saturating_add(REPLICA_QUEUE_CAPACITY).saturating_add(QUERY_QUEUE_CAPACITY) as u64;
     let frames = from_replicas.saturating_mul(u64::from(settings.replicas.max_frame));
-    let requests = (LARGE_FRAMES as u64).saturating_mul(u64::from(settings.clients.max_frame)).saturating_add(CLIENT_BYTES as u64);
+    let requests =
+        (LARGE_FRAMES as u64).saturating_mul(u64::from(settings.clients.max_frame)).saturating_add(MAX_QUEUED_REQUEST_BYTES as u64);
     let small = BURST.saturating_mul(SMALL_FRAME) as u64;
     let burst = (BURST_BYTES as u64).saturating_add(u64::from(settings.clients.max_frame));
     let inbound = frames.saturating_add(requests).saturating_add(small).saturating_add(burst);
-    // Requests that replicas pass on may take as much again (R19).
+    // Relayed requests may use the same amount again (R19).
     let pending = limits.pending_bytes.saturating_mul(2);
     let held = pending.saturating_add(limits.body_bytes).saturating_add(home.genesis.parameters.max_cached_result_bytes);
-    let held = held.saturating_add(JOURNAL_BYTES).saturating_add(GROUP_BYTES).saturating_add(kept(&home.genesis));
+    let held = held
+        .saturating_add(MAX_JOURNAL_BACKLOG_BYTES)
+        .saturating_add(GROUP_BYTES)
+        .saturating_add(protocol_memory_bound(&home.genesis));
     (held as u64).saturating_add(settings.memory_bound(others)).saturating_add(inbound)
 }

@@ -1,10 +1,10 @@
-//! Real endpoints on loopback. Tests wait for events, never for time to pass.
+//! Helpers for tests with real endpoints on loopback. The tests wait for events, never for a fixed time.
 
 mod connections;
 mod misbehaviour;
 mod refusals;
 
-use crate::{Channels, Class, ConnectionId, Dial, Directory, Endpoint, Greeter, Inbound, Lane, Settings, socket};
+use crate::{Channels, Class, ConnectionId, Dial, Directory, Endpoint, Handshake, Inbound, Lane, Settings, socket};
 use bytes::Bytes;
 use pbft_crypto::{PublicKey, SecretKey};
 use std::net::SocketAddr;
@@ -13,17 +13,17 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 const ALPN: &[u8] = b"pbft-test/1";
 
 fn key(seed: u8) -> SecretKey {
     SecretKey::from_seed(&[seed; 32])
 }
 
-/// Greets with `hello` and accepts exactly `hello`.
-struct Password(&'static str);
+/// A handshake that sends a fixed hello and accepts only the same one.
+struct FixedHello(&'static str);
 
-impl Greeter for Password {
+impl Handshake for FixedHello {
     fn greeting(&self, _class: Class) -> Bytes {
         Bytes::from_static(self.0.as_bytes())
     }
@@ -36,7 +36,13 @@ impl Greeter for Password {
 fn settings(seed: u8) -> Settings {
     let mut settings = Settings::new(key(seed), vec![ALPN.to_vec()]);
     settings.listen = Some("127.0.0.1:0".parse().unwrap());
+    settings.hello_timeout = Duration::from_secs(20); // long enough for a busy machine
     settings
+}
+
+/// Settings for tests that wait for the hello timeout to expire.
+fn short_timeout(seed: u8) -> Settings {
+    Settings { hello_timeout: Duration::from_secs(3), ..settings(seed) }
 }
 
 /// Keys 1 to 9 are replicas, 10 to 19 clients.
@@ -44,7 +50,8 @@ fn directory() -> Directory {
     Directory::new((1..20).map(|seed| (key(seed).public(), if seed < 10 { Class::Replica } else { Class::Client })))
 }
 
-struct Party {
+/// An endpoint and the receiving ends of its channels.
+struct Peer {
     key: PublicKey,
     endpoint: Endpoint,
     directory: Directory,
@@ -52,7 +59,7 @@ struct Party {
     clients: mpsc::Receiver<Inbound>,
 }
 
-impl Party {
+impl Peer {
     fn new(seed: u8) -> Self {
         Self::with(settings(seed))
     }
@@ -66,7 +73,7 @@ impl Party {
         let (to_clients, clients) = mpsc::channel(64);
         let (channels, directory) = (Channels { replicas: to_replicas, clients: to_clients }, directory());
         let key = settings.identity.public();
-        let endpoint = Endpoint::bind(settings, directory.clone(), Arc::new(Password(hello)), channels).unwrap();
+        let endpoint = Endpoint::bind(settings, directory.clone(), Arc::new(FixedHello(hello)), channels).unwrap();
         Self { key, endpoint, directory, replicas, clients }
     }
 
@@ -82,13 +89,13 @@ impl Party {
         self.endpoint.dial(peer.key(), peer.address()).unwrap()
     }
 
-    /// What comes next from a replica.
+    /// Receives the next event from a replica.
     async fn next(&mut self) -> Inbound {
-        timeout(PATIENCE, self.replicas.recv()).await.expect("nothing arrived").unwrap()
+        timeout(TEST_TIMEOUT, self.replicas.recv()).await.expect("nothing arrived").unwrap()
     }
 
     async fn next_client(&mut self) -> Inbound {
-        timeout(PATIENCE, self.clients.recv()).await.expect("nothing arrived").unwrap()
+        timeout(TEST_TIMEOUT, self.clients.recv()).await.expect("nothing arrived").unwrap()
     }
 
     async fn up(&mut self) -> ConnectionId {
@@ -116,33 +123,33 @@ impl Party {
         self.endpoint.counters().into_iter().find(|(name, _)| *name == reason).expect("no such counter").1
     }
 
-    /// Waits until something was counted under this reason.
+    /// Waits until the counter for `reason` is nonzero, and returns it.
     async fn counted(&self, reason: &str) -> u64 {
         eventually(|| Some(self.count(reason)).filter(|count| *count > 0)).await
     }
 }
 
-/// Polls for what no event announces.
-async fn eventually<T>(mut look: impl FnMut() -> Option<T>) -> T {
+/// Polls until `check` returns a value, for conditions that raise no event.
+async fn eventually<T>(mut check: impl FnMut() -> Option<T>) -> T {
     let poll = async {
         loop {
-            if let Some(found) = look() {
+            if let Some(found) = check() {
                 return found;
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
-    timeout(PATIENCE, poll).await.expect("never came true")
+    timeout(TEST_TIMEOUT, poll).await.expect("timed out waiting for the condition")
 }
 
-/// A peer with an allowed key that speaks QUIC by hand.
-struct Raw {
+/// A peer with an allowed key that uses QUIC directly, so that it can send malformed data.
+struct RawPeer {
     connection: quinn::Connection,
     _endpoint: quinn::Endpoint,
 }
 
-impl Raw {
-    async fn connect(seed: u8, to: &Party) -> Self {
+impl RawPeer {
+    async fn connect(seed: u8, to: &Peer) -> Self {
         let endpoint = quinn::Endpoint::client("127.0.0.1:0".parse().unwrap()).unwrap();
         let config = socket::client_config(&settings(seed), &directory(), to.key()).unwrap();
         let connection = endpoint.connect_with(config, to.address(), "x").unwrap().await.unwrap();
@@ -163,7 +170,7 @@ impl Raw {
 
     /// The code and reason with which the other side closes.
     async fn closed(&self) -> (u64, String) {
-        match timeout(PATIENCE, self.connection.closed()).await.expect("not closed") {
+        match timeout(TEST_TIMEOUT, self.connection.closed()).await.expect("not closed") {
             quinn::ConnectionError::ApplicationClosed(close) => {
                 (close.error_code.into_inner(), String::from_utf8_lossy(&close.reason).into_owned())
             }

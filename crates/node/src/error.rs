@@ -1,0 +1,85 @@
+//! The errors that stop a replica.
+
+use crate::exit::{ExitCode, recovery_exit_code};
+use crate::setup::home::HomeError;
+use crate::telemetry::http::HttpError;
+use pbft_network::BindError;
+use pbft_replica::{ExecutionError, RecoveryError};
+use pbft_storage::{DiskError, JournalError, OpenError, SnapshotError};
+use std::io;
+use std::path::PathBuf;
+
+/// The reason why a replica failed to start or stopped running.
+#[derive(Debug, thiserror::Error)]
+pub enum RunError {
+    /// The home is not usable.
+    #[error(transparent)]
+    Home(#[from] HomeError),
+    /// The service that the genesis names is not built in.
+    #[error("the genesis names the service {0}, but this program has only kv and null")]
+    UnknownService(String),
+    /// The journal could not be opened.
+    #[error(
+        "the journal in {path} is not usable: {source}. If it is lost, move {path} away and start with --rejoin: the replica then \
+         follows the cluster but never votes"
+    )]
+    Journal {
+        /// The data directory.
+        path: PathBuf,
+        /// The underlying error.
+        source: OpenError,
+    },
+    /// The disk failed during recovery. No data is known to be lost.
+    #[error("the disk under {path} failed: {source}; check it and start again; durable data is not lost")]
+    Disk {
+        /// The data directory.
+        path: PathBuf,
+        /// The underlying error.
+        source: DiskError,
+    },
+    /// The replica cannot be recovered from the data on disk.
+    #[error("cannot recover from {path}: {source}")]
+    Recovery {
+        /// The data directory.
+        path: PathBuf,
+        /// The underlying error.
+        source: RecoveryError,
+    },
+    /// A UDP port could not be opened.
+    #[error(transparent)]
+    Bind(#[from] BindError),
+    /// The HTTP address could not be opened.
+    #[error(transparent)]
+    Http(#[from] HttpError),
+    /// A journal write failed while the replica was running.
+    #[error("the replica stopped because it cannot persist its votes: {0}")]
+    JournalFailed(JournalError),
+    /// A snapshot could not be written.
+    #[error("the replica stopped because a snapshot could not be written: {0}; check the disk, then restart to resume")]
+    SnapshotFailed(SnapshotError),
+    /// Execution failed.
+    #[error("execution failed: {0}")]
+    Execution(ExecutionError),
+    /// A thread could not be started.
+    #[error("cannot start a thread: {0}")]
+    Thread(io::Error),
+    /// A thread exited unexpectedly.
+    #[error("the thread {0} ended unexpectedly: this is a bug in this program or in the service; see the log")]
+    ThreadEnded(&'static str),
+    /// A thread panicked.
+    #[error("the thread {0} panicked: this is a bug in this program or in the service; see the log")]
+    Panicked(&'static str),
+}
+
+impl RunError {
+    /// The process's exit code for this error.
+    pub const fn exit_code(&self) -> ExitCode {
+        match self {
+            Self::Home(error) => error.exit_code(),
+            // A disk failure may be gone at the next start; damaged or foreign data will not be.
+            Self::UnknownService(_) | Self::Journal { .. } => ExitCode::Configuration,
+            Self::Recovery { source, .. } => recovery_exit_code(source),
+            _ => ExitCode::Io,
+        }
+    }
+}

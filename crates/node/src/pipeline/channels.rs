@@ -1,0 +1,73 @@
+//! The messages that the replica's threads send to each other.
+
+use crate::shared::byte_budget::Permit;
+use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
+use pbft_crypto::PublicKey;
+use pbft_message::{ClientId, ReplicaId, Request, Signed, Timestamp, Verified, VerifiedMessage};
+use pbft_network::ConnectionId;
+use pbft_protocol::agreement::JournalPosition;
+use pbft_replica::Order;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Capacity of the executor's query queue.
+pub const QUERY_QUEUE_CAPACITY: usize = 64;
+
+/// A message from the ingress thread to the core thread.
+pub enum CoreMessage {
+    /// A verified message from another replica.
+    Message { from: ReplicaId, message: Box<VerifiedMessage> },
+    /// A verified client request. `origin` is the connection and transport key that it arrived with.
+    Request { origin: (ConnectionId, PublicKey), request: Box<Verified<Signed<Request>>>, permit: Permit },
+    /// A connection to another replica is up.
+    PeerUp(ReplicaId),
+}
+
+/// A message to the executor thread.
+pub enum ExecutorMessage {
+    /// A command for the execution state machine.
+    Command(Order),
+    /// A client's query for the status of a request.
+    RequestStatus { connection: ConnectionId, query: u64, client: ClientId, timestamp: Timestamp },
+    /// Stops the thread, even if queries are still queued.
+    Stop,
+}
+
+/// Queues a client's query for the executor. A quarter of the queue is reserved for replicas (R19). If the rest is full, the
+/// query is dropped and the client retries.
+pub fn send_client_query(queries: &Sender<ExecutorMessage>, query: ExecutorMessage) -> Result<(), TrySendError<ExecutorMessage>> {
+    if queries.len() >= QUERY_QUEUE_CAPACITY / 4 * 3 {
+        return Err(TrySendError::Full(query));
+    }
+    queries.try_send(query)
+}
+
+/// Passes the durable position from the journal thread to the core. It is an atomic plus a wake-up, so the journal never blocks.
+#[derive(Clone)]
+pub struct JournalWaker {
+    position: Arc<AtomicU64>,
+    wake: Sender<()>,
+}
+
+impl JournalWaker {
+    pub fn new() -> (Self, Receiver<()>) {
+        let (wake, woken) = bounded(1);
+        (Self { position: Arc::new(AtomicU64::default()), wake }, woken)
+    }
+
+    pub fn durable(&self, position: JournalPosition) {
+        self.position.store(position.0, Ordering::Release);
+        self.wake();
+    }
+
+    /// Wakes the core so that it checks the journal's state again.
+    pub fn wake(&self) {
+        match self.wake.try_send(()) {
+            Ok(()) | Err(TrySendError::Full(()) | TrySendError::Disconnected(())) => {}
+        }
+    }
+
+    pub fn position(&self) -> JournalPosition {
+        JournalPosition(self.position.load(Ordering::Acquire))
+    }
+}

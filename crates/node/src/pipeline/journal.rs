@@ -1,0 +1,122 @@
+//! The journal thread: writes records in groups with one fsync each, then sends the messages that waited for them (R15).
+
+use crate::pipeline::channels::JournalWaker;
+use crate::pipeline::sender::MessageSender;
+use crate::shared::Shared;
+use crate::shared::meters::Stage;
+use crate::telemetry::cpu::CpuClock;
+use crate::telemetry::log::events::log_event;
+use crossbeam_channel::{Receiver, RecvTimeoutError};
+use pbft_protocol::agreement::{Action, Unpersisted};
+use pbft_replica::JournalWriter;
+use pbft_storage::{DiskWork, FileDisk, Journal, JournalError};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+/// The journal is sealed after this long without a record.
+const SEAL_AFTER: Duration = Duration::from_secs(1);
+/// Records that no action waits for are delayed this long, to share an fsync with later ones.
+const GROUP_DELAY: Duration = Duration::from_millis(20);
+/// Interval between write attempts while the disk is full.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until the core exits. A write to a full disk is retried indefinitely; any other error is fatal.
+pub fn run(
+    journal: Journal<FileDisk>,
+    inbox: &Receiver<Unpersisted>,
+    sender: &MessageSender,
+    waker: &JournalWaker,
+    shared: &Arc<Shared>,
+) -> Result<(), JournalError> {
+    let mut writer = JournalWriter::new(journal);
+    let mut cpu = CpuClock::start();
+    let mut reported = writer.disk().work();
+    loop {
+        if writer.is_idle() {
+            match inbox.recv_timeout(SEAL_AFTER) {
+                Ok(first) => writer.push(first),
+                Err(RecvTimeoutError::Timeout) => {
+                    writer.seal()?;
+                    continue;
+                }
+                Err(RecvTimeoutError::Disconnected) => return writer.seal(),
+            }
+        }
+        let group_deadline = Instant::now().checked_add(GROUP_DELAY);
+        let mut awaited = writer.is_awaited();
+        while !writer.is_full()
+            && let Some(later) = next(inbox, group_deadline.filter(|_| !awaited))
+        {
+            awaited |= later.is_awaited();
+            writer.push(later);
+        }
+        let Some(group) = writer.next_group() else { continue };
+        let (records, started) = (group.records().len(), Instant::now());
+        let (actions, position) = match writer.write(group) {
+            Err(JournalError::Full(error)) => {
+                if !shared.journal_full.swap(true, Ordering::Relaxed) {
+                    waker.wake();
+                    tracing::error!(
+                        event = "disk_full",
+                        %error,
+                        "the disk is full: this replica takes no part in agreement; free some space and it will resume"
+                    );
+                }
+                if !wait_for_retry(&mut writer, inbox) {
+                    return Ok(());
+                }
+                continue;
+            }
+            written => written?,
+        };
+        if shared.journal_full.swap(false, Ordering::Relaxed) {
+            tracing::info!(event = "disk_has_room", "the disk has free space again: this replica resumes");
+        }
+        shared.journal_bytes.store(writer.bytes(), Ordering::Relaxed);
+        shared.meters.journal_groups.observe(started.elapsed().as_secs_f64());
+        shared.meters.journal_records.inc_by(records as u64);
+        reported = report_disk_work(&mut writer, reported, shared);
+        shared.meters.add_cpu_time(Stage::Journal, cpu.lap());
+        for action in actions {
+            match action {
+                Action::Broadcast(message) => sender.broadcast(message),
+                Action::Send(to, message) => sender.send(to, message),
+                Action::Tell(event) => log_event(&event, shared),
+                // The core performs these immediately; they never wait for the journal.
+                Action::Execute(_) | Action::Stable(_) | Action::TransferState(_) | Action::Answer(..) => {}
+            }
+        }
+        shared.meters.add_cpu_time(Stage::Codec, cpu.lap());
+        waker.durable(position);
+    }
+}
+
+/// Receives the next effects, waiting until the deadline if there is one.
+fn next(inbox: &Receiver<Unpersisted>, until: Option<Instant>) -> Option<Unpersisted> {
+    match until {
+        Some(until) => inbox.recv_deadline(until).ok(),
+        None => inbox.try_recv().ok(),
+    }
+}
+
+/// Adds the disk work done since `reported` to the metrics, and returns the new total.
+fn report_disk_work(writer: &mut JournalWriter<FileDisk>, reported: DiskWork, shared: &Shared) -> DiskWork {
+    let work = writer.disk().work();
+    shared.meters.journal_syncs.inc_by(work.syncs.saturating_sub(reported.syncs));
+    shared.meters.journal_written_bytes.inc_by(work.written_bytes.saturating_sub(reported.written_bytes));
+    work
+}
+
+/// Waits until the next write attempt is due, and meanwhile takes the effects that the core sent before it blocked. Returns
+/// `false` if the core has exited.
+fn wait_for_retry(writer: &mut JournalWriter<FileDisk>, inbox: &Receiver<Unpersisted>) -> bool {
+    let Some(due) = Instant::now().checked_add(RETRY_INTERVAL) else { return true };
+    loop {
+        match inbox.recv_deadline(due) {
+            Ok(later) => writer.push(later),
+            Err(RecvTimeoutError::Timeout) => return true,
+            Err(RecvTimeoutError::Disconnected) => return false,
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! The snapshot thread: writes stable states to disk so that the journal can be compacted.
+
+use crate::error::RunError;
+use crate::pipeline::channels::ExecutorMessage;
+use crate::shared::Shared;
+use crate::shared::meters::Stage;
+use crate::telemetry::cpu::CpuClock;
+use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
+use pbft_message::StableCertificate;
+use pbft_protocol::execution::FrozenState;
+use pbft_replica::{FromExecutor, Order, SnapshotPolicy, save_snapshot};
+use pbft_storage::{FileDisk, SnapshotError, Snapshots};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+/// Base of the delay before retrying a snapshot on a full disk; it doubles with each failure, up to the maximum. Retries are
+/// spaced out because a failing attempt uses space that the journal needs.
+const BASE_RETRY_DELAY: Duration = Duration::from_secs(5);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
+
+type StableState = (FrozenState, StableCertificate);
+
+/// The executor's handle to the snapshot thread. It never blocks.
+pub struct SnapshotWriter {
+    /// A rendezvous channel: a state is accepted only while the thread is idle.
+    due: Sender<StableState>,
+    /// Holds the newest fetched state until the thread takes it.
+    installed: (Sender<StableState>, Receiver<StableState>),
+    last_size: Arc<AtomicU64>,
+    policy: SnapshotPolicy,
+    shared: Arc<Shared>,
+}
+
+/// The state that the snapshot thread owns.
+struct SnapshotThread {
+    snapshots: Snapshots<FileDisk>,
+    due: Receiver<StableState>,
+    installed: Receiver<StableState>,
+    last_size: Arc<AtomicU64>,
+    shared: Arc<Shared>,
+    core: Sender<FromExecutor>,
+    executor: Sender<ExecutorMessage>,
+}
+
+impl SnapshotWriter {
+    /// Starts the thread, which exits when the writer is dropped. A write error or a panic in the service is passed to `failed`.
+    /// On a full disk the thread retries, with a newer state if there is one.
+    pub fn start(
+        snapshots: Snapshots<FileDisk>,
+        policy: SnapshotPolicy,
+        shared: Arc<Shared>,
+        (core, executor): (Sender<FromExecutor>, Sender<ExecutorMessage>),
+        failed: impl FnOnce(RunError) + Send + 'static,
+    ) -> std::io::Result<(Self, JoinHandle<()>)> {
+        let (due, due_inbox) = bounded(0);
+        let installed = bounded(1);
+        let last_size = Arc::new(AtomicU64::new(0));
+        let thread = SnapshotThread {
+            snapshots,
+            due: due_inbox,
+            installed: installed.1.clone(),
+            last_size: last_size.clone(),
+            shared: shared.clone(),
+            core,
+            executor,
+        };
+        let run = move || match catch_unwind(AssertUnwindSafe(|| thread.run())) {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => failed(RunError::SnapshotFailed(error)),
+            Err(_) => failed(RunError::Panicked("snapshots")),
+        };
+        let thread = std::thread::Builder::new().name("snapshots".to_owned()).spawn(run)?;
+        Ok((Self { due, installed, last_size, policy, shared }, thread))
+    }
+
+    /// Saves the state if a snapshot is due. A fetched (`installed`) state is always saved, because journal replay cannot reach
+    /// it.
+    pub fn consider(&self, stable: StableState, installed: bool) {
+        if installed {
+            return self.save_installed(stable);
+        }
+        let journal_bytes = self.shared.journal_bytes.load(Ordering::Relaxed);
+        let is_retry = self.shared.snapshots_full.load(Ordering::Relaxed);
+        if is_retry || self.policy.is_due(journal_bytes, self.last_size.load(Ordering::Relaxed)) {
+            // If the thread is busy, skip this state; a later checkpoint will be saved instead.
+            let _ = self.due.try_send(stable);
+        }
+    }
+
+    fn save_installed(&self, mut stable: StableState) {
+        let (installed, waiting) = &self.installed;
+        while let Err(TrySendError::Full(newer)) = installed.try_send(stable) {
+            let _ = waiting.try_recv();
+            stable = newer;
+        }
+    }
+}
+
+impl SnapshotThread {
+    fn run(mut self) -> Result<(), SnapshotError> {
+        let mut unsaved = None;
+        let mut delay = BASE_RETRY_DELAY;
+        while let Some(stable) = self.next(unsaved.take(), delay) {
+            if self.save(&stable)? {
+                delay = BASE_RETRY_DELAY;
+            } else {
+                unsaved = Some(stable);
+                delay = delay.saturating_mul(2).min(MAX_RETRY_DELAY);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the next state to save, or `None` on shutdown. A `unsaved` state is retried after `delay`, unless a newer one
+    /// replaces it meanwhile, so only one state is held.
+    fn next(&self, unsaved: Option<StableState>, delay: Duration) -> Option<StableState> {
+        let Some(mut unsaved) = unsaved else {
+            return crossbeam_channel::select! {
+                recv(self.installed) -> stable => stable.ok(),
+                recv(self.due) -> stable => stable.ok(),
+            };
+        };
+        let retry = Instant::now().checked_add(delay).map_or_else(crossbeam_channel::never, crossbeam_channel::at);
+        loop {
+            let newer = crossbeam_channel::select! {
+                recv(retry) -> _ => return Some(unsaved),
+                recv(self.installed) -> stable => stable.ok()?,
+                recv(self.due) -> stable => stable.ok()?,
+            };
+            if newer.1.sequence > unsaved.1.sequence {
+                unsaved = newer;
+            }
+        }
+    }
+
+    /// Writes a snapshot. Returns `false` if the disk is full.
+    fn save(&mut self, (state, certificate): &StableState) -> Result<bool, SnapshotError> {
+        let sequence = certificate.sequence;
+        // Sends to the core fail only during shutdown.
+        let _ = self.core.send(FromExecutor::SnapshotStarted(sequence));
+        let (mut cpu, started) = (CpuClock::start(), Instant::now());
+        let result = save_snapshot(&mut self.snapshots, state, certificate);
+        self.shared.meters.add_cpu_time(Stage::Snapshot, cpu.lap());
+        match result {
+            Ok(bytes) => {
+                tracing::info!(event = "snapshot", sequence = sequence.0, bytes, "saved a snapshot");
+                self.last_size.store(bytes, Ordering::Relaxed);
+                self.shared.meters.snapshots.observe(started.elapsed().as_secs_f64());
+                self.shared.meters.snapshot_bytes.store(bytes, Ordering::Relaxed);
+            }
+            Err(SnapshotError::Full(error)) => {
+                self.shared.snapshots_full.store(true, Ordering::Relaxed);
+                tracing::error!(event = "disk_full", %error, sequence = sequence.0, "no disk space for a snapshot; will retry");
+                return Ok(false);
+            }
+            Err(error) => return Err(error),
+        }
+        if self.shared.snapshots_full.swap(false, Ordering::Relaxed) {
+            tracing::info!(event = "disk_has_room", "the disk has free space again: snapshots resume");
+        }
+        let _ = self.core.send(FromExecutor::Snapshot(sequence));
+        // Dropped if the executor's queue is full. That is harmless: the next transfer skips the leftover chunks.
+        let _ = self.executor.try_send(ExecutorMessage::Command(Order::Saved(sequence)));
+        Ok(true)
+    }
+}

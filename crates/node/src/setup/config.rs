@@ -1,0 +1,260 @@
+//! A replica's local settings, with their defaults and validation.
+//!
+//! The field comments of the `*Config` structs are the source of `docs/configuration.md`.
+
+use pbft_message::{Genesis, ReplicaId};
+use pbft_protocol::agreement::{Limits, Timing};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::str::FromStr;
+use std::time::Duration;
+
+/// Lowest state transfer rate, in bytes a second. Below it, a response takes longer than the requester waits.
+const MIN_TRANSFER_RATE: u64 = 1 << 20;
+
+/// A replica's `config.toml`: local settings, which are not part of the genesis.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ReplicaConfig {
+    /// This replica's ID: its index in the genesis.
+    pub replica: ReplicaId,
+    /// UDP address to listen on.
+    pub listen: SocketAddr,
+    /// Optional separate UDP address for clients, so that a firewall can treat them differently; `listen` then accepts only
+    /// replicas. By default clients use `listen` too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listen_clients: Option<SocketAddr>,
+    /// TCP address of the HTTP endpoints `/metrics`, `/healthz`, `/readyz` and `/status`, which have no authentication. Defaults
+    /// to 127.0.0.1 with the port number of `listen`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http: Option<SocketAddr>,
+    /// The `host:port` of every replica, in order of replica ID.
+    pub replicas: Vec<String>,
+    /// Timeouts and intervals.
+    #[serde(default)]
+    pub timing: TimingConfig,
+    /// Limits on memory, rates and connections.
+    #[serde(default)]
+    pub limits: LimitsConfig,
+}
+
+/// Timeouts and intervals. The defaults suit a single site; across continents use 2 s, 16 s and 400 ms for the first three.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct TimingConfig {
+    /// Time allowed for ordering a request, for a heartbeat or for a NEW-VIEW before the primary is suspected.
+    #[serde(with = "humantime_serde")]
+    pub base_timeout: Duration,
+    /// Upper limit of the timeout, which doubles with each failed view change.
+    #[serde(with = "humantime_serde")]
+    pub max_timeout: Duration,
+    /// Interval between the primary's heartbeats. Must be less than half of `base_timeout`.
+    #[serde(with = "humantime_serde")]
+    pub heartbeat: Duration,
+    /// Interval between the STATUS messages in which replicas report their progress.
+    #[serde(with = "humantime_serde")]
+    pub status: Duration,
+    /// Idle time after which the primary completes a checkpoint.
+    #[serde(with = "humantime_serde")]
+    pub idle_checkpoint: Duration,
+    /// Maximum time that a proposal's timestamp may be ahead of the local clock.
+    #[serde(with = "humantime_serde")]
+    pub clock_drift: Duration,
+}
+
+/// Resource limits. The resulting memory bound is logged at startup.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct LimitsConfig {
+    /// Maximum number of batches in flight.
+    pub pipeline: u64,
+    /// Maximum number of requests in a batch.
+    pub batch_requests: usize,
+    /// Maximum number of requests waiting to be ordered.
+    pub pending_requests: usize,
+    /// Maximum bytes of requests waiting to be ordered. Requests relayed by replicas may use the same amount again.
+    pub pending_bytes: usize,
+    /// Maximum bytes of batches held for agreement and for lagging replicas. Use the same value everywhere: a primary with more
+    /// than twice the others' limit may propose more than they can hold, and is then replaced.
+    pub body_bytes: usize,
+    /// Journal growth, in bytes, that triggers a snapshot and compaction. The first snapshot after a start comes earlier, so that
+    /// replicas take turns.
+    pub journal_bytes: u64,
+    /// Total rate at which state is served to lagging replicas; at least 1 MiB. A lower rate disturbs the cluster less, a higher
+    /// one speeds up recovery.
+    pub transfer_bytes_per_second: u64,
+    /// Maximum number of client connections. One client may have 16, or two once half of the total are in use.
+    pub client_connections: usize,
+    /// Per-client rate limit for requests and queries, with a burst of one second. Excess requests are refused as `Busy`. At most
+    /// 100 queries a second are answered.
+    pub client_requests_per_second: u32,
+}
+
+impl Default for TimingConfig {
+    fn default() -> Self {
+        let timing = Timing::default();
+        Self {
+            base_timeout: timing.base_timeout,
+            max_timeout: timing.max_timeout,
+            heartbeat: timing.heartbeat,
+            status: timing.status,
+            idle_checkpoint: timing.idle_checkpoint,
+            clock_drift: timing.clock_drift,
+        }
+    }
+}
+
+impl Default for LimitsConfig {
+    fn default() -> Self {
+        let limits = Limits::default();
+        Self {
+            pipeline: limits.pipeline,
+            batch_requests: limits.batch_requests,
+            pending_requests: limits.pending_requests,
+            pending_bytes: limits.pending_bytes,
+            body_bytes: limits.body_bytes,
+            journal_bytes: 64 << 20,
+            transfer_bytes_per_second: 32 << 20,
+            client_connections: 1024,
+            client_requests_per_second: 50_000,
+        }
+    }
+}
+
+impl TimingConfig {
+    pub(crate) fn timing(&self) -> Timing {
+        Timing {
+            base_timeout: self.base_timeout,
+            max_timeout: self.max_timeout,
+            heartbeat: self.heartbeat,
+            status: self.status,
+            idle_checkpoint: self.idle_checkpoint,
+            clock_drift: self.clock_drift,
+            ..Timing::default()
+        }
+    }
+}
+
+impl LimitsConfig {
+    pub(crate) fn limits(&self) -> Limits {
+        Limits {
+            pipeline: self.pipeline,
+            batch_requests: self.batch_requests,
+            pending_requests: self.pending_requests,
+            pending_bytes: self.pending_bytes,
+            body_bytes: self.body_bytes,
+            ..Limits::default()
+        }
+    }
+}
+
+impl ReplicaConfig {
+    /// The address of the HTTP monitoring endpoints.
+    pub fn http_address(&self) -> SocketAddr {
+        self.http.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, self.listen.port()).into())
+    }
+
+    /// Returns an address that `replicas` lists twice. One of the two replicas is then unreachable, which `pbft doctor` reports.
+    pub fn repeated_address(&self) -> Option<&String> {
+        let mut known = BTreeSet::new();
+        self.replicas.iter().find(|address| !known.insert(*address))
+    }
+
+    /// Validates the settings against the genesis. Returns the first problem as a sentence that names the setting.
+    pub fn problem(&self, genesis: &Genesis) -> Option<String> {
+        let (timing, limits) = (&self.timing, &self.limits);
+        if self.listen_clients.is_some_and(|clients| clients.port() == self.listen.port() && clients.port() != 0) {
+            return Some("listen and listen_clients must be different ports".to_owned());
+        }
+        if genesis.replica(self.replica).is_none() {
+            return Some(format!("replica = {} is not in the genesis, which has {}", self.replica, genesis.replica_count()));
+        }
+        if self.replicas.len() != genesis.replica_count() {
+            return Some(format!(
+                "replicas lists {} addresses, the genesis has {} replicas",
+                self.replicas.len(),
+                genesis.replica_count()
+            ));
+        }
+        if let Some(invalid) = malformed_address(&self.replicas) {
+            return Some(format!("{invalid:?} in replicas is not host:port"));
+        }
+        if timing.heartbeat.saturating_mul(2) >= timing.base_timeout || timing.heartbeat < Duration::from_millis(1) {
+            return Some("timing.heartbeat must be at least 1 ms and less than half of timing.base_timeout".to_owned());
+        }
+        if timing.status >= timing.base_timeout || timing.status < Duration::from_millis(1) {
+            return Some("timing.status must be at least 1 ms and less than timing.base_timeout".to_owned());
+        }
+        if timing.idle_checkpoint < Duration::from_millis(1) {
+            return Some("timing.idle_checkpoint must be at least 1 ms".to_owned());
+        }
+        if timing.max_timeout < timing.base_timeout {
+            return Some("timing.max_timeout must not be less than timing.base_timeout".to_owned());
+        }
+        if limits.pipeline == 0 || limits.batch_requests == 0 || limits.pending_requests == 0 {
+            return Some("limits.pipeline, limits.batch_requests and limits.pending_requests must be at least 1".to_owned());
+        }
+        let batch = genesis.parameters.max_batch_bytes;
+        if limits.body_bytes < batch.saturating_mul(8) {
+            return Some(format!("limits.body_bytes must be at least eight batches, {} bytes", batch.saturating_mul(8)));
+        }
+        if limits.pending_bytes < genesis.parameters.max_request_bytes.saturating_mul(2) {
+            return Some("limits.pending_bytes must be at least two of the largest requests".to_owned());
+        }
+        if limits.transfer_bytes_per_second < MIN_TRANSFER_RATE {
+            return Some(format!(
+                "limits.transfer_bytes_per_second must be at least {MIN_TRANSFER_RATE}, or state transfer requests time out"
+            ));
+        }
+        None
+    }
+}
+
+/// Returns the first address that is not of the form `host:port`.
+pub fn malformed_address(addresses: &[String]) -> Option<&String> {
+    let is_address = |text: &str| text.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
+    addresses.iter().find(|text| !is_address(text))
+}
+
+/// The format of log lines.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LogFormat {
+    /// Human-readable text.
+    #[default]
+    Text,
+    /// One JSON object per line.
+    Json,
+}
+
+impl FromStr for LogFormat {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "text" => Ok(Self::Text),
+            "json" => Ok(Self::Json),
+            other => Err(format!("unknown log format {other}: use text or json")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn malformed_and_repeated_addresses_are_detected() {
+        let addresses = |list: &[&str]| list.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
+        let good = ["a.example.org:7100", "[::1]:7100", "a.example.org:7101"];
+        assert_eq!(malformed_address(&addresses(&good)), None);
+        for invalid in ["a.example.org", ":7100", "a.example.org:port", "a.example.org:70000", ""] {
+            assert_eq!(malformed_address(&addresses(&[good[0], invalid])), Some(&invalid.to_owned()));
+        }
+        let config = |list: &[&str]| -> ReplicaConfig {
+            toml::from_str(&format!("replica = 0\nlisten = \"0.0.0.0:7100\"\nreplicas = {list:?}")).unwrap()
+        };
+        assert_eq!(config(&good).repeated_address(), None);
+        assert_eq!(config(&[good[0], good[1], good[0]]).repeated_address(), Some(&good[0].to_owned()));
+    }
+}

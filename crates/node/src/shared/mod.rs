@@ -1,0 +1,160 @@
+//! State that the replica's threads share outside their channels: published status, counters and ingress budgets.
+
+pub mod byte_budget;
+pub mod meters;
+pub mod refusals;
+pub mod requested_bodies;
+
+use crate::shared::byte_budget::ByteBudget;
+use crate::shared::meters::Meters;
+use crate::shared::refusals::Refusals;
+use crate::shared::requested_bodies::RequestedBodies;
+use pbft_crypto::Digest;
+use pbft_message::{Evidence, ReplicaId, SequenceNumber, Status, View};
+use pbft_protocol::agreement::{Alarm, Held, PeerProgress, Progress, RequestDelays, Silence, Timer};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// Maximum total size of the records that are not yet durable.
+pub const MAX_JOURNAL_BACKLOG_BYTES: usize = 64 << 20;
+
+/// State shared by all threads, for status, metrics, handshakes and flow control. The replica state machine never reads it.
+#[derive(Debug)]
+pub struct Shared {
+    status: Mutex<ReplicaStatus>,
+    details: Mutex<Option<StatusDetails>>,
+    evidence: Mutex<Vec<Evidence>>,
+    /// Refusal counts.
+    pub refusals: Refusals,
+    /// Counters and histograms since startup.
+    pub meters: Meters,
+    /// Budget for the client requests queued for the core.
+    pub request_budget: ByteBudget,
+    /// Batch bodies requested from peers.
+    pub requested_bodies: RequestedBodies,
+    /// Bytes in the journal since the last compaction.
+    pub journal_bytes: AtomicU64,
+    /// Set while the journal, and so every vote, waits for free space.
+    pub journal_full: AtomicBool,
+    /// Set if the last snapshot failed for lack of space. The next stable state is then saved regardless of the journal's size.
+    pub snapshots_full: AtomicBool,
+    /// Set while state transfer waits for free space.
+    pub transfer_full: AtomicBool,
+    /// Monotonic time of each replica's last message, in milliseconds plus 1; 0 means never.
+    heard: Vec<AtomicU64>,
+}
+
+/// The replica's status, published by the core after each iteration of its loop.
+#[derive(Clone, Debug, Default)]
+pub struct ReplicaStatus {
+    pub view: View,
+    pub active: bool,
+    pub non_voting: Option<Silence>,
+    /// The alarm that stopped the replica from voting.
+    pub halted: Option<Alarm>,
+    pub executed: SequenceNumber,
+    pub stable_checkpoint: SequenceNumber,
+    pub state_root: Option<Digest>,
+    pub view_changes: u64,
+}
+
+impl ReplicaStatus {
+    /// Describes the alarm that stopped the replica from voting, and whether a repair is under way.
+    pub fn alarm(&self) -> Option<String> {
+        let under_repair = if let Some(Silence::Repairing(_)) = self.non_voting { "under repair: " } else { "" };
+        self.halted.map(|alarm| format!("{under_repair}{alarm}"))
+    }
+}
+
+/// The parts of the status that are expensive to collect, and so are refreshed less often.
+#[derive(Clone, Debug)]
+pub struct StatusDetails {
+    /// Monotonic time of this refresh.
+    pub at: Duration,
+    /// Monotonic time at which execution last advanced.
+    pub executed_at: Duration,
+    /// The STATUS sent in the hello of a new connection.
+    pub status: Status,
+    pub progress: Progress,
+    pub held: Held,
+    pub bounds: Held,
+    /// The running timers and their deadlines.
+    pub timers: Vec<(Timer, Duration)>,
+    pub peers: Vec<PeerProgress>,
+    /// Bytes of records that are not yet durable.
+    pub journal_waiting: usize,
+    pub delays: RequestDelays,
+}
+
+impl Shared {
+    /// Creates the state for a cluster of `replicas` replicas.
+    pub fn new(replicas: usize) -> Self {
+        Self {
+            status: Mutex::default(),
+            details: Mutex::default(),
+            evidence: Mutex::default(),
+            refusals: Refusals::default(),
+            meters: Meters::default(),
+            request_budget: ByteBudget::default(),
+            requested_bodies: RequestedBodies::default(),
+            journal_bytes: AtomicU64::default(),
+            journal_full: AtomicBool::default(),
+            snapshots_full: AtomicBool::default(),
+            transfer_full: AtomicBool::default(),
+            heard: (0..replicas).map(|_| AtomicU64::default()).collect(),
+        }
+    }
+
+    pub fn status(&self) -> MutexGuard<'_, ReplicaStatus> {
+        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn details(&self) -> MutexGuard<'_, Option<StatusDetails>> {
+        self.details.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn evidence(&self) -> MutexGuard<'_, Vec<Evidence>> {
+        self.evidence.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns `true` if the journal, a snapshot or state transfer is waiting for free space.
+    pub fn is_disk_full(&self) -> bool {
+        [&self.journal_full, &self.snapshots_full, &self.transfer_full].into_iter().any(|full| full.load(Ordering::Relaxed))
+    }
+
+    /// Records that a message from `replica` arrived at the monotonic time `now`.
+    pub fn record_message(&self, replica: ReplicaId, now: Duration) {
+        if let Some(heard) = self.heard.get(replica.0 as usize) {
+            heard.store(millis(now).saturating_add(1), Ordering::Relaxed);
+        }
+    }
+
+    /// Time since the last message from `replica`, or `None` if it has sent none.
+    pub fn silent_for(&self, replica: ReplicaId, now: Duration) -> Option<Duration> {
+        let heard = self.heard.get(replica.0 as usize)?.load(Ordering::Relaxed).checked_sub(1)?;
+        Some(now.saturating_sub(Duration::from_millis(heard)))
+    }
+}
+
+pub fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_is_measured_from_the_last_message() {
+        let shared = Shared::new(4);
+        let at = Duration::from_millis;
+        assert_eq!(shared.silent_for(ReplicaId(1), at(500)), None);
+        shared.record_message(ReplicaId(1), at(0));
+        assert_eq!(shared.silent_for(ReplicaId(1), at(500)), Some(at(500)));
+        shared.record_message(ReplicaId(1), at(450));
+        assert_eq!(shared.silent_for(ReplicaId(1), at(500)), Some(at(50)));
+        shared.record_message(ReplicaId(9), at(450));
+        assert_eq!(shared.silent_for(ReplicaId(9), at(500)), None);
+    }
+}

@@ -1,0 +1,249 @@
+//! The JSON document served at `/status`.
+
+#![allow(missing_docs, reason = "the fields are described in the manual")]
+
+use crate::shared::{ReplicaStatus, StatusDetails, millis};
+use crate::telemetry::inspector::Inspector;
+use crate::telemetry::process::disk_space;
+use pbft_message::ReplicaId;
+use pbft_protocol::agreement::{PeerProgress, Silence};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// The document served at `/status`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct StatusPage {
+    pub replica: ReplicaId,
+    pub cluster: String,
+    pub cluster_name: String,
+    pub version: String,
+    pub pid: u32,
+    /// Milliseconds since the Unix epoch, by this replica's clock.
+    pub time_ms: u64,
+    pub uptime_ms: u64,
+    pub ready: bool,
+    /// The reason why the replica is not ready, as text.
+    pub unready: Option<String>,
+    /// One of `starting`, `primary`, `backup` and `learner`.
+    pub role: String,
+    pub view: u64,
+    pub active: bool,
+    pub view_changes: u64,
+    /// The alarm that stopped the replica from voting.
+    pub alarm: Option<String>,
+    pub executed: u64,
+    pub stable_checkpoint: u64,
+    pub state_root: Option<String>,
+    pub requests_executed: u64,
+    pub operations_executed: u64,
+    /// `None` until recovery has finished.
+    pub progress: Option<ProgressPart>,
+    pub peers: Vec<PeerPart>,
+    pub clients: ClientsPart,
+    pub queues: BTreeMap<String, Occupancy>,
+    pub disk: DiskPart,
+    pub evidence: Vec<EvidencePart>,
+    pub refused: BTreeMap<String, u64>,
+}
+
+/// Details of the progress of agreement.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ProgressPart {
+    pub primary: ReplicaId,
+    pub committed: u64,
+    pub executed_elsewhere: u64,
+    pub high_watermark: u64,
+    /// The checkpoint whose state is being fetched.
+    pub transferring: Option<u64>,
+    pub timeout_ms: u64,
+    /// The reason why the replica suspects the primary.
+    pub suspicion: Option<String>,
+    /// Age of the oldest request for which the primary is being timed.
+    pub request_owed_ms: u64,
+    /// Time until each running timer expires.
+    pub timers_ms: BTreeMap<String, u64>,
+    pub held: BTreeMap<String, Occupancy>,
+}
+
+/// The current size and the limit of a queue or buffer.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Occupancy {
+    pub length: usize,
+    pub limit: usize,
+}
+
+/// The local view of another replica.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PeerPart {
+    pub replica: ReplicaId,
+    pub up: bool,
+    /// Time since the peer's last message; `None` if it has sent none.
+    pub silent_ms: Option<u64>,
+    pub round_trip_us: Option<u64>,
+    pub sent_bytes: u64,
+    pub received_bytes: u64,
+    pub refused: u64,
+    /// This and the next three fields come from the peer's last STATUS; `None` before the first.
+    pub view: Option<u64>,
+    pub active: Option<bool>,
+    pub executed: Option<u64>,
+    pub stable_checkpoint: Option<u64>,
+    pub suspects_primary: bool,
+}
+
+/// Totals over all clients.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ClientsPart {
+    pub connections: usize,
+    pub limit: usize,
+    pub sent_bytes: u64,
+    pub received_bytes: u64,
+}
+
+/// The journal's disk.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct DiskPart {
+    pub full: bool,
+    pub free_bytes: Option<u64>,
+    pub size_bytes: Option<u64>,
+    pub journal_bytes: u64,
+    pub syncs: u64,
+}
+
+/// One piece of evidence of Byzantine behaviour.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct EvidencePart {
+    pub accused: ReplicaId,
+    pub kind: String,
+}
+
+/// Renders the document.
+pub fn page(inspector: &Inspector) -> String {
+    // Serialization cannot fail: all map keys are strings.
+    let text = serde_json::to_string_pretty(&status(inspector)).unwrap_or_default();
+    text + "\n"
+}
+
+fn status(inspector: &Inspector) -> StatusPage {
+    let shared = &inspector.shared;
+    let status = shared.status().clone();
+    let details = shared.details().clone();
+    let unready = inspector.unready();
+    StatusPage {
+        replica: inspector.replica,
+        cluster: inspector.genesis.cluster_id().to_string(),
+        cluster_name: inspector.genesis.name.clone(),
+        version: crate::VERSION.to_owned(),
+        pid: std::process::id(),
+        time_ms: millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()),
+        uptime_ms: millis(inspector.started_at.elapsed().unwrap_or_default()),
+        ready: unready.is_none(),
+        unready: unready.map(|reason| reason.to_string()),
+        role: role(inspector, &status, details.as_ref()).to_owned(),
+        view: status.view.0,
+        active: status.active,
+        view_changes: status.view_changes,
+        alarm: status.alarm(),
+        executed: status.executed.0,
+        stable_checkpoint: status.stable_checkpoint.0,
+        state_root: status.state_root.map(|root| root.to_string()),
+        requests_executed: shared.meters.requests_executed.get(),
+        operations_executed: shared.meters.operations_executed.get(),
+        peers: peers(inspector, details.as_ref()),
+        progress: details.as_ref().map(|details| progress(details, inspector.clock.now().monotonic)),
+        clients: clients(inspector),
+        queues: inspector
+            .queues()
+            .iter()
+            .map(|queue| (queue.name.to_owned(), Occupancy { length: queue.length(), limit: queue.limit }))
+            .collect(),
+        disk: disk(inspector),
+        evidence: evidence(inspector),
+        refused: inspector.refused(),
+    }
+}
+
+fn role(inspector: &Inspector, status: &ReplicaStatus, details: Option<&StatusDetails>) -> &'static str {
+    match details {
+        None => "starting",
+        Some(_) if status.non_voting == Some(Silence::Learner) => "learner",
+        Some(details) if details.progress.primary == inspector.replica => "primary",
+        Some(_) => "backup",
+    }
+}
+
+fn progress(details: &StatusDetails, now: Duration) -> ProgressPart {
+    let progress = &details.progress;
+    let held = details.held.named().into_iter().zip(details.bounds.named());
+    ProgressPart {
+        primary: progress.primary,
+        committed: progress.committed.0,
+        executed_elsewhere: progress.executed_elsewhere.0,
+        high_watermark: progress.high_watermark.0,
+        transferring: progress.transferring.map(|target| target.0),
+        timeout_ms: millis(progress.timeout),
+        suspicion: progress.suspicion.map(|reason| reason.to_string()),
+        request_owed_ms: progress.watched_since.map_or(0, |since| millis(now.saturating_sub(since))),
+        timers_ms: details
+            .timers
+            .iter()
+            .map(|(timer, deadline)| (timer.name().to_owned(), millis(deadline.saturating_sub(now))))
+            .collect(),
+        held: held.map(|((what, length), (_, limit))| (what.to_owned(), Occupancy { length, limit })).collect(),
+    }
+}
+
+fn peers(inspector: &Inspector, details: Option<&StatusDetails>) -> Vec<PeerPart> {
+    let reported: BTreeMap<ReplicaId, &PeerProgress> =
+        details.iter().flat_map(|details| &details.peers).map(|peer| (peer.replica, peer)).collect();
+    let refused = inspector.shared.refusals.by_replica();
+    let part = |(replica, key)| {
+        let (usage, progress) = (inspector.usage(Some(key)), reported.get(&replica));
+        let status = progress.and_then(|progress| progress.status.as_ref());
+        PeerPart {
+            replica,
+            up: usage.up > 0,
+            silent_ms: inspector.silent_for(replica).map(millis),
+            round_trip_us: usage.round_trip.and_then(|time| u64::try_from(time.as_micros()).ok()),
+            sent_bytes: usage.traffic.sent_bytes,
+            received_bytes: usage.traffic.received_bytes,
+            refused: refused.get(&replica).copied().unwrap_or(0),
+            view: status.map(|status| status.view.0),
+            active: status.map(|status| status.active),
+            executed: status.map(|status| status.executed.0),
+            stable_checkpoint: status.map(|status| status.low_watermark.0),
+            suspects_primary: progress.is_some_and(|progress| progress.suspects),
+        }
+    };
+    inspector.peers().map(part).collect()
+}
+
+fn clients(inspector: &Inspector) -> ClientsPart {
+    let usage = inspector.usage(None);
+    ClientsPart {
+        connections: usage.up,
+        limit: inspector.client_connections,
+        sent_bytes: usage.traffic.sent_bytes,
+        received_bytes: usage.traffic.received_bytes,
+    }
+}
+
+fn disk(inspector: &Inspector) -> DiskPart {
+    let (shared, space) = (&inspector.shared, disk_space(&inspector.data));
+    DiskPart {
+        full: shared.is_disk_full(),
+        free_bytes: space.as_ref().map(|space| space.free_bytes),
+        size_bytes: space.map(|space| space.size_bytes),
+        journal_bytes: shared.journal_bytes.load(Ordering::Relaxed),
+        syncs: shared.meters.journal_syncs.get(),
+    }
+}
+
+fn evidence(inspector: &Inspector) -> Vec<EvidencePart> {
+    let held = inspector.shared.evidence();
+    let part =
+        |evidence: &pbft_message::Evidence| EvidencePart { accused: evidence.accused().0, kind: evidence.kind().name().to_owned() };
+    held.iter().map(part).collect()
+}
