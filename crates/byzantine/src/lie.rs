@@ -1,4 +1,6 @@
-use crate::{Context, Strategy, UnknownStrategy, intermittent};
+use crate::intermittent::intermittent;
+use crate::strategy::{Strategy, UnknownStrategy};
+use crate::support::Context;
 use pbft_protocol::Outbound;
 use std::fmt;
 use std::str::FromStr;

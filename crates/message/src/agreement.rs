@@ -110,7 +110,7 @@ pub struct Status {
     pub prepared: Vec<u8>,
     /// The same for committed.
     pub committed: Vec<u8>,
-    /// Asks for a [`Witness`](crate::Witness), if the sender has come back from its disk; any number, to be returned.
+    /// Asks for a [`RecoveryResponse`](crate::Witness), if the sender has come back from its disk; any number, to be returned.
     pub asks: Option<u64>,
     /// Whether it votes: it is no learner, has not stopped voting, and has heard its witnesses.
     pub votes: bool,

@@ -1,6 +1,9 @@
 //! Certificates made of votes that were verified one by one, and parts of messages that were verified whole.
 
-use crate::*;
+use crate::{
+    Batch, Checkpoint, Commit, CommitCertificate, Genesis, NewView, PrePrepare, Prepare, PreparedCertificate, ReplicaId, Request,
+    SignatureList, Signed, StableCertificate, Verified, ViewChange,
+};
 
 impl Verified<PreparedCertificate> {
     /// The prepared certificate of a pre-prepare, if enough of the prepares match it (R5).
@@ -76,6 +79,6 @@ impl Verified<Signed<NewView>> {
 impl Verified<Batch> {
     /// The requests, which were verified with the whole, with bytes of their own: they may outlive it.
     pub fn verified_requests(&self) -> impl Iterator<Item = Verified<Signed<Request>>> {
-        (**self).requests().iter().map(|request| Verified::new(request.apart()))
+        (**self).requests().iter().map(|request| Verified::new(request.detached()))
     }
 }

@@ -1,11 +1,15 @@
-mod batches;
-mod memory;
+mod batch_cache;
 mod rules;
+mod signature_cache;
 
-use crate::*;
-use batches::KnownBatches;
-pub(crate) use memory::Memory;
+use crate::{
+    Batch, Blob, Body, CommitCertificate, Domain, Epoch, Evidence, Genesis, InvalidBatch, Message, NewView, PrePrepare,
+    PreparedCertificate, Proposal, ReplicaId, Request, RequestRefusal, Signed, Signer, StableCertificate, Statement, Verified,
+    VerifiedMessage, ViewChange, sign_request,
+};
+use batch_cache::BatchCache;
 use pbft_crypto::{SecretKey, SignedDigest, verify_all};
+pub(crate) use signature_cache::SignatureCache;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -69,8 +73,8 @@ type Check = Result<(), Invalid>;
 pub struct Authenticator {
     genesis: Arc<Genesis>,
     domain: Domain,
-    memory: Option<Memory>,
-    batches: KnownBatches,
+    cache: Option<SignatureCache>,
+    batches: BatchCache,
 }
 
 /// A message that is verified once its claims are.
@@ -86,34 +90,34 @@ impl Authenticator {
     /// An authenticator for the first epoch of the genesis.
     pub fn new(genesis: Arc<Genesis>) -> Self {
         let domain = Domain { cluster: genesis.cluster_id(), epoch: Epoch(0) };
-        Self { genesis, domain, memory: None, batches: KnownBatches::default() }
+        Self { genesis, domain, cache: None, batches: BatchCache::default() }
     }
 
     /// One that remembers up to twice so many signatures that it found valid, and verifies none of them again (R11). Its
     /// clones share what they remember. About 160 bytes each.
     pub fn with_memory(genesis: Arc<Genesis>, signatures: usize) -> Self {
-        Self { memory: Some(Memory::new(signatures)), ..Self::new(genesis) }
+        Self { cache: Some(SignatureCache::new(signatures)), ..Self::new(genesis) }
     }
 
     /// The voice of a replica in this domain. What it signs, this authenticator knows as valid and need not verify, if it
     /// remembers at all.
     pub fn signer(&self, replica: ReplicaId, key: SecretKey) -> Signer {
-        Signer::new(replica, self.domain, key).remembered_by(self.memory.clone())
+        Signer::new(replica, self.domain, key).with_cache(self.cache.clone())
     }
 
     /// Signs a request with a client's key. As with [`signer`](Self::signer), that signature need not be verified here.
     pub fn sign_request(&self, request: Request, key: &SecretKey) -> Signed<Request> {
         let signed = sign_request(request, &self.domain, key);
-        if let Some(memory) = &self.memory {
-            memory.remember(self.claim(&signed, key.public()));
+        if let Some(cache) = &self.cache {
+            cache.remember(self.claim(&signed, key.public()));
         }
         signed
     }
 
     /// Names the claims that do not hold, by index.
     fn check(&self, claims: &[SignedDigest]) -> Result<(), Vec<usize>> {
-        match &self.memory {
-            Some(memory) => memory.check(claims),
+        match &self.cache {
+            Some(cache) => cache.check(claims),
             None => verify_all(claims),
         }
     }
@@ -131,11 +135,11 @@ impl Authenticator {
     /// Checks messages with their senders, all signatures together. The answers are in the same order.
     pub fn verify_messages(&self, messages: Vec<(ReplicaId, Message)>) -> Vec<Result<VerifiedMessage, Invalid>> {
         let mut claims = Vec::new();
-        let prepare = |(sender, message)| {
+        let validate = |(sender, message)| {
             let start = claims.len();
-            self.prepare(sender, message, &mut claims).inspect_err(|_| claims.truncate(start))
+            self.validate(sender, message, &mut claims).inspect_err(|_| claims.truncate(start))
         };
-        let pending: Vec<_> = messages.into_iter().map(prepare).collect();
+        let pending: Vec<_> = messages.into_iter().map(validate).collect();
         let culprits = self.check(&claims).err().unwrap_or_default();
         let bad = |range: &Range<usize>| {
             let first = culprits.partition_point(|culprit| *culprit < range.start);
@@ -233,7 +237,7 @@ impl Authenticator {
         let mut claims = Vec::new();
         let proposal = self.body(body, &mut claims);
         if self.check(&claims).is_err() {
-            return forged(proposal);
+            return mark_forged(proposal);
         }
         if let Proposal::Valid(batch) = &proposal {
             self.batches.remember(batch);
@@ -259,7 +263,7 @@ impl Authenticator {
     }
 
     /// Checks all but signatures, and collects those.
-    fn prepare(&self, sender: ReplicaId, message: Message, claims: &mut Vec<SignedDigest>) -> Result<Pending, Invalid> {
+    fn validate(&self, sender: ReplicaId, message: Message, claims: &mut Vec<SignedDigest>) -> Result<Pending, Invalid> {
         let start = claims.len();
         let mut body_claims = 0..0;
         let message = match message {
@@ -342,9 +346,9 @@ impl Authenticator {
             Message::FetchBody { digest } => VerifiedMessage::FetchBody { digest },
             Message::FetchState(fetch) => VerifiedMessage::FetchState(fetch),
             Message::State(reply) => VerifiedMessage::State(reply),
-            Message::Witness(witness) => {
-                self.votes(&witness.votes, claims)?;
-                VerifiedMessage::Witness(Box::new(Verified::new(*witness)))
+            Message::Witness(response) => {
+                self.votes(&response.votes, claims)?;
+                VerifiedMessage::Witness(Box::new(Verified::new(*response)))
             }
             // Ends at the intake.
             #[cfg(pbft_next_wire)]
@@ -361,13 +365,13 @@ fn from_sender(sender: ReplicaId, signer: ReplicaId) -> Check {
 
 fn with_invalid_body(message: VerifiedMessage) -> Result<VerifiedMessage, Invalid> {
     match message {
-        VerifiedMessage::PrePrepare { header, body } => Ok(VerifiedMessage::PrePrepare { header, body: forged(body) }),
-        VerifiedMessage::Body(body) => Ok(VerifiedMessage::Body(forged(body))),
+        VerifiedMessage::PrePrepare { header, body } => Ok(VerifiedMessage::PrePrepare { header, body: mark_forged(body) }),
+        VerifiedMessage::Body(body) => Ok(VerifiedMessage::Body(mark_forged(body))),
         _ => Err(Invalid::BadSignature),
     }
 }
 
-fn forged(proposal: Proposal) -> Proposal {
+fn mark_forged(proposal: Proposal) -> Proposal {
     match proposal {
         Proposal::Valid(batch) => Proposal::Invalid(InvalidBatch {
             body: batch.bytes().clone(),

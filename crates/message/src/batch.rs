@@ -10,10 +10,10 @@ pub const NULL_DIGEST: Digest = Digest::ZERO;
 
 /// What one sequence number orders: signed requests in order, and a proposed time (R3). Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Batch(Arc<Sealed>);
+pub struct Batch(Arc<BatchInner>);
 
 #[derive(Debug)]
-struct Sealed {
+struct BatchInner {
     bytes: Blob,
     digest: Digest,
     content: Content,
@@ -30,7 +30,7 @@ impl Batch {
         let requests: Vec<Signed<Request>> = requests.into_iter().map(Verified::into_inner).collect();
         let (content, bytes) = Content::encode(time, requests);
         let digest = batch_digest(&bytes);
-        Verified::new(Self(Arc::new(Sealed { bytes, digest, content })))
+        Verified::new(Self(Arc::new(BatchInner { bytes, digest, content })))
     }
 
     /// Decodes a body with this digest and checks everything but the clients' signatures: a pure function of the bytes and the
@@ -47,7 +47,7 @@ impl Batch {
         if content.requests.iter().any(|request| limits.check_request(request).is_err()) {
             return Err(invalid("a request without operations or beyond a limit"));
         }
-        Ok(Self(Arc::new(Sealed { bytes, digest, content })))
+        Ok(Self(Arc::new(BatchInner { bytes, digest, content })))
     }
 
     /// The batch's name.
@@ -73,9 +73,9 @@ impl Batch {
 
 /// A batch for as long as others hold it.
 #[derive(Debug)]
-pub(crate) struct HeldBatch(Weak<Sealed>);
+pub(crate) struct WeakBatch(Weak<BatchInner>);
 
-impl HeldBatch {
+impl WeakBatch {
     pub fn new(batch: &Batch) -> Self {
         Self(Arc::downgrade(&batch.0))
     }

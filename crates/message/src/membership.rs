@@ -17,7 +17,7 @@ pub enum ClientRole {
 
 /// What the table of clients knows of a key, other than its requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Standing {
+pub enum ClientStatus {
     /// A client.
     Client {
         /// Authenticates its connections.
@@ -34,7 +34,7 @@ pub enum Standing {
     Revoked,
 }
 
-impl Standing {
+impl ClientStatus {
     /// What authenticates its connections; none once it is revoked.
     pub const fn transport_key(&self) -> Option<PublicKey> {
         match self {
@@ -79,7 +79,7 @@ pub enum MembershipResult {
     /// Who is in the table.
     Clients {
         /// Names and standings, in the table's order.
-        clients: Vec<(ClientId, Standing)>,
+        clients: Vec<(ClientId, ClientStatus)>,
         /// Whether there are more after the last of them.
         more: bool,
     },

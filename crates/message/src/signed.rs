@@ -1,4 +1,4 @@
-use crate::authenticator::Memory;
+use crate::authenticator::SignatureCache;
 use crate::{Blob, Blobs, ClientId, Epoch, PROTOCOL_VERSION, ReplicaId, Request, codec};
 use pbft_crypto::{Digest, SecretKey, Signature, SignedDigest};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::DeserializeOwned};
@@ -55,14 +55,14 @@ struct Parts<T> {
     bytes: Blob,
     signature: Signature,
     /// What it covers in the domain that was asked for first: several parts of a replica want to know.
-    covers: OnceLock<(Domain, Digest)>,
+    cached_digest: OnceLock<(Domain, Digest)>,
 }
 
 impl<T: Body> Signed<T> {
     /// What the signature must cover: the received bytes, never a re-encoding.
     pub fn digest(&self, domain: &Domain) -> Digest {
         let hash = || domain.digest(T::TYPE, &self.0.bytes);
-        let (known, digest) = self.0.covers.get_or_init(|| (*domain, hash()));
+        let (known, digest) = self.0.cached_digest.get_or_init(|| (*domain, hash()));
         if known == domain { *digest } else { hash() }
     }
 
@@ -74,30 +74,30 @@ impl<T: Body> Signed<T> {
 
     /// As the signed bytes that were received decode.
     pub(crate) fn received(body: T, bytes: Blob, signature: Signature) -> Self {
-        Self(Arc::new(Parts { body, bytes, signature, covers: OnceLock::new() }))
+        Self(Arc::new(Parts { body, bytes, signature, cached_digest: OnceLock::new() }))
     }
 
     fn sign(body: T, domain: &Domain, key: &SecretKey) -> Self {
         let bytes = Blob::from(codec::encode(&body));
         let digest = domain.digest(T::TYPE, &bytes);
-        Self(Arc::new(Parts { body, bytes, signature: key.sign(&digest), covers: (*domain, digest).into() }))
+        Self(Arc::new(Parts { body, bytes, signature: key.sign(&digest), cached_digest: (*domain, digest).into() }))
     }
 }
 
 impl Signed<Request> {
     /// The same with bytes of its own: those of a request in a batch are the batch's, which they would keep in memory.
-    pub(crate) fn apart(&self) -> Self {
+    pub(crate) fn detached(&self) -> Self {
         let bytes = Blob::from(&*self.0.bytes);
         let operations = Blobs::end_of(&bytes, codec::encoded_size(&self.operations));
-        let apart = Self::received(Request { operations, ..**self }, bytes, self.0.signature);
-        apart.recall(self);
-        apart
+        let copy = Self::received(Request { operations, ..**self }, bytes, self.0.signature);
+        copy.copy_digest_from(self);
+        copy
     }
 
     /// Takes over what the same request covers, that was decoded from other memory.
-    pub(crate) fn recall(&self, same: &Self) {
-        if let Some(covers) = same.0.covers.get() {
-            self.0.covers.get_or_init(|| *covers);
+    pub(crate) fn copy_digest_from(&self, same: &Self) {
+        if let Some(cached_digest) = same.0.cached_digest.get() {
+            self.0.cached_digest.get_or_init(|| *cached_digest);
         }
     }
 }
@@ -181,17 +181,17 @@ pub struct Signer {
     replica: ReplicaId,
     domain: Domain,
     key: SecretKey,
-    memory: Option<Memory>,
+    cache: Option<SignatureCache>,
 }
 
 impl Signer {
     /// A signer for the replica whose key this is.
     pub const fn new(replica: ReplicaId, domain: Domain, key: SecretKey) -> Self {
-        Self { replica, domain, key, memory: None }
+        Self { replica, domain, key, cache: None }
     }
 
-    pub(crate) fn remembered_by(self, memory: Option<Memory>) -> Self {
-        Self { memory, ..self }
+    pub(crate) fn with_cache(self, cache: Option<SignatureCache>) -> Self {
+        Self { cache, ..self }
     }
 
     /// The replica that this signer speaks for.
@@ -207,9 +207,9 @@ impl Signer {
     /// Signs a body.
     pub fn sign<T: Body>(&self, body: T) -> Verified<Signed<T>> {
         let signed = Signed::sign(body, &self.domain, &self.key);
-        if let Some(memory) = &self.memory {
+        if let Some(cache) = &self.cache {
             let digest = signed.digest(&self.domain);
-            memory.remember(SignedDigest { key: self.key.public(), digest, signature: signed.signature() });
+            cache.remember(SignedDigest { key: self.key.public(), digest, signature: signed.signature() });
         }
         Verified::new(signed)
     }

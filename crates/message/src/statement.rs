@@ -1,4 +1,7 @@
-use crate::*;
+use crate::{
+    Checkpoint, Commit, CommitCertificate, Evidence, Genesis, NewView, PrePrepare, Prepare, PreparedCertificate, ReplicaId,
+    SequenceNumber, Signed, StableCertificate, View, ViewChange,
+};
 
 /// Something that a replica is bound to by its signature, as it stands alone or inside a message or certificate (R17).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +29,7 @@ pub enum StatementKind {
 
 /// Where a replica may say one thing only. What a kind does not have, a view or a number, is 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct StatementKey {
     /// Who signed.
     pub signer: ReplicaId,
     /// What kind of message.
@@ -39,7 +42,7 @@ pub struct Place {
 
 impl Statement {
     /// Where it stands.
-    pub fn place(&self) -> Place {
+    pub fn key(&self) -> StatementKey {
         use StatementKind as Kind;
         let (signer, kind, view, sequence) = match self {
             Self::PrePrepare(header) => (header.replica, Kind::PrePrepare, header.view, header.sequence),
@@ -49,7 +52,7 @@ impl Statement {
             Self::ViewChange(change) => (change.replica, Kind::ViewChange, change.view, SequenceNumber::GENESIS),
             Self::NewView(new_view) => (new_view.replica, Kind::NewView, new_view.view, SequenceNumber::GENESIS),
         };
-        Place { signer, kind, view, sequence }
+        StatementKey { signer, kind, view, sequence }
     }
 
     /// Whether no correct replica says both: two things at one place, or a commit and a view-change that hides it.
@@ -58,12 +61,12 @@ impl Statement {
             (Self::Commit(commit), Self::ViewChange(change)) | (Self::ViewChange(change), Self::Commit(commit)) => {
                 change.hides(commit)
             }
-            _ => self.place() == other.place() && !self.says_the_same(other),
+            _ => self.key() == other.key() && !self.same_content(other),
         }
     }
 
     /// The same content; the signatures may differ.
-    pub fn says_the_same(&self, other: &Self) -> bool {
+    pub fn same_content(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::PrePrepare(a), Self::PrePrepare(b)) => **a == **b,
             (Self::Prepare(a), Self::Prepare(b)) => **a == **b,

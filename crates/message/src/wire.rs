@@ -1,4 +1,7 @@
-use crate::*;
+use crate::{
+    Batch, Blob, Checkpoint, Commit, CommitCertificate, Evidence, FetchState, InvalidBatch, NULL_DIGEST, NewView, PrePrepare,
+    Prepare, RecoveryResponse, Request, Signed, StableCertificate, StateReply, Status, Verified, View, ViewChange,
+};
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
 
@@ -66,7 +69,7 @@ pub enum Message {
     /// State (R14).
     State(StateReply),
     /// The receiver's own votes (R16).
-    Witness(Box<Witness>),
+    Witness(Box<RecoveryResponse>),
     /// Says nothing: what a later wire version may add, for the test of upgrades (`--cfg pbft_next_wire`).
     #[cfg(pbft_next_wire)]
     Note,
@@ -196,7 +199,7 @@ pub enum VerifiedMessage {
     /// See [`Message::State`].
     State(StateReply),
     /// See [`Message::Witness`]. Each signature is its signer's; what a view-change or new-view holds is not checked.
-    Witness(Box<Verified<Witness>>),
+    Witness(Box<Verified<RecoveryResponse>>),
 }
 
 impl VerifiedMessage {

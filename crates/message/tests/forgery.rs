@@ -140,7 +140,7 @@ fn r01_of_a_prepare_the_primarys_signature_alone_is_looked_at_later() {
 fn r16_no_byte_of_a_vote_that_a_witness_shows_can_be_altered() {
     let authenticator = Authenticator::with_memory(genesis(), 10_000);
     let votes = every_vote();
-    let shown = Message::Witness(Box::new(Witness { asked: 1, votes: votes.clone() }));
+    let shown = Message::Witness(Box::new(RecoveryResponse { asked: 1, votes: votes.clone() }));
     assert!(authenticator.verify_message(ReplicaId(3), shown.clone()).is_ok());
     for (position, altered) in altered(&shown) {
         match authenticator.verify_message(ReplicaId(3), altered) {

@@ -298,7 +298,7 @@ fn r16_a_witness_tells_only_of_what_was_really_signed() {
     };
     let witness = |commit: Signed<Commit>| {
         let votes = Votes { commit: Some(commit), ..Votes::default() };
-        Message::Witness(Box::new(Witness { asked: 1, votes }))
+        Message::Witness(Box::new(RecoveryResponse { asked: 1, votes }))
     };
     let told = authenticator().verify_message(ReplicaId(1), witness(commit(2, 5)));
     assert!(matches!(told, Ok(VerifiedMessage::Witness(told)) if told.votes.commit == Some(commit(2, 5))));

@@ -18,7 +18,7 @@ fn reply(world: &World, number: u32) -> Reply {
     }
 }
 
-fn told(world: &World, strategy: Strategy, liar: u32, reply: &Reply) -> Reply {
+fn sent(world: &World, strategy: Strategy, liar: u32, reply: &Reply) -> Reply {
     match answer(world, strategy, liar, reply) {
         ReplicaMessage::Replies(replies) if replies.len() == 1 => replies[0].clone(),
         other => panic!("{other:?} is not one reply"),
@@ -41,9 +41,9 @@ fn wrong_repliers_agree_on_every_kind_of_wrong_answer() {
     let world = World::of(7);
     let mut kinds = [0; 6];
     for right in (1..=80).map(|number| reply(&world, number)) {
-        let told = answer(&world, Strategy::WrongReplier, 1, &right);
-        assert_eq!(told, answer(&world, Strategy::WrongReplier, 2, &right), "f of them agree");
-        let kind = match told {
+        let sent = answer(&world, Strategy::WrongReplier, 1, &right);
+        assert_eq!(sent, answer(&world, Strategy::WrongReplier, 2, &right), "f of them agree");
+        let kind = match sent {
             ReplicaMessage::Refused { client, timestamp, .. } => {
                 assert_eq!((client, timestamp), (right.client, right.timestamp), "it answers the question");
                 4
@@ -76,7 +76,7 @@ fn all_others_answer_clients_rightly() {
     let right = reply(&world, 1);
     for strategy in Strategy::ALL {
         if !matches!(strategy, Strategy::Mute | Strategy::WrongReplier) {
-            assert_eq!(told(&world, strategy, 1, &right), right, "{}", strategy.name());
+            assert_eq!(sent(&world, strategy, 1, &right), right, "{}", strategy.name());
         }
     }
 }
@@ -94,11 +94,11 @@ fn a_poisoner_of_state_transfer_tells_every_kind_of_lie_and_sometimes_the_truth(
     let outline = StateReply::Outline { state: state.clone(), service: vec![digest("a"), digest("b")], clients: vec![] };
     let (mut silent, mut gone, mut right, mut bytes, mut sizes, mut crumbs, mut states, mut leaves) = (0, 0, 0, 0, 0, 0, 0, 0);
     for reply in [chunks, outline].iter().cycle().take(400) {
-        match liar.tells(id(3), &Message::State(reply.clone())).pop() {
+        match liar.sends_to(id(3), &Message::State(reply.clone())).pop() {
             None => silent += 1,
-            Some(Message::State(told)) if told == *reply => right += 1,
+            Some(Message::State(sent)) if sent == *reply => right += 1,
             Some(Message::State(StateReply::Gone { sequence: named, .. })) if named == sequence => gone += 1,
-            Some(Message::State(StateReply::Outline { state: told, .. })) if told != state => states += 1,
+            Some(Message::State(StateReply::Outline { state: sent, .. })) if sent != state => states += 1,
             Some(Message::State(StateReply::Outline { .. })) => leaves += 1,
             Some(Message::State(StateReply::Chunks { pieces, .. })) => match &pieces[..] {
                 [piece] if piece.bytes.len() == 1 => crumbs += 1,

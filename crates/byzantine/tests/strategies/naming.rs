@@ -25,11 +25,11 @@ fn every_strategy_has_a_name_of_its_own_and_a_summary() {
 fn an_intermittent_liar_is_honest_until_it_sees_a_view_change() {
     let world = World::of(4);
     let vote = world.commit(0, 1, digest("one"), id(1));
-    let mut liar = Liar::behind(intermittent(Box::new(|_, _| Vec::new())));
-    assert_eq!(liar.hears(id(2), &vote), []);
-    assert_eq!(liar.tells(id(2), &vote), std::slice::from_ref(&vote));
-    liar.hears(id(2), &Message::ViewChange(world.view_change(1, None, &[], id(2))));
-    assert_eq!(liar.tells(id(2), &vote), []);
+    let mut liar = Liar::from_hook(intermittent(Box::new(|_, _| Vec::new())));
+    assert_eq!(liar.receives(id(2), &vote), []);
+    assert_eq!(liar.sends_to(id(2), &vote), std::slice::from_ref(&vote));
+    liar.receives(id(2), &Message::ViewChange(world.view_change(1, None, &[], id(2))));
+    assert_eq!(liar.sends_to(id(2), &vote), []);
 }
 
 #[test]
@@ -40,9 +40,9 @@ fn r17_no_liar_testifies_against_itself() {
         Message::Evidence(Evidence::PrePrepares(header("one"), header("other")))
     };
     let mut liar = Liar::new(&world, Strategy::Equivocate, id(1));
-    assert!(world.judges(id(1), &evidence(1)).is_ok());
-    assert_eq!(liar.tells(id(2), &evidence(1)), []);
-    assert_eq!(liar.tells(id(2), &evidence(0)), [evidence(0)]);
+    assert!(world.verify(id(1), &evidence(1)).is_ok());
+    assert_eq!(liar.sends_to(id(2), &evidence(1)), []);
+    assert_eq!(liar.sends_to(id(2), &evidence(0)), [evidence(0)]);
 }
 
 #[test]

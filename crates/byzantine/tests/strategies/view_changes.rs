@@ -11,21 +11,21 @@ use std::time::Duration;
 const OWN: ReplicaId = ReplicaId(1);
 
 fn told_change(liar: &mut Liar, change: &Signed<ViewChange>) -> Signed<ViewChange> {
-    match &liar.tells(id(2), &Message::ViewChange(change.clone()))[..] {
-        [Message::ViewChange(told)] => told.clone(),
+    match &liar.sends_to(id(2), &Message::ViewChange(change.clone()))[..] {
+        [Message::ViewChange(sent)] => sent.clone(),
         other => panic!("{other:?} is not one view-change"),
     }
 }
 
 fn told_new_view(liar: &mut Liar, to: ReplicaId, new_view: &Message) -> Signed<NewView> {
-    match &liar.tells(to, new_view)[..] {
-        [Message::NewView(told)] => told.clone(),
+    match &liar.sends_to(to, new_view)[..] {
+        [Message::NewView(sent)] => sent.clone(),
         other => panic!("{other:?} is not one new-view"),
     }
 }
 
 fn is_valid(world: &World, new_view: &Signed<NewView>) -> bool {
-    world.judges(OWN, &Message::NewView(new_view.clone())).is_ok()
+    world.verify(OWN, &Message::NewView(new_view.clone())).is_ok()
 }
 
 #[test]
@@ -39,15 +39,15 @@ fn a_view_change_liar_reports_less_and_all_of_it_is_valid() {
             for replica in (0..3).map(id) {
                 let checkpoint = world.checkpoint(sequence, digest("state"), replica);
                 if replica == OWN {
-                    liar.tells(id(0), &checkpoint);
+                    liar.sends_to(id(0), &checkpoint);
                 } else {
-                    liar.hears(replica, &checkpoint);
+                    liar.receives(replica, &checkpoint);
                 }
             }
         }
         let lie = told_change(&mut liar, &honest);
         assert_eq!(told_change(&mut liar, &honest), lie, "it does not contradict itself");
-        assert!(world.judges(OWN, &Message::ViewChange(lie.clone())).is_ok());
+        assert!(world.verify(OWN, &Message::ViewChange(lie.clone())).is_ok());
         reports.insert((lie.low_watermark().0, lie.prepared.iter().map(|entry| entry.sequence.0).collect::<Vec<_>>()));
     }
     let expected = [(0, vec![9, 10]), (4, vec![9, 10, 20]), (8, vec![]), (8, vec![9, 10])];
@@ -64,10 +64,10 @@ fn a_view_change_liar_hides_what_prepared_in_its_own_new_view_too() {
     for seed in 0..32 {
         let mut liar = Liar::with_seed(&world, Strategy::ViewChangeLiar, OWN, seed);
         let change = told_change(&mut liar, &honest);
-        let told = told_new_view(&mut liar, id(2), &new_view);
-        assert!(is_valid(&world, &told) && told.follows() == Ok(true));
-        assert!(told.view_changes.contains(&change));
-        hidden.insert(told.pre_prepares.len());
+        let sent = told_new_view(&mut liar, id(2), &new_view);
+        assert!(is_valid(&world, &sent) && sent.follows() == Ok(true));
+        assert!(sent.view_changes.contains(&change));
+        hidden.insert(sent.pre_prepares.len());
     }
     assert_eq!(hidden, BTreeSet::from([0, 1, 2]));
 }
@@ -78,9 +78,9 @@ fn r11_no_forgery_of_a_view_change_forger_is_valid() {
     for (stable, prepared) in [(Some(4), &[5, 6][..]), (None, &[])] {
         let mut liar = Liar::with_seed(&world, Strategy::ViewChangeForger, OWN, 0);
         let honest = world.view_change(1, stable, prepared, OWN);
-        assert!(world.judges(OWN, &Message::ViewChange(honest.clone())).is_ok());
+        assert!(world.verify(OWN, &Message::ViewChange(honest.clone())).is_ok());
         let refusals: Vec<_> =
-            (0..8).map(|_| world.judges(OWN, &Message::ViewChange(told_change(&mut liar, &honest))).unwrap_err()).collect();
+            (0..8).map(|_| world.verify(OWN, &Message::ViewChange(told_change(&mut liar, &honest))).unwrap_err()).collect();
         let expected = [
             Invalid::BadCertificate,
             Invalid::BadViewChange("a prepared certificate of the new view or a later one"),
@@ -107,7 +107,7 @@ fn r05_a_view_change_forger_that_was_primary_prepares_among_the_backups() {
     };
     let own: Vec<_> = forged.iter().filter(own).collect();
     assert_eq!(own.len(), 1);
-    assert_eq!(world.judges(primary, &Message::ViewChange(own[0].clone())), Err(Invalid::WrongRole));
+    assert_eq!(world.verify(primary, &Message::ViewChange(own[0].clone())), Err(Invalid::WrongRole));
 }
 
 #[test]
@@ -118,18 +118,18 @@ fn r13_a_new_view_liar_is_refuted_by_its_own_view_changes() {
     let mut lies = BTreeSet::new();
     for seed in 0..32 {
         let mut liar = Liar::with_seed(&world, Strategy::NewViewLiar, OWN, seed);
-        let told = told_new_view(&mut liar, id(2), &new_view);
-        assert_eq!(told_new_view(&mut liar, id(3), &new_view), told);
-        assert!(is_valid(&world, &told), "that O does not follow is for the core");
-        assert_eq!(told.follows(), Ok(false));
-        let nulls = told.pre_prepares.iter().filter(|header| header.digest == NULL_DIGEST).count();
-        lies.insert((told.pre_prepares.len(), nulls));
+        let sent = told_new_view(&mut liar, id(2), &new_view);
+        assert_eq!(told_new_view(&mut liar, id(3), &new_view), sent);
+        assert!(is_valid(&world, &sent), "that O does not follow is for the core");
+        assert_eq!(sent.follows(), Ok(false));
+        let nulls = sent.pre_prepares.iter().filter(|header| header.digest == NULL_DIGEST).count();
+        lies.insert((sent.pre_prepares.len(), nulls));
     }
     // Honest are 3 numbers, of which 6 is null: another digest, null over prepared, too short, too long.
     assert_eq!(lies, BTreeSet::from([(3, 1), (3, 2), (2, 1), (4, 2)]));
     let empty = world.new_view(1, [0, 1, 2].map(|replica| world.view_change(1, None, &[], id(replica))).to_vec());
-    let told = told_new_view(&mut Liar::new(&world, Strategy::NewViewLiar, OWN), id(2), &empty);
-    assert_eq!((is_valid(&world, &told), told.follows()), (true, Ok(false)));
+    let sent = told_new_view(&mut Liar::new(&world, Strategy::NewViewLiar, OWN), id(2), &empty);
+    assert_eq!((is_valid(&world, &sent), sent.follows()), (true, Ok(false)));
 }
 
 #[test]
@@ -137,14 +137,14 @@ fn a_new_view_splitter_proposes_otherwise_before_the_view_begins() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::NewViewSplitter, OWN);
     let batch = world.batch(&[0, 1]);
-    liar.hears(id(0), &world.pre_prepare(0, 3, &batch));
+    liar.receives(id(0), &world.pre_prepare(0, 3, &batch));
     let change = Message::ViewChange(world.view_change(1, None, &[], OWN));
-    assert_eq!(liar.tells(id(2), &change), slice::from_ref(&change));
-    let told = liar.tells(id(3), &change);
-    let Ok(VerifiedMessage::PrePrepare { header, body: Proposal::Valid(other) }) = world.judges(OWN, &told[0]) else { panic!() };
+    assert_eq!(liar.sends_to(id(2), &change), slice::from_ref(&change));
+    let sent = liar.sends_to(id(3), &change);
+    let Ok(VerifiedMessage::PrePrepare { header, body: Proposal::Valid(other) }) = world.verify(OWN, &sent[0]) else { panic!() };
     assert_eq!((header.view, header.sequence), (View(1), SequenceNumber(3)));
     assert!(other.requests().eq(batch.requests()));
-    assert!(other.digest() != batch.digest() && told[1..] == [change]);
+    assert!(other.digest() != batch.digest() && sent[1..] == [change]);
 }
 
 #[test]
@@ -154,25 +154,25 @@ fn a_new_view_splitter_opens_the_view_twice_and_both_follow() {
     let change = |replica: u32, prepared: &[u64]| world.view_change(1, None, prepared, id(replica));
     let (own, first, second, third) = (change(1, &[1, 2]), change(0, &[]), change(2, &[1]), change(3, &[]));
     for late in [&first, &second, &third] {
-        assert_eq!(liar.hears(late.replica, &Message::ViewChange(late.clone())), []);
+        assert_eq!(liar.receives(late.replica, &Message::ViewChange(late.clone())), []);
     }
     // What its sender did not sign is not used.
-    liar.hears(id(3), &Message::ViewChange(change(2, &[1, 2])));
+    liar.receives(id(3), &Message::ViewChange(change(2, &[1, 2])));
     let new_view = world.new_view(1, vec![first, own, second]);
     let even = told_new_view(&mut liar, id(2), &new_view);
     let odd = told_new_view(&mut liar, id(3), &new_view);
     assert_eq!(Message::NewView(even.clone()), new_view);
     assert_eq!(told_new_view(&mut liar, id(3), &new_view), odd);
-    for told in [&even, &odd] {
-        assert!(is_valid(&world, told) && told.follows() == Ok(true));
+    for sent in [&even, &odd] {
+        assert!(is_valid(&world, sent) && sent.follows() == Ok(true));
     }
     assert_eq!(odd.view_changes.iter().map(|change| change.replica.0).collect::<Vec<_>>(), [0, 1, 3]);
     assert_eq!((even.pre_prepares.len(), odd.pre_prepares.len()), (2, 0));
     let suspect = Message::Suspect { view: View(1) };
-    assert_eq!(liar.tells(id(3), &suspect), [suspect]);
-    let told: Vec<_> = (0..80).flat_map(|executed| liar.tells(id(3), &status(1, executed))).collect();
-    let given_away = told.iter().filter(|message| **message == new_view).count();
-    assert!(told.len() == 80 + given_away && (3..30).contains(&given_away), "{given_away}");
+    assert_eq!(liar.sends_to(id(3), &suspect), [suspect]);
+    let sent: Vec<_> = (0..80).flat_map(|executed| liar.sends_to(id(3), &status(1, executed))).collect();
+    let given_away = sent.iter().filter(|message| **message == new_view).count();
+    assert!(sent.len() == 80 + given_away && (3..30).contains(&given_away), "{given_away}");
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn a_view_change_spammer_reaches_a_million_views_ahead_a_few_messages_at_a_time(
         let sent = liar.sends(id(2), &heartbeat);
         assert_eq!((sent.len(), &sent[0].1), (4, &heartbeat));
         assert_eq!(liar.sends(id(2), &heartbeat).len(), 1, "not at every message");
-        let Ok(VerifiedMessage::ViewChange(change)) = world.judges(OWN, &sent[1].1) else { panic!("it is valid") };
+        let Ok(VerifiedMessage::ViewChange(change)) = world.verify(OWN, &sent[1].1) else { panic!("it is valid") };
         views.push(change.view.0);
     }
     assert_eq!((views[0], views[1], views[13], views[14]), (6, 8, 1_000_005, 6));
@@ -198,14 +198,14 @@ fn a_usurper_opens_views_that_it_does_not_lead() {
     let own = id(2);
     let mut liar = Liar::new(&world, Strategy::Usurper, own);
     let change = |replica| world.view_change(1, None, &[1], id(replica));
-    liar.tells(id(0), &Message::ViewChange(change(2)));
-    assert_eq!(liar.hears(id(3), &Message::ViewChange(change(3))), [], "that is no quorum yet");
-    let opened = liar.hears(id(0), &Message::ViewChange(change(0)));
+    liar.sends_to(id(0), &Message::ViewChange(change(2)));
+    assert_eq!(liar.receives(id(3), &Message::ViewChange(change(3))), [], "that is no quorum yet");
+    let opened = liar.receives(id(0), &Message::ViewChange(change(0)));
     assert_eq!(opened.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [id(0), id(1), id(3)]);
     let Message::NewView(new_view) = &opened[0].1 else { panic!("{opened:?}") };
     assert_eq!((new_view.view, new_view.replica, new_view.view_changes.len()), (View(1), own, 3));
-    assert_eq!(world.judges(own, &opened[0].1), Err(Invalid::WrongRole));
-    assert_eq!(liar.hears(id(1), &Message::ViewChange(change(1))), [], "once a view");
+    assert_eq!(world.verify(own, &opened[0].1), Err(Invalid::WrongRole));
+    assert_eq!(liar.receives(id(1), &Message::ViewChange(change(1))), [], "once a view");
 }
 
 #[test]
@@ -216,7 +216,7 @@ fn r12_a_new_view_forger_shows_no_quorum_or_false_proposals_in_eight_ways() {
     // Replica 1 leads every fourth view.
     let shown = [1, 5, 9, 13, 17, 21, 25, 29].map(|view| {
         for replica in [0, 2, 3] {
-            liar.hears(id(replica), &Message::ViewChange(change(view, replica)));
+            liar.receives(id(replica), &Message::ViewChange(change(view, replica)));
         }
         let honest = world.new_view(view, [0, 1, 2].map(|replica| change(view, replica)).to_vec());
         let forged = told_new_view(&mut liar, id(0), &honest);
@@ -236,16 +236,16 @@ fn a_deserter_leaves_behind_its_proposal_and_reports_later_what_two_backups_prep
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::Deserter, id(0));
     let batch = world.batch(&[0]);
-    let sent = liar.tells(id(2), &world.pre_prepare(0, 1, &batch));
+    let sent = liar.sends_to(id(2), &world.pre_prepare(0, 1, &batch));
     let [last, Message::ViewChange(left)] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!((last, left.view, left.prepared.len()), (&world.pre_prepare(0, 16, &batch), View(1), 0));
-    assert!(world.judges(id(0), &sent[1]).is_ok());
+    assert!(world.verify(id(0), &sent[1]).is_ok());
 
     for backup in [2, 3] {
-        liar.hears(id(backup), &world.prepare(0, 16, batch.digest(), id(backup)));
+        liar.receives(id(backup), &world.prepare(0, 16, batch.digest(), id(backup)));
     }
     assert_eq!(told_change(&mut liar, &world.view_change(1, None, &[], id(0))), *left, "it does not contradict itself");
     let later = told_change(&mut liar, &world.view_change(2, None, &[], id(0)));
     assert_eq!(later.prepared.iter().map(|entry| entry.digest).collect::<Vec<_>>(), [batch.digest()]);
-    assert!(world.judges(id(0), &Message::ViewChange(later)).is_ok());
+    assert!(world.verify(id(0), &Message::ViewChange(later)).is_ok());
 }

@@ -56,7 +56,7 @@ impl World {
     }
 
     /// What a replica makes of a message.
-    pub fn judges(&self, from: ReplicaId, message: &Message) -> Result<VerifiedMessage, Invalid> {
+    pub fn verify(&self, from: ReplicaId, message: &Message) -> Result<VerifiedMessage, Invalid> {
         let message = codec::decode(&codec::encode(message)).unwrap();
         self.authenticator.verify_message(from, message)
     }
@@ -175,10 +175,10 @@ impl Liar {
 
     pub fn with_seed(world: &World, strategy: Strategy, own: ReplicaId, seed: u64) -> Self {
         let context = Context { authenticator: world.authenticator.clone(), signer: world.signer(own), seed };
-        Self::behind(strategy.outbound(&context))
+        Self::from_hook(strategy.outbound(&context))
     }
 
-    pub fn behind(outbound: Outbound) -> Self {
+    pub fn from_hook(outbound: Outbound) -> Self {
         Self { outbound, now: Duration::ZERO }
     }
 
@@ -192,14 +192,14 @@ impl Liar {
     }
 
     /// The same, where all of it goes to the one it was for.
-    pub fn tells(&mut self, to: ReplicaId, message: &Message) -> Vec<Message> {
+    pub fn sends_to(&mut self, to: ReplicaId, message: &Message) -> Vec<Message> {
         let sent = self.sends(to, message);
         assert!(sent.iter().all(|(receiver, _)| *receiver == to));
         sent.into_iter().map(|(_, message)| message).collect()
     }
 
     /// What leaves when this comes.
-    pub fn hears(&mut self, from: ReplicaId, message: &Message) -> Vec<(ReplicaId, Message)> {
+    pub fn receives(&mut self, from: ReplicaId, message: &Message) -> Vec<(ReplicaId, Message)> {
         self.pass(Traffic::Received { from, message }).into_iter().map(to_replica).collect()
     }
 

@@ -1,8 +1,11 @@
 //! The rules that signed things are checked against, signatures aside: those are collected as claims.
 
 use super::{Authenticator, Check, Invalid};
-use crate::plan::NewViewPlan;
-use crate::*;
+use crate::{
+    Batch, Blob, Body, Checkpoint, Commit, CommitCertificate, Evidence, NewView, NewViewPlan, Party, PrePrepare, Prepare,
+    PreparedCertificate, Proposal, ReplicaId, SequenceNumber, SignatureList, Signed, StableCertificate, TooManyFaults, Verified,
+    View, ViewChange, Votes, batch_digest,
+};
 use pbft_crypto::{Digest, PublicKey, SignedDigest};
 
 impl Authenticator {
@@ -212,7 +215,7 @@ impl Authenticator {
 
 impl NewView {
     /// Whether O is exactly what V demands (R13); an error if V itself proves more than f faults.
-    pub fn follows(&self) -> Result<bool, plan::TooManyFaults> {
+    pub fn follows(&self) -> Result<bool, TooManyFaults> {
         let plan = NewViewPlan::of(self.view_changes.iter().map(|change| &**change))?;
         let given = self.pre_prepares.iter().map(|header| (header.sequence, header.digest));
         Ok(plan.proposals().eq(given))

@@ -35,7 +35,7 @@ impl Content {
         let bytes = Blob::from(codec::encode(&(time, &requests)));
         // What was just encoded decodes.
         let Ok(content) = Self::decode(&bytes) else { return (Self { time, requests }, bytes) };
-        content.requests.iter().zip(&requests).for_each(|(decoded, same)| decoded.recall(same));
+        content.requests.iter().zip(&requests).for_each(|(decoded, same)| decoded.copy_digest_from(same));
         (content, bytes)
     }
 

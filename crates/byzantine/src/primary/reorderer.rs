@@ -1,0 +1,84 @@
+use crate::support::{Context, ProposalCache, Recent, Rng, send_to};
+use pbft_crypto::Signature;
+use pbft_message::{Blob, Message, PrePrepare, Signer, batch_digest, codec};
+use pbft_protocol::{Outbound, Traffic};
+
+/// A request and its signature, as a batch holds them.
+type Asked = (Blob, Signature);
+
+/// As primary: orders requests again that it received of, whether they were ordered before, stand in the same batch, or bear the
+/// timestamp of another one. The batches are valid.
+pub fn outbound(context: &Context) -> Outbound {
+    let mut reorderer = Reorderer {
+        signer: context.signer.clone(),
+        max_bytes: context.authenticator.genesis().parameters.max_batch_bytes,
+        rng: Rng::new(context.seed, 0),
+        received: Recent::new(64),
+        cache: ProposalCache::default(),
+    };
+    Box::new(move |_, traffic| match traffic {
+        Traffic::Received { message, .. } => {
+            reorderer.on_receive(message);
+            Vec::new()
+        }
+        Traffic::Leaving { to, message } => send_to(to, [reorderer.on_send(*message)]),
+        other => other.unchanged(),
+    })
+}
+
+struct Reorderer {
+    signer: Signer,
+    max_bytes: usize,
+    rng: Rng,
+    received: Recent<Vec<u8>, Asked>,
+    cache: ProposalCache,
+}
+
+impl Reorderer {
+    fn on_receive(&mut self, message: &Message) {
+        match message {
+            Message::Request(request) => self.keep(codec::decode(&codec::encode(request)).ok()),
+            Message::PrePrepare { body, .. } => self.keep(content(body).into_iter().flat_map(|(_, requests)| requests)),
+            _ => {}
+        }
+    }
+
+    fn keep(&mut self, requests: impl IntoIterator<Item = Asked>) {
+        for request in requests {
+            self.received.get_or(request.0.to_vec(), || request.clone());
+        }
+    }
+
+    fn on_send(&mut self, leaving: Message) -> Message {
+        let Message::PrePrepare { header, body } = leaving else { return leaving };
+        if header.replica != self.signer.replica() {
+            return Message::PrePrepare { header, body };
+        }
+        self.keep(content(&body).into_iter().flat_map(|(_, requests)| requests));
+        let (rng, received, signer, max_bytes) = (&mut self.rng, &self.received, &self.signer, self.max_bytes);
+        let change = || {
+            let body = longer(rng, received, &body).filter(|body| body.len() <= max_bytes)?;
+            let header = signer.sign(PrePrepare { digest: batch_digest(&body), ..*header }).into_inner();
+            Some(Message::PrePrepare { header, body })
+        };
+        let changed: Option<Message> = self.cache.get_or(&header, change);
+        changed.unwrap_or(Message::PrePrepare { header, body })
+    }
+}
+
+/// The time and requests of a body. None for the null request.
+fn content(body: &Blob) -> Option<(u64, Vec<Asked>)> {
+    codec::decode(body).ok()
+}
+
+/// The body with up to three known requests more, before its own or behind them.
+fn longer(rng: &mut Rng, received: &Recent<Vec<u8>, Asked>, body: &Blob) -> Option<Blob> {
+    let (time, mut requests) = content(body)?;
+    let known: Vec<&Asked> = received.iter().map(|(_, request)| request).collect();
+    for _ in 0..=rng.below(3) {
+        let again = (*rng.one_of(&known)?).clone();
+        let place = if rng.below(2) == 0 { 0 } else { requests.len() };
+        requests.insert(place, again);
+    }
+    Some(codec::encode(&(time, requests)).into())
+}

@@ -1,0 +1,14 @@
+//! Helpers shared by the strategies.
+
+mod context;
+mod echo;
+pub mod new_views;
+mod recent;
+mod rewrite;
+mod rng;
+
+pub use context::Context;
+pub use echo::Echo;
+pub use recent::Recent;
+pub use rewrite::{ProposalCache, ViewTracker, conflicting_proposal, rewriting, rewriting_bodies, send_to, with_signature};
+pub use rng::Rng;

@@ -1,0 +1,9 @@
+//! Strategies that attack view changes and new-views.
+
+pub mod deserter;
+pub mod new_view_forger;
+pub mod new_view_liar;
+pub mod new_view_splitter;
+pub mod view_change_forger;
+pub mod view_change_liar;
+pub mod view_change_spammer;
