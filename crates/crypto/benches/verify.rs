@@ -1,11 +1,11 @@
-//! Signatures: signing, and verifying one by one and in batches of one and of four keys.
+//! Benchmarks of signing, single verification and batch verification.
 
 #![allow(missing_docs, clippy::unwrap_used)]
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use pbft_crypto::{Digest, SecretKey, SignedDigest, verify, verify_all};
 
-/// So many signatures, of so many keys in turn.
+/// Makes `count` signatures, cycling through `keys` keys.
 fn claims(count: u64, keys: u64) -> Vec<SignedDigest> {
     let keys: Vec<SecretKey> = (0..keys).map(|number| SecretKey::from_seed(&[u8::try_from(number).unwrap(); 32])).collect();
     let sign = |(number, key): (u64, &SecretKey)| {

@@ -1,3 +1,5 @@
+//! Domain-separated SHA-256 digests.
+
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::cmp::Ordering;
@@ -8,13 +10,13 @@ use std::fmt;
 pub struct Digest(#[serde(with = "crate::fixed")] [u8; 32]);
 
 impl Digest {
-    /// A digest that no hash yields in practice; reserved for the null request (R3).
+    /// The all-zero digest, which no hash yields in practice. Reserved for the null request (R3).
     pub const ZERO: Self = Self([0; 32]);
 
-    /// SHA-256 of the domain's length, the domain, then the parts, one after the other.
+    /// Hashes the domain's length, the domain and the concatenated parts.
     ///
-    /// The domain keeps digests of different kinds apart. The parts are not delimited: where more than one
-    /// of them varies in length, the caller makes the division unambiguous.
+    /// The domain separates digests of different kinds. Parts are not delimited: if more than one varies in length, the caller must
+    /// make the boundaries unambiguous.
     #[inline]
     pub fn of(domain: &str, parts: &[&[u8]]) -> Self {
         let mut hasher = Sha256::new();
@@ -26,7 +28,7 @@ impl Digest {
         Self(hasher.finalize().into())
     }
 
-    /// Wraps 32 bytes that already are a digest.
+    /// Wraps the bytes of an existing digest.
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
@@ -36,7 +38,7 @@ impl Digest {
         &self.0
     }
 
-    /// The first four bytes in hexadecimal, for people.
+    /// The first four bytes in hexadecimal, for display.
     pub fn short(&self) -> String {
         hex::encode(self.0.first_chunk::<4>().unwrap_or(&[0; 4]))
     }
@@ -73,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn domains_and_their_ends_are_kept_apart() {
+    fn the_domain_is_delimited_but_parts_are_not() {
         assert_ne!(Digest::of("a", &[b"b"]), Digest::of("ab", &[b""]));
         assert_eq!(Digest::of("a", &[b"b", b"c"]), Digest::of("a", &[b"bc"]));
     }

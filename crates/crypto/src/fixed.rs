@@ -1,7 +1,7 @@
-//! Serde for fixed arrays of bytes: raw and unprefixed in binary formats, hex in human-readable ones.
+//! Serde support for byte arrays: raw bytes without a length prefix in binary formats, hex in human-readable ones.
 //!
-//! A little-endian format of fixed width, as ours is, writes a word of 16 bytes as those bytes: so they go by words, which
-//! is much faster than one by one.
+//! Arrays are serialized as `u128` words, which is much faster than byte by byte. The output is the same only in a little-endian,
+//! fixed-width format such as our codec.
 
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::ser::SerializeTuple;
@@ -31,17 +31,17 @@ pub fn deserialize<'de, D: Deserializer<'de>, const N: usize>(deserializer: D) -
     deserializer.deserialize_tuple(elements::<N>(), FixedVisitor::<N>)
 }
 
-/// The order of the bytes. By words, which takes no call of `memcmp`: maps by digest and by key are many.
+/// Compares lexicographically, word by word. This avoids a `memcmp` call in the many maps keyed by digest or public key.
 #[inline]
 pub fn compare(one: &[u8; 32], other: &[u8; 32]) -> Ordering {
     let words = |bytes: &[u8; 32]| [bytes.first_chunk(), bytes.last_chunk()].map(|word| word.copied().map(u128::from_be_bytes));
     words(one).cmp(&words(other))
 }
 
-/// The bytes of a word.
+/// Word size in bytes.
 const WORD: usize = 16;
 
-/// Whole words, then single bytes.
+/// The number of tuple elements for `N` bytes: whole words, then the remaining bytes.
 const fn elements<const N: usize>() -> usize {
     (N / WORD).saturating_add(N % WORD)
 }
@@ -80,8 +80,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn r20_words_compare_as_their_bytes_do() {
-        let with = |place: usize| [0, 1, 255].map(|byte| std::array::from_fn(|index| if index == place { byte } else { 7 }));
+    fn r20_word_order_matches_byte_order() {
+        let with = |position: usize| [0, 1, 255].map(|byte| std::array::from_fn(|index| if index == position { byte } else { 7 }));
         let all: Vec<[u8; 32]> = (0..32).flat_map(with).collect();
         for one in &all {
             assert!(all.iter().all(|other| compare(one, other) == one.cmp(other)), "{one:?}");

@@ -1,3 +1,5 @@
+//! Reading and writing secret key files.
+
 use crate::SecretKey;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -7,18 +9,18 @@ use zeroize::Zeroizing;
 
 const PREFIX: &str = "ed25519-secret:";
 
-/// Why a key file was not read or written.
+/// An error reading or writing a key file.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
-    /// The file is missing, unreadable, or already there when one is to be written.
+    /// The file is missing or unreadable, or already exists when writing.
     #[error("key file {path}: {source}")]
     Io {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// Others than the owner may read or write the file.
+    /// The file's group or other users have access to it.
     #[error("key file {path} has mode {mode:04o}: only its owner may read it; run: chmod 600 {path}")]
     TooOpen {
         /// The file.
@@ -26,7 +28,7 @@ pub enum KeyFileError {
         /// Its permission bits.
         mode: u32,
     },
-    /// The content is not one line `ed25519-secret:` and 64 hexadecimal digits.
+    /// The content is not a single line of `ed25519-secret:` followed by 64 hexadecimal digits.
     #[error("key file {path} is malformed: expected one line, ed25519-secret: and 64 hexadecimal digits")]
     Malformed {
         /// The file.
@@ -42,7 +44,7 @@ pub fn write_secret_key(path: &Path, key: &SecretKey) -> Result<(), KeyFileError
     file.write_all(line.as_bytes()).and_then(|()| file.sync_all()).map_err(io_error)
 }
 
-/// Reads a secret key file; refuses one that others than its owner may read or write.
+/// Reads a secret key file. Fails if anyone but its owner has access to it.
 pub fn read_secret_key(path: &Path) -> Result<SecretKey, KeyFileError> {
     let io_error = |source| KeyFileError::Io { path: path.to_owned(), source };
     let mode = fs::metadata(path).map_err(io_error)?.mode() & 0o7777;
@@ -63,7 +65,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn a_key_file_reads_back_is_never_overwritten_and_must_be_private() {
+    fn a_key_file_round_trips_is_never_overwritten_and_must_be_private() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("signing.key");
         let key = SecretKey::from_seed(&[7; 32]);

@@ -1,3 +1,5 @@
+//! Ed25519 public keys, secret keys and signatures.
+
 use crate::Digest;
 use ed25519_dalek::{Signer, SigningKey};
 use serde::{Deserialize, Serialize};
@@ -5,13 +7,13 @@ use std::cmp::Ordering;
 use std::{fmt, str::FromStr};
 use zeroize::Zeroizing;
 
-/// An Ed25519 public key as 32 bytes. Bytes off the wire may be no point at all: verification finds out.
+/// An Ed25519 public key, 32 bytes. Decoding does not validate it; [`check`](Self::check) and signature verification do.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PublicKey(#[serde(with = "crate::fixed")] [u8; 32]);
 
-/// The key is of small order, not canonically encoded, or no point of the curve (R20).
+/// The key has small order, is not canonically encoded, or is not on the curve (R20).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not a usable Ed25519 public key: it must be 64 hexadecimal digits that encode, canonically, a point not of small order")]
+#[error("not a usable Ed25519 public key: expected 64 hexadecimal digits, the canonical encoding of a point of large order")]
 pub struct InvalidPublicKey;
 
 /// The y coordinates, sign bit cleared, of the eight points of small order.
@@ -33,7 +35,7 @@ const SMALL_ORDER: [[u8; 32]; 5] = [
 ];
 
 impl PublicKey {
-    /// Wraps bytes as they came, unchecked.
+    /// Wraps bytes without validating them.
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
@@ -43,7 +45,7 @@ impl PublicKey {
         &self.0
     }
 
-    /// Refuses what no configuration may hold: small order, non-canonical, not a point (R20).
+    /// Rejects a key that has small order, is not canonical, or is not on the curve (R20).
     pub fn check(&self) -> Result<(), InvalidPublicKey> {
         if !self.is_well_formed() {
             return Err(InvalidPublicKey);
@@ -51,7 +53,7 @@ impl PublicKey {
         ed25519_zebra::VerificationKey::try_from(self.0).map(|_| ()).map_err(|_| InvalidPublicKey)
     }
 
-    /// Canonical and not of small order, judged by the bytes alone. Verification asks this of every key.
+    /// Whether the key is canonical and not of small order. Needs no point decompression, so every verification can afford it.
     pub(crate) fn is_well_formed(&self) -> bool {
         let [first, middle @ .., last] = self.0;
         let y_top = last & 0x7f;
@@ -65,7 +67,7 @@ impl PublicKey {
         !SMALL_ORDER.contains(&y)
     }
 
-    /// The first four bytes in hexadecimal, for people.
+    /// The first four bytes in hexadecimal, for display.
     pub fn short(&self) -> String {
         Digest::from_bytes(self.0).short()
     }
@@ -114,7 +116,7 @@ impl FromStr for PublicKey {
 pub struct Signature(#[serde(with = "crate::fixed")] [u8; 64]);
 
 impl Signature {
-    /// Wraps bytes as they came, unchecked.
+    /// Wraps bytes without validating them.
     pub const fn from_bytes(bytes: [u8; 64]) -> Self {
         Self(bytes)
     }
@@ -136,14 +138,14 @@ impl fmt::Debug for Signature {
 pub struct SecretKey(SigningKey);
 
 impl SecretKey {
-    /// A new key from the operating system's randomness.
+    /// Generates a key from the operating system's random source.
     pub fn generate() -> Result<Self, getrandom::Error> {
         let mut seed = Zeroizing::new([0; 32]);
         getrandom::fill(seed.as_mut())?;
         Ok(Self::from_seed(&seed))
     }
 
-    /// The key that a 32-byte seed stands for (RFC 8032).
+    /// Derives the key from a 32-byte seed (RFC 8032).
     pub fn from_seed(seed: &[u8; 32]) -> Self {
         Self(SigningKey::from_bytes(seed))
     }
@@ -153,7 +155,7 @@ impl SecretKey {
         Zeroizing::new(self.0.to_bytes())
     }
 
-    /// The public half.
+    /// The matching public key.
     pub fn public(&self) -> PublicKey {
         PublicKey(self.0.verifying_key().to_bytes())
     }

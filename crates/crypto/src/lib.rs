@@ -1,7 +1,7 @@
-//! Digests, Ed25519 keys and signatures, key files. No protocol words live here.
+//! Digests, Ed25519 keys and signatures, and key files. This crate is independent of the protocol.
 //!
-//! One rule of signature validity (ZIP-215) serves single and batch verification alike (R20): a replica that
-//! verifies a signature alone and one that verifies it in a batch must never disagree.
+//! Single and batch verification use the same validity rule, ZIP-215 (R20), so two replicas never disagree about a signature
+//! because one of them verified it in a batch.
 
 mod digest;
 mod fixed;

@@ -1,26 +1,28 @@
+//! Single and batch signature verification under ZIP-215.
+
 use crate::{Digest, PublicKey, Signature};
 use ed25519_zebra::{VerificationKey, VerificationKeyBytes, batch};
 use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
 use std::hash::{Hash, Hasher};
 
-/// The signature is not the key's over the digest, or the key is unusable (R20).
+/// The signature does not match the key and digest, or the key is invalid (R20).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid signature")]
 pub struct InvalidSignature;
 
-/// What a signature claims: this key signed this digest.
+/// An unverified claim that a key signed a digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SignedDigest {
     /// The claimed signer.
     pub key: PublicKey,
-    /// What was signed.
+    /// The signed digest.
     pub digest: Digest,
     /// The signature to check.
     pub signature: Signature,
 }
 
-/// By the half of the signature that depends on all the rest, if the claim holds: keys of small order, for which it would
-/// not, are refused (R20).
+/// Hashes only the signature's scalar half. In a valid signature it depends on all the other fields, except with small-order keys,
+/// which are rejected (R20).
 impl Hash for SignedDigest {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         hasher.write(self.signature.as_bytes().split_at(32).1);
@@ -44,16 +46,16 @@ pub fn verify(claim: &SignedDigest) -> Result<(), InvalidSignature> {
     key.verify(&signature, claim.digest.as_bytes()).map_err(|_| InvalidSignature)
 }
 
-/// Checks many signatures at once, faster than one by one and with the same verdict on each.
+/// Checks many signatures as a batch: faster than [`verify`] on each, with the same results.
 ///
-/// On failure it names the invalid ones by their index, in order.
+/// On failure, returns the indices of the invalid signatures in ascending order.
 pub fn verify_all(claims: &[SignedDigest]) -> Result<(), Vec<usize>> {
     if claims.len() > 1 && verify_batch(claims).is_ok() {
         return Ok(());
     }
-    let culprits: Vec<usize> =
+    let invalid: Vec<usize> =
         claims.iter().enumerate().filter(|(_, claim)| verify(claim).is_err()).map(|(index, _)| index).collect();
-    if culprits.is_empty() { Ok(()) } else { Err(culprits) }
+    if invalid.is_empty() { Ok(()) } else { Err(invalid) }
 }
 
 fn verify_batch(claims: &[SignedDigest]) -> Result<(), InvalidSignature> {
@@ -67,8 +69,8 @@ fn verify_batch(claims: &[SignedDigest]) -> Result<(), InvalidSignature> {
     verifier.verify(coefficients(claims)).map_err(|_| InvalidSignature)
 }
 
-/// The random coefficients of batch verification, drawn from a hash of all that is verified. Whoever made the
-/// signatures cannot choose them, and the verdict is reproducible.
+/// The generator of batch verification coefficients, seeded with a hash of all the claims. A signer cannot choose the coefficients,
+/// and the result is reproducible.
 fn coefficients(claims: &[SignedDigest]) -> ChaCha20Rng {
     let mut bytes = Vec::with_capacity(claims.len().saturating_mul(128));
     for claim in claims {
@@ -93,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_valid_batch_passes_and_the_culprits_of_a_bad_one_are_named() {
+    fn a_valid_batch_passes_and_invalid_signatures_are_reported_by_index() {
         let mut claims: Vec<_> = (0..20).map(|index| claim(index % 3, &[index])).collect();
         assert_eq!(verify_all(&claims), Ok(()));
         claims[4].digest = Digest::ZERO;
@@ -119,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn r20_the_coefficients_depend_on_all_that_an_attacker_could_choose_after_them() {
+    fn r20_the_coefficients_depend_on_every_input() {
         let drawn = |claims: &[SignedDigest]| coefficients(claims).next_u64();
         let claims = [claim(1, b"x"), claim(2, b"y")];
         let mut others = vec![[claims[1], claims[0]]; 1];
