@@ -1,4 +1,4 @@
-//! The codec, on a batch of a hundred requests of 200 bytes.
+//! Benchmarks of encoding and decoding a batch of 100 requests of 200 bytes.
 
 #![allow(missing_docs)]
 

@@ -1,13 +1,15 @@
+//! The messages of the agreement protocol: proposals, votes, checkpoints, view changes and status.
+
 use crate::{Body, Party, PreparedCertificate, ReplicaId, SequenceNumber, Signed, StableCertificate, View};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
 
-/// The primary's proposal to order a batch: a small header, apart from the batch's body (R4).
+/// The primary's proposal to order a batch: a small header, signed separately from the batch's body (R4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PrePrepare {
-    /// The view it is proposed in.
+    /// The view of the proposal.
     pub view: View,
-    /// Where the batch is to stand.
+    /// The sequence number assigned to the batch.
     pub sequence: SequenceNumber,
     /// The batch's digest (R3).
     pub digest: Digest,
@@ -15,7 +17,7 @@ pub struct PrePrepare {
     pub replica: ReplicaId,
 }
 
-/// A backup accepts the pre-prepare of this view, number and digest (R5).
+/// A backup's vote that it accepts the pre-prepare for this view, sequence number and digest (R5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prepare {
     /// The view.
@@ -28,7 +30,7 @@ pub struct Prepare {
     pub replica: ReplicaId,
 }
 
-/// The sender holds a prepared certificate of this view, number and digest (R6).
+/// A vote that the sender holds a prepared certificate for this view, sequence number and digest (R6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Commit {
     /// The view.
@@ -41,7 +43,7 @@ pub struct Commit {
     pub replica: ReplicaId,
 }
 
-/// The sender's state after a sequence number (R9).
+/// A vote on the digest of the state after executing a sequence number (R9).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
     /// The last sequence number in the state.
@@ -52,67 +54,69 @@ pub struct Checkpoint {
     pub replica: ReplicaId,
 }
 
-/// The sender has left all lower views and reports what it prepared (R11).
+/// An announcement that the sender has left all lower views, with the batches that it prepared (R11).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ViewChange {
     /// The view to be entered.
     pub view: View,
-    /// C: the sender's stable checkpoint; none only at genesis.
+    /// The sender's stable checkpoint (C in the PBFT paper). `None` before the first one.
     pub stable: Option<StableCertificate>,
-    /// P: for each number above the stable checkpoint that ever prepared at the sender, the certificate of the
-    /// highest view; ascending by number.
+    /// For each prepared sequence number above the stable checkpoint, the sender's certificate from the highest view (P in the
+    /// paper). Sorted by sequence number.
     pub prepared: Vec<PreparedCertificate>,
     /// The sender.
     pub replica: ReplicaId,
 }
 
 impl ViewChange {
-    /// h, the sender's stable checkpoint.
+    /// The sequence number of the sender's stable checkpoint (h in the paper).
     pub fn low_watermark(&self) -> SequenceNumber {
         self.stable.as_ref().map_or(SequenceNumber::GENESIS, |stable| stable.sequence)
     }
 
-    /// R17 (b): whether it hides what the same replica committed before: a commit in a lower view, above h, for whose
-    /// number it reports no certificate of the commit's view or a later one.
+    /// Whether this message hides a batch that the same replica committed (R17 b).
+    ///
+    /// It does if the commit is from a lower view and above the low watermark, and no certificate from the commit's view or a later
+    /// one is reported for that sequence number.
     pub fn hides(&self, commit: &Commit) -> bool {
         let reported = self.prepared.iter().any(|entry| entry.sequence == commit.sequence && entry.view >= commit.view);
         commit.replica == self.replica && self.view > commit.view && self.low_watermark() < commit.sequence && !reported
     }
 }
 
-/// The new primary opens its view (R12).
+/// The message with which a new primary starts its view (R12).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewView {
-    /// The view that begins.
+    /// The new view.
     pub view: View,
-    /// V: a quorum of view-changes, ascending by sender.
+    /// A quorum of view changes, sorted by sender (V in the PBFT paper).
     pub view_changes: Vec<Signed<ViewChange>>,
-    /// O: a pre-prepare for every number in (min-s, max-s], ascending.
+    /// A pre-prepare for each sequence number in the [`NewViewPlan`](crate::NewViewPlan), in order (O in the paper).
     pub pre_prepares: Vec<Signed<PrePrepare>>,
     /// The sender, who is the primary of the view.
     pub replica: ReplicaId,
 }
 
-/// Where the sender stands (R23). Authentic by the connection that it came on; not signed.
+/// The sender's progress, from which peers work out what to retransmit (R23). Unsigned: the connection authenticates it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
     /// The sender's view.
     pub view: View,
     /// Whether the sender has entered it.
     pub active: bool,
-    /// h.
+    /// The sequence number of the sender's stable checkpoint (h).
     pub low_watermark: SequenceNumber,
-    /// The last executed number.
+    /// The last executed sequence number.
     pub executed: SequenceNumber,
-    /// The lowest committed number that the sender can still serve with its body.
+    /// The lowest committed sequence number whose batch the sender can still serve.
     pub oldest_served: SequenceNumber,
-    /// Bit i of byte j: number h + 1 + 8j + i is prepared in this view.
+    /// A bitmap: bit i of byte j is set if sequence number h + 1 + 8j + i is prepared in this view.
     pub prepared: Vec<u8>,
-    /// The same for committed.
+    /// The same bitmap for committed sequence numbers.
     pub committed: Vec<u8>,
-    /// Asks for a [`RecoveryResponse`](crate::Witness), if the sender has come back from its disk; any number, to be returned.
+    /// A nonce, set while the sender recovers from a restart. Peers echo it in a [`RecoveryResponse`](crate::RecoveryResponse).
     pub asks: Option<u64>,
-    /// Whether it votes: it is no learner, has not stopped voting, and has heard its witnesses.
+    /// Whether the sender votes: it is not a learner, has not stopped voting, and has finished recovery.
     pub votes: bool,
 }
 

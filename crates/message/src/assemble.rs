@@ -1,4 +1,4 @@
-//! Certificates made of votes that were verified one by one, and parts of messages that were verified whole.
+//! `Verified` values derived without new signature checks: certificates from verified votes, and parts of verified messages.
 
 use crate::{
     Batch, Checkpoint, Commit, CommitCertificate, Genesis, NewView, PrePrepare, Prepare, PreparedCertificate, ReplicaId, Request,
@@ -6,7 +6,7 @@ use crate::{
 };
 
 impl Verified<PreparedCertificate> {
-    /// The prepared certificate of a pre-prepare, if enough of the prepares match it (R5).
+    /// Builds the prepared certificate for a pre-prepare, if enough prepares match it (R5).
     pub fn assemble<'a>(
         header: &Verified<Signed<PrePrepare>>,
         prepares: impl IntoIterator<Item = &'a Verified<Signed<Prepare>>>,
@@ -23,7 +23,7 @@ impl Verified<PreparedCertificate> {
 }
 
 impl Verified<CommitCertificate> {
-    /// The commit certificate for what `vote` commits, if enough of the commits match it (R6).
+    /// Builds a commit certificate, if a quorum of commits matches `vote` (R6).
     pub fn assemble<'a>(
         vote: &Commit,
         commits: impl IntoIterator<Item = &'a Verified<Signed<Commit>>>,
@@ -38,7 +38,7 @@ impl Verified<CommitCertificate> {
 }
 
 impl Verified<StableCertificate> {
-    /// The stable certificate for what `vote` states, if enough of the checkpoint messages match it (R9).
+    /// Builds a stable certificate, if a quorum of checkpoint messages matches `vote` (R9).
     pub fn assemble<'a>(
         vote: &Checkpoint,
         checkpoints: impl IntoIterator<Item = &'a Verified<Signed<Checkpoint>>>,
@@ -51,33 +51,33 @@ impl Verified<StableCertificate> {
     }
 }
 
-/// The first `count` signatures, ascending by signer and without repetition; none if there are fewer.
+/// The signatures of the `count` lowest distinct signers, in order. `None` if there are fewer.
 fn signatures(votes: impl Iterator<Item = (ReplicaId, pbft_crypto::Signature)>, count: usize) -> Option<SignatureList> {
     let distinct: std::collections::BTreeMap<_, _> = votes.collect();
     (distinct.len() >= count).then(|| distinct.into_iter().take(count).collect())
 }
 
 impl Verified<Signed<ViewChange>> {
-    /// C, which was verified with the whole.
+    /// The stable certificate, which was verified as part of this message.
     pub fn stable(&self) -> Option<Verified<StableCertificate>> {
         self.stable.clone().map(Verified::new)
     }
 }
 
 impl Verified<Signed<NewView>> {
-    /// V, which was verified with the whole.
+    /// The view changes, which were verified as part of this message.
     pub fn view_changes(&self) -> impl Iterator<Item = Verified<Signed<ViewChange>>> {
         self.view_changes.iter().cloned().map(Verified::new)
     }
 
-    /// O, which was verified with the whole.
+    /// The pre-prepares, which were verified as part of this message.
     pub fn pre_prepares(&self) -> impl Iterator<Item = Verified<Signed<PrePrepare>>> {
         self.pre_prepares.iter().cloned().map(Verified::new)
     }
 }
 
 impl Verified<Batch> {
-    /// The requests, which were verified with the whole, with bytes of their own: they may outlive it.
+    /// Copies of the verified requests. They own their bytes, so they do not keep the batch in memory.
     pub fn verified_requests(&self) -> impl Iterator<Item = Verified<Signed<Request>>> {
         (**self).requests().iter().map(|request| Verified::new(request.detached()))
     }

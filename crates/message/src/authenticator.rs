@@ -1,3 +1,8 @@
+//! Validation of incoming messages and verification of their signatures.
+//!
+//! Checking has two steps. First `rules` validates the structure and collects each signature as a *claim* ([`SignedDigest`]). Then
+//! all the claims are verified in one batch.
+
 mod batch_cache;
 mod rules;
 mod signature_cache;
@@ -13,7 +18,7 @@ pub(crate) use signature_cache::SignatureCache;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Why something signed was not accepted: the broken rule.
+/// The reason why a signed message was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Invalid {
     /// A signature does not verify (R1, R20).
@@ -22,34 +27,34 @@ pub enum Invalid {
     /// The signer is not a replica of this cluster.
     #[error("signed by a replica that is not in the genesis")]
     UnknownReplica,
-    /// The signer is not the replica whose connection it came on.
+    /// The signer is not the replica that sent the message.
     #[error("the signer is not the sender")]
     NotTheSender,
-    /// A pre-prepare or new-view not by the view's primary, or a prepare by it (R4, R5, R12).
+    /// A pre-prepare or new-view is not signed by the view's primary, or a prepare is (R4, R5, R12).
     #[error("the signer has the wrong role in this view")]
     WrongRole,
-    /// A certificate with too few, repeated, unsorted or wrong signers (R5, R6, R9).
-    #[error("a certificate's signers are too few, repeated or not in order")]
+    /// A certificate has the wrong number of signers, or they are repeated or unsorted (R5, R6, R9).
+    #[error("a certificate has the wrong number of signers, or they are repeated or out of order")]
     BadCertificate,
-    /// A view-change that breaks R11.
-    #[error("the view-change breaks R11: {0}")]
+    /// A view change is malformed (R11).
+    #[error("invalid view change: {0}")]
     BadViewChange(&'static str),
-    /// A new-view that breaks R12 before O is even compared.
-    #[error("the new-view breaks R12: {0}")]
+    /// A new-view is malformed (R12). This excludes the check in [`NewView::follows`].
+    #[error("invalid new-view: {0}")]
     BadNewView(&'static str),
-    /// The body is not the one that the header or certificate names.
+    /// The body does not match the digest in the header or certificate.
     #[error("the body does not match its digest")]
     WrongBody,
-    /// Evidence that proves nothing (R17).
+    /// The evidence does not prove a fault (R17).
     #[error("the evidence proves nothing: {0}")]
     NoEvidence(&'static str),
-    /// A request that its bytes alone disqualify.
+    /// A request is empty or exceeds a limit.
     #[error("{0}")]
     BadRequest(RequestRefusal),
 }
 
 impl Invalid {
-    /// The reason's name, for counters.
+    /// The reason as a metric label.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::BadSignature => "bad_signature",
@@ -68,7 +73,7 @@ impl Invalid {
 
 type Check = Result<(), Invalid>;
 
-/// Checks signatures against the genesis; the only maker of [`Verified`] values off the wire.
+/// Checks messages against the genesis. It is the only way to turn received data into [`Verified`] values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authenticator {
     genesis: Arc<Genesis>,
@@ -77,12 +82,12 @@ pub struct Authenticator {
     batches: BatchCache,
 }
 
-/// A message that is verified once its claims are.
+/// A structurally valid message whose signatures are not yet verified.
 struct Pending {
     message: VerifiedMessage,
-    /// The claims on which the message itself stands.
+    /// Indices of the message's own claims.
     claims: Range<usize>,
-    /// The claims of the clients in the body that it carries.
+    /// Indices of the claims for the client signatures in its batch.
     body_claims: Range<usize>,
 }
 
@@ -93,19 +98,19 @@ impl Authenticator {
         Self { genesis, domain, cache: None, batches: BatchCache::default() }
     }
 
-    /// One that remembers up to twice so many signatures that it found valid, and verifies none of them again (R11). Its
-    /// clones share what they remember. About 160 bytes each.
+    /// An authenticator that caches valid signatures and does not verify them again (R11).
+    ///
+    /// The cache holds up to twice `signatures` entries of about 160 bytes each. Clones share it.
     pub fn with_memory(genesis: Arc<Genesis>, signatures: usize) -> Self {
         Self { cache: Some(SignatureCache::new(signatures)), ..Self::new(genesis) }
     }
 
-    /// The voice of a replica in this domain. What it signs, this authenticator knows as valid and need not verify, if it
-    /// remembers at all.
+    /// A signer for a replica in this domain. Its signatures go straight into the signature cache, if there is one.
     pub fn signer(&self, replica: ReplicaId, key: SecretKey) -> Signer {
         Signer::new(replica, self.domain, key).with_cache(self.cache.clone())
     }
 
-    /// Signs a request with a client's key. As with [`signer`](Self::signer), that signature need not be verified here.
+    /// Signs a request with a client's key, and caches the signature as [`signer`](Self::signer) does.
     pub fn sign_request(&self, request: Request, key: &SecretKey) -> Signed<Request> {
         let signed = sign_request(request, &self.domain, key);
         if let Some(cache) = &self.cache {
@@ -114,7 +119,7 @@ impl Authenticator {
         signed
     }
 
-    /// Names the claims that do not hold, by index.
+    /// Verifies the claims. On failure, returns the indices of the invalid ones.
     fn check(&self, claims: &[SignedDigest]) -> Result<(), Vec<usize>> {
         match &self.cache {
             Some(cache) => cache.check(claims),
@@ -127,12 +132,12 @@ impl Authenticator {
         &self.domain
     }
 
-    /// The genesis that keys come from.
+    /// The genesis that lists the keys.
     pub const fn genesis(&self) -> &Arc<Genesis> {
         &self.genesis
     }
 
-    /// Checks messages with their senders, all signatures together. The answers are in the same order.
+    /// Checks messages from the given senders, verifying all signatures in one batch. Results are in input order.
     pub fn verify_messages(&self, messages: Vec<(ReplicaId, Message)>) -> Vec<Result<VerifiedMessage, Invalid>> {
         let mut claims = Vec::new();
         let validate = |(sender, message)| {
@@ -165,7 +170,7 @@ impl Authenticator {
         self.verify_messages(vec![(sender, message)]).pop().unwrap_or(Err(Invalid::BadSignature))
     }
 
-    /// Checks clients' requests, all together. The answers are in the same order.
+    /// Checks client requests, verifying all signatures in one batch. Results are in input order.
     pub fn verify_requests(&self, requests: Vec<Signed<Request>>) -> Vec<Result<Verified<Signed<Request>>, RequestRefusal>> {
         let claims: Vec<_> = requests.iter().map(|request| self.claim(request, request.client.0)).collect();
         let culprits = self.check(&claims).err().unwrap_or_default();
@@ -179,12 +184,12 @@ impl Authenticator {
         requests.into_iter().enumerate().map(settle).collect()
     }
 
-    /// Checks anything signed by a replica that is of no further structure: a vote or a header.
+    /// Checks only the outer signature of a replica's message. This suffices for a vote or a header.
     pub fn verify_signed<T: Body>(&self, signed: Signed<T>) -> Result<Verified<Signed<T>>, Invalid> {
         self.verify(signed, |this, signed, claims| this.signed(signed, claims).map(|_| ()))
     }
 
-    /// Checks the signature of a statement, not those of what it holds.
+    /// Checks only the outer signature of a statement.
     pub fn verify_statement(&self, statement: &Statement) -> Result<(), Invalid> {
         let mut claims = Vec::new();
         match statement {
@@ -198,7 +203,7 @@ impl Authenticator {
         self.check(&claims).map_err(|_| Invalid::BadSignature)
     }
 
-    /// Checks a header that is known by its content and the primary's signature (R5).
+    /// Checks a pre-prepare given as its content and the primary's signature (R5).
     pub fn verify_header(
         &self,
         header: PrePrepare,
@@ -207,12 +212,12 @@ impl Authenticator {
         self.verify(Signed::from_parts(header, signature), Self::header)
     }
 
-    /// Checks a view-change, all its certificates included (R11).
+    /// Checks a view change, including its certificates (R11).
     pub fn verify_view_change(&self, change: Signed<ViewChange>) -> Result<Verified<Signed<ViewChange>>, Invalid> {
         self.verify(change, Self::view_change)
     }
 
-    /// Checks a new-view and all it holds, but not whether O follows from V (R12).
+    /// Checks a new-view and the messages in it (R12). The caller must still check [`NewView::follows`].
     pub fn verify_new_view(&self, new_view: Signed<NewView>) -> Result<Verified<Signed<NewView>>, Invalid> {
         self.verify(new_view, Self::new_view)
     }
@@ -232,7 +237,7 @@ impl Authenticator {
         self.verify(certificate, Self::stable)
     }
 
-    /// Checks a body against R4.
+    /// Checks a batch body: its encoding, limits and client signatures (R4).
     pub fn verify_body(&self, body: Blob) -> Proposal {
         let mut claims = Vec::new();
         let proposal = self.body(body, &mut claims);
@@ -245,12 +250,12 @@ impl Authenticator {
         proposal
     }
 
-    /// This batch is held from now on: if it comes from others, its signatures need not be verified again.
+    /// Caches a batch, so that a copy from a peer is not verified again while this one is in memory.
     pub fn remember(&self, batch: &Verified<Batch>) {
         self.batches.remember(batch);
     }
 
-    /// Checks that evidence proves what it says (R17).
+    /// Checks that evidence proves the fault that it claims (R17).
     pub fn verify_evidence(&self, evidence: Evidence) -> Result<Verified<Evidence>, Invalid> {
         self.verify(evidence, Self::evidence)
     }
@@ -262,7 +267,7 @@ impl Authenticator {
         Ok(Verified::new(value))
     }
 
-    /// Checks all but signatures, and collects those.
+    /// Checks everything but the signatures, which it appends to `claims`.
     fn validate(&self, sender: ReplicaId, message: Message, claims: &mut Vec<SignedDigest>) -> Result<Pending, Invalid> {
         let start = claims.len();
         let mut body_claims = 0..0;
@@ -350,7 +355,7 @@ impl Authenticator {
                 self.votes(&response.votes, claims)?;
                 VerifiedMessage::Witness(Box::new(Verified::new(*response)))
             }
-            // Ends at the intake.
+            // Ingress drops this message before verification.
             #[cfg(pbft_next_wire)]
             Message::Note => return Err(Invalid::WrongRole),
         };
@@ -363,6 +368,7 @@ fn from_sender(sender: ReplicaId, signer: ReplicaId) -> Check {
     if sender == signer { Ok(()) } else { Err(Invalid::NotTheSender) }
 }
 
+/// Handles a bad client signature in a batch. A proposal or fetched body is kept, marked invalid, since it may be evidence.
 fn with_invalid_body(message: VerifiedMessage) -> Result<VerifiedMessage, Invalid> {
     match message {
         VerifiedMessage::PrePrepare { header, body } => Ok(VerifiedMessage::PrePrepare { header, body: mark_forged(body) }),
@@ -371,6 +377,7 @@ fn with_invalid_body(message: VerifiedMessage) -> Result<VerifiedMessage, Invali
     }
 }
 
+/// Marks a batch as invalid because of a bad client signature.
 fn mark_forged(proposal: Proposal) -> Proposal {
     match proposal {
         Proposal::Valid(batch) => Proposal::Invalid(InvalidBatch {

@@ -1,3 +1,5 @@
+//! Batches of client requests, the unit that the protocol orders.
+
 mod content;
 
 use crate::{Blob, Parameters, Request, Signed, Verified};
@@ -8,7 +10,7 @@ use std::sync::{Arc, Weak};
 /// The reserved digest of the null request, which has no body (R3).
 pub const NULL_DIGEST: Digest = Digest::ZERO;
 
-/// What one sequence number orders: signed requests in order, and a proposed time (R3). Cheap to clone.
+/// The signed requests ordered at one sequence number, with the primary's proposed time (R3). Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Batch(Arc<BatchInner>);
 
@@ -19,13 +21,13 @@ struct BatchInner {
     content: Content,
 }
 
-/// The digest that names a batch body (R3). It covers the clients' signatures, so a fetched body proves itself.
+/// The digest of a batch body (R3). It covers the clients' signatures, so a fetched body can be checked against it alone.
 pub fn batch_digest(body: &[u8]) -> Digest {
     Digest::of("pbft batch", &[body])
 }
 
 impl Batch {
-    /// A batch of verified requests needs no further verification.
+    /// Builds a batch from verified requests. The result needs no further verification.
     pub fn of_verified(time: u64, requests: Vec<Verified<Signed<Request>>>) -> Verified<Self> {
         let requests: Vec<Signed<Request>> = requests.into_iter().map(Verified::into_inner).collect();
         let (content, bytes) = Content::encode(time, requests);
@@ -33,8 +35,7 @@ impl Batch {
         Verified::new(Self(Arc::new(BatchInner { bytes, digest, content })))
     }
 
-    /// Decodes a body with this digest and checks everything but the clients' signatures: a pure function of the bytes and the
-    /// genesis (R4).
+    /// Decodes a body and checks everything but the clients' signatures. The result depends only on the bytes and the genesis (R4).
     pub(crate) fn decode(bytes: Blob, digest: Digest, limits: &Parameters) -> Result<Self, InvalidBatch> {
         let invalid = |reason: &str| InvalidBatch { body: bytes.clone(), digest, reason: reason.to_owned() };
         if bytes.len() > limits.max_batch_bytes {
@@ -50,7 +51,7 @@ impl Batch {
         Ok(Self(Arc::new(BatchInner { bytes, digest, content })))
     }
 
-    /// The batch's name.
+    /// The digest of the encoded body.
     pub fn digest(&self) -> Digest {
         self.0.digest
     }
@@ -65,13 +66,13 @@ impl Batch {
         self.0.content.time
     }
 
-    /// The requests in their order.
+    /// The requests in execution order.
     pub fn requests(&self) -> &[Signed<Request>] {
         &self.0.content.requests
     }
 }
 
-/// A batch for as long as others hold it.
+/// A reference to a batch that does not keep it in memory.
 #[derive(Debug)]
 pub(crate) struct WeakBatch(Weak<BatchInner>);
 
@@ -93,8 +94,7 @@ impl PartialEq for Batch {
 
 impl Eq for Batch {}
 
-/// A body that breaks R4: no correct primary proposes it, whatever the state. Only an
-/// [`Authenticator`](crate::Authenticator) builds it.
+/// A batch body that no correct primary would propose in any state (R4). Only an [`Authenticator`](crate::Authenticator) builds it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvalidBatch {
     pub(crate) body: Blob,
@@ -113,7 +113,7 @@ impl InvalidBatch {
         self.digest
     }
 
-    /// What is wrong with them.
+    /// The reason why the body is invalid.
     pub fn reason(&self) -> &str {
         &self.reason
     }

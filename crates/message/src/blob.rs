@@ -1,15 +1,17 @@
+//! A reference-counted byte string.
+
 use bytes::Bytes;
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
 use std::ops::Deref;
 
-/// Opaque bytes, cheap to clone. Decoding never allocates more than the bytes that are really there.
+/// Opaque bytes, cheap to clone. Decoding never allocates more than the size of the input.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Blob(pub Bytes);
 
 impl Blob {
-    /// A part of these bytes, which it keeps in memory: nothing is copied. Not for what outlives them.
+    /// A zero-copy slice. It keeps the whole buffer in memory, so copy data that must outlive the buffer.
     pub(crate) fn part(&self, part: &[u8]) -> Self {
         Self(self.0.slice_ref(part))
     }
@@ -31,7 +33,7 @@ impl AsRef<[u8]> for Blob {
 
 impl From<Vec<u8>> for Blob {
     fn from(bytes: Vec<u8>) -> Self {
-        // Without the room that was left to grow: many are held for long.
+        // Drop the spare capacity: many blobs are long-lived.
         Self(bytes.into_boxed_slice().into())
     }
 }

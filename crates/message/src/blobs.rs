@@ -1,3 +1,5 @@
+//! A list of byte strings in a single buffer.
+
 use crate::{Blob, codec};
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -6,13 +8,13 @@ use std::fmt;
 
 /// A list of byte strings: the operations of a request, or their results.
 ///
-/// One piece of memory, its encoding: a replica holds very many of them, as parts of batches and for retries (R8), and its
-/// frozen states share them.
+/// The list is stored in encoded form, as one allocation. A replica holds many of them, in batches and in the reply cache (R8), and
+/// shares them with its snapshots.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Blobs(Blob);
 
 impl Blobs {
-    /// These byte strings.
+    /// Copies the byte strings into a new list.
     pub fn new<T: AsRef<[u8]>>(list: &[T]) -> Self {
         Self::of(&list.iter().map(|one| Bytes::new(one.as_ref())).collect::<Vec<_>>())
     }
@@ -21,28 +23,28 @@ impl Blobs {
         Self(codec::encode(list).into())
     }
 
-    /// The list whose encoding of so many bytes ends these, which it keeps in memory: nothing is copied.
+    /// The list encoded in the last `size` bytes of `bytes`. Shares the buffer instead of copying.
     pub(crate) fn end_of(bytes: &Blob, size: usize) -> Self {
         let (_, end) = bytes.split_at(bytes.len().saturating_sub(size));
         Self(bytes.part(end))
     }
 
-    /// How many there are.
+    /// The number of byte strings. Takes linear time.
     pub fn len(&self) -> usize {
         codec::ByteStrings::of(&self.0).count()
     }
 
-    /// Whether there are none.
+    /// Whether the list is empty.
     pub fn is_empty(&self) -> bool {
         codec::ByteStrings::of(&self.0).next().is_none()
     }
 
-    /// Each, in order.
+    /// Iterates over the byte strings.
     pub fn each(&self) -> impl Iterator<Item = &[u8]> {
         codec::ByteStrings::of(&self.0)
     }
 
-    /// Each, as a part of the same piece of memory.
+    /// The byte strings as blobs that share this list's buffer.
     pub fn parts(&self) -> Vec<Blob> {
         self.each().map(|one| self.0.part(one)).collect()
     }
@@ -75,15 +77,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn r20_byte_strings_are_encoded_as_the_list_they_are() {
+    fn r20_blobs_encode_like_a_vec_of_blobs() {
         for list in [&[b"one".as_slice(), b"", b"three"][..], &[], &[b""]] {
             let blobs = Blobs::new(list);
             assert!(blobs.each().eq(list.iter().copied()));
             assert_eq!((blobs.len(), blobs.is_empty()), (list.len(), list.is_empty()));
-            let apart: Vec<_> = list.iter().map(|one| Blob::from(*one)).collect();
-            assert_eq!(blobs.parts(), apart);
+            let separate: Vec<_> = list.iter().map(|one| Blob::from(*one)).collect();
+            assert_eq!(blobs.parts(), separate);
             let bytes = codec::encode(&blobs);
-            assert_eq!(bytes, codec::encode(&apart));
+            assert_eq!(bytes, codec::encode(&separate));
             assert_eq!(codec::decode::<Blobs>(&bytes), Ok(blobs));
         }
     }

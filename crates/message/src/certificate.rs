@@ -1,8 +1,10 @@
+//! Certificates: quorums of signatures that prove a batch prepared or committed, or a checkpoint stable.
+
 use crate::{ReplicaId, SequenceNumber, View};
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
 
-/// Signatures with their signers, ascending and without repetition (R20).
+/// Signatures with their signers, sorted by signer and without duplicates (R20).
 pub type SignatureList = Vec<(ReplicaId, Signature)>;
 
 /// Proof that a batch is prepared (R5): the primary's pre-prepare and the prepares of `quorum - 1` distinct backups.

@@ -1,39 +1,41 @@
+//! Messages between clients and replicas.
+
 use crate::{Blobs, ClientId, Epoch, Evidence, ReplicaReport, Request, SequenceNumber, Signed, Timestamp, View};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
 
-/// From a client to a replica.
+/// A message from a client to a replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClientMessage {
     /// A request to be ordered.
     Request(Signed<Request>),
-    /// What became of a request? Answered from the replica's own client table, unordered.
+    /// Asks for a request's outcome. The replica answers from its own client table, without ordering the query.
     RequestStatus {
-        /// Returned in the answer.
+        /// A query id, echoed in the answer.
         query: u64,
         /// The client.
         client: ClientId,
         /// The request's timestamp.
         timestamp: Timestamp,
     },
-    /// Where does the replica stand?
+    /// Asks for the replica's status report.
     Report {
-        /// Returned in the answer.
+        /// A query id, echoed in the answer.
         query: u64,
     },
-    /// Which evidence does the replica hold?
+    /// Asks for the evidence that the replica holds.
     Evidence {
-        /// Returned in the answer.
+        /// A query id, echoed in the answer.
         query: u64,
     },
 }
 
-/// From a replica to a client, authentic by the connection (R2).
+/// A message from a replica to a client. Unsigned: the connection authenticates it (R2).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReplicaMessage {
     /// Results of executed requests of one client.
     Replies(Vec<Reply>),
-    /// The request was not taken.
+    /// The replica did not accept the request.
     Refused {
         /// The request's client.
         client: ClientId,
@@ -41,36 +43,36 @@ pub enum ReplicaMessage {
         timestamp: Timestamp,
         /// The view the replica is in.
         view: View,
-        /// Why.
+        /// The reason.
         refusal: RequestRefusal,
     },
     /// Answer to [`ClientMessage::RequestStatus`].
     RequestStatus {
-        /// From the question.
+        /// The query id.
         query: u64,
-        /// What became of the request.
+        /// The request's state at this replica.
         state: RequestState,
     },
     /// Answer to [`ClientMessage::Report`].
     Report {
-        /// From the question.
+        /// The query id.
         query: u64,
-        /// Where the replica stands.
+        /// The replica's status.
         report: Box<ReplicaReport>,
     },
     /// Answer to [`ClientMessage::Evidence`].
     Evidence {
-        /// From the question.
+        /// The query id.
         query: u64,
-        /// What the replica holds.
+        /// The evidence that the replica holds.
         evidence: Vec<Evidence>,
     },
 }
 
-/// REPLY (R2). Replies match when all but the view are equal.
+/// A replica's reply to an ordered request (R2). Two replies match if all fields but `view` are equal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reply {
-    /// The configuration's number.
+    /// The configuration epoch.
     pub epoch: Epoch,
     /// The view that the replica is in.
     pub view: View,
@@ -80,28 +82,28 @@ pub struct Reply {
     pub timestamp: Timestamp,
     /// The request's digest.
     pub request: Digest,
-    /// Where the request was ordered.
+    /// The sequence number of the request's batch.
     pub sequence: SequenceNumber,
-    /// What came of it.
+    /// The request's outcome.
     pub outcome: Outcome,
 }
 
-/// What came of an ordered request, the same at every replica (R4, R8).
+/// The outcome of an ordered request, identical at every correct replica (R4, R8).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     /// One result for each operation.
     Executed(Blobs),
-    /// It had no effect.
+    /// The request had no effect.
     Refused(RequestRefusal),
-    /// It took effect once, but its results are no longer kept (R8).
+    /// The request was executed once, but its results are no longer cached (R8).
     ExecutedResultGone,
 }
 
-/// Why a request had no effect or was not taken.
+/// The reason why a request was refused, before or after ordering.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, thiserror::Error)]
 pub enum RequestRefusal {
-    /// The signature is not the client's over this request.
-    #[error("BadSignature: the signature is not the client's over this request")]
+    /// The client's signature does not verify.
+    #[error("BadSignature: the client's signature on this request does not verify")]
     BadSignature,
     /// The client is not authorised.
     #[error("UnknownClient: the client's key is not among the authorised clients of this cluster")]
@@ -115,27 +117,27 @@ pub enum RequestRefusal {
     /// A limit is exceeded.
     #[error("TooLarge: {limit} is limited to {maximum}")]
     TooLarge {
-        /// What is limited.
+        /// The name of the limit.
         limit: String,
-        /// To how much.
+        /// The limit's value.
         maximum: u64,
     },
-    /// The replica has no room for the request now.
+    /// The replica is overloaded, or the client exceeded its rate limit.
     #[error("Busy: try again in {retry_after_ms} ms")]
     Busy {
-        /// When to try again, in milliseconds.
+        /// The delay before a retry, in milliseconds.
         retry_after_ms: u64,
     },
     /// The bytes are not a request.
     #[error("Malformed: the message is not a well-formed request")]
     Malformed,
-    /// The client may only read, and an operation is no read.
+    /// A read-only client sent a write.
     #[error("ReadOnly: this client may only read; an operator can add one that may write (pbft client add)")]
     ReadOnly,
 }
 
 impl RequestRefusal {
-    /// The refusal's name, for counters and programs.
+    /// The refusal's stable name, for metrics and programs.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::BadSignature => "BadSignature",
@@ -150,21 +152,21 @@ impl RequestRefusal {
     }
 }
 
-/// What a replica knows of a request.
+/// The state of a request at one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RequestState {
-    /// Executed here.
+    /// The replica has executed the request.
     Executed {
-        /// Where it was ordered.
+        /// The sequence number of the request's batch.
         sequence: SequenceNumber,
         /// The request's digest.
         request: Digest,
-        /// What came of it.
+        /// The request's outcome.
         outcome: Outcome,
     },
-    /// Not executed here, and it still may be.
+    /// The replica has not executed the request, but may still do so.
     NotExecuted,
-    /// Below the window: it is not known whether it ever ran, and it never will run now.
+    /// The timestamp is below the window of remembered requests. The request may have run, but cannot run any more.
     TooOld,
     /// The client is not authorised.
     UnknownClient,

@@ -1,15 +1,16 @@
-//! The canonical encoding (R20), and the only place that knows bincode.
+//! The canonical encoding (R20). This is the only module that uses bincode.
 //!
-//! Little-endian fixed-width integers, lists with a 64-bit length, no maps, no floats. bincode 2.0.1 is no longer
-//! maintained (RUSTSEC-2025-0141); the version is pinned, the types it is asked to decode are ours, and what it
-//! accepts is encoded again and compared, so that a value has exactly one encoding.
+//! Integers are little-endian and fixed-width, lists have a 64-bit length, and there are no maps or floats.
+//!
+//! bincode 2.0.1 is unmaintained (RUSTSEC-2025-0141). The version is pinned and only decodes our own types. Every decoded value is
+//! re-encoded and compared with the input, so a value has exactly one encoding.
 
 use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
 use bincode::enc::write::Writer;
 use bincode::error::EncodeError;
 use serde::{Deserialize, Serialize};
 
-/// No encoded value is larger than this many bytes.
+/// The maximum size of an encoded value, in bytes.
 pub const MAX_ENCODED_BYTES: usize = 64 << 20;
 
 const SMALL: usize = 64 << 10;
@@ -18,23 +19,23 @@ const MEDIUM: usize = 2 << 20;
 const CONFIGURATION: Configuration<LittleEndian, Fixint, Limit<MAX_ENCODED_BYTES>> =
     bincode::config::standard().with_little_endian().with_fixed_int_encoding().with_limit::<MAX_ENCODED_BYTES>();
 
-/// Why bytes are not the canonical encoding of a value.
+/// An error for bytes that are not the canonical encoding of a value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// The bytes end early, claim a length beyond the end or the limit, or hold an impossible value.
+    /// The input is truncated, has a length beyond its end or the limit, or holds an invalid value.
     #[error("malformed encoding: {0}")]
     Malformed(String),
-    /// Bytes are left over, or another encoding of the same value is the canonical one.
+    /// The input has trailing bytes, or is a non-canonical encoding of the value.
     #[error("not the canonical encoding")]
     NotCanonical,
 }
 
 /// The canonical encoding of a value.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    // A buffer that grew would be copied several times.
+    // Allocate the exact size: a growing buffer would be copied several times.
     let mut bytes = Vec::with_capacity(encoded_size(value));
-    // Writing into memory fails only for types that have no encoding at all (a sequence of unknown length);
-    // none of ours is one, and such a type would fail its first test.
+    // Writing to memory fails only for types that bincode cannot encode, such as a sequence of unknown length. We have none, and
+    // any test of such a type would fail.
     match bincode::serde::encode_into_writer(value, &mut Bytes(&mut bytes), CONFIGURATION) {
         Ok(()) => bytes,
         Err(_) => Vec::new(),
@@ -44,14 +45,14 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 /// The length in bytes of a value's canonical encoding.
 pub fn encoded_size<T: Serialize>(value: &T) -> usize {
     let mut size = 0;
-    // As for `encode`: no type of ours fails.
+    // As in `encode`, this does not fail for our types.
     let _ = bincode::serde::encode_into_writer(value, &mut Size(&mut size), CONFIGURATION);
     size
 }
 
-/// Decodes a value, which may borrow from the bytes, refusing every encoding but the canonical one.
+/// Decodes a value, which may borrow from `bytes`. Rejects non-canonical encodings.
 pub fn decode<'a, T: Serialize + Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, DecodeError> {
-    // bincode makes room for a text on the word of its length, as far as the limit allows: so short inputs get low ones.
+    // bincode allocates a string from its length prefix, up to the limit. Use a lower limit for short inputs.
     let (value, consumed): (T, usize) = match bytes.len() {
         length if length <= SMALL => bincode::serde::borrow_decode_from_slice(bytes, CONFIGURATION.with_limit::<SMALL>()),
         length if length <= MEDIUM => bincode::serde::borrow_decode_from_slice(bytes, CONFIGURATION.with_limit::<MEDIUM>()),
@@ -69,8 +70,7 @@ pub fn decode<'a, T: Serialize + Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, 
     Ok(value)
 }
 
-/// The byte strings of an encoded list of them, in order, without a copy. Of bytes that are none it gives those before the
-/// fault.
+/// A zero-copy iterator over an encoded list of byte strings. Stops at the first malformed entry.
 pub(crate) struct ByteStrings<'a> {
     rest: &'a [u8],
 }
@@ -92,7 +92,7 @@ impl<'a> Iterator for ByteStrings<'a> {
     }
 }
 
-/// A length, and what comes after it.
+/// Splits off a length prefix.
 fn length(bytes: &[u8]) -> Option<(usize, &[u8])> {
     let (length, rest) = bytes.split_first_chunk()?;
     Some((usize::try_from(u64::from_le_bytes(*length)).ok()?, rest))
@@ -112,7 +112,7 @@ impl Writer for &mut Bytes<'_> {
     }
 }
 
-/// A writer that counts.
+/// A writer that only counts bytes.
 struct Size<'a>(&'a mut usize);
 
 impl Writer for &mut Size<'_> {
@@ -122,7 +122,7 @@ impl Writer for &mut Size<'_> {
     }
 }
 
-/// A writer that compares what is written with what was received, without a copy.
+/// A writer that compares its output with the expected bytes, without copying.
 struct Comparison<'a> {
     expected: &'a [u8],
 }

@@ -1,32 +1,34 @@
+//! Evidence of Byzantine behaviour (R17).
+
 use crate::{Blob, Commit, NewView, PrePrepare, Prepare, ReplicaId, SequenceNumber, Signed, View, ViewChange, codec};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
 
-/// Proof that a replica lied (R17). Anyone can check it with the genesis alone.
+/// Proof that a replica is faulty (R17). Anyone with the genesis can check it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Evidence {
-    /// Two digests proposed for one view and number.
+    /// Two digests proposed for one view and sequence number.
     PrePrepares(Signed<PrePrepare>, Signed<PrePrepare>),
-    /// Two digests prepared for one view and number.
+    /// Two digests prepared for one view and sequence number.
     Prepares(Signed<Prepare>, Signed<Prepare>),
-    /// Two digests committed for one view and number.
+    /// Two digests committed for one view and sequence number.
     Commits(Signed<Commit>, Signed<Commit>),
-    /// Two view-changes for one view.
+    /// Two different view changes for one view.
     ViewChanges(Box<(Signed<ViewChange>, Signed<ViewChange>)>),
-    /// Two new-views for one view.
+    /// Two different new-views for one view.
     NewViews(Box<(Signed<NewView>, Signed<NewView>)>),
-    /// A commit, and a later view-change that hides what was prepared for it.
+    /// A commit, and a later view change that omits its prepared certificate.
     HiddenPrepared(Signed<Commit>, Box<Signed<ViewChange>>),
-    /// A pre-prepare of a batch that breaks R4.
+    /// A pre-prepare for an invalid batch (R4).
     InvalidBatch(Signed<PrePrepare>, Blob),
-    /// A new-view whose O does not follow from its V.
+    /// A new-view whose pre-prepares do not follow from its view changes.
     FalseNewView(Box<Signed<NewView>>),
 }
 
-/// A lie: who, how, and in which view. Evidence is kept once for each.
+/// A proven fault: the replica, the kind and the view. One piece of evidence is kept for each.
 pub type Lie = (ReplicaId, EvidenceKind, View);
 
-/// The kind of a lie.
+/// The kind of fault that a piece of evidence proves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum EvidenceKind {
@@ -49,7 +51,7 @@ pub enum EvidenceKind {
 }
 
 impl EvidenceKind {
-    /// All of them.
+    /// All kinds.
     pub const ALL: [Self; 8] = [
         Self::TwoPrePrepares,
         Self::TwoPrepares,
@@ -61,7 +63,7 @@ impl EvidenceKind {
         Self::FalseNewView,
     ];
 
-    /// The kind's name, for programs.
+    /// The kind's stable name, for programs.
     pub const fn name(self) -> &'static str {
         match self {
             Self::TwoPrePrepares => "two_pre_prepares",
@@ -77,7 +79,7 @@ impl EvidenceKind {
 }
 
 impl Evidence {
-    /// The kind of lie.
+    /// The kind of fault that this proves.
     pub const fn kind(&self) -> EvidenceKind {
         match self {
             Self::PrePrepares(..) => EvidenceKind::TwoPrePrepares,
@@ -91,7 +93,7 @@ impl Evidence {
         }
     }
 
-    /// Who lied, in which view, and at which number where there is one.
+    /// The faulty replica, the view, and the sequence number if the fault has one.
     pub fn accused(&self) -> (ReplicaId, View, Option<SequenceNumber>) {
         match self {
             Self::PrePrepares(first, _) => (first.replica, first.view, Some(first.sequence)),
@@ -105,13 +107,13 @@ impl Evidence {
         }
     }
 
-    /// What it is counted as: two pairs about one lie prove no more than one.
+    /// The fault that this proves. Used to deduplicate evidence.
     pub fn lie(&self) -> Lie {
         let (accused, view, _) = self.accused();
         (accused, self.kind(), view)
     }
 
-    /// A name for the file and for people: the digest of the encoded evidence.
+    /// The digest of the encoded evidence, used as its file name and for display.
     pub fn id(&self) -> Digest {
         Digest::of("pbft evidence", &[&codec::encode(self)])
     }

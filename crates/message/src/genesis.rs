@@ -1,26 +1,31 @@
+//! The genesis document, which defines a cluster, and the quorum sizes derived from it.
+//!
+//! `docs/configuration.md` is generated from the field comments in this file.
+
 use crate::{ClientId, ReplicaId, Request, RequestRefusal, Signed, View, codec};
 use pbft_crypto::{Digest, PublicKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// What a cluster is: the document that its organisations share and whose hash is the cluster id (R1).
-/// Addresses are not part of it; they live in each replica's configuration.
+/// The definition of a cluster, shared by all its members. Its hash is the cluster id (R1).
+///
+/// Addresses are not part of it; they are in each replica's configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Genesis {
-    /// A name for people.
+    /// A display name.
     pub name: String,
-    /// A cluster for tests: development keys and lying replicas are allowed.
+    /// Marks a test cluster, which allows development keys and Byzantine replicas.
     pub test_network: bool,
-    /// The rules' numbers.
+    /// Protocol parameters.
     pub parameters: Parameters,
-    /// What the replicated service is.
+    /// The replicated service and its limits.
     pub service: ServiceParameters,
-    /// The replicas, in the order of their numbers; 4 to 100.
+    /// The replicas, ordered by id; 4 to 100.
     pub replicas: Vec<ReplicaEntry>,
-    /// Operators, who may change clients and membership (R8, R22). They connect as clients do.
+    /// Operators, who may add and revoke clients. They connect as clients do.
     pub operators: Vec<ClientEntry>,
-    /// The first clients.
+    /// The initial clients.
     pub clients: Vec<ClientEntry>,
 }
 
@@ -28,9 +33,9 @@ pub struct Genesis {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReplicaEntry {
-    /// Signs votes.
+    /// The public key that verifies the replica's votes.
     pub signing_key: PublicKey,
-    /// Authenticates connections.
+    /// The public key that authenticates the replica's connections.
     pub transport_key: PublicKey,
 }
 
@@ -38,51 +43,51 @@ pub struct ReplicaEntry {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClientEntry {
-    /// Signs requests; it is the client's name.
+    /// The public key that verifies the client's requests. It is also the client's id.
     pub signing_key: ClientId,
-    /// Authenticates connections.
+    /// The public key that authenticates the client's connections.
     pub transport_key: PublicKey,
 }
 
-/// Numbers that all replicas must agree on.
+/// Protocol parameters, which must be the same at all replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Parameters {
-    /// K: a checkpoint every so many sequence numbers (R9); 1 to 4096.
+    /// Sequence numbers between two checkpoints (K); 1 to 4096.
     pub checkpoint_interval: u64,
-    /// k: how far the high watermark lies above the low one; 2K to 16384.
+    /// Distance from the low to the high watermark (k); at least twice `checkpoint_interval`, at most 16384.
     pub log_window: u64,
-    /// W: how many requests a client may have in flight (R8); 1 to 4096.
+    /// Maximum requests in flight per client (W); 1 to 4096.
     pub requests_in_flight: usize,
-    /// The largest request, in encoded bytes; 1 KiB to 8 MiB.
+    /// Maximum encoded size of a request; 1 KiB to 8 MiB.
     pub max_request_bytes: usize,
-    /// The most operations in a request; 1 to 65536.
+    /// Maximum operations per request; 1 to 65536.
     pub max_operations: usize,
-    /// The largest batch, in encoded bytes; 4 KiB more than a request, to 16 MiB.
+    /// Maximum encoded size of a batch; at least `max_request_bytes` plus 4 KiB, at most 16 MiB.
     pub max_batch_bytes: usize,
-    /// The most clients, operators and revoked clients included; 1 to 1000000.
+    /// Maximum number of clients, including operators and revoked clients; 1 to 1000000.
     pub max_clients: usize,
-    /// The most bytes of results kept for retries, over all clients (R8); at most 128 MiB.
+    /// Maximum total size of the results cached for retries; at most 128 MiB.
     pub max_cached_result_bytes: usize,
 }
 
-/// Which service is replicated, and its limits.
+/// The replicated service and its limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ServiceParameters {
-    /// `kv`, `null`, or the name of your own.
+    /// `kv`, `null`, or the name of a custom service.
     pub name: String,
-    /// The longest key, in bytes; 1 byte to 1 MiB.
+    /// Maximum key size; 1 byte to 1 MiB.
     pub max_key_bytes: usize,
-    /// The longest value, in bytes; at most 8 MiB.
+    /// Maximum value size; at most 8 MiB.
     pub max_value_bytes: usize,
-    /// The most entries in the answer to a range; 1 to 100000.
+    /// Maximum entries returned by a range query; 1 to 100000.
     pub max_range_entries: usize,
-    /// The most bytes in the results of one request; room for the largest key and value and 4 KiB, to 16 MiB.
+    /// Maximum size of one request's results; at least `max_key_bytes` plus `max_value_bytes` plus 4 KiB, at most 16 MiB.
     pub max_result_bytes: usize,
-    /// How many buckets the keys fall into by their hash. A bucket is a chunk of the state: more of them make a
-    /// checkpoint cheaper after few changes to a large state, and all checkpoints of a small state dearer. Each holds 16 MiB,
-    /// or more if there are fewer than 256: 4 GiB divided by their number, at most 256 MiB. 1 to 131072.
+    /// Number of hash buckets, each one chunk of the state; 1 to 131072. More buckets make checkpoints cheaper for a large state
+    /// with few changes, and costlier for a small state. A bucket holds 4 GiB divided by this number, but at least 16 MiB and at
+    /// most 256 MiB.
     pub buckets: u32,
 }
 
@@ -114,41 +119,41 @@ impl Default for ServiceParameters {
     }
 }
 
-/// Why a genesis describes no cluster.
+/// The reason why a genesis is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GenesisError {
-    /// PBFT needs four replicas to survive one liar.
-    #[error("the genesis names {0} replicas: at least 4 are needed to survive one that lies")]
+    /// PBFT needs four replicas to tolerate one Byzantine fault.
+    #[error("the genesis names {0} replicas: at least 4 are needed to tolerate one faulty replica")]
     TooFewReplicas(usize),
-    /// More than the signature lists are dimensioned for.
+    /// There are more replicas than the signature lists are sized for.
     #[error("the genesis names {0} replicas: at most 100 are supported")]
     TooManyReplicas(usize),
-    /// One key stands twice.
-    #[error("key {0} stands twice in the genesis: every signing and transport key must be its own")]
+    /// A key appears twice.
+    #[error("key {0} appears twice in the genesis: every signing and transport key must be unique")]
     DuplicateKey(PublicKey),
-    /// A key is unusable (R20).
+    /// A key is invalid (R20).
     #[error("key {0} in the genesis is not a usable Ed25519 public key")]
     BadKey(PublicKey),
-    /// More clients than the limit.
-    #[error("the genesis names {found} clients and operators, its own limit is {limit}")]
+    /// There are more clients and operators than `max_clients` allows.
+    #[error("the genesis names {found} clients and operators, but its max_clients is {limit}")]
     TooManyClients {
-        /// How many there are.
+        /// The number of clients and operators.
         found: usize,
-        /// How many there may be.
+        /// The value of `max_clients`.
         limit: usize,
     },
-    /// A parameter out of its range.
+    /// A parameter is out of range.
     #[error("genesis parameter {name} is out of range: {rule}")]
     Parameter {
         /// The parameter.
         name: &'static str,
-        /// What must hold.
+        /// The allowed range, in words.
         rule: &'static str,
     },
 }
 
 impl Parameters {
-    /// Whether a request keeps to the limits that its bytes alone decide.
+    /// Checks that a request is not empty and is within the limits on size and operation count.
     pub fn check_request(&self, request: &Signed<Request>) -> Result<(), RequestRefusal> {
         let too_large = |limit: &str, maximum: usize| RequestRefusal::TooLarge { limit: limit.to_owned(), maximum: maximum as u64 };
         if request.size() > self.max_request_bytes {
@@ -177,7 +182,7 @@ impl Parameters {
             (
                 "max_batch_bytes",
                 self.max_batch_bytes >= self.max_request_bytes.saturating_add(4096) && self.max_batch_bytes <= 16 << 20,
-                "at least max_request_bytes and 4 KiB, at most 16 MiB",
+                "at least max_request_bytes plus 4 KiB, at most 16 MiB",
             ),
             ("max_clients", (1..=1_000_000).contains(&self.max_clients), "from 1 to 1000000"),
             ("max_cached_result_bytes", self.max_cached_result_bytes <= 128 << 20, "at most 128 MiB"),
@@ -197,7 +202,7 @@ impl ServiceParameters {
             (
                 "service.max_result_bytes",
                 self.max_result_bytes >= entry && self.max_result_bytes <= 16 << 20,
-                "room for the largest key and value and 4 KiB, at most 16 MiB",
+                "at least max_key_bytes plus max_value_bytes plus 4 KiB, at most 16 MiB",
             ),
         ];
         first_broken(rules)
@@ -212,7 +217,7 @@ fn first_broken<const N: usize>(rules: [(&'static str, bool, &'static str); N]) 
 }
 
 impl Genesis {
-    /// Refuses what describes no cluster: too few replicas, duplicate or unusable keys, parameters out of range.
+    /// Validates the replica and client counts, the keys and the parameter ranges.
     pub fn check(&self) -> Result<(), GenesisError> {
         if self.replicas.len() < 4 {
             return Err(GenesisError::TooFewReplicas(self.replicas.len()));
@@ -235,8 +240,8 @@ impl Genesis {
             }
         }
         self.parameters.check()?;
-        // Two new-views with a full log make one piece of evidence.
-        let rule = "so small that new-views with a full log can be encoded: the more replicas, the smaller";
+        // The largest message is evidence that holds two new-views with a full log.
+        let rule = "small enough for new-view messages to fit the size limit; more replicas need a smaller window";
         first_broken([("log_window", self.max_message_bytes() <= codec::MAX_ENCODED_BYTES, rule)])?;
         self.service.check()
     }
@@ -246,22 +251,22 @@ impl Genesis {
         Digest::of("pbft genesis", &[&codec::encode(self)])
     }
 
-    /// n.
+    /// The number of replicas, n.
     pub fn replica_count(&self) -> usize {
         self.replicas.len()
     }
 
-    /// f: how many replicas may lie, floor((n - 1) / 3).
+    /// The number of faulty replicas tolerated: f = floor((n - 1) / 3).
     pub fn max_faulty(&self) -> usize {
         self.replicas.len().saturating_sub(1) / 3
     }
 
-    /// How many replicas make a quorum, ceil((n + f + 1) / 2): two quorums share a correct replica.
+    /// The quorum size, ceil((n + f + 1) / 2). Any two quorums share a correct replica.
     pub fn quorum(&self) -> usize {
         self.replicas.len().saturating_add(self.max_faulty()).saturating_add(1).div_ceil(2)
     }
 
-    /// How many replicas hold at least one correct one, f + 1.
+    /// The smallest number of replicas that must include a correct one: f + 1.
     pub fn weak_quorum(&self) -> usize {
         self.max_faulty().saturating_add(1)
     }
@@ -272,12 +277,12 @@ impl Genesis {
         ReplicaId(u32::try_from(view.0.checked_rem(count).unwrap_or(0)).unwrap_or(0))
     }
 
-    /// By which keys the replicas' connections are known.
+    /// Each replica's id and transport key.
     pub fn transport_keys(&self) -> impl Iterator<Item = (ReplicaId, PublicKey)> {
         self.replica_ids().zip(&self.replicas).map(|(id, entry)| (id, entry.transport_key))
     }
 
-    /// All replicas' numbers, ascending.
+    /// All replica ids, in ascending order.
     pub fn replica_ids(&self) -> impl Iterator<Item = ReplicaId> + use<> {
         (0..u32::try_from(self.replicas.len()).unwrap_or(u32::MAX)).map(ReplicaId)
     }
@@ -287,8 +292,8 @@ impl Genesis {
         self.replicas.get(usize::try_from(replica.0).ok()?)
     }
 
-    /// The largest message between replicas, in bytes: a batch, a new-view with a full log in every view-change, or the
-    /// outline of a state of some 100,000 chunks.
+    /// The maximum size of a message between replicas, in bytes. It fits a batch, two new-views with a full log in every view
+    /// change, or the outline of a state of about 100,000 chunks.
     pub fn max_message_bytes(&self) -> usize {
         let certificate = self.quorum().saturating_mul(68).saturating_add(128);
         let window = usize::try_from(self.parameters.log_window).unwrap_or(usize::MAX);
@@ -336,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn r01_the_cluster_id_changes_with_every_part_and_survives_toml() {
+    fn r01_the_cluster_id_depends_on_the_content_and_survives_toml() {
         let original = genesis(4);
         let text = toml::to_string(&original).unwrap();
         let parsed: Genesis = toml::from_str(&text).unwrap();
@@ -350,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn what_describes_no_cluster_is_refused() {
+    fn an_invalid_genesis_is_refused() {
         assert_eq!(genesis(4).check(), Ok(()));
         assert_eq!(genesis(3).check(), Err(GenesisError::TooFewReplicas(3)));
         let mut duplicate = genesis(4);
@@ -403,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn there_are_no_more_replicas_and_clients_than_there_is_room_for() {
+    fn replica_and_client_counts_are_limited() {
         let mut many = genesis(101);
         assert_eq!(many.check(), Err(GenesisError::TooManyReplicas(101)));
         many = genesis(100);
@@ -434,7 +439,7 @@ mod tests {
         let view_changes = vec![Signed::from_parts(change, signature); genesis.quorum()];
         let new_view = Signed::from_parts(NewView { view, view_changes, pre_prepares: vec![header; full], replica }, signature);
         let size = codec::encoded_size(&Message::Evidence(Evidence::NewViews(Box::new((new_view.clone(), new_view)))));
-        let most = genesis.max_message_bytes();
-        assert!(size <= most && most - size < size / 16, "{size} of {most}");
+        let limit = genesis.max_message_bytes();
+        assert!(size <= limit && limit - size < size / 16, "{size} of {limit}");
     }
 }

@@ -1,13 +1,15 @@
+//! The first message on a connection, and wire version negotiation.
+
 use crate::{ReplicaId, Status};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
 use std::ops::RangeInclusive;
 
-/// The versions of the wire format that this build speaks. Two builds use the highest that both speak, so that replicas can be
-/// upgraded one after the other; what they sign is of the epoch's protocol version all the while.
+/// The wire versions that this build supports. Two peers use their highest common version, which allows rolling upgrades.
+/// Signatures always use the epoch's protocol version.
 pub const WIRE_VERSIONS: RangeInclusive<u16> = 1..=if cfg!(pbft_next_wire) { 2 } else { 1 };
 
-/// The names of the protocol in the TLS handshake (ALPN), which settles the wire version: the highest first.
+/// The ALPN protocol names with which the TLS handshake negotiates the wire version, highest first.
 pub fn alpn() -> Vec<Vec<u8>> {
     WIRE_VERSIONS.rev().map(|version| format!("pbft/{version}").into_bytes()).collect()
 }
@@ -15,64 +17,64 @@ pub fn alpn() -> Vec<Vec<u8>> {
 /// The first message on a connection, in both directions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// The lowest wire version that the sender speaks.
+    /// The lowest wire version that the sender supports.
     pub wire_min: u16,
-    /// The highest.
+    /// The highest wire version that the sender supports.
     pub wire_max: u16,
     /// The cluster that the sender belongs to.
     pub cluster: Digest,
-    /// What the sender is.
+    /// The sender's role.
     pub role: Role,
 }
 
-/// What the sender of a hello is.
+/// The role of a hello's sender.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
-    /// A replica, and where it stands.
+    /// A replica.
     Replica {
-        /// Its number.
+        /// The replica's id.
         replica: ReplicaId,
-        /// Where it stands, once its core has said so.
+        /// The replica's status, once its consensus core has published one.
         status: Option<Status>,
     },
     /// A client.
     Client,
 }
 
-/// Why a hello was refused.
+/// The reason why a hello was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HelloRefused {
-    /// The bytes are no hello.
+    /// The bytes do not decode as a hello.
     #[error("malformed hello")]
     Malformed,
-    /// The other side belongs to another cluster.
+    /// The peer belongs to another cluster.
     #[error("hello for cluster {theirs}, this is {ours}: compare the genesis files (pbft genesis show)")]
     OtherCluster {
         /// The sender's cluster id.
         theirs: Digest,
-        /// The own cluster id.
+        /// The local cluster id.
         ours: Digest,
     },
     /// No common wire version.
     #[error("the other side speaks wire versions {min} to {max}, this build {first} to {last}", first = WIRE_VERSIONS.start(), last = WIRE_VERSIONS.end())]
     NoCommonVersion {
-        /// Its lowest.
+        /// The peer's lowest version.
         min: u16,
-        /// Its highest.
+        /// The peer's highest version.
         max: u16,
     },
-    /// The role does not belong to the transport key of the connection.
-    #[error("the hello names another party than the connection's key")]
+    /// The claimed role does not match the connection's transport key.
+    #[error("the identity in the hello does not match the connection's key")]
     NotTheConnection,
 }
 
 impl Hello {
-    /// A hello of this build.
+    /// A hello with this build's wire versions.
     pub const fn new(cluster: Digest, role: Role) -> Self {
         Self { wire_min: *WIRE_VERSIONS.start(), wire_max: *WIRE_VERSIONS.end(), cluster, role }
     }
 
-    /// Whether the two sides can talk at all.
+    /// Checks that the sender is in the same cluster and shares a wire version with this build.
     pub fn check(&self, cluster: Digest) -> Result<(), HelloRefused> {
         if self.cluster != cluster {
             return Err(HelloRefused::OtherCluster { theirs: self.cluster, ours: cluster });
@@ -89,13 +91,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn builds_talk_that_have_a_wire_version_in_common() {
+    fn a_hello_needs_a_common_wire_version_and_the_same_cluster() {
         let (first, last) = (*WIRE_VERSIONS.start(), *WIRE_VERSIONS.end());
         let checked =
             |wire_min, wire_max| Hello { wire_min, wire_max, ..Hello::new(Digest::ZERO, Role::Client) }.check(Digest::ZERO);
         assert_eq!(checked(first, last), Ok(()));
-        assert_eq!(checked(last, last + 1), Ok(()), "a newer one that still speaks ours");
-        assert_eq!(checked(0, first), Ok(()), "an older one whose version we still speak");
+        assert_eq!(checked(last, last + 1), Ok(()), "a newer build that supports our version");
+        assert_eq!(checked(0, first), Ok(()), "an older build whose version we support");
         let newer = HelloRefused::NoCommonVersion { min: last + 1, max: last + 2 };
         assert_eq!(checked(last + 1, last + 2), Err(newer));
         assert_eq!(checked(0, first - 1), Err(HelloRefused::NoCommonVersion { min: 0, max: first - 1 }));

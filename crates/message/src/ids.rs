@@ -1,3 +1,5 @@
+//! Identifiers and counters: views, sequence numbers, epochs, timestamps, replica ids and client ids.
+
 use pbft_crypto::PublicKey;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -7,7 +9,7 @@ use std::fmt;
 pub struct View(pub u64);
 
 impl View {
-    /// The view after this one; the last possible view is its own successor.
+    /// The next view. Saturates at the maximum.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
@@ -22,43 +24,43 @@ impl SequenceNumber {
     /// The state before any batch.
     pub const GENESIS: Self = Self(0);
 
-    /// The number after this one.
+    /// The next sequence number. Saturates at the maximum.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 
-    /// This number and `count` more.
+    /// Saturating addition.
     #[must_use]
     pub const fn plus(self, count: u64) -> Self {
         Self(self.0.saturating_add(count))
     }
 
-    /// `count` less than this number, or 0.
+    /// Saturating subtraction.
     #[must_use]
     pub const fn minus(self, count: u64) -> Self {
         Self(self.0.saturating_sub(count))
     }
 
-    /// How far this number lies above `other`; 0 if it does not.
+    /// The distance from `other` up to `self`, or 0 if `other` is higher.
     pub const fn above(self, other: Self) -> u64 {
         self.0.saturating_sub(other.0)
     }
 }
 
-/// A replica's number, from 0 to n-1.
+/// A replica's index in the genesis, from 0 to n - 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ReplicaId(pub u32);
 
-/// A configuration's number. It changes with the membership (R22); its place is in every signature.
+/// The number of a cluster configuration, which changes with the membership (R22). Every signature covers it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Epoch(pub u64);
 
-/// A client's request number: it only grows within one client (R2). By custom, microseconds since 1970.
+/// A request number that increases with each request of a client (R2). By convention, microseconds since 1970.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Timestamp(pub u64);
 
-/// A client is its signing key.
+/// A client's identity: its public signing key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClientId(pub PublicKey);
 

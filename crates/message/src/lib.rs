@@ -1,8 +1,7 @@
-//! What replicas and clients say to each other: wire types, their canonical bounded encoding, and the types that
-//! prove a signature was checked.
+//! The messages that replicas and clients exchange: wire types, their canonical encoding, and signature checking.
 //!
-//! What comes off the wire is [`Signed`] or a bare certificate. Only an [`Authenticator`] turns it into a
-//! [`Verified`], which cannot be built or decoded in any other way.
+//! Received data is [`Signed`] or a bare certificate. Only an [`Authenticator`] turns it into a [`Verified`] value, which cannot be
+//! decoded or constructed directly.
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 
@@ -52,5 +51,5 @@ pub use state::{CheckpointState, ChunkPiece, FetchState, StatePart, StateReply};
 pub use statement::{Statement, StatementKey, StatementKind};
 pub use wire::{Message, Proposal, VerifiedMessage};
 
-/// The version of the rules that signatures are made under (R1).
+/// The protocol version, which every signature covers (R1).
 pub const PROTOCOL_VERSION: u16 = 1;

@@ -1,41 +1,41 @@
-//! What operators order about clients (R8).
+//! Operations with which operators add, revoke and list clients and rotate their keys (R8).
 
 use crate::codec::{self, DecodeError};
 use crate::{ClientEntry, ClientId};
 use pbft_crypto::PublicKey;
 use serde::{Deserialize, Serialize};
 
-/// What a client may do.
+/// A client's permissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClientRole {
-    /// Operations that the service calls reads.
+    /// Only operations that the service classifies as reads.
     Read,
     /// All operations.
     Write,
 }
 
-/// What the table of clients knows of a key, other than its requests.
+/// The authorisation status of a key in the client table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClientStatus {
-    /// A client.
+    /// An authorised client.
     Client {
         /// Authenticates its connections.
         transport_key: PublicKey,
-        /// What it may do.
+        /// The client's permissions.
         role: ClientRole,
     },
-    /// An operator of the genesis. Its operations are [`MembershipOperation`]s, not the service's.
+    /// An operator listed in the genesis. It sends [`MembershipOperation`]s instead of service operations.
     Operator {
         /// Authenticates its connections.
         transport_key: PublicKey,
     },
-    /// Once a client, and never again: its old requests must not run a second time.
+    /// A former client. It cannot be added again, or its old requests could run a second time.
     Revoked,
 }
 
 impl ClientStatus {
-    /// What authenticates its connections; none once it is revoked.
+    /// The key that authenticates its connections. `None` once revoked.
     pub const fn transport_key(&self) -> Option<PublicKey> {
         match self {
             Self::Client { transport_key, .. } | Self::Operator { transport_key } => Some(*transport_key),
@@ -47,97 +47,97 @@ impl ClientStatus {
 /// An operation in an operator's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MembershipOperation {
-    /// From the next request on, this client is authorised.
+    /// Authorises a client, from the next request on.
     Add {
-        /// Its keys.
+        /// The client's keys.
         client: ClientEntry,
-        /// What it may do.
+        /// The client's permissions.
         role: ClientRole,
     },
-    /// From the next request on, this client is not, nor ever again.
+    /// Revokes a client permanently, from the next request on.
     Revoke {
-        /// Its name.
+        /// The client to revoke.
         client: ClientId,
     },
-    /// Who is in the table?
+    /// Lists one page of the client table.
     List {
-        /// Who was the last of the answer before; none for the first.
+        /// The last client of the previous page, or `None` for the first page.
         after: Option<ClientId>,
     },
-    /// From the next request on, connections of this client or operator authenticate with another key. What it asked for stays known.
+    /// Replaces the transport key of a client or operator, from the next request on. Its request history is kept.
     Rotate {
-        /// Its name, and the new key.
+        /// The client's id and its new transport key.
         client: ClientEntry,
     },
 }
 
-/// What came of a [`MembershipOperation`].
+/// The result of a [`MembershipOperation`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MembershipResult {
-    /// Done.
+    /// The operation succeeded.
     Done,
-    /// Who is in the table.
+    /// One page of the client table.
     Clients {
-        /// Names and standings, in the table's order.
+        /// Ids and statuses, in table order.
         clients: Vec<(ClientId, ClientStatus)>,
-        /// Whether there are more after the last of them.
+        /// Whether another page follows.
         more: bool,
     },
-    /// It had no effect.
+    /// The operation had no effect.
     Refused(MembershipError),
 }
 
-/// Why a [`MembershipOperation`] had no effect.
+/// The reason why a [`MembershipOperation`] was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum MembershipError {
-    /// The bytes are no such operation.
-    #[error("the bytes are no operation of an operator")]
+    /// The bytes do not decode as a membership operation.
+    #[error("the request is not a valid membership operation")]
     Malformed,
-    /// A key is unusable (R20).
+    /// A key is invalid (R20).
     #[error("key {0} is not a usable Ed25519 public key")]
     BadKey(PublicKey),
-    /// A key has an owner.
-    #[error("key {0} belongs to another client, an operator or a replica already")]
+    /// A key is already in use.
+    #[error("key {0} already belongs to another client, an operator or a replica")]
     KeyInUse(PublicKey),
-    /// The client is in the table already.
-    #[error("client {0} is authorised already")]
+    /// The client is already in the table.
+    #[error("client {0} is already authorised")]
     AlreadyAuthorised(ClientId),
     /// The client was revoked.
-    #[error("client {0} was revoked, which is for good: its owner must make new keys (pbft keygen)")]
+    #[error("client {0} was revoked permanently: its owner must make new keys (pbft keygen)")]
     Revoked(ClientId),
     /// There is no such client.
     #[error("there is no client {0}")]
     Unknown(ClientId),
-    /// Operators are in the genesis.
+    /// The target is an operator, and the genesis fixes those.
     #[error("{0} is an operator: operators are fixed in the genesis")]
     IsOperator(ClientId),
     /// The table is full; revoked clients count too.
     #[error("the table of clients is full: max_clients in the genesis is {maximum}, and revoked clients count too")]
     TooManyClients {
-        /// How many there may be.
+        /// The maximum number of entries.
         maximum: u64,
     },
 }
 
 impl MembershipOperation {
-    /// The canonical bytes, to be sent in a request.
+    /// The canonical encoding, to be sent in a request.
     pub fn encode(&self) -> Vec<u8> {
         codec::encode(self)
     }
 
-    /// What was asked, from its canonical bytes.
+    /// Decodes an operation from its canonical encoding.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         codec::decode(bytes)
     }
 }
 
 impl MembershipResult {
-    /// The canonical bytes.
+    /// The canonical encoding.
     pub fn encode(&self) -> Vec<u8> {
         codec::encode(self)
     }
 
-    /// From its canonical bytes.
+    /// Decodes a result from its canonical encoding.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         codec::decode(bytes)
     }

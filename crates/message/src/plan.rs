@@ -1,30 +1,32 @@
+//! Computes the proposals that a new view must start with (R12).
+
 use crate::{NULL_DIGEST, PreparedCertificate, SequenceNumber, StableCertificate, ViewChange};
 use pbft_crypto::Digest;
 use std::collections::BTreeMap;
 
-/// What a new view must begin with: a pure function of V, the same for whoever computes it (R12).
+/// The starting point of a new view. It depends only on the view changes, so every replica computes the same plan (R12).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewViewPlan<'a> {
-    /// min-s with its proof; none at genesis.
+    /// The certificate for `min`, or `None` at genesis.
     pub stable: Option<&'a StableCertificate>,
-    /// min-s: the highest stable checkpoint in V.
+    /// The highest stable checkpoint in the view changes (min-s in the PBFT paper).
     pub min: SequenceNumber,
-    /// max-s: the highest prepared number in V, at least min-s.
+    /// The highest prepared sequence number in the view changes, at least `min` (max-s in the paper).
     pub max: SequenceNumber,
-    /// The prepared certificate of the highest view for each number above min-s that has one.
+    /// For each prepared sequence number above `min`, the certificate from the highest view.
     pub prepared: BTreeMap<SequenceNumber, &'a PreparedCertificate>,
 }
 
-/// Two certificates of one view and number with different digests: more than f replicas lie.
+/// Two certificates for one view and sequence number have different digests, so more than f replicas are faulty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("two prepared certificates of one view contradict each other at {sequence}: more than f replicas are faulty")]
 pub struct TooManyFaults {
-    /// Where they contradict each other.
+    /// The sequence number of the conflict.
     pub sequence: SequenceNumber,
 }
 
 impl<'a> NewViewPlan<'a> {
-    /// Computes the plan from all of V.
+    /// Computes the plan from all the view changes of a new-view.
     pub fn of(view_changes: impl IntoIterator<Item = &'a ViewChange> + Clone) -> Result<Self, TooManyFaults> {
         let stable =
             view_changes.clone().into_iter().filter_map(|change| change.stable.as_ref()).max_by_key(|stable| stable.sequence);
@@ -46,7 +48,7 @@ impl<'a> NewViewPlan<'a> {
         Ok(Self { stable, min, max, prepared })
     }
 
-    /// O without its signatures: every number in (min-s, max-s] with its digest, null where nothing prepared.
+    /// The digest to propose at each sequence number in (`min`, `max`]. Gaps get the null request.
     pub fn proposals(&self) -> impl Iterator<Item = (SequenceNumber, Digest)> {
         let first = self.min.next().0;
         (first..=self.max.0)

@@ -1,15 +1,17 @@
+//! The status report that a replica sends to monitoring tools.
+
 use crate::{ReplicaId, SequenceNumber, View};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
 
-/// Where a replica stands, for operators.
+/// A replica's status, for operators.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaReport {
     /// The replica.
     pub replica: ReplicaId,
     /// Its process id.
     pub pid: u32,
-    /// Its build's version.
+    /// The version of its binary.
     pub version: String,
     /// Its view.
     pub view: View,
@@ -17,98 +19,98 @@ pub struct ReplicaReport {
     pub active: bool,
     /// Whether it follows without voting (R16).
     pub learner: bool,
-    /// Why it stopped voting for good, if it did (R9, R12, R16).
+    /// The reason why it stopped voting permanently, if it did (R9, R12, R16).
     pub alarm: Option<String>,
-    /// The last executed number.
+    /// The last executed sequence number.
     pub executed: SequenceNumber,
-    /// h.
+    /// The sequence number of its stable checkpoint, which is the low watermark.
     pub stable_checkpoint: SequenceNumber,
-    /// The service's and the clients' root at the stable checkpoint, as one digest.
+    /// A digest of the service state and the client table at the stable checkpoint.
     pub state_root: Digest,
     /// The replicas that it is connected to.
     pub peers_up: Vec<ReplicaId>,
-    /// How often it left a view.
+    /// The number of times it left a view.
     pub view_changes: u64,
-    /// How many requests it executed since it started.
+    /// The number of requests executed since it started.
     pub requests_executed: u64,
-    /// How many pieces of evidence it holds.
+    /// The number of pieces of evidence that it holds.
     pub evidence: u64,
-    /// Its disk has no room: it cannot vote, or save snapshots, until there is.
+    /// Whether its disk is full. It cannot vote or save snapshots until space is freed.
     pub disk_full: bool,
-    /// What it refused, by reason.
+    /// The number of refusals, by reason.
     pub refused: Vec<(String, u64)>,
-    /// More, for those who look for what is wrong.
+    /// Details for troubleshooting.
     pub condition: Condition,
 }
 
-/// How a replica is, and what it waits for. Times are in milliseconds where nothing else is said.
+/// Diagnostic details of a replica. Times are in milliseconds unless stated otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Condition {
-    /// Why it is not ready, if it is not: the reason's name, and in words.
+    /// The reason why it is not ready, if any: a name and a description.
     pub unready: Option<(String, String)>,
-    /// Why it follows without voting, if it does: `learner`, `halted`, `repairing` or `recovering`.
+    /// The reason why it does not vote, if any: `learner`, `halted`, `repairing` or `recovering`.
     pub silence: Option<String>,
     /// Its clock, in microseconds since 1970.
     pub clock: u64,
-    /// How far a proposed time may be ahead of its clock, in microseconds (R3).
+    /// The maximum lead of a proposed time over its clock, in microseconds (R3).
     pub clock_drift: u64,
-    /// H: no number above it is ordered before the next checkpoint is stable.
+    /// The highest sequence number that can be ordered before the next stable checkpoint (H).
     pub high_watermark: SequenceNumber,
-    /// How many requests that it held were committed since its start, and how long they took together, in microseconds (R18).
+    /// The number of its pending requests committed since it started, and their total latency in microseconds (R18).
     pub commits: (u64, u64),
-    /// Every number up to this one is committed, with its batch.
+    /// Every sequence number up to this one is committed, and its batch was received.
     pub committed: SequenceNumber,
-    /// The last number that f + 1 others say they have executed.
+    /// The highest sequence number that f + 1 peers report as executed.
     pub executed_elsewhere: SequenceNumber,
     /// The checkpoint whose state is being fetched (R14).
     pub transferring: Option<SequenceNumber>,
-    /// What agreement waits for.
+    /// The input that agreement is waiting for.
     pub awaited: Option<Awaited>,
-    /// Why it suspects its primary (R10).
+    /// The reason why it suspects the primary, if it does (R10).
     pub suspicion: Option<String>,
-    /// For how long the primary has owed the request that is owed longest.
+    /// The longest time that a pending request has waited for the primary.
     pub owed: u64,
-    /// How long the primary may take now.
+    /// The current timeout for the primary.
     pub timeout: u64,
-    /// The timers that run, and when they expire.
+    /// The running timers and their expiry times.
     pub timers: Vec<(String, u64)>,
-    /// Room on the journal's disk and its size, in bytes; none if the system does not say.
+    /// Free space and total size of the journal's disk, in bytes, if the system reports them.
     pub disk: Option<(u64, u64)>,
-    /// The other replicas, as seen from here.
+    /// Its view of each peer.
     pub peers: Vec<PeerReport>,
 }
 
-/// What is missing for the next step of agreement.
+/// The input that a replica needs for the next step of agreement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Awaited {
-    /// VIEW-CHANGEs for the view that it wants to enter; so many are here (R12).
+    /// VIEW-CHANGEs for the view that it wants to enter. Holds the number received (R12).
     ViewChanges(u64),
-    /// A quorum wants the view: its primary's NEW-VIEW (R13).
+    /// The primary's NEW-VIEW, after a quorum asked for the view (R13).
     NewView,
-    /// The proposal of this number; a request waits, or a later number is there.
+    /// The proposal for this sequence number. A request is pending, or a later sequence number has arrived.
     PrePrepare(SequenceNumber),
-    /// The batch of this number (R4).
+    /// The batch for this sequence number (R4).
     Batch(SequenceNumber),
-    /// The time that the batch of this number proposes: it lies too far ahead of the own clock (R3).
+    /// Its own clock: the time proposed at this sequence number is too far ahead of it (R3).
     Time(SequenceNumber),
-    /// PREPAREs for this number; so many are here, the primary's proposal among them (R5).
+    /// PREPAREs for this sequence number. Holds the number received, counting the primary's proposal (R5).
     Prepares(SequenceNumber, u64),
-    /// COMMITs for this number; so many are here (R6).
+    /// COMMITs for this sequence number. Holds the number received (R6).
     Commits(SequenceNumber, u64),
-    /// CHECKPOINTs for this number, which is executed; so many that name the same state are here (R9).
+    /// CHECKPOINTs for this executed sequence number. Holds the number of matching ones received (R9).
     Checkpoints(SequenceNumber, u64),
 }
 
-/// Another replica, as one sees it.
+/// A peer as seen by the reporting replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerReport {
-    /// The replica.
+    /// The peer.
     pub replica: ReplicaId,
     /// Whether a connection is up.
     pub up: bool,
-    /// Why the last attempt to connect failed; none where the other side dials, or if there was no such attempt.
+    /// The error of the last connection attempt. `None` if no attempt failed or if the peer is the side that dials.
     pub problem: Option<String>,
-    /// For how long it has said nothing; none if it never did.
+    /// Milliseconds since its last message. `None` if it never sent one.
     pub silent: Option<u64>,
     /// Whether it suspects the primary of the view that the reporting replica is in.
     pub suspects: bool,

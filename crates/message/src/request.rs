@@ -1,13 +1,15 @@
+//! Client requests.
+
 use crate::{Blobs, Body, ClientId, Party, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// What a client asks for: an ordered list of operations under one signature (R2). The operations run one after the
-/// other with no others in between; the service alone knows what they mean.
+/// An ordered list of operations under one client signature (R2). The operations run consecutively, with no others in between. Only
+/// the service interprets them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// The client, who is its signing key.
+    /// The client.
     pub client: ClientId,
-    /// Grows with each request of the client.
+    /// A number that increases with each request of the client.
     pub timestamp: Timestamp,
     /// At least one operation.
     pub operations: Blobs,

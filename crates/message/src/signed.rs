@@ -1,3 +1,5 @@
+//! Signing, signature domains, and the [`Signed`] and [`Verified`] wrappers.
+
 use crate::authenticator::SignatureCache;
 use crate::{Blob, Blobs, ClientId, Epoch, PROTOCOL_VERSION, ReplicaId, Request, codec};
 use pbft_crypto::{Digest, SecretKey, Signature, SignedDigest};
@@ -6,35 +8,35 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
-/// Who signs a body.
+/// The signer of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Party {
-    /// A replica, by its number; its key is in the genesis.
+    /// A replica. Its key is in the genesis.
     Replica(ReplicaId),
-    /// A client, who is its key.
+    /// A client. Its id is its key.
     Client(ClientId),
 }
 
-/// A body that is signed as a message of its own type (R1).
+/// A message body that can be signed (R1).
 pub trait Body: Serialize + DeserializeOwned {
-    /// The message type in the signature. Never reused for another type.
+    /// The type tag that the signature covers. Never reused for another type.
     const TYPE: u8;
 
     /// The signer that the body names.
     fn signer(&self) -> Party;
 }
 
-/// What ties a signature to one cluster and epoch (R1): nothing signed in one is valid in another.
+/// The cluster and epoch that a signature is bound to. It is invalid in any other (R1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Domain {
     /// The hash of the genesis.
     pub cluster: Digest,
-    /// The configuration's number.
+    /// The configuration epoch.
     pub epoch: Epoch,
 }
 
 impl Domain {
-    /// What a signature over the encoded body of a message of this type covers (R1).
+    /// The digest to sign for an encoded body of the given type (R1).
     pub fn digest(&self, message_type: u8, body: &[u8]) -> Digest {
         let parts: [&[u8]; 5] =
             [&PROTOCOL_VERSION.to_le_bytes(), self.cluster.as_bytes(), &self.epoch.0.to_le_bytes(), &[message_type], body];
@@ -46,7 +48,7 @@ impl Domain {
     }
 }
 
-/// A body with the bytes it was received as and a signature that nobody has checked yet. Cheap to clone and to move.
+/// A body, its original encoding, and an unverified signature. Cheap to clone.
 #[derive(Clone)]
 pub struct Signed<T>(Arc<Parts<T>>);
 
@@ -54,25 +56,25 @@ struct Parts<T> {
     body: T,
     bytes: Blob,
     signature: Signature,
-    /// What it covers in the domain that was asked for first: several parts of a replica want to know.
+    /// The cached digest for the first domain requested. Several parts of a replica need it.
     cached_digest: OnceLock<(Domain, Digest)>,
 }
 
 impl<T: Body> Signed<T> {
-    /// What the signature must cover: the received bytes, never a re-encoding.
+    /// The digest that the signature must cover. It is computed from the received bytes, never from a re-encoding.
     pub fn digest(&self, domain: &Domain) -> Digest {
         let hash = || domain.digest(T::TYPE, &self.0.bytes);
         let (known, digest) = self.0.cached_digest.get_or_init(|| (*domain, hash()));
         if known == domain { *digest } else { hash() }
     }
 
-    /// A body of our own making with a signature that another message carried apart from it.
+    /// Joins a reconstructed body with a signature that was sent separately, as in a certificate.
     pub(crate) fn from_parts(body: T, signature: Signature) -> Self {
         let bytes = Blob::from(codec::encode(&body));
         Self::received(body, bytes, signature)
     }
 
-    /// As the signed bytes that were received decode.
+    /// Wraps a body together with the bytes that it was decoded from.
     pub(crate) fn received(body: T, bytes: Blob, signature: Signature) -> Self {
         Self(Arc::new(Parts { body, bytes, signature, cached_digest: OnceLock::new() }))
     }
@@ -85,7 +87,7 @@ impl<T: Body> Signed<T> {
 }
 
 impl Signed<Request> {
-    /// The same with bytes of its own: those of a request in a batch are the batch's, which they would keep in memory.
+    /// A copy that owns its bytes. A request inside a batch shares the batch's buffer and would keep it in memory.
     pub(crate) fn detached(&self) -> Self {
         let bytes = Blob::from(&*self.0.bytes);
         let operations = Blobs::end_of(&bytes, codec::encoded_size(&self.operations));
@@ -94,7 +96,7 @@ impl Signed<Request> {
         copy
     }
 
-    /// Takes over what the same request covers, that was decoded from other memory.
+    /// Reuses the cached digest of another copy of the same request.
     pub(crate) fn copy_digest_from(&self, same: &Self) {
         if let Some(cached_digest) = same.0.cached_digest.get() {
             self.0.cached_digest.get_or_init(|| *cached_digest);
@@ -103,7 +105,7 @@ impl Signed<Request> {
 }
 
 impl<T> Signed<T> {
-    /// The signature as it came.
+    /// The signature.
     pub fn signature(&self) -> Signature {
         self.0.signature
     }
@@ -122,7 +124,7 @@ impl<T> Deref for Signed<T> {
     }
 }
 
-/// The rest follows from these.
+/// Omits the bytes and the cached digest, which derive from the body.
 impl<T: fmt::Debug> fmt::Debug for Signed<T> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Signed").field("body", &self.0.body).field("signature", &self.0.signature).finish()
@@ -151,8 +153,10 @@ impl<'de, T: Body> Deserialize<'de> for Signed<T> {
     }
 }
 
-/// Proof that every signature in the value was checked. It cannot be decoded, and only this crate builds it:
-/// an [`Authenticator`](crate::Authenticator) after checking, or a [`Signer`] that has just signed.
+/// A value whose signatures have been checked.
+///
+/// It cannot be decoded, and only this crate builds it: in an [`Authenticator`](crate::Authenticator) after checking, or in a
+/// [`Signer`] after signing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verified<T>(T);
 
@@ -161,7 +165,7 @@ impl<T> Verified<T> {
         Self(value)
     }
 
-    /// Gives up the proof.
+    /// Unwraps the value.
     pub fn into_inner(self) -> T {
         self.0
     }
@@ -175,7 +179,7 @@ impl<T> Deref for Verified<T> {
     }
 }
 
-/// A replica's voice: its number, its key, and the domain it signs in.
+/// Signs messages for one replica in one domain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signer {
     replica: ReplicaId,
@@ -185,7 +189,7 @@ pub struct Signer {
 }
 
 impl Signer {
-    /// A signer for the replica whose key this is.
+    /// A signer for `replica`, which must own `key`.
     pub const fn new(replica: ReplicaId, domain: Domain, key: SecretKey) -> Self {
         Self { replica, domain, key, cache: None }
     }
@@ -194,12 +198,12 @@ impl Signer {
         Self { cache, ..self }
     }
 
-    /// The replica that this signer speaks for.
+    /// The replica that this signer signs for.
     pub const fn replica(&self) -> ReplicaId {
         self.replica
     }
 
-    /// The same replica and key, in another domain: that of another epoch (R22).
+    /// A signer with the same replica and key for another domain, such as another epoch (R22).
     pub fn in_domain(&self, domain: Domain) -> Self {
         Self { domain, ..self.clone() }
     }

@@ -1,21 +1,23 @@
+//! Checkpoint contents and state transfer messages (R9, R14).
+
 use crate::{Blob, Epoch, SequenceNumber, codec};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
 
-/// What a checkpoint digest covers (R9): the same at every correct replica that executed the same batches.
+/// The input of a checkpoint digest (R9). Correct replicas that executed the same batches have the same value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckpointState {
-    /// The last executed number.
+    /// The last executed sequence number.
     pub sequence: SequenceNumber,
-    /// The configuration's number.
+    /// The configuration epoch.
     pub epoch: Epoch,
-    /// The configuration and its pending change: today the cluster id (R22 will make it change).
+    /// The digest of the cluster configuration. It equals the cluster id, as the membership cannot change yet (R22).
     pub configuration: Digest,
     /// The Merkle root over the service's chunks.
     pub service_root: Digest,
     /// The Merkle root over the client table's chunks.
     pub clients_root: Digest,
-    /// The last time an application may have read, in microseconds since 1970 (R3).
+    /// The latest time visible to the service, in microseconds since 1970 (R3).
     pub time: u64,
 }
 
@@ -35,29 +37,29 @@ pub enum StatePart {
     Clients,
 }
 
-/// A question in state transfer (R14).
+/// A state transfer request (R14).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FetchState {
-    /// The state's outline: what the certificate's digest covers, and the digest of each chunk.
+    /// Asks for the state's outline: its [`CheckpointState`] and the digest of each chunk.
     Outline {
         /// The stable checkpoint wanted.
         sequence: SequenceNumber,
     },
-    /// Chunks from a place on, as many as fit one answer.
+    /// Asks for as many of the listed chunks as fit in one reply.
     Chunks {
         /// The stable checkpoint wanted.
         sequence: SequenceNumber,
-        /// Which part.
+        /// The part that the chunks belong to.
         part: StatePart,
-        /// The chunks wanted, ascending.
+        /// The chunk indices, in ascending order.
         indices: Vec<u32>,
-        /// Where to start within the first of them, in bytes.
+        /// The byte offset at which to start in the first chunk.
         offset: u64,
     },
 }
 
 impl FetchState {
-    /// The stable checkpoint that is asked for.
+    /// The requested checkpoint.
     pub const fn sequence(&self) -> SequenceNumber {
         match self {
             Self::Outline { sequence } | Self::Chunks { sequence, .. } => *sequence,
@@ -65,12 +67,12 @@ impl FetchState {
     }
 }
 
-/// An answer in state transfer. Nothing of it is trusted before it was checked against the certified digest.
+/// A state transfer reply. It is untrusted until checked against the certified digest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StateReply {
     /// The outline of a state.
     Outline {
-        /// What the certificate's digest covers.
+        /// The input of the certified digest.
         state: CheckpointState,
         /// The digests of the service's chunks.
         service: Vec<Digest>,
@@ -81,16 +83,16 @@ pub enum StateReply {
     Chunks {
         /// The stable checkpoint they belong to.
         sequence: SequenceNumber,
-        /// Which part.
+        /// The part that they belong to.
         part: StatePart,
         /// The pieces in order; only the last may be incomplete.
         pieces: Vec<ChunkPiece>,
     },
-    /// The sender no longer has that state; `newest` is what it can serve.
+    /// The sender no longer has the requested state.
     Gone {
-        /// The stable checkpoint asked for.
+        /// The requested checkpoint.
         sequence: SequenceNumber,
-        /// The newest one that the sender can serve.
+        /// The newest checkpoint that the sender can serve.
         newest: SequenceNumber,
     },
 }
@@ -98,12 +100,12 @@ pub enum StateReply {
 /// A piece of one chunk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChunkPiece {
-    /// The chunk's number.
+    /// The chunk's index.
     pub index: u32,
-    /// Where the piece starts in the chunk, in bytes.
+    /// The piece's byte offset in the chunk.
     pub offset: u64,
     /// The size of the whole chunk, in bytes.
     pub size: u64,
-    /// The piece.
+    /// The piece's data.
     pub bytes: Blob,
 }

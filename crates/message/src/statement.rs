@@ -1,11 +1,13 @@
+//! Extracts signed statements from messages and certificates, and detects contradictions between them (R17).
+
 use crate::{
     Checkpoint, Commit, CommitCertificate, Evidence, Genesis, NewView, PrePrepare, Prepare, PreparedCertificate, ReplicaId,
     SequenceNumber, Signed, StableCertificate, View, ViewChange,
 };
 
-/// Something that a replica is bound to by its signature, as it stands alone or inside a message or certificate (R17).
+/// A message that a replica signed, whether sent alone or embedded in another message or a certificate (R17).
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each is named after what was signed")]
+#[allow(missing_docs, reason = "the variants are named after their message types")]
 pub enum Statement {
     PrePrepare(Signed<PrePrepare>),
     Prepare(Signed<Prepare>),
@@ -15,9 +17,9 @@ pub enum Statement {
     NewView(Box<Signed<NewView>>),
 }
 
-/// What kind of message a statement is.
+/// The message type of a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(missing_docs, reason = "each is named after what was signed")]
+#[allow(missing_docs, reason = "the variants are named after their message types")]
 pub enum StatementKind {
     PrePrepare,
     Prepare,
@@ -27,12 +29,12 @@ pub enum StatementKind {
     NewView,
 }
 
-/// Where a replica may say one thing only. What a kind does not have, a view or a number, is 0.
+/// The key under which a correct replica signs at most one statement. `view` and `sequence` are 0 for kinds that lack them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StatementKey {
-    /// Who signed.
+    /// The signer.
     pub signer: ReplicaId,
-    /// What kind of message.
+    /// The message type.
     pub kind: StatementKind,
     /// The view.
     pub view: View,
@@ -41,7 +43,7 @@ pub struct StatementKey {
 }
 
 impl Statement {
-    /// Where it stands.
+    /// The statement's signer, kind, view and sequence number.
     pub fn key(&self) -> StatementKey {
         use StatementKind as Kind;
         let (signer, kind, view, sequence) = match self {
@@ -55,7 +57,7 @@ impl Statement {
         StatementKey { signer, kind, view, sequence }
     }
 
-    /// Whether no correct replica says both: two things at one place, or a commit and a view-change that hides it.
+    /// Whether no correct replica signs both: different statements with one key, or a commit and a view change that hides it.
     pub fn contradicts(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Commit(commit), Self::ViewChange(change)) | (Self::ViewChange(change), Self::Commit(commit)) => {
@@ -65,7 +67,7 @@ impl Statement {
         }
     }
 
-    /// The same content; the signatures may differ.
+    /// Whether both have the same content, ignoring the outer signatures.
     pub fn same_content(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::PrePrepare(a), Self::PrePrepare(b)) => **a == **b,
@@ -80,7 +82,7 @@ impl Statement {
 }
 
 impl PreparedCertificate {
-    /// What its signers said: the primary's pre-prepare and the backups' prepares.
+    /// The primary's pre-prepare and the backups' prepares.
     pub fn statements(&self, genesis: &Genesis) -> impl Iterator<Item = Statement> {
         let prepares = self.prepares.iter().map(|(replica, signature)| self.prepare(*replica, *signature));
         std::iter::once(Statement::PrePrepare(self.pre_prepare(genesis))).chain(prepares.map(Statement::Prepare))
@@ -93,7 +95,7 @@ impl PreparedCertificate {
         Signed::from_parts(header, self.pre_prepare)
     }
 
-    /// The prepare of one of its signers.
+    /// The prepare of `replica`, if it is a signer.
     pub fn prepare_of(&self, replica: ReplicaId) -> Option<Signed<Prepare>> {
         let found = self.prepares.iter().find(|(signer, _)| *signer == replica);
         found.map(|(_, signature)| self.prepare(replica, *signature))
@@ -106,12 +108,12 @@ impl PreparedCertificate {
 }
 
 impl CommitCertificate {
-    /// What its signers said.
+    /// The signers' commits.
     pub fn statements(&self) -> impl Iterator<Item = Statement> {
         self.commits.iter().map(|(replica, signature)| Statement::Commit(self.commit(*replica, *signature)))
     }
 
-    /// The commit of one of its signers.
+    /// The commit of `replica`, if it is a signer.
     pub fn commit_of(&self, replica: ReplicaId) -> Option<Signed<Commit>> {
         let found = self.commits.iter().find(|(signer, _)| *signer == replica);
         found.map(|(_, signature)| self.commit(replica, *signature))
@@ -124,7 +126,7 @@ impl CommitCertificate {
 }
 
 impl StableCertificate {
-    /// What its signers said.
+    /// The signers' checkpoint messages.
     pub fn statements(&self) -> impl Iterator<Item = Statement> {
         let (sequence, digest) = (self.sequence, self.digest);
         self.checkpoints.iter().map(move |(replica, signature)| {
@@ -134,7 +136,7 @@ impl StableCertificate {
 }
 
 impl Signed<ViewChange> {
-    /// What its signer and those of its certificates said.
+    /// This view change and all statements in its certificates.
     pub fn statements(&self, genesis: &Genesis) -> impl Iterator<Item = Statement> {
         let stable = self.stable.iter().flat_map(StableCertificate::statements);
         let prepared = self.prepared.iter().flat_map(|certificate| certificate.statements(genesis));
@@ -143,7 +145,7 @@ impl Signed<ViewChange> {
 }
 
 impl Signed<NewView> {
-    /// What its signer and those of all that it holds said.
+    /// This new-view and all statements embedded in it.
     pub fn statements(&self, genesis: &Genesis) -> impl Iterator<Item = Statement> {
         let changes = self.view_changes.iter().flat_map(|change| change.statements(genesis));
         let headers = self.pre_prepares.iter().map(|header| Statement::PrePrepare(header.clone()));
@@ -152,7 +154,8 @@ impl Signed<NewView> {
 }
 
 impl Evidence {
-    /// The evidence in two statements, if there is any. Two checkpoints are none: they show that states differ.
+    /// Builds evidence from two contradictory statements. Conflicting checkpoints are not evidence: they only show that states
+    /// diverged.
     pub fn between(first: &Statement, second: &Statement) -> Option<Self> {
         if !first.contradicts(second) {
             return None;
@@ -169,7 +172,7 @@ impl Evidence {
         }
     }
 
-    /// The statements in it.
+    /// The statements that make up this evidence.
     pub fn statements(&self) -> Vec<Statement> {
         match self {
             Self::PrePrepares(a, b) => vec![Statement::PrePrepare(a.clone()), Statement::PrePrepare(b.clone())],

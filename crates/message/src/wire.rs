@@ -1,3 +1,5 @@
+//! Messages between replicas, before and after verification.
+
 use crate::{
     Batch, Blob, Checkpoint, Commit, CommitCertificate, Evidence, FetchState, InvalidBatch, NULL_DIGEST, NewView, PrePrepare,
     Prepare, RecoveryResponse, Request, Signed, StableCertificate, StateReply, Status, Verified, View, ViewChange,
@@ -5,7 +7,7 @@ use crate::{
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
 
-/// Between replicas, as on the wire.
+/// A message between replicas, as sent on the wire.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
     /// A proposal with its body; the body of the null request is empty.
@@ -15,36 +17,36 @@ pub enum Message {
         /// The batch.
         body: Blob,
     },
-    /// A prepare, and the primary's signature over the header it answers: so both halves of an equivocation meet (R5).
+    /// A prepare with the primary's signature on the matching header, which lets backups detect equivocation (R5).
     Prepare {
         /// The vote.
         prepare: Signed<Prepare>,
-        /// The primary's signature, looked at only when the digest is not the expected one.
+        /// The primary's signature. It is checked only if the digest differs from the expected one.
         pre_prepare: Signature,
     },
     /// A commit.
     Commit(Signed<Commit>),
     /// A checkpoint.
     Checkpoint(Signed<Checkpoint>),
-    /// A view-change.
+    /// A view change.
     ViewChange(Signed<ViewChange>),
-    /// A new-view; any replica may pass it on.
+    /// A new-view. Any replica may forward it.
     NewView(Signed<NewView>),
-    /// The sender's timer for its view expired (R10).
+    /// The sender suspects the primary, because its view timer expired (R10).
     Suspect {
         /// The suspected view.
         view: View,
     },
-    /// The primary lives (R9).
+    /// A sign that the primary is alive (R9).
     Heartbeat {
         /// The primary's view.
         view: View,
-        /// Grows with each heartbeat in the view.
+        /// Increases with each heartbeat in the view.
         counter: u64,
     },
-    /// Where the sender stands.
+    /// The sender's progress.
     Status(Status),
-    /// A client's request, passed on.
+    /// A forwarded client request.
     Request(Signed<Request>),
     /// Asks for the body of a batch.
     FetchBody {
@@ -55,28 +57,28 @@ pub enum Message {
     Body(Blob),
     /// A committed batch (R6).
     Committed {
-        /// The proof.
+        /// The proof of commitment.
         certificate: CommitCertificate,
         /// The batch.
         body: Blob,
     },
     /// A stable checkpoint (R9).
     Stable(StableCertificate),
-    /// Proof of a lie (R17).
+    /// Proof that a replica is faulty (R17).
     Evidence(Evidence),
-    /// Asks for state (R14).
+    /// A state transfer request (R14).
     FetchState(FetchState),
-    /// State (R14).
+    /// A state transfer reply (R14).
     State(StateReply),
-    /// The receiver's own votes (R16).
+    /// The receiver's own earlier votes, sent to it during recovery (R16).
     Witness(Box<RecoveryResponse>),
-    /// Says nothing: what a later wire version may add, for the test of upgrades (`--cfg pbft_next_wire`).
+    /// An empty message from a future wire version, for the upgrade test (`--cfg pbft_next_wire`).
     #[cfg(pbft_next_wire)]
     Note,
 }
 
 impl Message {
-    /// The wire version that it came with: whoever speaks none so high is not sent it.
+    /// The wire version that introduced this message. It is not sent to peers with a lower version.
     pub const fn wire_version(&self) -> u16 {
         match self {
             #[cfg(pbft_next_wire)]
@@ -85,7 +87,7 @@ impl Message {
         }
     }
 
-    /// The message's name, for logs and counters.
+    /// The message's name, for logs and metrics.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::PrePrepare { .. } => "pre-prepare",
@@ -112,7 +114,7 @@ impl Message {
     }
 }
 
-/// The body of a proposal after checking it against R4.
+/// The result of checking a proposal's body (R4).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Proposal {
     /// The null request.
@@ -124,7 +126,7 @@ pub enum Proposal {
 }
 
 impl Proposal {
-    /// The digest that names the body.
+    /// The body's digest.
     pub fn digest(&self) -> Digest {
         match self {
             Self::Null => NULL_DIGEST,
@@ -134,8 +136,7 @@ impl Proposal {
     }
 }
 
-/// A message between replicas whose every signature was checked. What carries no signature is authentic by the
-/// connection that it came on.
+/// A [`Message`] whose signatures have been checked. Unsigned messages are authenticated by their connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VerifiedMessage {
     /// See [`Message::PrePrepare`]. The body's digest is the header's.
@@ -149,7 +150,7 @@ pub enum VerifiedMessage {
     Prepare {
         /// The vote.
         prepare: Verified<Signed<Prepare>>,
-        /// Not checked.
+        /// The primary's signature, not yet checked.
         pre_prepare: Signature,
     },
     /// See [`Message::Commit`].
@@ -158,7 +159,7 @@ pub enum VerifiedMessage {
     Checkpoint(Verified<Signed<Checkpoint>>),
     /// See [`Message::ViewChange`]. Valid under R11.
     ViewChange(Verified<Signed<ViewChange>>),
-    /// See [`Message::NewView`]. All signatures and certificates are valid; whether O follows from V is for the core.
+    /// See [`Message::NewView`]. Its signatures and certificates are valid; the core checks [`NewView::follows`].
     NewView(Verified<Signed<NewView>>),
     /// See [`Message::Suspect`].
     Suspect {
@@ -169,7 +170,7 @@ pub enum VerifiedMessage {
     Heartbeat {
         /// The primary's view.
         view: View,
-        /// Grows with each heartbeat in the view.
+        /// Increases with each heartbeat in the view.
         counter: u64,
     },
     /// See [`Message::Status`].
@@ -185,9 +186,9 @@ pub enum VerifiedMessage {
     Body(Proposal),
     /// See [`Message::Committed`]. The body's digest is the certificate's.
     Committed {
-        /// The proof.
+        /// The proof of commitment.
         certificate: Verified<CommitCertificate>,
-        /// None for the null request.
+        /// The batch, or `None` for the null request.
         body: Option<Verified<Batch>>,
     },
     /// See [`Message::Stable`].
@@ -198,12 +199,12 @@ pub enum VerifiedMessage {
     FetchState(FetchState),
     /// See [`Message::State`].
     State(StateReply),
-    /// See [`Message::Witness`]. Each signature is its signer's; what a view-change or new-view holds is not checked.
+    /// See [`Message::Witness`]. Only the outer signature of each vote is checked.
     Witness(Box<Verified<RecoveryResponse>>),
 }
 
 impl VerifiedMessage {
-    /// The valid batch that it brings.
+    /// The valid batch in this message, if any.
     pub(crate) const fn batch(&self) -> Option<&Verified<Batch>> {
         match self {
             Self::PrePrepare { body: Proposal::Valid(batch), .. }

@@ -1,4 +1,4 @@
-//! R1, R4, R9, R11, R12 and R17 against whoever alters what others signed, or signs what is not its to sign.
+//! Tests that tampered messages, and messages from the wrong signer, are rejected (R1, R4, R9, R11, R12, R17).
 
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used)]
 
@@ -34,7 +34,7 @@ fn change_above(low: u64, view: u64, id: u64, prepared: Vec<PreparedCertificate>
     signer(id).sign(ViewChange { view: View(view), stable, prepared, replica }).into_inner()
 }
 
-/// All that a new view may hold.
+/// A valid new-view with stable and prepared certificates.
 fn whole_new_view() -> Signed<NewView> {
     new_view(vec![
         view_change(1, 0, vec![prepared(0, 2)]),
@@ -43,13 +43,13 @@ fn whole_new_view() -> Signed<NewView> {
     ])
 }
 
-/// A new view that begins with nothing, where it would have to propose something.
+/// A new-view without the pre-prepares that its view changes require.
 fn false_new_view() -> Signed<NewView> {
     let NewView { view, view_changes, replica, .. } = (*whole_new_view()).clone();
     signer(1).sign(NewView { view, view_changes, pre_prepares: vec![], replica }).into_inner()
 }
 
-/// An invalid batch, and its proposal.
+/// Evidence of a proposal for an empty batch.
 fn invalid_batch() -> Evidence {
     let body = Blob::from(codec::encode(&(5_u64, Vec::<Signed<Request>>::new())));
     Evidence::InvalidBatch(proposal(0, 1, batch_digest(&body), 0), body)
@@ -80,7 +80,7 @@ fn every_vote() -> Votes {
     }
 }
 
-/// Everything signed that one replica sends another, and who.
+/// Signed messages of each kind, with their senders.
 fn every_message() -> Vec<(u32, Message)> {
     let batch = Batch::of_verified(5, vec![verified_request(1), verified_request(2)]);
     let body = batch.bytes().clone();
@@ -100,7 +100,7 @@ fn every_message() -> Vec<(u32, Message)> {
     messages.into_iter().chain(every_evidence().into_iter().map(|evidence| (1, Message::Evidence(evidence)))).collect()
 }
 
-/// What is sent, with each byte altered in one bit, as far as it is still a message.
+/// Flips one bit in each byte of the encoding in turn, and yields the results that still decode.
 fn altered(message: &Message) -> impl Iterator<Item = (usize, Message)> {
     let bytes = codec::encode(message);
     (0..bytes.len()).filter_map(move |position| {
@@ -112,7 +112,7 @@ fn altered(message: &Message) -> impl Iterator<Item = (usize, Message)> {
 
 #[test]
 fn r01_no_byte_of_a_signed_message_can_be_altered() {
-    // It remembers the signatures that are right, so that only the altered one is verified each time.
+    // With the signature cache, each round verifies only the altered signature.
     let authenticator = Authenticator::with_memory(genesis(), 10_000);
     for (sender, message) in every_message() {
         let sender = ReplicaId(sender);
@@ -127,7 +127,7 @@ fn r01_no_byte_of_a_signed_message_can_be_altered() {
 }
 
 #[test]
-fn r01_of_a_prepare_the_primarys_signature_alone_is_looked_at_later() {
+fn r01_only_the_primarys_signature_in_a_prepare_is_checked_later() {
     let message = Message::Prepare { prepare: prepare(0, 1, DIGEST, 1), pre_prepare: header(0, 1).signature() };
     assert!(authenticator().verify_message(ReplicaId(1), message.clone()).is_ok());
     let attached = codec::encode(&message).len() - 64;
@@ -137,14 +137,14 @@ fn r01_of_a_prepare_the_primarys_signature_alone_is_looked_at_later() {
 }
 
 #[test]
-fn r16_no_byte_of_a_vote_that_a_witness_shows_can_be_altered() {
+fn r16_no_byte_of_a_vote_in_a_recovery_response_can_be_altered() {
     let authenticator = Authenticator::with_memory(genesis(), 10_000);
     let votes = every_vote();
-    let shown = Message::Witness(Box::new(RecoveryResponse { asked: 1, votes: votes.clone() }));
-    assert!(authenticator.verify_message(ReplicaId(3), shown.clone()).is_ok());
-    for (position, altered) in altered(&shown) {
+    let message = Message::Witness(Box::new(RecoveryResponse { asked: 1, votes: votes.clone() }));
+    assert!(authenticator.verify_message(ReplicaId(3), message.clone()).is_ok());
+    for (position, altered) in altered(&message) {
         match authenticator.verify_message(ReplicaId(3), altered) {
-            Ok(VerifiedMessage::Witness(witness)) => assert_eq!(witness.votes, votes, "byte {position}"),
+            Ok(VerifiedMessage::Witness(response)) => assert_eq!(response.votes, votes, "byte {position}"),
             Ok(other) => panic!("byte {position}: {other:?}"),
             Err(_) => {}
         }
@@ -152,7 +152,7 @@ fn r16_no_byte_of_a_vote_that_a_witness_shows_can_be_altered() {
 }
 
 #[test]
-fn r01_votes_and_view_changes_come_from_their_signers_alone() {
+fn r01_votes_and_view_changes_must_come_from_their_signers() {
     let batch = Batch::of_verified(5, vec![verified_request(1)]);
     let messages = [
         Message::PrePrepare { header: proposal(2, 1, batch.digest(), 2), body: batch.bytes().clone() },
@@ -168,7 +168,7 @@ fn r01_votes_and_view_changes_come_from_their_signers_alone() {
 }
 
 #[test]
-fn r04_r12_what_primaries_sign_is_of_their_own_views() {
+fn r04_r12_a_primary_signs_only_for_its_own_view() {
     let wrong = proposal(0, 1, NULL_DIGEST, 1);
     let proposed = Message::PrePrepare { header: wrong.clone(), body: Blob::default() };
     assert_eq!(authenticator().verify_message(ReplicaId(1), proposed), Err(Invalid::WrongRole));
@@ -180,7 +180,7 @@ fn r04_r12_what_primaries_sign_is_of_their_own_views() {
     let changes = |view| (0..3).map(|id| view_change(view, id, vec![])).collect::<Vec<_>>();
     assert_eq!(opened(1, 1, changes(1), vec![]), Ok(()));
     assert_eq!(opened(1, 2, changes(1), vec![]), Err(Invalid::WrongRole));
-    assert_eq!(opened(0, 0, changes(0), vec![]), Err(Invalid::WrongRole), "view 0 is opened by nobody");
+    assert_eq!(opened(0, 0, changes(0), vec![]), Err(Invalid::WrongRole), "view 0 has no new-view");
     assert!(matches!(opened(1, 1, changes(1), vec![proposal(2, 1, DIGEST, 2)]), Err(Invalid::BadNewView(_))));
     assert!(matches!(opened(1, 1, changes(1), vec![proposal(5, 1, DIGEST, 1)]), Err(Invalid::BadNewView(_))));
     let window = genesis().parameters.log_window;
@@ -190,7 +190,7 @@ fn r04_r12_what_primaries_sign_is_of_their_own_views() {
 }
 
 #[test]
-fn r11_a_view_change_reports_above_its_own_checkpoint_which_is_not_genesis() {
+fn r11_a_view_change_reports_only_above_its_checkpoint_and_has_no_genesis_certificate() {
     let verify = |change| authenticator().verify_view_change(change).map(|_| ());
     assert_eq!(verify(change_above(128, 1, 2, vec![prepared(0, 129)])), Ok(()));
     assert!(matches!(verify(change_above(128, 1, 2, vec![prepared(0, 128)])), Err(Invalid::BadViewChange(_))));
@@ -198,7 +198,7 @@ fn r11_a_view_change_reports_above_its_own_checkpoint_which_is_not_genesis() {
 }
 
 #[test]
-fn r12_o_takes_the_highest_view_in_whatever_order_from_above_the_highest_checkpoint() {
+fn r12_the_plan_picks_the_highest_view_above_the_highest_checkpoint_in_any_input_order() {
     let of_view = |view: u64, sequence: u64, digest: Digest| PreparedCertificate { digest, ..prepared(view, sequence) };
     let (old, new) = (Digest::of("old", &[]), Digest::of("new", &[]));
     let older = view_change(5, 0, vec![of_view(0, 129, old), of_view(1, 130, old)]);
@@ -213,11 +213,11 @@ fn r12_o_takes_the_highest_view_in_whatever_order_from_above_the_highest_checkpo
     let contradicting = view_change(5, 3, vec![of_view(2, 129, old)]);
     let refused = NewViewPlan::of([&*older, &*newer, &*contradicting]);
     assert_eq!(refused, Err(TooManyFaults { sequence: SequenceNumber(129) }));
-    assert!(NewViewPlan::of([&*newer, &*newer]).is_ok(), "the same twice contradicts nothing");
+    assert!(NewViewPlan::of([&*newer, &*newer]).is_ok(), "a duplicate is not a contradiction");
 }
 
 #[test]
-fn r17_two_that_say_the_same_or_stand_elsewhere_are_no_evidence() {
+fn r17_identical_or_unrelated_statements_are_not_evidence() {
     let (one, other) = (DIGEST, Digest::ZERO);
     let votes = |replica, view, sequence, digest| {
         [
@@ -254,11 +254,14 @@ fn r17_two_that_say_the_same_or_stand_elsewhere_are_no_evidence() {
         assert!(matches!(refused, Err(Invalid::NoEvidence(_))), "{evidence:?}");
     }
     let reported = view_change(1, 2, vec![prepared(0, 2)]);
-    assert!(authenticator().verify_evidence(hidden(commit(0, 1, one, 2), reported)).is_ok(), "another number is reported");
+    assert!(
+        authenticator().verify_evidence(hidden(commit(0, 1, one, 2), reported)).is_ok(),
+        "only another sequence number is reported"
+    );
 }
 
 #[test]
-fn r17_evidence_is_made_of_contradictions_alone() {
+fn r17_only_contradictions_become_evidence() {
     let (one, other) = (DIGEST, Digest::ZERO);
     let between = |first: &Signed<Commit>, second: &Signed<Commit>| {
         Evidence::between(&Statement::Commit(first.clone()), &Statement::Commit(second.clone()))
@@ -271,7 +274,7 @@ fn r17_evidence_is_made_of_contradictions_alone() {
 }
 
 #[test]
-fn r04_what_breaks_a_limit_is_refused_whoever_signed_it() {
+fn r04_a_request_or_batch_over_a_limit_is_refused() {
     let limits = Parameters { max_request_bytes: 1024, max_operations: 2, max_batch_bytes: 5120, ..Parameters::default() };
     let authenticator = Authenticator::new(Arc::new(Genesis { parameters: limits, ..(*genesis()).clone() }));
     let request = |timestamp, operations: &[&[u8]]| {
@@ -285,7 +288,7 @@ fn r04_what_breaks_a_limit_is_refused_whoever_signed_it() {
     let good = request(1, &[b"a", b"b"]);
     assert!(is_valid(vec![good.clone()]));
     for bad in [request(2, &[&[0; 1024]]), request(2, &[b"a", b"b", b"c"]), request(2, &[])] {
-        assert!(!is_valid(vec![good.clone(), bad.clone()]), "one of two is enough");
+        assert!(!is_valid(vec![good.clone(), bad.clone()]), "one bad request invalidates the batch");
         let verdicts = authenticator.verify_requests(vec![good.clone(), bad.clone()]);
         assert!(verdicts[0].is_ok() && verdicts[1].is_err());
         assert!(matches!(authenticator.verify_message(ReplicaId(1), Message::Request(bad)), Err(Invalid::BadRequest(_))));
@@ -295,7 +298,7 @@ fn r04_what_breaks_a_limit_is_refused_whoever_signed_it() {
 }
 
 #[test]
-fn r01_of_requests_together_those_with_a_bad_signature_are_refused() {
+fn r01_batch_verification_refuses_only_the_forged_requests() {
     let forged = with_signature(&request(2), request(3).signature());
     let verdicts =
         authenticator().verify_requests(vec![request(1), forged, request(3), with_signature(&request(4), request(5).signature())]);
@@ -305,7 +308,7 @@ fn r01_of_requests_together_those_with_a_bad_signature_are_refused() {
 }
 
 #[test]
-fn r01_of_messages_together_those_with_a_bad_signature_are_refused() {
+fn r01_batch_verification_refuses_only_the_forged_messages() {
     let good = |id: u64| (ReplicaId(u32::try_from(id).unwrap()), Message::Commit(commit(0, 1, DIGEST, id)));
     let forged = with_signature(&commit(0, 1, DIGEST, 2), commit(0, 2, DIGEST, 2).signature());
     let bad = || (ReplicaId(2), Message::Commit(forged.clone()));
@@ -315,37 +318,37 @@ fn r01_of_messages_together_those_with_a_bad_signature_are_refused() {
     assert_eq!(kinds, [refused(), None, refused(), None, refused()]);
 }
 
-/// Another bit in each signature of a list in turn.
-fn spoiled(list: &SignatureList) -> impl Iterator<Item = SignatureList> {
-    (0..list.len()).map(|place| {
+/// Copies of the list, each with a different signature corrupted.
+fn corruptions(list: &SignatureList) -> impl Iterator<Item = SignatureList> {
+    (0..list.len()).map(|index| {
         let mut list = list.clone();
-        list[place].1 = other_signature(list[place].1);
+        list[index].1 = corrupt(list[index].1);
         list
     })
 }
 
-fn other_signature(signature: Signature) -> Signature {
+fn corrupt(signature: Signature) -> Signature {
     let mut bytes = *signature.as_bytes();
     bytes[40] ^= 1;
     Signature::from_bytes(bytes)
 }
 
-/// Each with one bad signature.
+/// Certificates with one bad signature each.
 fn bad_certificates() -> Vec<PreparedCertificate> {
     let good = prepared(0, 130);
-    let by_primary = PreparedCertificate { pre_prepare: other_signature(good.pre_prepare), ..good.clone() };
-    let by_backups = spoiled(&good.prepares).map(|prepares| PreparedCertificate { prepares, ..prepared(0, 130) });
+    let by_primary = PreparedCertificate { pre_prepare: corrupt(good.pre_prepare), ..good.clone() };
+    let by_backups = corruptions(&good.prepares).map(|prepares| PreparedCertificate { prepares, ..prepared(0, 130) });
     by_backups.chain([by_primary]).collect()
 }
 
 fn bad_view_changes() -> Vec<Signed<ViewChange>> {
-    let checkpoints = spoiled(&stable(128).checkpoints).collect::<Vec<_>>();
+    let checkpoints = corruptions(&stable(128).checkpoints).collect::<Vec<_>>();
     let without_proof = checkpoints.into_iter().map(|checkpoints| {
         let stable = Some(StableCertificate { checkpoints, ..stable(128) });
         signer(2).sign(ViewChange { view: View(1), stable, prepared: vec![], replica: ReplicaId(2) }).into_inner()
     });
     let prepared = bad_certificates().into_iter().map(|certificate| change_above(128, 1, 2, vec![certificate]));
-    let unsigned = with_signature(&view_change(1, 2, vec![]), other_signature(view_change(1, 2, vec![]).signature()));
+    let unsigned = with_signature(&view_change(1, 2, vec![]), corrupt(view_change(1, 2, vec![]).signature()));
     without_proof.chain(prepared).chain([unsigned]).collect()
 }
 
@@ -354,18 +357,18 @@ fn r05_r06_r09_a_certificate_with_one_bad_signature_proves_nothing() {
     for certificate in bad_certificates() {
         assert_eq!(authenticator().verify_prepared(certificate), Err(Invalid::BadSignature));
     }
-    for commits in spoiled(&committed(0, 1).commits) {
+    for commits in corruptions(&committed(0, 1).commits) {
         let certificate = CommitCertificate { commits, ..committed(0, 1) };
         assert_eq!(authenticator().verify_committed(certificate), Err(Invalid::BadSignature));
     }
-    for checkpoints in spoiled(&stable(128).checkpoints) {
+    for checkpoints in corruptions(&stable(128).checkpoints) {
         let certificate = StableCertificate { checkpoints, ..stable(128) };
         assert_eq!(authenticator().verify_stable(certificate), Err(Invalid::BadSignature));
     }
 }
 
 #[test]
-fn r11_r12_who_signs_a_view_change_or_a_new_view_proves_each_signature_in_it() {
+fn r11_r12_every_signature_inside_a_view_change_or_new_view_is_verified() {
     let changes = |last: &Signed<ViewChange>| vec![view_change(1, 0, vec![]), view_change(1, 1, vec![]), last.clone()];
     assert!(bad_view_changes().len() > 6);
     for change in bad_view_changes() {
@@ -373,9 +376,9 @@ fn r11_r12_who_signs_a_view_change_or_a_new_view_proves_each_signature_in_it() {
         assert_eq!(authenticator().verify_new_view(new_view(changes(&change))), Err(Invalid::BadSignature));
     }
     let NewView { view, view_changes, pre_prepares, replica } = (*whole_new_view()).clone();
-    for place in 0..pre_prepares.len() {
+    for index in 0..pre_prepares.len() {
         let mut pre_prepares = pre_prepares.clone();
-        pre_prepares[place] = with_signature(&pre_prepares[place], other_signature(pre_prepares[place].signature()));
+        pre_prepares[index] = with_signature(&pre_prepares[index], corrupt(pre_prepares[index].signature()));
         let new_view = NewView { view, view_changes: view_changes.clone(), pre_prepares, replica };
         assert_eq!(authenticator().verify_new_view(signer(1).sign(new_view).into_inner()), Err(Invalid::BadSignature));
     }
@@ -389,17 +392,17 @@ fn r05_a_prepare_by_the_primary_counts_in_no_certificate() {
 }
 
 #[test]
-fn r04_a_body_alone_is_valid_or_proof_and_one_with_its_commits_is_valid() {
+fn r04_a_forged_body_is_marked_invalid_alone_and_refused_with_a_certificate() {
     let batch = Batch::of_verified(5, vec![verified_request(1), verified_request(2)]);
     let mut forged = batch.bytes().to_vec();
     let last = forged.len() - 1;
     forged[last] ^= 1;
     let forged = Blob::from(forged);
-    let told = authenticator().verify_message(ReplicaId(1), Message::Body(forged.clone()));
-    assert!(matches!(told, Ok(VerifiedMessage::Body(Proposal::Invalid(_)))));
+    let result = authenticator().verify_message(ReplicaId(1), Message::Body(forged.clone()));
+    assert!(matches!(result, Ok(VerifiedMessage::Body(Proposal::Invalid(_)))));
     let vote = |id: u64| commit(0, 1, batch_digest(&forged), id);
     let commits: Vec<_> = (0..3).map(|id| authenticator().verify_signed(vote(id)).unwrap()).collect();
     let certificate = Verified::<CommitCertificate>::assemble(&vote(0), &commits, &genesis()).unwrap().into_inner();
-    let told = authenticator().verify_message(ReplicaId(1), Message::Committed { certificate, body: forged });
-    assert_eq!(told, Err(Invalid::BadSignature));
+    let result = authenticator().verify_message(ReplicaId(1), Message::Committed { certificate, body: forged });
+    assert_eq!(result, Err(Invalid::BadSignature));
 }

@@ -1,4 +1,4 @@
-//! R1, R4, R5, R11, R12, R17 and R20 as properties of what is signed and how it is encoded.
+//! Tests of message validation and the canonical encoding (R1, R4, R5, R11, R12, R17, R20).
 
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used)]
 
@@ -45,7 +45,7 @@ fn r01_a_message_must_come_from_its_signer() {
 }
 
 #[test]
-fn r05_a_prepared_certificate_counts_no_signer_twice_and_no_stranger() {
+fn r05_a_prepared_certificate_refuses_duplicate_and_unknown_signers() {
     let valid = prepared(0, 1);
     assert!(authenticator().verify_prepared(valid.clone()).is_ok());
     let mut twice = valid.clone();
@@ -75,7 +75,7 @@ fn r06_a_commit_certificate_needs_a_quorum() {
     assert_eq!(authenticator().verify_committed(certificate), Err(Invalid::BadCertificate));
 }
 
-/// The largest message is computed from it: liars would make view-changes that outgrow what a connection carries.
+/// The message size limit assumes this. Otherwise a faulty replica could make view changes too large to send.
 #[test]
 fn r19_a_certificate_has_no_more_signers_than_it_needs() {
     let mut certificate = committed(0, 1);
@@ -109,33 +109,33 @@ fn r04_a_batch_with_one_bad_request_is_invalid_and_others_in_the_same_burst_are_
     assert_eq!(kinds, ["valid", "invalid body", "valid"]);
 }
 
-/// Whether a message brought this batch, and not another copy of it.
-fn is_of(message: &VerifiedMessage, batch: &Batch) -> bool {
-    matches!(message, VerifiedMessage::Body(Proposal::Valid(brought)) if brought.bytes().as_ptr() == batch.bytes().as_ptr())
+/// Whether the message shares this batch's buffer, as opposed to holding a copy.
+fn shares_buffer(message: &VerifiedMessage, batch: &Batch) -> bool {
+    matches!(message, VerifiedMessage::Body(Proposal::Valid(received)) if received.bytes().as_ptr() == batch.bytes().as_ptr())
 }
 
 #[test]
-fn r23_a_valid_batch_that_comes_again_is_the_one_that_is_held() {
+fn r23_a_retransmitted_batch_reuses_the_cached_copy() {
     let authenticator = authenticator();
     let receive = |body: &[u8]| authenticator.verify_body(body.into());
     let sent = Batch::of_verified(5, vec![verified_request(1)]);
     let mut forged = sent.bytes().to_vec();
     *forged.last_mut().unwrap() ^= 1;
-    let Proposal::Valid(held) = receive(sent.bytes()) else { panic!("it is valid") };
-    let Proposal::Valid(again) = receive(sent.bytes()) else { panic!("it is valid") };
+    let Proposal::Valid(held) = receive(sent.bytes()) else { panic!("expected a valid batch") };
+    let Proposal::Valid(again) = receive(sent.bytes()) else { panic!("expected a valid batch") };
     assert_eq!(again.bytes().as_ptr(), held.bytes().as_ptr());
     let message = |sender| (ReplicaId(sender), Message::Body(sent.bytes()[..].into()));
     let copies = authenticator.verify_messages(vec![message(1), message(2)]);
-    assert!(copies.iter().all(|copy| is_of(copy.as_ref().unwrap(), &held)));
+    assert!(copies.iter().all(|copy| shares_buffer(copy.as_ref().unwrap(), &held)));
     drop((held, again, copies));
-    let Ok(first) = authenticator.verify_messages(vec![message(1), message(2)]).remove(0) else { panic!("it is valid") };
-    assert!(matches!(receive(sent.bytes()), Proposal::Valid(again) if is_of(&first, &again)), "the second copy is gone");
+    let Ok(first) = authenticator.verify_messages(vec![message(1), message(2)]).remove(0) else { panic!("expected a valid batch") };
+    assert!(matches!(receive(sent.bytes()), Proposal::Valid(again) if shares_buffer(&first, &again)), "the second copy is gone");
     let own = Batch::of_verified(6, vec![verified_request(2)]);
     authenticator.remember(&own);
-    let Proposal::Valid(back) = receive(own.bytes()) else { panic!("it is valid") };
+    let Proposal::Valid(back) = receive(own.bytes()) else { panic!("expected a valid batch") };
     assert_eq!(back.bytes().as_ptr(), own.bytes().as_ptr());
     for _ in 0..2 {
-        assert!(matches!(receive(&forged), Proposal::Invalid(_)), "what was refused is not known as valid");
+        assert!(matches!(receive(&forged), Proposal::Invalid(_)), "an invalid batch is not cached");
     }
 }
 
@@ -147,9 +147,9 @@ fn r04_a_header_over_another_body_is_refused() {
 }
 
 #[test]
-fn r03_a_batch_keeps_one_copy_of_its_requests_and_what_leaves_it_takes_its_own_along() {
+fn r03_requests_share_the_batch_buffer_until_they_are_extracted() {
     let sent = Batch::of_verified(5, vec![verified_request(1), verified_request(2)]);
-    let Proposal::Valid(received) = authenticator().verify_body(sent.bytes().clone()) else { panic!("it is valid") };
+    let Proposal::Valid(received) = authenticator().verify_body(sent.bytes().clone()) else { panic!("expected a valid batch") };
     for batch in [sent, received] {
         let (time, requests): (u64, Vec<Signed<Request>>) = codec::decode(batch.bytes()).unwrap();
         assert_eq!((batch.time(), batch.requests()), (time, &requests[..]));
@@ -186,7 +186,7 @@ fn r11_a_view_change_with_one_fault_is_dropped_whole() {
 }
 
 #[test]
-fn r12_a_new_view_needs_a_quorum_of_distinct_view_changes_the_primarys_own_among_them() {
+fn r12_a_new_view_needs_a_quorum_of_distinct_view_changes_including_the_primarys() {
     let new_view = |changes: Vec<Signed<ViewChange>>| {
         signer(1).sign(NewView { view: View(5), view_changes: changes, pre_prepares: vec![], replica: ReplicaId(1) }).into_inner()
     };
@@ -204,7 +204,7 @@ fn r12_a_new_view_needs_a_quorum_of_distinct_view_changes_the_primarys_own_among
 }
 
 #[test]
-fn r12_o_is_the_certificate_of_the_highest_view_for_each_number_and_null_in_between() {
+fn r12_the_plan_uses_the_highest_certificates_and_fills_gaps_with_null() {
     let low = view_change(5, 0, vec![prepared(0, 1), prepared(0, 4)]);
     let mut high_certificate = prepared(2, 1);
     high_certificate.digest = DIGEST;
@@ -236,7 +236,7 @@ fn r17_evidence_that_proves_nothing_is_refused() {
 }
 
 #[test]
-fn r20_what_is_encoded_decodes_to_the_same_and_every_other_length_is_refused() {
+fn r20_a_message_round_trips_and_truncated_or_padded_input_is_refused() {
     let message = Message::NewView(
         signer(1)
             .sign(NewView {
@@ -290,24 +290,24 @@ proptest! {
 }
 
 #[test]
-fn r16_a_witness_tells_only_of_what_was_really_signed() {
+fn r16_a_recovery_response_with_a_forged_vote_is_refused() {
     let commit = |id: u64, sequence: u64| {
         let digest = Digest::of("batch", &[]);
         let commit = Commit { view: View(0), sequence: SequenceNumber(sequence), digest, replica: ReplicaId(id as u32) };
         signer(id).sign(commit).into_inner()
     };
-    let witness = |commit: Signed<Commit>| {
+    let response = |commit: Signed<Commit>| {
         let votes = Votes { commit: Some(commit), ..Votes::default() };
         Message::Witness(Box::new(RecoveryResponse { asked: 1, votes }))
     };
-    let told = authenticator().verify_message(ReplicaId(1), witness(commit(2, 5)));
-    assert!(matches!(told, Ok(VerifiedMessage::Witness(told)) if told.votes.commit == Some(commit(2, 5))));
+    let verified = authenticator().verify_message(ReplicaId(1), response(commit(2, 5)));
+    assert!(matches!(verified, Ok(VerifiedMessage::Witness(verified)) if verified.votes.commit == Some(commit(2, 5))));
     let forged = with_signature(&commit(2, 5), commit(2, 6).signature());
-    assert_eq!(authenticator().verify_message(ReplicaId(1), witness(forged)), Err(Invalid::BadSignature));
+    assert_eq!(authenticator().verify_message(ReplicaId(1), response(forged)), Err(Invalid::BadSignature));
 }
 
 #[test]
-fn r16_certificates_tell_who_signed_them() {
+fn r16_individual_votes_can_be_extracted_from_certificates() {
     let (prepared, committed) = (prepared(0, 3), committed(0, 3));
     let prepare = prepared.prepare_of(prepared.prepares[0].0).unwrap();
     assert!(authenticator().verify_signed(prepare).is_ok());

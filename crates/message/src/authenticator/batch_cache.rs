@@ -1,3 +1,5 @@
+//! A cache of verified batches.
+
 use crate::batch::WeakBatch;
 use crate::{Batch, Verified};
 use pbft_crypto::Digest;
@@ -5,19 +7,20 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// So many are known before those are forgotten that nobody holds any more.
+/// Minimum number of entries before dead ones are pruned.
 const MIN_PRUNE_SIZE: usize = 64;
 
-/// The valid batches that this process holds. Where replicas are slow, batches come again and again, because they seem lost (R23):
-/// if each time thousands of signatures were verified, these replicas would be slower still. It changes the cost of a check, never
-/// its outcome.
+/// Weak references to the valid batches that this process holds.
+///
+/// Peers retransmit batches to a slow replica (R23). Verifying thousands of signatures for each copy would slow it further. The
+/// cache changes the cost of a check, never its result.
 #[derive(Clone, Default)]
 pub struct BatchCache(Arc<Mutex<Entries>>);
 
 #[derive(Default)]
 struct Entries {
     batches: HashMap<Digest, WeakBatch>,
-    /// At so many it is time to forget.
+    /// The size at which dead entries are next pruned.
     prune_at: usize,
 }
 
@@ -33,7 +36,7 @@ impl BatchCache {
             known.batches.retain(|_, batch| batch.get().is_some());
             known.prune_at = known.batches.len().saturating_mul(2).max(MIN_PRUNE_SIZE);
         }
-        // Of several copies the first one stays.
+        // Keep the first copy for as long as it is alive.
         if known.batches.get(&batch.digest()).is_none_or(|held| held.get().is_none()) {
             known.batches.insert(batch.digest(), WeakBatch::new(batch));
         }
@@ -46,6 +49,7 @@ impl fmt::Debug for BatchCache {
     }
 }
 
+/// All caches compare equal, because their contents never affect a result.
 impl PartialEq for BatchCache {
     fn eq(&self, _: &Self) -> bool {
         true

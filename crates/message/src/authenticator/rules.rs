@@ -1,4 +1,4 @@
-//! The rules that signed things are checked against, signatures aside: those are collected as claims.
+//! Structural validity rules for signed messages. Signatures are not verified here, but appended to `claims` for the caller.
 
 use super::{Authenticator, Check, Invalid};
 use crate::{
@@ -44,7 +44,7 @@ impl Authenticator {
         }
     }
 
-    /// The outer signatures: they alone say what was signed (R16).
+    /// Collects only the outer signatures, which suffice to prove that the votes were cast (R16).
     pub(super) fn votes(&self, votes: &Votes, claims: &mut Vec<SignedDigest>) -> Check {
         let Votes { pre_prepare, prepare, commit, checkpoint, view_change, new_view } = votes;
         pre_prepare.as_ref().map(|signed| self.signed(signed, claims)).transpose()?;
@@ -56,8 +56,8 @@ impl Authenticator {
         Ok(())
     }
 
-    /// Signers must ascend, be replicas, and be `count` many: with more, view-changes would outgrow the largest message (R19).
-    /// The digest is what each of them signed.
+    /// Requires exactly `count` known signers in ascending order. Extra signers could push a view change over the message size
+    /// limit (R19). `digest` returns the digest that a given replica signed.
     pub(super) fn signers(
         &self,
         list: &SignatureList,
@@ -135,23 +135,23 @@ impl Authenticator {
         self.signed(new_view, claims)?;
         let changes = &new_view.view_changes;
         if changes.len() != self.genesis.quorum() || !changes.is_sorted_by(|first, second| first.replica < second.replica) {
-            return Err(Invalid::BadNewView("V is not a quorum of distinct replicas in order"));
+            return Err(Invalid::BadNewView("the view changes are not from a sorted quorum of distinct replicas"));
         }
         if !changes.iter().any(|change| change.replica == new_view.replica) {
-            return Err(Invalid::BadNewView("V lacks the new primary's own view-change"));
+            return Err(Invalid::BadNewView("the new primary's own view change is missing"));
         }
         for change in changes {
             if change.view != new_view.view {
-                return Err(Invalid::BadNewView("V holds a view-change for another view"));
+                return Err(Invalid::BadNewView("it contains a view change for another view"));
             }
             self.view_change(change, claims)?;
         }
         if new_view.pre_prepares.len() as u64 > self.genesis.parameters.log_window {
-            return Err(Invalid::BadNewView("O is longer than the log window"));
+            return Err(Invalid::BadNewView("it has more pre-prepares than the log window allows"));
         }
         for header in &new_view.pre_prepares {
             if header.view != new_view.view {
-                return Err(Invalid::BadNewView("O holds a pre-prepare of another view"));
+                return Err(Invalid::BadNewView("it contains a pre-prepare for another view"));
             }
             self.header(header, claims)?;
         }
@@ -190,7 +190,7 @@ impl Authenticator {
             }
             Evidence::HiddenPrepared(commit, change) => {
                 if !change.hides(commit) {
-                    return Err(Invalid::NoEvidence("the view-change does not hide what the commit rests on"));
+                    return Err(Invalid::NoEvidence("the view change does not hide the committed batch"));
                 }
                 self.signed(commit, claims)?;
                 self.signed(change, claims).map(|_| ())
@@ -205,7 +205,7 @@ impl Authenticator {
             Evidence::FalseNewView(new_view) => {
                 self.new_view(new_view, claims)?;
                 if new_view.follows() != Ok(false) {
-                    return Err(Invalid::NoEvidence("O follows from V"));
+                    return Err(Invalid::NoEvidence("the new-view's pre-prepares match its view changes"));
                 }
                 Ok(())
             }
@@ -214,7 +214,8 @@ impl Authenticator {
 }
 
 impl NewView {
-    /// Whether O is exactly what V demands (R13); an error if V itself proves more than f faults.
+    /// Whether the pre-prepares are exactly those that the view changes require (R13). Fails if the view changes prove that more
+    /// than f replicas are faulty.
     pub fn follows(&self) -> Result<bool, TooManyFaults> {
         let plan = NewViewPlan::of(self.view_changes.iter().map(|change| &**change))?;
         let given = self.pre_prepares.iter().map(|header| (header.sequence, header.digest));

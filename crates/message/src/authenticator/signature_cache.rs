@@ -1,12 +1,14 @@
+//! A bounded cache of verified signatures.
+
 use pbft_crypto::{SignedDigest, verify_all};
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Valid signatures that were seen before. What it holds changes the cost of a check, never its outcome.
+/// A shared set of signatures known to be valid. It changes the cost of a check, never its result.
 #[derive(Clone, Debug)]
 pub struct SignatureCache(Arc<Mutex<Generations>>);
 
-/// The young generation becomes the old one when it is full: so what is asked for often stays, in bounded room.
+/// An approximate LRU set. When `young` is full it replaces `old`; a hit in `old` is copied back to `young`.
 #[derive(Debug)]
 struct Generations {
     capacity: usize,
@@ -19,7 +21,7 @@ impl SignatureCache {
         Self(Arc::new(Mutex::new(Generations { capacity, young: HashSet::new(), old: HashSet::new() })))
     }
 
-    /// Verifies what is not known; names the claims that do not hold, by index.
+    /// Verifies the claims that are not cached. On failure, returns the indices of the invalid ones.
     pub fn check(&self, claims: &[SignedDigest]) -> Result<(), Vec<usize>> {
         let (indices, unknown): (Vec<usize>, Vec<SignedDigest>) = {
             let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -41,13 +43,14 @@ impl SignatureCache {
         Err(culprits.into_iter().filter_map(|culprit| indices.get(culprit).copied()).collect())
     }
 
-    /// A signature that was just made is valid.
+    /// Caches a signature that this process just made.
     pub fn remember(&self, claim: SignedDigest) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).remember(claim);
     }
 }
 
 impl Generations {
+    /// Whether the claim is cached. A hit refreshes the entry.
     fn lookup(&mut self, claim: &SignedDigest) -> bool {
         if self.young.contains(claim) {
             return true;
@@ -67,6 +70,7 @@ impl Generations {
     }
 }
 
+/// All caches compare equal, because their contents never affect a result.
 impl PartialEq for SignatureCache {
     fn eq(&self, _: &Self) -> bool {
         true
@@ -87,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_changes_no_verdict_and_takes_bounded_room() {
+    fn the_cache_changes_no_result_and_stays_bounded() {
         let cache = SignatureCache::new(4);
         let mut forged = claim(1);
         forged.digest = claim(2).digest;
@@ -99,7 +103,7 @@ mod tests {
         }
         let known = cache.0.lock().unwrap();
         assert!(known.young.len() <= 4 && known.old.len() <= 4);
-        assert!(known.young.contains(&claim(1)), "what is asked for often stays");
+        assert!(known.young.contains(&claim(1)), "a frequently used entry stays cached");
         assert!(!known.young.contains(&forged) && !known.old.contains(&forged));
     }
 }

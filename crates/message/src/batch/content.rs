@@ -1,11 +1,12 @@
+//! Zero-copy decoding of batch bodies.
+
 use crate::codec::{self, DecodeError};
 use crate::{Blob, Blobs, ClientId, Request, Signed, Timestamp};
 use pbft_crypto::Signature;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-/// What a batch's bytes say. The requests and their operations are parts of those bytes, not copies: a batch is held for
-/// long after it was executed.
+/// A decoded batch. Requests and operations share the batch's buffer, because a batch stays in memory long after execution.
 #[derive(Debug)]
 pub(super) struct Content {
     pub(super) time: u64,
@@ -30,10 +31,10 @@ struct RequestLayout<'a> {
 }
 
 impl Content {
-    /// The content with its bytes.
+    /// Encodes a batch, and returns content that shares the new buffer.
     pub(super) fn encode(time: u64, requests: Vec<Signed<Request>>) -> (Self, Blob) {
         let bytes = Blob::from(codec::encode(&(time, &requests)));
-        // What was just encoded decodes.
+        // Decoding freshly encoded bytes does not fail; the fallback only avoids a panic.
         let Ok(content) = Self::decode(&bytes) else { return (Self { time, requests }, bytes) };
         content.requests.iter().zip(&requests).for_each(|(decoded, same)| decoded.copy_digest_from(same));
         (content, bytes)

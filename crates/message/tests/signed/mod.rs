@@ -1,4 +1,4 @@
-//! What replicas and one client of a cluster of four sign, true or not.
+//! Fixtures: keys, signed messages and certificates for a cluster of four replicas and one client.
 
 #![allow(dead_code, clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used)]
 
@@ -92,7 +92,7 @@ pub fn stable(sequence: u64) -> StableCertificate {
     Verified::<StableCertificate>::assemble(&vote(1), &checkpoints, &genesis()).unwrap().into_inner()
 }
 
-/// For view 1, with the O that follows from the view-changes.
+/// A valid new-view for view 1, built from the given view changes.
 pub fn new_view(changes: Vec<Signed<ViewChange>>) -> Signed<NewView> {
     let plan = NewViewPlan::of(changes.iter().map(|change| &**change)).unwrap();
     let propose =
