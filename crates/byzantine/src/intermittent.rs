@@ -1,7 +1,9 @@
+//! The `intermittent:` modifier, which delays any strategy until the first view change.
+
 use pbft_message::Message;
 use pbft_protocol::{Outbound, Traffic};
 
-/// Honest until it sees a view change; from then on the other lie, which knows nothing of what was before.
+/// Behaves honestly until it sees a view change, then hands all traffic to `inner`, which has seen none of the earlier traffic.
 pub fn intermittent(mut inner: Outbound) -> Outbound {
     let mut lies = false;
     Box::new(move |now, traffic| {

@@ -1,8 +1,10 @@
-//! Lies, one strategy a file. Each is a pure function of what is about to leave and what has come; an honest replica
-//! runs behind it and does not know. No production program contains this crate.
+//! Byzantine behaviours for tests, one [`Strategy`] per file. The production daemon does not link this crate.
 //!
-//! Whatever a strategy signs is signed with its replica's own key and is well formed, unless the lie is about form: so
-//! that it reaches the core. Chance comes from a seed and time from the seam, so that the same run tells the same lies.
+//! A strategy is an [`Outbound`](pbft_protocol::Outbound) hook between an unmodified replica and the network. It sees incoming
+//! messages and can drop, alter or add outgoing ones. Each strategy's module has an `outbound` function that builds the hook.
+//!
+//! A strategy signs with its replica's own key. Its messages are well formed, so that they reach the consensus core, unless
+//! malformed input is its purpose. Randomness comes from a seed and time from the hook's argument, so runs are reproducible.
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 

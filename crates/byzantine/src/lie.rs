@@ -1,3 +1,5 @@
+//! A strategy with its optional `intermittent:` modifier, as given on the command line.
+
 use crate::intermittent::intermittent;
 use crate::strategy::{Strategy, UnknownStrategy};
 use crate::support::Context;
@@ -5,20 +7,20 @@ use pbft_protocol::Outbound;
 use std::fmt;
 use std::str::FromStr;
 
-/// What stands before a strategy's name for [`intermittent`].
+/// The name prefix that selects [`intermittent`].
 const PREFIX: &str = "intermittent:";
 
-/// How a replica lies, and whether from the start. Written `NAME` or `intermittent:NAME`.
+/// A Byzantine strategy and the time at which it starts. Written `NAME` or `intermittent:NAME`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Lie {
-    /// How.
+    /// The strategy.
     pub strategy: Strategy,
-    /// Only after a view change was seen.
+    /// Whether the replica stays honest until it sees a view change.
     pub intermittent: bool,
 }
 
 impl Lie {
-    /// What stands between the replica and the network.
+    /// Builds the hook to install between the replica and the network.
     pub fn outbound(self, context: &Context) -> Outbound {
         let outbound = self.strategy.outbound(context);
         if self.intermittent { intermittent(outbound) } else { outbound }

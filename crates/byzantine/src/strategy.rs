@@ -1,12 +1,14 @@
+//! The list of strategies, with their command-line names, summaries and constructors.
+
 use crate::support::Context;
 use crate::{primary, sync, traffic, view_change, votes};
 use pbft_message::{Message, ReplicaId};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use std::str::FromStr;
 
-/// A way to lie. What each does stands in its [`summary`](Strategy::summary), and in its file.
+/// A Byzantine behaviour. See [`summary`](Strategy::summary) for a description of each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[expect(missing_docs, reason = "the summaries say it")]
+#[expect(missing_docs, reason = "`summary` describes each variant")]
 pub enum Strategy {
     Equivocate,
     Belated,
@@ -45,9 +47,9 @@ pub enum Strategy {
     StateTransferPoisoner,
 }
 
-/// The name is no strategy.
+/// The error for an unknown strategy name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0} is no strategy: one of {names}, each also as intermittent:NAME", names = names())]
+#[error("{0} is not a strategy: use one of {names}, optionally as intermittent:NAME", names = names())]
 pub struct UnknownStrategy(String);
 
 fn names() -> String {
@@ -55,7 +57,7 @@ fn names() -> String {
 }
 
 impl Strategy {
-    /// All of them.
+    /// All strategies.
     pub const ALL: [Self; 35] = [
         Self::Equivocate,
         Self::Belated,
@@ -135,50 +137,50 @@ impl Strategy {
         }
     }
 
-    /// What it does, in one line.
+    /// A one-line description, for `--help`.
     pub const fn summary(self) -> &'static str {
         match self {
-            Self::Equivocate => "as primary one proposal to one half, another to the rest; votes for both",
-            Self::Belated => "as primary leaves one backup out, and proposes to it what contradicts what the others committed",
-            Self::DoubleVote => "prepares and commits two digests for one number",
-            Self::Mute => "says nothing at all",
-            Self::MutePrimary => "says nothing while it is primary",
-            Self::SlowPrimary => "as primary proposes just inside the time-out",
-            Self::Censor => "leaves one client out",
-            Self::HoleMaker => "as primary skips sequence numbers",
-            Self::WindowRacer => "as primary proposes at the end of the window, beyond it, and at the very last number",
-            Self::Usurper => "proposes and opens views where another is primary, and prepares where it is primary itself",
-            Self::BodyWithholder => "as primary proposes to f + 1 backups or fewer, and serves no body",
-            Self::PoisonBatch => "as primary puts one bad client signature into each batch",
-            Self::MalformedBatch => "as primary proposes what is no batch: empty, too large, cut, or with a request for nothing",
-            Self::Reorderer => "as primary orders requests again, and others with timestamps that were used",
-            Self::Stranger => "as primary orders requests of a client that nobody knows",
-            Self::TimeRacer => "as primary proposes batches of a time that has not come",
-            Self::SplitCommit => "lets one replica commit, then stalls",
-            Self::Deserter => "as primary leaves right behind its proposal, and later reports as prepared what nobody has any more",
-            Self::ViewChangeLiar => "reports less than it prepared, or an older stable checkpoint",
-            Self::ViewChangeForger => "reports certificates that prove nothing",
-            Self::NewViewLiar => "as new primary proposes what does not follow from the view-changes",
-            Self::NewViewForger => "as new primary opens the view with view-changes that are no quorum",
-            Self::NewViewSplitter => "as new primary proposes before the view begins, and opens it otherwise for each half",
-            Self::ViewChangeSpammer => "wants ever higher views, up to a million ahead",
-            Self::Replayer => "sends old messages again, to anyone, some signed for another cluster or epoch",
-            Self::CheckpointLiar => "signs false states, also of numbers far ahead",
-            Self::CertificateForger => "sends certificates of commits and checkpoints that prove nothing",
-            Self::FalseWitness => "accuses correct replicas falsely, and shows them votes that they never cast",
-            Self::BadSigner => {
-                "sends half of its votes, proposals and view changes, and of requests, with a signature that is none"
+            Self::Equivocate => "as primary, sends conflicting proposals to two halves of the cluster and votes for both",
+            Self::Belated => "as primary, skips one backup, then sends it a proposal that conflicts with the committed one",
+            Self::DoubleVote => "prepares and commits two digests for one sequence number",
+            Self::Mute => "sends no messages",
+            Self::MutePrimary => "sends no messages while it is the primary",
+            Self::SlowPrimary => "as primary, delays proposals until just before the timeout",
+            Self::Censor => "drops one client's requests",
+            Self::HoleMaker => "as primary, skips sequence numbers",
+            Self::WindowRacer => "as primary, proposes at the high watermark, beyond it, and at the maximum sequence number",
+            Self::Usurper => "proposes and starts views as a backup, and sends prepares as the primary",
+            Self::BodyWithholder => "as primary, proposes to at most f + 1 backups and serves no batch bodies",
+            Self::PoisonBatch => "as primary, puts one bad client signature into each batch",
+            Self::MalformedBatch => {
+                "as primary, proposes batches that are empty, too large, badly encoded or hold an empty request"
             }
-            Self::StatusLiar => "lies about where it stands, suspects everyone, and gives signs of life in the primary's place",
-            Self::Flooder => "asks without end: for all that it might have missed, and for one body hundreds of times",
-            Self::WrongReplier => "gives clients false answers",
-            Self::SmallScopeMutator => "alters one field of some messages, by one",
-            Self::SelectiveSender => "talks to less than a quorum",
-            Self::StateTransferPoisoner => "serves false states, crumbs, silence, and says that what it has is gone",
+            Self::Reorderer => "as primary, orders duplicate requests and requests with reused timestamps",
+            Self::Stranger => "as primary, orders requests from an unauthorised client",
+            Self::TimeRacer => "as primary, proposes batches dated in the future",
+            Self::SplitCommit => "lets one replica commit, then stalls",
+            Self::Deserter => "as primary, abandons its view after proposing, then reports the lost batch as prepared",
+            Self::ViewChangeLiar => "omits prepared batches from its view changes, or reports an older checkpoint",
+            Self::ViewChangeForger => "puts invalid certificates into its view changes",
+            Self::NewViewLiar => "as new primary, sends proposals that do not follow from the view changes",
+            Self::NewViewForger => "as new primary, starts the view without a valid quorum of view changes",
+            Self::NewViewSplitter => "as new primary, proposes too early and sends each half a different new-view",
+            Self::ViewChangeSpammer => "requests ever higher views, up to a million ahead",
+            Self::Replayer => "resends old messages to random peers, some signed for another cluster or epoch",
+            Self::CheckpointLiar => "signs false checkpoints, some far ahead",
+            Self::CertificateForger => "sends invalid commit and checkpoint certificates",
+            Self::FalseWitness => "accuses correct replicas falsely, and shows them votes that they never cast",
+            Self::BadSigner => "corrupts the signature on half of its signed messages and forwarded requests",
+            Self::StatusLiar => "misreports its progress, suspects every primary and fakes the primary's heartbeats",
+            Self::Flooder => "floods peers with requests for retransmissions and batch bodies",
+            Self::WrongReplier => "sends clients false replies",
+            Self::SmallScopeMutator => "slightly alters one field in some messages",
+            Self::SelectiveSender => "sends to fewer replicas than a quorum",
+            Self::StateTransferPoisoner => "answers state transfer requests with false data, tiny pieces, refusals or silence",
         }
     }
 
-    /// The first view whose primary it must be to do its harm, if only primaries can.
+    /// The view in which the replica must be the primary for the strategy to take effect. `None` if it works in any role.
     pub const fn leads(self) -> Option<u32> {
         match self {
             Self::Equivocate
@@ -201,7 +203,7 @@ impl Strategy {
         }
     }
 
-    /// What stands between the replica and the network.
+    /// Builds the hook to install between the replica and the network.
     pub fn outbound(self, context: &Context) -> Outbound {
         let lie = match self {
             Self::Equivocate => primary::equivocator::outbound(context),
@@ -240,14 +242,17 @@ impl Strategy {
             Self::SelectiveSender => traffic::selective_sender::outbound(context),
             Self::StateTransferPoisoner => sync::state_transfer_poisoner::outbound(context),
         };
-        discreet(context.signer.replica(), lie)
+        without_self_harm(context.signer.replica(), lie)
     }
 }
 
-/// No liar testifies against itself, though the honest replica behind it would. Nor does it answer with votes before that one has
-/// signed any: who comes back would be shown what its journal lacks, and halt (R16).
-fn discreet(own: ReplicaId, mut lie: Outbound) -> Outbound {
-    let testifies = move |outgoing: &Outgoing| match outgoing {
+/// Filters out messages with which a strategy would defeat itself:
+///
+/// - evidence against this replica, which the honest replica behind the hook would send;
+/// - votes in answer to a message, before the wrapped replica has signed any. A recovering replica would be shown votes that its
+///   journal lacks, and halt (R16).
+fn without_self_harm(own: ReplicaId, mut lie: Outbound) -> Outbound {
+    let accuses_self = move |outgoing: &Outgoing| match outgoing {
         Outgoing::Replica(_, Message::Evidence(evidence)) => evidence.accused().0 == own,
         _ => false,
     };
@@ -258,12 +263,12 @@ fn discreet(own: ReplicaId, mut lie: Outbound) -> Outbound {
         let mut leaving = lie(now, traffic);
         let is_early =
             |outgoing: &Outgoing| is_answer && !has_signed && matches!(outgoing, Outgoing::Replica(_, message) if is_vote(message));
-        leaving.retain(|outgoing| !testifies(outgoing) && !is_early(outgoing));
+        leaving.retain(|outgoing| !accuses_self(outgoing) && !is_early(outgoing));
         leaving
     })
 }
 
-/// What only who takes part in agreement signs.
+/// Whether only a voting replica signs this message.
 const fn is_vote(message: &Message) -> bool {
     matches!(
         message,

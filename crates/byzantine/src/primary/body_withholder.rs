@@ -1,10 +1,12 @@
+//! The `body-withholder` strategy: a primary that sends proposals to at most f + 1 backups, chosen per view.
+//!
+//! It serves no batch bodies, so the other backups must fetch them from each other.
+
 use crate::support::{Context, Rng, rewriting};
 use pbft_message::{Message, ReplicaId, View};
 use pbft_protocol::Outbound;
 use std::collections::BTreeSet;
 
-/// As primary: proposes to f + 1 backups or fewer, others in each view. Serves no body to anyone: the rest must get it
-/// from each other.
 pub fn outbound(context: &Context) -> Outbound {
     let context = context.clone();
     rewriting(move |_, to, message| match message {
@@ -17,6 +19,7 @@ pub fn outbound(context: &Context) -> Outbound {
     })
 }
 
+/// The backups that get proposals in this view.
 fn favoured(context: &Context, view: View) -> BTreeSet<ReplicaId> {
     let mut rng = Rng::new(context.seed, view.0);
     let max_count = context.authenticator.genesis().weak_quorum() as u64;

@@ -1,8 +1,9 @@
+//! The `censor` strategy: drops one client's requests from its batches and never forwards them. Other clients are served.
+
 use crate::support::{Context, Echo, ProposalCache, Rng};
 use pbft_message::{Batch, Blob, ClientId, Message, NULL_DIGEST, PrePrepare, Proposal, Signed};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 
-/// Leaves one client out: as primary out of its batches, and never passes its requests on. The other clients are served.
 pub fn outbound(context: &Context) -> Outbound {
     let context = context.clone();
     let clients: Vec<ClientId> = context.authenticator.genesis().clients.iter().map(|client| client.signing_key).collect();
@@ -26,8 +27,8 @@ pub fn outbound(context: &Context) -> Outbound {
     })
 }
 
-/// The proposal without the client's requests, if it has any. A batch of nothing else becomes the null request: a hole
-/// would show.
+/// The proposal without the victim's requests, or `None` if it has none. An emptied batch becomes the null request, because a gap
+/// in the sequence would be noticed.
 fn without(context: &Context, victim: ClientId, header: &Signed<PrePrepare>, body: Blob) -> Option<Message> {
     let Proposal::Valid(batch) = context.authenticator.verify_body(body) else { return None };
     let others: Vec<_> = batch.verified_requests().filter(|request| request.client != victim).collect();

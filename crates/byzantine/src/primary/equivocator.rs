@@ -1,10 +1,13 @@
+//! The `equivocate` strategy: a primary that sends conflicting proposals.
+//!
+//! Even-numbered replicas get the original batch. The others get the same requests with another time, which is valid but has
+//! another digest. In any role it also votes, towards each replica, for the digest that this replica prepared, so that two
+//! equivocators do the most damage that they can.
+
 use crate::support::{Context, Echo, ProposalCache, conflicting_proposal};
 use pbft_message::{Message, ReplicaId};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 
-/// As primary: the replicas with an even number get the batch, the others the same requests at another time: as valid,
-/// and of another digest. In every role: tells each replica that what it prepared is what this one votes for, so that
-/// two of these are as dangerous as two can be.
 pub fn outbound(context: &Context) -> Outbound {
     let context = context.clone();
     let mut echo = Echo::new(&context);
@@ -17,7 +20,7 @@ pub fn outbound(context: &Context) -> Outbound {
                     let other = cache.get_or(&header, || conflicting_proposal(&context, &header, body.clone()));
                     other.or(Some(Message::PrePrepare { header, body }))
                 }
-                vote => fitting(&context, &echo, to, &vote).then_some(vote),
+                vote => agrees_with_receiver(&context, &echo, to, &vote).then_some(vote),
             };
             sent.map(|message| Outgoing::Replica(to, message)).into_iter().collect()
         }
@@ -25,8 +28,8 @@ pub fn outbound(context: &Context) -> Outbound {
     })
 }
 
-/// Whether a message may leave: no vote that its receiver would contradict. A PREPARE waits for the receiver's own.
-fn fitting(context: &Context, echo: &Echo, to: ReplicaId, message: &Message) -> bool {
+/// Whether to send a message. Votes that conflict with the receiver's own are dropped, as is a PREPARE sent before the receiver's.
+fn agrees_with_receiver(context: &Context, echo: &Echo, to: ReplicaId, message: &Message) -> bool {
     match message {
         Message::Prepare { prepare, .. } if context.authenticator.genesis().primary(prepare.view) != to => {
             echo.vote_of(to, prepare.view, prepare.sequence) == Some(prepare.digest)

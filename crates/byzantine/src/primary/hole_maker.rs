@@ -1,8 +1,9 @@
+//! The `hole-maker` strategy: a primary that skips every third sequence number and shifts later proposals up.
+
 use crate::support::{Context, Echo};
 use pbft_message::{Message, PrePrepare, SequenceNumber};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 
-/// As primary: every third number is left out, and what follows moves up.
 pub fn outbound(context: &Context) -> Outbound {
     let signer = context.signer.clone();
     let mut echo = Echo::new(context);

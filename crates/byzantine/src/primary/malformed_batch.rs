@@ -1,19 +1,21 @@
+//! The `malformed-batch` strategy: a primary that proposes invalid batch bodies.
+//!
+//! A body is empty, too large, padded or truncated, or holds a request without operations. Header and signatures are valid.
+
 use crate::support::{Context, Rng, rewriting_bodies};
 use pbft_crypto::{SecretKey, Signature};
 use pbft_message::{Blob, Blobs, ClientId, Request, Timestamp, codec, sign_request};
 use pbft_protocol::Outbound;
 
-/// As primary: proposes what is no batch by its bytes alone: without requests, larger than allowed, with bytes too many or too
-/// few, or with a request that asks for nothing. The header is right, and so are the signatures.
 pub fn outbound(context: &Context) -> Outbound {
     let mut rng = Rng::new(context.seed, 0);
     let context = context.clone();
     rewriting_bodies(&context.signer.clone(), move |body| malformed(&context, &mut rng, body))
 }
 
-/// None for the null request.
+/// A random malformed variant of the body. `None` for the null request.
 fn malformed(context: &Context, rng: &mut Rng, body: &Blob) -> Option<Blob> {
-    // As a batch is encoded, without the checks that its type makes.
+    // Decode the raw layout, bypassing the checks in `Batch`.
     let (time, mut requests): (u64, Vec<(Blob, Signature)>) = codec::decode(body).ok()?;
     match rng.below(5) {
         0 => requests.clear(),
@@ -23,7 +25,7 @@ fn malformed(context: &Context, rng: &mut Rng, body: &Blob) -> Option<Blob> {
             let count = max_bytes.checked_div(one.0.len())?.saturating_add(1);
             requests = vec![one; count];
         }
-        2 => requests.push(idle(context)?),
+        2 => requests.push(empty_request(context)?),
         odd => {
             let mut bytes = body.to_vec();
             if odd == 3 {
@@ -37,8 +39,8 @@ fn malformed(context: &Context, rng: &mut Rng, body: &Blob) -> Option<Blob> {
     Some(codec::encode(&(time, requests)).into())
 }
 
-/// A request of some client without any operation.
-fn idle(context: &Context) -> Option<(Blob, Signature)> {
+/// A signed request without operations.
+fn empty_request(context: &Context) -> Option<(Blob, Signature)> {
     let key = SecretKey::from_seed(&[0xCD; 32]);
     let request = Request { client: ClientId(key.public()), timestamp: Timestamp(1), operations: Blobs::new::<&[u8]>(&[]) };
     codec::decode(&codec::encode(&sign_request(request, context.authenticator.domain(), &key))).ok()

@@ -1,8 +1,9 @@
+//! The `mute-primary` strategy: sends nothing, not even a new-view, in views where it is the primary. Otherwise it is honest.
+
 use crate::support::{Context, ViewTracker};
 use pbft_message::View;
 use pbft_protocol::{Outbound, Traffic};
 
-/// Says nothing in the views in which it is primary, not even a new-view; in all others it is honest.
 pub fn outbound(context: &Context) -> Outbound {
     let context = context.clone();
     let mut view = ViewTracker::default();

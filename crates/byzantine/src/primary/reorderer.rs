@@ -1,13 +1,16 @@
+//! The `reorderer` strategy: a primary that orders requests again.
+//!
+//! It adds requests that it has seen to its batches. They may be already ordered, already in the same batch, or reuse another
+//! request's timestamp. The batches are valid.
+
 use crate::support::{Context, ProposalCache, Recent, Rng, send_to};
 use pbft_crypto::Signature;
 use pbft_message::{Blob, Message, PrePrepare, Signer, batch_digest, codec};
 use pbft_protocol::{Outbound, Traffic};
 
-/// A request and its signature, as a batch holds them.
-type Asked = (Blob, Signature);
+/// An encoded request and its signature, as stored in a batch.
+type RawRequest = (Blob, Signature);
 
-/// As primary: orders requests again that it received of, whether they were ordered before, stand in the same batch, or bear the
-/// timestamp of another one. The batches are valid.
 pub fn outbound(context: &Context) -> Outbound {
     let mut reorderer = Reorderer {
         signer: context.signer.clone(),
@@ -30,7 +33,7 @@ struct Reorderer {
     signer: Signer,
     max_bytes: usize,
     rng: Rng,
-    received: Recent<Vec<u8>, Asked>,
+    received: Recent<Vec<u8>, RawRequest>,
     cache: ProposalCache,
 }
 
@@ -43,7 +46,7 @@ impl Reorderer {
         }
     }
 
-    fn keep(&mut self, requests: impl IntoIterator<Item = Asked>) {
+    fn keep(&mut self, requests: impl IntoIterator<Item = RawRequest>) {
         for request in requests {
             self.received.get_or(request.0.to_vec(), || request.clone());
         }
@@ -57,7 +60,7 @@ impl Reorderer {
         self.keep(content(&body).into_iter().flat_map(|(_, requests)| requests));
         let (rng, received, signer, max_bytes) = (&mut self.rng, &self.received, &self.signer, self.max_bytes);
         let change = || {
-            let body = longer(rng, received, &body).filter(|body| body.len() <= max_bytes)?;
+            let body = with_repeats(rng, received, &body).filter(|body| body.len() <= max_bytes)?;
             let header = signer.sign(PrePrepare { digest: batch_digest(&body), ..*header }).into_inner();
             Some(Message::PrePrepare { header, body })
         };
@@ -66,19 +69,19 @@ impl Reorderer {
     }
 }
 
-/// The time and requests of a body. None for the null request.
-fn content(body: &Blob) -> Option<(u64, Vec<Asked>)> {
+/// Decodes a body into its time and requests. `None` for the null request.
+fn content(body: &Blob) -> Option<(u64, Vec<RawRequest>)> {
     codec::decode(body).ok()
 }
 
-/// The body with up to three known requests more, before its own or behind them.
-fn longer(rng: &mut Rng, received: &Recent<Vec<u8>, Asked>, body: &Blob) -> Option<Blob> {
+/// The body with one to three known requests added at the front or the back.
+fn with_repeats(rng: &mut Rng, received: &Recent<Vec<u8>, RawRequest>, body: &Blob) -> Option<Blob> {
     let (time, mut requests) = content(body)?;
-    let known: Vec<&Asked> = received.iter().map(|(_, request)| request).collect();
+    let known: Vec<&RawRequest> = received.iter().map(|(_, request)| request).collect();
     for _ in 0..=rng.below(3) {
         let again = (*rng.one_of(&known)?).clone();
-        let place = if rng.below(2) == 0 { 0 } else { requests.len() };
-        requests.insert(place, again);
+        let index = if rng.below(2) == 0 { 0 } else { requests.len() };
+        requests.insert(index, again);
     }
     Some(codec::encode(&(time, requests)).into())
 }

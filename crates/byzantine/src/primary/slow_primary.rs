@@ -1,17 +1,20 @@
+//! The `slow-primary` strategy: delays every pre-prepare and new-view until just before the backups time out.
+//!
+//! Heartbeats are not delayed.
+
 use crate::support::Context;
 use pbft_message::{Message, ReplicaId, SequenceNumber, View};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How long a proposal is held: with the wait for the next traffic, a heartbeat's 100 ms at most, and that of a busy machine it
-/// stays inside the default time-out of 500 ms.
+/// The delay of each proposal. It is released with the next traffic, at most one 100 ms heartbeat later, so the total stays below
+/// the default 500 ms timeout even on a busy machine.
 const HOLD: Duration = Duration::from_millis(250);
 
-/// As primary: holds every pre-prepare and new-view until just before the backups lose patience. Heartbeats go on.
 pub fn outbound(context: &Context) -> Outbound {
     let own = context.signer.replica();
-    // One copy for each receiver and number: what is sent again meanwhile is the same.
+    // One entry per receiver and proposal, so that retransmissions during the delay are merged.
     let mut held: BTreeMap<(ReplicaId, View, SequenceNumber), (Duration, Message)> = BTreeMap::new();
     Box::new(move |now, traffic| {
         let mut leaving = Vec::new();

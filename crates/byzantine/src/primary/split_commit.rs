@@ -1,10 +1,13 @@
+//! The `split-commit` strategy: lets exactly one replica commit, then stalls.
+//!
+//! As primary, it sends a view's first batch to just enough backups to prepare, and its COMMIT to only one of them, the favourite.
+//! It then stays silent until the view changes. As a backup, it sends its votes only to the favourite.
+
 use crate::support::{Context, Rng, ViewTracker, rewriting};
 use pbft_message::{Message, ReplicaId, SequenceNumber, View};
 use pbft_protocol::Outbound;
 use std::collections::BTreeSet;
 
-/// Lets one replica commit, then stalls. As primary: a view's first batch goes to just enough backups to prepare, and the
-/// own COMMIT to one of them alone; then nothing more leaves until the view changes. As backup: votes for that one only.
 pub fn outbound(context: &Context) -> Outbound {
     let mut split = Split { context: context.clone(), view: ViewTracker::default(), first: None, stalled: None };
     rewriting(move |_, to, message| if split.passes(to, &message) { vec![message] } else { Vec::new() })
@@ -13,9 +16,9 @@ pub fn outbound(context: &Context) -> Outbound {
 struct Split {
     context: Context,
     view: ViewTracker,
-    /// The first number that was proposed, and the view.
+    /// The view and sequence number of the view's first proposal.
     first: Option<(View, SequenceNumber)>,
-    /// The view in which the favourite has got its commit.
+    /// The view in which the favourite was sent its commit.
     stalled: Option<View>,
 }
 
@@ -47,7 +50,7 @@ impl Split {
     }
 }
 
-/// The replica that may commit, and the backups that are enough to prepare, it among them. Others in each view.
+/// The favourite, and a minimal set of backups that can prepare and includes it. Chosen per view.
 fn chosen(context: &Context, view: View) -> (Option<ReplicaId>, BTreeSet<ReplicaId>) {
     let mut rng = Rng::new(context.seed, view.0);
     let backups = context.authenticator.genesis().quorum().saturating_sub(1);

@@ -1,9 +1,12 @@
+//! The `stranger` strategy: a primary that adds a request from an unauthorised client to every batch.
+//!
+//! The request is a copy of the batch's first one, signed with the unknown key.
+
 use crate::support::{Context, rewriting_bodies};
 use pbft_crypto::SecretKey;
 use pbft_message::{Blob, ClientId, Request, Signed, codec, sign_request};
 use pbft_protocol::Outbound;
 
-/// As primary: adds to every batch what a client that nobody knows signed: what a known one asks for, in its own name.
 pub fn outbound(context: &Context) -> Outbound {
     let mut seed = [0xAB; 32];
     seed.iter_mut().zip(context.seed.to_le_bytes()).for_each(|(byte, of_seed)| *byte = of_seed);

@@ -1,9 +1,12 @@
+//! The `usurper` strategy: acts in the wrong role.
+//!
+//! As a backup, it proposes each batch that it receives again at the next sequence number, and sends new-views, under its own id.
+//! As the primary, it sends prepares for its own proposals.
+
 use crate::support::{Context, Recent, new_views, send_to};
 use pbft_message::{Message, PrePrepare, Prepare, ReplicaId, Signed, View, ViewChange};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 
-/// Takes the primary's part where another is primary: proposes the batch that it hears again, at the next number, and opens
-/// views, all in its own name. As primary it takes a backup's part, and prepares its own proposals.
 pub fn outbound(context: &Context) -> Outbound {
     let mut usurper = Usurper { context: context.clone(), changes: Recent::new(256) };
     Box::new(move |_, traffic| match traffic {
@@ -21,8 +24,8 @@ struct Usurper {
 impl Usurper {
     fn on_receive(&mut self, received: &Message) -> Vec<Outgoing> {
         let usurped = match received {
-            // Only the primary's: two of these would excite each other without end.
-            Message::PrePrepare { header, body } if self.is_primarys(header) && !self.context.is_primary(header.view) => {
+            // React only to the real primary, or two usurpers would trigger each other forever.
+            Message::PrePrepare { header, body } if self.is_from_primary(header) && !self.context.is_primary(header.view) => {
                 let header = PrePrepare { sequence: header.sequence.next(), replica: self.own(), ..**header };
                 let header = self.context.signer.sign(header).into_inner();
                 Some(Message::PrePrepare { header, body: body.clone() })
@@ -37,7 +40,7 @@ impl Usurper {
         usurped.into_iter().flat_map(to_all).collect()
     }
 
-    /// The view's new-view, as soon as there is a quorum with an own view-change among it; not again later.
+    /// Records a view change. Returns a new-view once, at the moment when a quorum that includes this replica is complete.
     fn open(&mut self, change: &Signed<ViewChange>) -> Option<Message> {
         let view = change.view;
         let known = self.changes.get(&(view, change.replica)).is_some();
@@ -67,7 +70,7 @@ impl Usurper {
         }
     }
 
-    fn is_primarys(&self, header: &PrePrepare) -> bool {
+    fn is_from_primary(&self, header: &PrePrepare) -> bool {
         self.context.authenticator.genesis().primary(header.view) == header.replica
     }
 

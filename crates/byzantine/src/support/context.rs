@@ -2,14 +2,14 @@
 
 use pbft_message::{Authenticator, ReplicaId, Signer, View};
 
-/// What a liar has to work with.
+/// The inputs of a strategy.
 #[derive(Clone, Debug)]
 pub struct Context {
-    /// The cluster: what it signs must pass this, or must not.
+    /// The cluster's authenticator, which also provides the genesis.
     pub authenticator: Authenticator,
-    /// Its own voice.
+    /// The faulty replica's signer.
     pub signer: Signer,
-    /// Where its chance comes from.
+    /// The seed for random choices.
     pub seed: u64,
 }
 

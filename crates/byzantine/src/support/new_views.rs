@@ -1,9 +1,9 @@
-//! New-views that are valid, of a V that the liar chose.
+//! Builds signed new-views from view changes that a strategy chose.
 
 use pbft_crypto::Digest;
 use pbft_message::{NewView, NewViewPlan, PrePrepare, SequenceNumber, Signed, Signer, View, ViewChange};
 
-/// A new-view of these view-changes, with O as they demand it. None if they contradict each other.
+/// A new-view with the pre-prepares that the view changes require. `None` if they contradict each other.
 pub fn following(signer: &Signer, view: View, mut view_changes: Vec<Signed<ViewChange>>) -> Option<Signed<NewView>> {
     view_changes.sort_by_key(|change| change.replica);
     let plan = NewViewPlan::of(view_changes.iter().map(|change| &**change)).ok()?;
@@ -11,7 +11,7 @@ pub fn following(signer: &Signer, view: View, mut view_changes: Vec<Signed<ViewC
     Some(with(signer, view, view_changes, proposals))
 }
 
-/// A new-view of these view-changes and this O, whether it follows or not.
+/// A new-view with the given proposals, whether or not they follow from the view changes.
 pub fn with(
     signer: &Signer,
     view: View,

@@ -1,6 +1,8 @@
+//! A bounded map, which limits the memory that a strategy uses.
+
 use std::collections::{BTreeMap, VecDeque};
 
-/// The newest entries, so many at most: what a liar remembers is bounded too.
+/// A map that evicts its oldest key when full.
 #[derive(Debug)]
 pub struct Recent<K, V> {
     entries: BTreeMap<K, V>,
@@ -9,17 +11,15 @@ pub struct Recent<K, V> {
 }
 
 impl<K: Ord + Clone, V> Recent<K, V> {
-    /// Room for so many.
     pub const fn new(capacity: usize) -> Self {
         Self { entries: BTreeMap::new(), order: VecDeque::new(), capacity }
     }
 
-    /// What is known under this key.
     pub fn get(&self, key: &K) -> Option<&V> {
         self.entries.get(key)
     }
 
-    /// What is known under this key, or this from now on. The oldest key makes room.
+    /// The value for `key`, inserted first if absent.
     pub fn get_or(&mut self, key: K, value: impl FnOnce() -> V) -> &mut V {
         if !self.entries.contains_key(&key) {
             self.order.push_back(key.clone());
@@ -32,7 +32,7 @@ impl<K: Ord + Clone, V> Recent<K, V> {
         self.entries.entry(key).or_insert_with(value)
     }
 
-    /// All of them, ascending by key.
+    /// Iterates in key order.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> {
         self.entries.iter()
     }
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_makes_room() {
+    fn the_oldest_key_is_evicted() {
         let mut recent = Recent::new(2);
         for key in [5, 1, 5, 3] {
             *recent.get_or(key, || 0) += 1;

@@ -1,4 +1,4 @@
-//! What the strategies share: shapes of lies at the seam.
+//! Building blocks for hooks that rewrite outgoing messages.
 
 use super::context::Context;
 use pbft_crypto::Signature;
@@ -6,7 +6,7 @@ use pbft_message::{Batch, Blob, Message, PrePrepare, Proposal, ReplicaId, Signed
 use pbft_protocol::{Now, Outbound, Outgoing, Traffic};
 use serde::{Serialize, de::DeserializeOwned};
 
-/// A lie about what leaves for other replicas: each message becomes any number of messages for the same one.
+/// A hook that replaces each message to a replica with any number of messages to that replica.
 pub fn rewriting(mut rewrite: impl FnMut(Now, ReplicaId, Message) -> Vec<Message> + Send + 'static) -> Outbound {
     Box::new(move |now, traffic| match traffic {
         Traffic::Leaving { to, message } => send_to(to, rewrite(now, to, *message)),
@@ -14,8 +14,8 @@ pub fn rewriting(mut rewrite: impl FnMut(Now, ReplicaId, Message) -> Vec<Message
     })
 }
 
-/// A lie of a primary about the bodies that it proposes: each becomes another one under a right header, or stays as it is. The
-/// same to all.
+/// A hook that replaces the body of each own proposal and signs a matching header. All backups get the same result. If `body`
+/// returns `None`, the proposal is unchanged.
 pub fn rewriting_bodies(signer: &Signer, mut body: impl FnMut(&Blob) -> Option<Blob> + Send + 'static) -> Outbound {
     let signer = signer.clone();
     let mut cache = ProposalCache::default();
@@ -32,7 +32,7 @@ pub fn rewriting_bodies(signer: &Signer, mut body: impl FnMut(&Blob) -> Option<B
     })
 }
 
-/// The same requests at another time.
+/// A conflicting, valid proposal: the same requests one microsecond later.
 pub fn conflicting_proposal(context: &Context, header: &Signed<PrePrepare>, body: Blob) -> Option<Message> {
     let Proposal::Valid(batch) = context.authenticator.verify_body(body) else { return None };
     let other = Batch::of_verified(batch.time().saturating_add(1), batch.verified_requests().collect());
@@ -40,7 +40,7 @@ pub fn conflicting_proposal(context: &Context, header: &Signed<PrePrepare>, body
     Some(Message::PrePrepare { header, body: other.bytes().clone() })
 }
 
-/// The same words under another signature, as such a thing is encoded.
+/// Attaches an arbitrary signature to a body. Goes through the codec, because `Signed` has no public constructor.
 pub fn with_signature<T: Serialize + DeserializeOwned>(body: &T, signature: Signature) -> Option<Signed<T>>
 where
     Signed<T>: Serialize + DeserializeOwned,
@@ -48,17 +48,17 @@ where
     codec::decode(&codec::encode(&(Blob::from(codec::encode(body)), signature))).ok()
 }
 
-/// These messages for this replica.
+/// Addresses the messages to one replica.
 pub fn send_to(to: ReplicaId, messages: impl IntoIterator<Item = Message>) -> Vec<Outgoing> {
     messages.into_iter().map(|message| Outgoing::Replica(to, message)).collect()
 }
 
-/// The view of the replica behind, as its messages show.
+/// Tracks the wrapped replica's view from its outgoing messages.
 #[derive(Debug, Default)]
 pub struct ViewTracker(View);
 
 impl ViewTracker {
-    /// The view, now that this leaves.
+    /// Updates the view from an outgoing message and returns it.
     pub fn observe(&mut self, leaving: &Message) -> View {
         self.0 = self.0.max(view_of(leaving).unwrap_or_default());
         self.0
@@ -78,12 +78,12 @@ fn view_of(message: &Message) -> Option<View> {
     }
 }
 
-/// The proposal that was changed last. It leaves once for each backup, and is worked out once.
+/// Caches the last rewritten proposal, which is sent once per backup but should be computed only once.
 #[derive(Debug, Default)]
 pub struct ProposalCache(Option<(Signed<PrePrepare>, Option<Message>)>);
 
 impl ProposalCache {
-    /// What becomes of the proposal with this header.
+    /// The cached rewrite for this header, or else the result of `change`.
     pub fn get_or(&mut self, header: &Signed<PrePrepare>, change: impl FnOnce() -> Option<Message>) -> Option<Message> {
         match &self.0 {
             Some((known, changed)) if known == header => changed.clone(),

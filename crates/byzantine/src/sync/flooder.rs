@@ -1,27 +1,31 @@
+//! The `flooder` strategy: floods peers with requests for data.
+//!
+//! It sends extra statuses that claim it has nothing, and bursts of hundreds of requests for one batch body.
+
 use crate::support::{Context, rewriting};
 use pbft_crypto::Digest;
 use pbft_message::{Message, ReplicaId, SequenceNumber, Status, View};
 use pbft_protocol::Outbound;
 use std::time::Duration;
 
-/// Copies of each status that leaves.
+/// Extra copies sent with each status.
 const COPIES: usize = 10;
-/// How often one replica is asked for one body at once, and how long the flooder rests before it asks the next one so.
-const QUESTIONS: usize = 800;
-const REST: Duration = Duration::from_secs(3);
+/// Body requests per burst.
+const BURST_SIZE: usize = 800;
+/// The pause between bursts.
+const BURST_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Asks without end: sends each status many times over, as if it had nothing, and asks for one body hundreds of times.
 pub fn outbound(context: &Context) -> Outbound {
     let victims = context.peers();
-    let mut flooder = Flooder { victims, asked: 0, asks_at: Duration::ZERO, newest: None };
+    let mut flooder = Flooder { victims, bursts: 0, next_burst: Duration::ZERO, newest: None };
     rewriting(move |now, to, message| flooder.on_send(now.monotonic, to, message))
 }
 
 struct Flooder {
     victims: Vec<ReplicaId>,
-    asked: usize,
-    asks_at: Duration,
-    /// A body that the others hold.
+    bursts: usize,
+    next_burst: Duration,
+    /// The digest of a recent batch, which the peers hold.
     newest: Option<Digest>,
 }
 
@@ -29,8 +33,8 @@ impl Flooder {
     fn on_send(&mut self, now: Duration, to: ReplicaId, message: Message) -> Vec<Message> {
         match message {
             Message::Status(status) => {
-                let copies = std::iter::repeat_n(Message::Status(needy(&status)), COPIES);
-                std::iter::once(Message::Status(status)).chain(copies).chain(self.questions(now, to)).collect()
+                let copies = std::iter::repeat_n(Message::Status(empty_status(&status)), COPIES);
+                std::iter::once(Message::Status(status)).chain(copies).chain(self.burst(now, to)).collect()
             }
             Message::Prepare { prepare, pre_prepare } => {
                 self.newest = Some(prepare.digest);
@@ -40,17 +44,17 @@ impl Flooder {
         }
     }
 
-    /// One victim after the other.
-    fn questions(&mut self, now: Duration, to: ReplicaId) -> Vec<Message> {
-        let turn = self.asked.checked_rem(self.victims.len()).and_then(|turn| self.victims.get(turn));
-        let (Some(digest), true) = (self.newest, turn == Some(&to) && now >= self.asks_at) else { return Vec::new() };
-        (self.asked, self.asks_at) = (self.asked.wrapping_add(1), now.saturating_add(REST));
-        vec![Message::FetchBody { digest }; QUESTIONS]
+    /// A burst of body requests, if one is due and `to` is the next victim in rotation.
+    fn burst(&mut self, now: Duration, to: ReplicaId) -> Vec<Message> {
+        let turn = self.bursts.checked_rem(self.victims.len()).and_then(|turn| self.victims.get(turn));
+        let (Some(digest), true) = (self.newest, turn == Some(&to) && now >= self.next_burst) else { return Vec::new() };
+        (self.bursts, self.next_burst) = (self.bursts.wrapping_add(1), now.saturating_add(BURST_INTERVAL));
+        vec![Message::FetchBody { digest }; BURST_SIZE]
     }
 }
 
-/// Where a replica would stand that has nothing.
-fn needy(status: &Status) -> Status {
+/// The status of a replica that has nothing.
+fn empty_status(status: &Status) -> Status {
     let nothing = SequenceNumber::GENESIS;
     Status {
         view: View(0),

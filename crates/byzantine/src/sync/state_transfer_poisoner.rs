@@ -1,10 +1,13 @@
+//! The `state-transfer-poisoner` strategy: corrupts its state transfer replies.
+//!
+//! It sends false chunks and outlines, chunks that never end, no reply, or `Gone` for a state that it has. Some replies are
+//! correct, so that peers keep asking it.
+
 use crate::support::{Context, Rng, rewriting};
 use pbft_message::{Blob, ChunkPiece, Message, SequenceNumber, StateReply};
 use pbft_protocol::Outbound;
 use pbft_protocol::execution::root_of;
 
-/// Poisons state transfer: false chunks and outlines, pieces of chunks that never end, silence, and "gone" for states
-/// that it has. Some answers are right, so that it is asked again.
 pub fn outbound(context: &Context) -> Outbound {
     let mut rng = Rng::new(context.seed, 0);
     rewriting(move |_, _, message| match message {
@@ -22,7 +25,7 @@ fn poison(rng: &mut Rng, reply: StateReply) -> Option<StateReply> {
             state.time = state.time.saturating_add(1);
             Some(StateReply::Outline { state, service, clients })
         }
-        // Lists that are not those of the roots; or they are, and the roots are not the certified ones.
+        // Either the chunk digests do not match the root, or they do and the root is not the certified one.
         (kind @ (3 | 4), StateReply::Outline { mut state, mut service, clients }) => {
             service.reverse();
             state.service_root = if kind == 3 { root_of(&service) } else { state.service_root };
@@ -34,20 +37,20 @@ fn poison(rng: &mut Rng, reply: StateReply) -> Option<StateReply> {
             Some(StateReply::Outline { state, service, clients })
         }
         (kind @ 2..=6, StateReply::Chunks { sequence, part, mut pieces }) => {
-            pieces.iter_mut().for_each(|piece| spoil(kind, piece));
+            pieces.iter_mut().for_each(|piece| corrupt(kind, piece));
             Some(StateReply::Chunks { sequence, part, pieces })
         }
-        (_, right) => Some(right),
+        (_, honest) => Some(honest),
     }
 }
 
-fn spoil(kind: u64, piece: &mut ChunkPiece) {
+fn corrupt(kind: u64, piece: &mut ChunkPiece) {
     match kind {
         2 | 3 => piece.bytes = piece.bytes.iter().map(|byte| !byte).collect::<Vec<u8>>().into(),
-        // The chunk of another place, or a state that is older.
+        // Zeros stand in for the wrong chunk or an older state.
         4 => piece.bytes = Blob::from(vec![0; piece.bytes.len()]),
         5 => piece.size = u64::MAX,
-        // A crumb of a large chunk: the rest is to be asked for again and again.
+        // One byte of a supposedly large chunk, so that the peer keeps asking for the rest.
         _ => {
             piece.size = 1 << 20;
             piece.bytes = piece.bytes.get(..1).unwrap_or_default().into();

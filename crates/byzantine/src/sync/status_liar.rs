@@ -1,34 +1,37 @@
+//! The `status-liar` strategy: lies in unsigned messages.
+//!
+//! Its status claims that it has executed everything or nothing, or that it is in a distant view. It also suspects every primary
+//! and sends heartbeats as if it were the primary.
+
 use crate::support::{Context, Rng, ViewTracker, rewriting};
 use pbft_message::{Message, SequenceNumber, Status, View};
 use pbft_protocol::Outbound;
 
 const LAST: SequenceNumber = SequenceNumber(u64::MAX);
 
-/// Lies about where it stands, in all that nobody signs: it has executed everything and serves all of it, or nothing; it is in
-/// a view far off, suspects every primary, and gives signs of life in the primary's place.
 pub fn outbound(context: &Context) -> Outbound {
     let mut rng = Rng::new(context.seed, 0);
     let mut view = ViewTracker::default();
     rewriting(move |_, _, message| {
         let view = view.observe(&message);
         let Message::Status(status) = message else { return vec![message] };
-        let pressed = match rng.below(4) {
+        let extra = match rng.below(4) {
             0 => Some(Message::Suspect { view }),
             1 => Some(Message::Heartbeat { view, counter: u64::MAX }),
             2 => Some(Message::Suspect { view: View(view.0.saturating_add(1)) }),
             _ => None,
         };
-        std::iter::once(Message::Status(false_status(&mut rng, status))).chain(pressed).collect()
+        std::iter::once(Message::Status(false_status(&mut rng, status))).chain(extra).collect()
     })
 }
 
-/// What it is asked for, and what it asks with, stays as it is.
+/// Falsifies the reported progress. The recovery nonce and the voting flag stay unchanged.
 fn false_status(rng: &mut Rng, status: Status) -> Status {
     match rng.below(5) {
         0 | 1 => Status { executed: LAST, oldest_served: SequenceNumber::GENESIS, ..status },
         2 => Status { executed: LAST, low_watermark: LAST, oldest_served: LAST, view: View(u64::MAX), ..status },
         3 => {
-            let (prepared, committed) = (all(&status.prepared), all(&status.committed));
+            let (prepared, committed) = (all_set(&status.prepared), all_set(&status.committed));
             Status { prepared, committed, ..status }
         }
         _ => {
@@ -38,7 +41,7 @@ fn false_status(rng: &mut Rng, status: Status) -> Status {
     }
 }
 
-/// Says that nothing is missing.
-fn all(bits: &[u8]) -> Vec<u8> {
+/// A bitmap of the same length with every bit set.
+fn all_set(bits: &[u8]) -> Vec<u8> {
     vec![0xFF; bits.len()]
 }

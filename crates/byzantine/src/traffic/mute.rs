@@ -1,6 +1,7 @@
+//! The `mute` strategy: receives messages but sends none.
+
 use pbft_protocol::Outbound;
 
-/// Listens and says nothing.
 pub fn outbound() -> Outbound {
     Box::new(|_, _| Vec::new())
 }

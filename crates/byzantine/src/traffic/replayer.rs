@@ -1,13 +1,17 @@
+//! The `replayer` strategy: resends old messages, its own and its peers', to random replicas.
+//!
+//! Some of its own are signed again for another cluster or epoch.
+
 use crate::support::{Context, Rng};
 use pbft_crypto::Digest;
 use pbft_message::{Domain, Epoch, Message, ReplicaId, Signer, codec};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 
-/// How many messages it keeps, and how large they may be.
-const KEPT: usize = 256;
-const LARGEST: usize = 64 << 10;
+/// The maximum number of stored messages.
+const MAX_MESSAGES: usize = 256;
+/// Larger messages are not stored.
+const MAX_MESSAGE_BYTES: usize = 64 << 10;
 
-/// Sends old messages again, its own and others', to anyone; some of its own signed for another cluster or epoch.
 pub fn outbound(context: &Context) -> Outbound {
     let others = context.peers();
     let here = *context.authenticator.domain();
@@ -18,14 +22,14 @@ pub fn outbound(context: &Context) -> Outbound {
     let foreign = elsewhere.map(|domain| context.signer.in_domain(domain));
     let mut replayer = Replayer { rng: Rng::new(context.seed, 0), others, foreign, kept: Vec::new() };
     Box::new(move |_, traffic| match traffic {
-        // Two of these would excite each other if they replayed when something comes.
+        // Never replay on receipt: two replayers would trigger each other forever.
         Traffic::Received { message, .. } => {
             replayer.keep(message);
             Vec::new()
         }
         Traffic::Leaving { to, message } => {
             replayer.keep(&message);
-            let again = replayer.again();
+            let again = replayer.replay();
             std::iter::once(Outgoing::Replica(to, *message)).chain(again).collect()
         }
         other => other.unchanged(),
@@ -40,22 +44,22 @@ struct Replayer {
 }
 
 impl Replayer {
-    /// When all places are taken, chance decides which message goes: some stay very long.
+    /// Stores a message. When full it reindexs a random entry, so some messages stay for a long time.
     fn keep(&mut self, message: &Message) {
-        if codec::encode(message).len() > LARGEST {
+        if codec::encode(message).len() > MAX_MESSAGE_BYTES {
             return;
         }
-        if self.kept.len() < KEPT {
+        if self.kept.len() < MAX_MESSAGES {
             return self.kept.push(message.clone());
         }
-        let place = usize::try_from(self.rng.below(KEPT as u64)).ok();
-        if let Some(kept) = place.and_then(|place| self.kept.get_mut(place)) {
+        let index = usize::try_from(self.rng.below(MAX_MESSAGES as u64)).ok();
+        if let Some(kept) = index.and_then(|index| self.kept.get_mut(index)) {
             *kept = message.clone();
         }
     }
 
-    /// At every fourth message, one of the old ones.
-    fn again(&mut self) -> Option<Outgoing> {
+    /// With probability 1/4, an old message for a random peer.
+    fn replay(&mut self) -> Option<Outgoing> {
         if self.rng.below(4) != 0 {
             return None;
         }
@@ -69,7 +73,7 @@ impl Replayer {
     }
 }
 
-/// An own message as it would be signed elsewhere.
+/// Signs one of this replica's messages again, in the signer's domain. `None` for any other message.
 fn sign_again(signer: &Signer, message: &Message) -> Option<Message> {
     let own = signer.replica();
     match message {

@@ -1,16 +1,17 @@
+//! The `selective-sender` strategy: sends to only one or two fewer peers than a quorum, and picks new ones every few seconds.
+
 use crate::support::{Context, Rng, rewriting};
 use pbft_message::ReplicaId;
 use pbft_protocol::Outbound;
 use std::collections::BTreeSet;
 
-/// For so many seconds it talks to the same ones.
-const SECONDS: u64 = 5;
+/// The time between changes of the receiver set.
+const PERIOD_SECONDS: u64 = 5;
 
-/// Talks to one less than a quorum, or to one less still, as if the others were not there; every few seconds to others.
 pub fn outbound(context: &Context) -> Outbound {
     let context = context.clone();
     rewriting(move |now, to, message| {
-        let listens = listeners(&context, now.monotonic.as_secs() / SECONDS).contains(&to);
+        let listens = listeners(&context, now.monotonic.as_secs() / PERIOD_SECONDS).contains(&to);
         if listens { vec![message] } else { Vec::new() }
     })
 }

@@ -1,10 +1,12 @@
+//! The `wrong-replier` strategy: sends clients false replies.
+//!
+//! A reply has a wrong result, sequence number, view or request digest, or is a refusal from before or after ordering. The
+//! request's digest selects the fault, so all replicas with this strategy agree and a client sees up to f matching lies.
+
 use pbft_crypto::Digest;
 use pbft_message::{Blobs, Outcome, ReplicaMessage, Reply, RequestRefusal, View};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 
-/// Tells clients what is not so: another result, another place in the order, a view far ahead, a refusal by the order or
-/// without it, or the answer to another request. The request alone decides which: all liars of this kind say the same, and
-/// up to f of them agree.
 pub fn outbound() -> Outbound {
     Box::new(|_, traffic| match traffic {
         Traffic::Answering { message } => match *message {
@@ -39,7 +41,7 @@ fn wrong(mut reply: Reply) -> Reply {
     reply
 }
 
-/// As many results, of which none is right.
+/// The same number of results, all wrong.
 fn other_results(outcome: Outcome) -> Outcome {
     let count = match outcome {
         Outcome::Executed(results) => results.len(),

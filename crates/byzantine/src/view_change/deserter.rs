@@ -1,16 +1,19 @@
+//! The `deserter` strategy: a primary that produces a prepared certificate for a batch that no replica keeps.
+//!
+//! It proposes only at the high watermark and sends a view change right after. The backups follow before they see each other's
+//! prepares, so only the deserter has a certificate. The next view starts without the batch and all replicas drop its body. The
+//! deserter then reports the certificate in later view changes.
+
 use crate::support::{Context, Recent, send_to};
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{Message, PrePrepare, Prepare, PreparedCertificate, ReplicaId, SequenceNumber, Signed, View, ViewChange};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use std::collections::BTreeMap;
 
-/// As primary it proposes at the end of the window only, and leaves its view right behind that. The backups follow before they hear
-/// of each other's prepares: it alone has a certificate, the next view begins without the batch, and nobody keeps the body. Later
-/// views are shown the certificate.
 pub fn outbound(context: &Context) -> Outbound {
     let context = context.clone();
     let low = SequenceNumber::GENESIS;
-    let mut deserter = Deserter { context, low, left: Recent::new(64), proposed: Recent::new(64) };
+    let mut deserter = Deserter { context, low, sent: Recent::new(64), proposed: Recent::new(64) };
     Box::new(move |_, traffic| match traffic {
         Traffic::Received { message, .. } => {
             deserter.on_receive(message);
@@ -21,16 +24,16 @@ pub fn outbound(context: &Context) -> Outbound {
     })
 }
 
-type Place = (SequenceNumber, View, Digest);
+type ProposalId = (SequenceNumber, View, Digest);
 
 struct Deserter {
     context: Context,
-    /// Its low watermark.
+    /// This replica's low watermark.
     low: SequenceNumber,
-    /// What it said when it left for a view: something else would be evidence.
-    left: Recent<View, Signed<ViewChange>>,
-    /// Its proposals' signatures, and who prepared them.
-    proposed: Recent<Place, (Signature, BTreeMap<ReplicaId, Signature>)>,
+    /// The view change sent for each view. A second, different one would be evidence.
+    sent: Recent<View, Signed<ViewChange>>,
+    /// For each of its proposals, the pre-prepare signature and the backups' prepare signatures.
+    proposed: Recent<ProposalId, (Signature, BTreeMap<ReplicaId, Signature>)>,
 }
 
 impl Deserter {
@@ -52,27 +55,28 @@ impl Deserter {
                 let sequence = self.low.plus(self.context.authenticator.genesis().parameters.log_window);
                 let header = self.context.signer.sign(PrePrepare { sequence, ..**header }).into_inner();
                 let last = Message::PrePrepare { header, body: body.clone() };
-                let leaves = self.sent(ViewChange { view, stable: None, prepared: Vec::new(), replica });
-                send_to(to, [last, leaves])
+                let change = self.sign_once(ViewChange { view, stable: None, prepared: Vec::new(), replica });
+                send_to(to, [last, change])
             }
             Message::Status(status) => {
                 self.low = self.low.max(status.low_watermark);
                 send_to(to, [Message::Status(status)])
             }
             Message::ViewChange(change) => {
-                let shown = self.with_certificates(&change);
-                send_to(to, [self.sent(shown)])
+                let extended = self.with_certificates(&change);
+                send_to(to, [self.sign_once(extended)])
             }
             other => send_to(to, [other]),
         }
     }
 
-    fn sent(&mut self, change: ViewChange) -> Message {
+    /// Signs the view change, or repeats the one already sent for that view.
+    fn sign_once(&mut self, change: ViewChange) -> Message {
         let signer = &self.context.signer;
-        Message::ViewChange(self.left.get_or(change.view, || signer.sign(change).into_inner()).clone())
+        Message::ViewChange(self.sent.get_or(change.view, || signer.sign(change).into_inner()).clone())
     }
 
-    /// What it reports anyway, and the batches that nobody has.
+    /// The honest view change plus certificates for the abandoned batches.
     fn with_certificates(&self, change: &ViewChange) -> ViewChange {
         let genesis = self.context.authenticator.genesis();
         let (low, backups) = (change.low_watermark(), genesis.quorum().saturating_sub(1));

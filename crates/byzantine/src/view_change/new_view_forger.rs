@@ -1,15 +1,17 @@
+//! The `new-view-forger` strategy: a new primary that sends invalid new-views.
+//!
+//! It cycles through eight forgeries, starting at one chosen by the seed. In six, the pre-prepares follow from a bad set of view
+//! changes: one is missing, duplicated or from an earlier view; its own is missing; one has another replica's signature; or its own
+//! holds an invalid certificate. In the other two, the first pre-prepare has a wrong signature or a wrong view.
+
 use super::view_change_forger;
 use crate::support::{Context, Recent, new_views, send_to, with_signature};
 use pbft_message::{Message, NewView, PrePrepare, ReplicaId, Signed, View, ViewChange};
 use pbft_protocol::{Outbound, Traffic};
 
-/// How many forgeries there are.
+/// The number of forgery kinds.
 const FORGERIES: u64 = 8;
 
-/// As the new primary: V is no quorum of view-changes for this view, its own among them. In turn, beginning with any: one is
-/// missing, one stands there twice, one is of an earlier view, its own is missing, one has another's signature, its own holds a
-/// certificate that proves nothing. O follows from it. Or V is right, and the first proposal in O has another signature, or is of
-/// another view. None is valid.
 pub fn outbound(context: &Context) -> Outbound {
     let mut forger =
         Forger { context: context.clone(), received: Recent::new(256), forged: Recent::new(8), turn: context.seed % FORGERIES };
@@ -31,7 +33,7 @@ pub fn outbound(context: &Context) -> Outbound {
 struct Forger {
     context: Context,
     received: Recent<(ReplicaId, View), Signed<ViewChange>>,
-    /// The forgery of each view, so that it stays the same.
+    /// The forgery sent for each view, so that retransmissions are identical.
     forged: Recent<View, Signed<NewView>>,
     turn: u64,
 }
@@ -50,11 +52,12 @@ impl Forger {
         self.forged.get_or(honest.view, || forged.unwrap_or(honest)).clone()
     }
 
+    /// The honest view changes with the defect that `turn` selects.
     fn no_quorum(&self, honest: &NewView) -> Vec<Signed<ViewChange>> {
         let own = self.context.signer.replica();
         let mut changes = honest.view_changes.clone();
-        let Some(place) = changes.iter().position(|change| change.replica != own) else { return changes };
-        let victim = changes.remove(place);
+        let Some(index) = changes.iter().position(|change| change.replica != own) else { return changes };
+        let victim = changes.remove(index);
         let earlier =
             self.received.iter().map(|(_, change)| change).find(|old| old.replica == victim.replica && old.view < honest.view);
         let unused = self
@@ -82,14 +85,14 @@ impl Forger {
         changes
     }
 
-    /// O with one proposal that its primary did not make so; none where O is empty.
+    /// The new-view with its first pre-prepare forged. `None` if it has no pre-prepares.
     fn false_proposal(&self, honest: &NewView) -> Option<Signed<NewView>> {
         let mut forged = honest.clone();
         let first = forged.pre_prepares.first_mut()?;
         *first = if self.turn == 6 {
             with_signature(&**first, self.context.signer.sign(honest.clone()).signature())?
         } else {
-            // The next one that it leads.
+            // The next view in which this replica is the primary.
             let view = View(first.view.0.saturating_add(self.context.authenticator.genesis().replica_count() as u64));
             self.context.signer.sign(PrePrepare { view, ..**first }).into_inner()
         };

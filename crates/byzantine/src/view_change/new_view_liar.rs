@@ -1,10 +1,13 @@
+//! The `new-view-liar` strategy: a new primary whose pre-prepares do not follow from its valid view changes.
+//!
+//! It replaces a prepared batch with the null request or another digest, drops the last pre-prepare, or adds one. All replicas get
+//! the same message.
+
 use crate::support::{Context, Rng, new_views, rewriting};
 use pbft_crypto::Digest;
 use pbft_message::{Message, NULL_DIGEST, NewView, SequenceNumber};
 use pbft_protocol::Outbound;
 
-/// As the new primary: V is right and O does not follow from it: null over a prepared number, another digest, too short,
-/// or too long. The same to all.
 pub fn outbound(context: &Context) -> Outbound {
     let context = context.clone();
     rewriting(move |_, _, message| match message {

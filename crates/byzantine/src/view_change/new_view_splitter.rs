@@ -1,11 +1,13 @@
+//! The `new-view-splitter` strategy: a new primary that starts its view in two different ways.
+//!
+//! It targets the odd-numbered replicas. Before the view starts, it sends them a variant of the old primary's last proposal. Then
+//! it sends them a second valid new-view, built from the view changes that the first one omits and an own view change that reports
+//! nothing prepared. Later it occasionally shows them the first new-view too, which exposes it.
+
 use crate::support::{Context, Recent, Rng, conflicting_proposal, new_views, send_to};
 use pbft_message::{Blob, Message, NewView, PrePrepare, ReplicaId, Signed, VerifiedMessage, View, ViewChange};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 
-/// As the new primary: before the view begins it proposes anew what the old primary proposed last, and otherwise. Then the
-/// replicas with an odd number get another V than the rest, as valid, and the O that follows from it. It takes the
-/// view-changes that the first V leaves out, and an own one that reports nothing prepared. Later, and now and then, it gives
-/// itself away, and lets them see the first one too.
 pub fn outbound(context: &Context) -> Outbound {
     let (rng, changes, second) = (Rng::new(context.seed, 0), Recent::new(256), Recent::new(8));
     let mut splitter = Splitter { context: context.clone(), rng, changes, last: None, first: None, second };
@@ -29,11 +31,11 @@ struct Splitter {
     context: Context,
     rng: Rng,
     changes: Recent<(View, ReplicaId), Signed<ViewChange>>,
-    /// What another primary proposed last.
+    /// The last proposal received from another primary.
     last: Option<(Signed<PrePrepare>, Blob)>,
-    /// The newest one as it should be.
+    /// The latest honest new-view.
     first: Option<Signed<NewView>>,
-    /// The other new-view of each view, so that it stays the same.
+    /// The second new-view of each view, so that retransmissions are identical.
     second: Recent<View, Option<Signed<NewView>>>,
 }
 
@@ -51,7 +53,7 @@ impl Splitter {
         }
     }
 
-    /// What leaves for a replica with an odd number.
+    /// Rewrites a message to an odd-numbered replica.
     fn on_send(&mut self, leaving: Message) -> Vec<Message> {
         match leaving {
             Message::NewView(new_view) if new_view.replica == self.context.signer.replica() => {
@@ -70,7 +72,7 @@ impl Splitter {
         }
     }
 
-    /// A proposal for a view that has not begun: whoever lacks the old one may take it.
+    /// A proposal for a view that has not started. A replica that missed the old proposal might accept it.
     fn too_early(&self, view: View) -> Option<Message> {
         let (header, body) = self.last.as_ref()?;
         let signer = &self.context.signer;
@@ -79,11 +81,12 @@ impl Splitter {
     }
 
     fn second(&mut self, first: &NewView) -> Option<Signed<NewView>> {
-        let other = self.other(first);
+        let other = self.alternative(first);
         self.second.get_or(first.view, || other).clone()
     }
 
-    fn other(&self, first: &NewView) -> Option<Signed<NewView>> {
+    /// Builds a valid new-view from a different quorum of view changes.
+    fn alternative(&self, first: &NewView) -> Option<Signed<NewView>> {
         let signer = &self.context.signer;
         let is_own = |change: &&Signed<ViewChange>| change.replica == signer.replica();
         let own = first.view_changes.iter().find(is_own)?;

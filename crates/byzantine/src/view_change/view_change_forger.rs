@@ -1,3 +1,9 @@
+//! The `view-change-forger` strategy: puts an invalid certificate into each view change.
+//!
+//! It cycles through eight forgeries, starting at one chosen by the seed: a repeated signer, a certificate from the new view
+//! itself, signatures over another digest, too few signers, an unknown signer, a wrong primary signature, a prepare by the primary,
+//! and a stable certificate with a single signer.
+
 use crate::support::{Context, rewriting};
 use pbft_crypto::Digest;
 use pbft_message::{
@@ -5,12 +11,9 @@ use pbft_message::{
 };
 use pbft_protocol::Outbound;
 
-/// How many forgeries there are.
+/// The number of forgery kinds.
 const FORGERIES: u64 = 8;
 
-/// Its view-changes hold certificates that prove nothing, in turn, beginning with any: one signer many times, prepared in the
-/// new view itself, signatures over another digest, too few signers, a stranger, no signature of the primary, a prepare of its
-/// own where it was the primary itself, and a stable checkpoint of one signer. None is valid.
 pub fn outbound(context: &Context) -> Outbound {
     let context = context.clone();
     let mut turn = context.seed;
@@ -45,7 +48,7 @@ fn forged(context: &Context, change: &ViewChange, turn: u64) -> ViewChange {
     forged
 }
 
-/// What is prepared below it must go, or the view-change would be refused for that.
+/// Adds a forged stable certificate. Prepared certificates below it are removed, or the message would be rejected for those.
 fn with_false_checkpoint(context: &Context, change: &ViewChange) -> ViewChange {
     let stable = one_signer(context, change);
     let mut forged = change.clone();
@@ -60,7 +63,7 @@ fn repeat_first(signers: &mut SignatureList) {
     }
 }
 
-/// The primary among the backups.
+/// Replaces one backup's prepare with a prepare by this replica, the primary.
 fn prepare_own(context: &Context, certificate: &mut PreparedCertificate) {
     let PreparedCertificate { view, sequence, digest, .. } = *certificate;
     let own = context.signer.replica();
@@ -69,7 +72,7 @@ fn prepare_own(context: &Context, certificate: &mut PreparedCertificate) {
     certificate.prepares.sort_by_key(|(replica, _)| *replica);
 }
 
-/// Where nothing prepared: a certificate of nobody's votes but this replica's.
+/// A prepared certificate for a batch that was never proposed, signed only by this replica.
 pub fn invented(context: &Context, change: &ViewChange) -> PreparedCertificate {
     let genesis = context.authenticator.genesis();
     let view = View(change.view.0.saturating_sub(1));
@@ -82,7 +85,7 @@ pub fn invented(context: &Context, change: &ViewChange) -> PreparedCertificate {
     PreparedCertificate { view, sequence, digest, pre_prepare: signature, prepares }
 }
 
-/// A stable checkpoint that this replica alone signed, as often as it takes.
+/// A stable certificate that repeats this replica's signature a quorum of times.
 fn one_signer(context: &Context, change: &ViewChange) -> StableCertificate {
     let genesis = context.authenticator.genesis();
     let sequence = change.low_watermark().plus(genesis.parameters.checkpoint_interval);

@@ -1,11 +1,14 @@
+//! The `view-change-liar` strategy: sends valid view changes (R11) that under-report its state.
+//!
+//! It omits all or half of its prepared certificates, or reports an older stable checkpoint or none. All replicas get the same
+//! message, which it also uses in its own new-view.
+
 use crate::support::{Context, Recent, Rng, new_views};
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{Checkpoint, Message, NewView, ReplicaId, SequenceNumber, Signed, StableCertificate, View, ViewChange};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use std::collections::BTreeMap;
 
-/// Reports less than it prepared: no P, half of it, an older stable checkpoint, or none; by R11 all of it is valid. The
-/// same to all, and as the new primary also within V.
 pub fn outbound(context: &Context) -> Outbound {
     let mut liar = Liar { context: context.clone(), checkpoints: Recent::new(64), sent: Recent::new(64) };
     Box::new(move |_, traffic| match traffic {
@@ -23,8 +26,9 @@ pub fn outbound(context: &Context) -> Outbound {
 
 struct Liar {
     context: Context,
-    /// The checkpoint messages for each number, of which stable certificates are made.
+    /// The checkpoint votes seen, from which it builds older stable certificates.
     checkpoints: Recent<SequenceNumber, BTreeMap<ReplicaId, (Digest, Signature)>>,
+    /// The view change sent for each view.
     sent: Recent<View, Signed<ViewChange>>,
 }
 
@@ -38,22 +42,22 @@ impl Liar {
 
     fn lie(&mut self, message: Message) -> Message {
         match message {
-            Message::ViewChange(change) => Message::ViewChange(self.sent(&change)),
+            Message::ViewChange(change) => Message::ViewChange(self.sign_once(&change)),
             Message::NewView(new_view) if new_view.replica == self.context.signer.replica() => {
-                Message::NewView(self.hidden_in(&new_view).unwrap_or(new_view))
+                Message::NewView(self.rebuild(&new_view).unwrap_or(new_view))
             }
             other => other,
         }
     }
 
-    /// One lie for each view: two would be evidence.
-    fn sent(&mut self, change: &ViewChange) -> Signed<ViewChange> {
-        let lie = self.less(change);
+    /// Signs one false view change per view. A second, different one would be evidence.
+    fn sign_once(&mut self, change: &ViewChange) -> Signed<ViewChange> {
+        let lie = self.understate(change);
         let signer = &self.context.signer;
         self.sent.get_or(change.view, || signer.sign(lie).into_inner()).clone()
     }
 
-    fn less(&self, change: &ViewChange) -> ViewChange {
+    fn understate(&self, change: &ViewChange) -> ViewChange {
         let mut less = change.clone();
         match Rng::new(self.context.seed, change.view.0).below(4) {
             0 => less.prepared.clear(),
@@ -66,7 +70,7 @@ impl Liar {
         less
     }
 
-    /// The newest stable certificate below this number that can be made.
+    /// The newest stable certificate below `sequence` that it can build.
     fn older_than(&self, sequence: SequenceNumber) -> Option<StableCertificate> {
         let older = self.checkpoints.iter().rev().filter(|(at, _)| **at < sequence);
         older.filter_map(|(at, votes)| self.stable(*at, votes)).next()
@@ -80,11 +84,12 @@ impl Liar {
         Some(self.context.authenticator.verify_stable(certificate).ok()?.into_inner())
     }
 
-    fn hidden_in(&mut self, new_view: &NewView) -> Option<Signed<NewView>> {
+    /// Rebuilds the new-view around this replica's false view change.
+    fn rebuild(&mut self, new_view: &NewView) -> Option<Signed<NewView>> {
         let own = self.context.signer.replica();
         let mut changes = new_view.view_changes.clone();
         let mine = changes.iter_mut().find(|change| change.replica == own)?;
-        *mine = self.sent(mine);
+        *mine = self.sign_once(mine);
         new_views::following(&self.context.signer, new_view.view, changes)
     }
 }

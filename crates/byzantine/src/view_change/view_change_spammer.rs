@@ -1,14 +1,15 @@
+//! The `view-change-spammer` strategy: broadcasts view changes for ever higher views, up to a million ahead, then starts over.
+
 use crate::support::{Context, ViewTracker};
 use pbft_message::{Message, View, ViewChange};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use std::time::Duration;
 
-/// Between two floods of one message for each other replica.
+/// The minimum time between two broadcasts.
 const PAUSE: Duration = Duration::from_millis(10);
-/// How far above its own view it reaches.
-const FARTHEST: u64 = 1_000_000;
+/// The maximum distance above its own view.
+const MAX_VIEWS_AHEAD: u64 = 1_000_000;
 
-/// Wants ever higher views, from the next one to the millionth after it, and begins again.
 pub fn outbound(context: &Context) -> Outbound {
     let context = context.clone();
     let (mut view, mut step) = (ViewTracker::default(), 1_u64);
@@ -28,7 +29,7 @@ pub fn outbound(context: &Context) -> Outbound {
         }
         next = now.monotonic.saturating_add(PAUSE);
         let target = View(own_view.0.saturating_add(step));
-        step = if step >= FARTHEST { 1 } else { step.saturating_mul(3).min(FARTHEST) };
+        step = if step >= MAX_VIEWS_AHEAD { 1 } else { step.saturating_mul(3).min(MAX_VIEWS_AHEAD) };
         let spam = Message::ViewChange(context.signer.sign(ViewChange { view: target, ..honest.clone() }).into_inner());
         let others = context.peers();
         leaving.extend(others.into_iter().map(|to| Outgoing::Replica(to, spam.clone())));

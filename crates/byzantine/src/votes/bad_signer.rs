@@ -1,11 +1,14 @@
+//! The `bad-signer` strategy: corrupts the signature on half of its signed messages and forwarded requests.
+//!
+//! The choice is made per receiver. A replica that counted such a vote would build a certificate that its peers reject, and a
+//! primary that proposed such a request would have its batch rejected.
+
 use crate::support::{Context, Rng, rewriting, with_signature};
 use pbft_crypto::Signature;
 use pbft_message::{Message, ReplicaId, Signed};
 use pbft_protocol::Outbound;
 use serde::{Serialize, de::DeserializeOwned};
 
-/// Half of what it signs, or passes on of clients, leaves with a signature that is none, for each receiver anew: whoever counts
-/// such a vote has a certificate that nobody else believes, and whoever proposes such a request a batch that all refuse.
 pub fn outbound(context: &Context) -> Outbound {
     let (own, mut rng) = (context.signer.replica(), Rng::new(context.seed, 0));
     rewriting(move |_, _, message| {
@@ -13,29 +16,29 @@ pub fn outbound(context: &Context) -> Outbound {
             return vec![message];
         }
         let position = usize::try_from(rng.below(64)).unwrap_or(0);
-        vec![spoiled(own, &message, position).unwrap_or(message)]
+        vec![corrupt(own, &message, position).unwrap_or(message)]
     })
 }
 
-/// The message with another bit in its signature. None if it is not signed, or not by this replica.
-fn spoiled(own: ReplicaId, message: &Message, position: usize) -> Option<Message> {
+/// Flips one signature bit. `None` if the message is unsigned or is another replica's pre-prepare or new-view.
+fn corrupt(own: ReplicaId, message: &Message, position: usize) -> Option<Message> {
     Some(match message {
         Message::PrePrepare { header, body } if header.replica == own => {
-            Message::PrePrepare { header: otherwise(header, position)?, body: body.clone() }
+            Message::PrePrepare { header: flip_bit(header, position)?, body: body.clone() }
         }
         Message::Prepare { prepare, pre_prepare } => {
-            Message::Prepare { prepare: otherwise(prepare, position)?, pre_prepare: *pre_prepare }
+            Message::Prepare { prepare: flip_bit(prepare, position)?, pre_prepare: *pre_prepare }
         }
-        Message::Commit(commit) => Message::Commit(otherwise(commit, position)?),
-        Message::Checkpoint(checkpoint) => Message::Checkpoint(otherwise(checkpoint, position)?),
-        Message::ViewChange(change) => Message::ViewChange(otherwise(change, position)?),
-        Message::NewView(new_view) if new_view.replica == own => Message::NewView(otherwise(new_view, position)?),
-        Message::Request(request) => Message::Request(otherwise(request, position)?),
+        Message::Commit(commit) => Message::Commit(flip_bit(commit, position)?),
+        Message::Checkpoint(checkpoint) => Message::Checkpoint(flip_bit(checkpoint, position)?),
+        Message::ViewChange(change) => Message::ViewChange(flip_bit(change, position)?),
+        Message::NewView(new_view) if new_view.replica == own => Message::NewView(flip_bit(new_view, position)?),
+        Message::Request(request) => Message::Request(flip_bit(request, position)?),
         _ => return None,
     })
 }
 
-fn otherwise<T: Serialize + DeserializeOwned>(signed: &Signed<T>, position: usize) -> Option<Signed<T>>
+fn flip_bit<T: Serialize + DeserializeOwned>(signed: &Signed<T>, position: usize) -> Option<Signed<T>>
 where
     Signed<T>: Serialize + DeserializeOwned,
 {

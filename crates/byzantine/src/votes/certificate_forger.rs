@@ -1,3 +1,8 @@
+//! The `certificate-forger` strategy: sends an invalid commit or stable certificate with each status.
+//!
+//! A forgery has its own signature under other replicas' ids, repeated under its own id, or alone; or it passes off prepares as
+//! commits. The last kind is also broadcast as soon as there are enough prepares.
+
 use crate::support::{Context, Recent, Rng, send_to};
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{
@@ -7,9 +12,6 @@ use pbft_message::{
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use std::collections::BTreeMap;
 
-/// With each status it sends a certificate that proves nothing: of a commit or a stable checkpoint, with its own signature
-/// under all names, under its own as often as it takes, or once, or with prepares for commits. Such a one it also sends as soon as
-/// there are enough prepares.
 pub fn outbound(context: &Context) -> Outbound {
     let rng = Rng::new(context.seed, 0);
     let mut forger = Forger { context: context.clone(), rng, prepares: Recent::new(64), bodies: Recent::new(64) };
@@ -24,28 +26,28 @@ pub fn outbound(context: &Context) -> Outbound {
     })
 }
 
-type Place = (SequenceNumber, View, Digest);
+type ProposalId = (SequenceNumber, View, Digest);
 
 struct Forger {
     context: Context,
     rng: Rng,
-    /// Who prepared what, as received.
-    prepares: Recent<Place, BTreeMap<ReplicaId, Signature>>,
-    /// Of what was proposed to it.
+    /// The signatures of the prepares received, by proposal.
+    prepares: Recent<ProposalId, BTreeMap<ReplicaId, Signature>>,
+    /// The bodies of the proposals received.
     bodies: Recent<Digest, Blob>,
 }
 
 impl Forger {
     fn on_prepare(&mut self, prepare: &Signed<Prepare>) -> Vec<Outgoing> {
         let quorum = self.context.authenticator.genesis().quorum();
-        let place = (prepare.sequence, prepare.view, prepare.digest);
-        let votes = self.prepares.get_or(place, BTreeMap::new);
+        let proposal = (prepare.sequence, prepare.view, prepare.digest);
+        let votes = self.prepares.get_or(proposal, BTreeMap::new);
         votes.insert(prepare.replica, prepare.signature());
-        // With its own they are a quorum, and nobody has committed yet.
+        // Wait until its own prepare completes a quorum. At that point no replica has committed yet.
         if votes.len().saturating_add(1) != quorum {
             return Vec::new();
         }
-        let Some(forgery) = self.prepares_as_commits(place, quorum) else { return Vec::new() };
+        let Some(forgery) = self.prepares_as_commits(proposal, quorum) else { return Vec::new() };
         let others = self.context.peers();
         others.into_iter().map(|to| Outgoing::Replica(to, forgery.clone())).collect()
     }
@@ -74,20 +76,20 @@ impl Forger {
             }
             _ => {
                 let newest =
-                    self.prepares.iter().map(|(place, _)| *place).rfind(|(_, _, digest)| self.bodies.get(digest).is_some());
+                    self.prepares.iter().map(|(proposal, _)| *proposal).rfind(|(_, _, digest)| self.bodies.get(digest).is_some());
                 self.prepares_as_commits(newest?, genesis.quorum())
             }
         }
     }
 
-    /// The null request, committed by nobody but this replica.
+    /// A commit certificate for the null request that only this replica signed.
     fn null(&mut self, view: View, sequence: SequenceNumber, signers: usize) -> CommitCertificate {
         let vote = Commit { view, sequence, digest: NULL_DIGEST, replica: self.context.signer.replica() };
         let commits = self.signed_by_many(self.context.signer.sign(vote).signature(), signers);
         CommitCertificate { view, sequence, digest: NULL_DIGEST, commits }
     }
 
-    /// Its own signature, under other names too or under its own only.
+    /// Repeats one signature, either under distinct replica ids or under its own.
     fn signed_by_many(&mut self, signature: Signature, count: usize) -> SignatureList {
         if self.rng.below(2) == 0 {
             return vec![(self.context.signer.replica(), signature); count];
@@ -95,12 +97,12 @@ impl Forger {
         self.context.authenticator.genesis().replica_ids().take(count).map(|replica| (replica, signature)).collect()
     }
 
-    fn prepares_as_commits(&self, place: Place, quorum: usize) -> Option<Message> {
-        let ((sequence, view, digest), own) = (place, self.context.signer.replica());
-        let mut votes = self.prepares.get(&place)?.clone();
+    fn prepares_as_commits(&self, proposal: ProposalId, quorum: usize) -> Option<Message> {
+        let ((sequence, view, digest), own) = (proposal, self.context.signer.replica());
+        let mut votes = self.prepares.get(&proposal)?.clone();
         votes.insert(own, self.context.signer.sign(Prepare { view, sequence, digest, replica: own }).signature());
         let commits: SignatureList = votes.into_iter().take(quorum).collect();
-        // Without its body it would be refused whatever is signed.
+        // Without the right body the message would be rejected regardless of its signatures.
         let body = self.bodies.get(&digest)?.clone();
         Some(Message::Committed { certificate: CommitCertificate { view, sequence, digest, commits }, body })
     }

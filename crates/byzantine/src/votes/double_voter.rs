@@ -1,10 +1,12 @@
+//! The `double-vote` strategy: prepares and commits two digests for one view and sequence number.
+//!
+//! If it has seen both proposals of an equivocating primary, it votes for those. Otherwise it invents the second digest.
+
 use crate::support::{Context, Recent, send_to};
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{Commit, Message, PrePrepare, Prepare, ReplicaId, SequenceNumber, View};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 
-/// Prepares and commits two digests for one view and number: both that a lying primary proposed, where it has seen them,
-/// else the right one and one of its own making.
 pub fn outbound(context: &Context) -> Outbound {
     let mut voter = DoubleVoter { context: context.clone(), slots: Recent::new(1024) };
     Box::new(move |_, traffic| match traffic {
@@ -14,12 +16,12 @@ pub fn outbound(context: &Context) -> Outbound {
     })
 }
 
-/// What is known of one view and number.
+/// The state of one view and sequence number.
 #[derive(Default)]
 struct Slot {
-    /// The digests that the primary signed, with its signatures; two at most.
+    /// Up to two digests that the primary signed, with its signatures.
     proposed: Vec<(Digest, Signature)>,
-    /// Whether an own vote has left.
+    /// Whether this replica has sent a vote.
     voted: bool,
 }
 
@@ -29,7 +31,7 @@ struct DoubleVoter {
 }
 
 impl DoubleVoter {
-    /// A second proposal for a number that this replica voted at already: all get votes for it too.
+    /// Broadcasts votes for a second proposal in a slot where this replica has already voted.
     fn on_receive(&mut self, message: &Message) -> Vec<Outgoing> {
         let (header, signature) = match message {
             Message::PrePrepare { header, .. } => (**header, header.signature()),
@@ -52,7 +54,7 @@ impl DoubleVoter {
         self.context.peers().into_iter().flat_map(|to| send_to(to, votes.clone())).collect()
     }
 
-    /// Whether this is a second proposal at a number that an own vote has left for.
+    /// Records a proposal. Returns whether it is the second one in a slot where this replica has voted.
     fn learn(&mut self, header: PrePrepare, signature: Signature) -> bool {
         let slot = self.slots.get_or((header.view, header.sequence), Slot::default);
         let known = slot.proposed.iter().any(|(digest, _)| *digest == header.digest);
@@ -63,8 +65,8 @@ impl DoubleVoter {
         slot.proposed.len() == 2 && slot.voted
     }
 
-    /// The vote, and the other one. Where both are for proposals, half of the others get this one first, half that one:
-    /// only the first counts.
+    /// Adds a conflicting vote. If both are for real proposals, half of the peers get them in reverse order, since only the first
+    /// vote counts.
     fn twice(&mut self, to: ReplicaId, message: Message) -> Vec<Message> {
         let (view, sequence, digest) = match &message {
             Message::Prepare { prepare, .. } => (prepare.view, prepare.sequence, prepare.digest),

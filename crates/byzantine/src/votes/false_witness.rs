@@ -1,3 +1,8 @@
+//! The `false-witness` strategy: makes false accusations and false recovery responses.
+//!
+//! It accuses correct replicas with invalid evidence of every kind. It shows recovering replicas votes that they never cast, and
+//! replays its previous recovery response.
+
 use crate::support::{Context, Recent, Rng, send_to, with_signature};
 use pbft_crypto::Digest;
 use pbft_message::{
@@ -7,23 +12,21 @@ use pbft_message::{
 use pbft_protocol::{Outbound, Traffic};
 use std::collections::BTreeMap;
 
-/// How far ahead an invented vote is, in checkpoints, and in turns of all as primary.
+/// The distance of an invented vote: this many checkpoints, and this many full rotations of the primary.
 const AHEAD: u64 = 1000;
-/// So many statements of a kind are remembered.
+/// The number of statements of each kind to remember.
 const KEPT: usize = 24;
 
-/// Testifies falsely: accuses correct replicas with evidence of every kind that proves nothing, and tells those that come back
-/// from their disks of votes that they never cast, and again what it sent an earlier start.
 pub fn outbound(context: &Context) -> Outbound {
     let rng = Rng::new(context.seed, 0);
     let (received, bodies) = (BTreeMap::new(), Recent::new(KEPT));
-    let mut witness = FalseWitness { context: context.clone(), rng, received, bodies, sent: BTreeMap::new() };
+    let mut strategy = FalseWitness { context: context.clone(), rng, received, bodies, last_response: BTreeMap::new() };
     Box::new(move |_, traffic| match traffic {
         Traffic::Received { message, .. } => {
-            witness.on_receive(message);
+            strategy.on_receive(message);
             Vec::new()
         }
-        Traffic::Leaving { to, message } => send_to(to, witness.on_send(to, *message)),
+        Traffic::Leaving { to, message } => send_to(to, strategy.on_send(to, *message)),
         other => other.unchanged(),
     })
 }
@@ -31,11 +34,11 @@ pub fn outbound(context: &Context) -> Outbound {
 struct FalseWitness {
     context: Context,
     rng: Rng,
-    /// What others signed.
+    /// Statements received from peers.
     received: BTreeMap<StatementKind, Recent<StatementKey, Statement>>,
     bodies: Recent<Digest, Blob>,
-    /// The last answer to each replica's question.
-    sent: BTreeMap<ReplicaId, RecoveryResponse>,
+    /// The last recovery response sent to each replica.
+    last_response: BTreeMap<ReplicaId, RecoveryResponse>,
 }
 
 impl FalseWitness {
@@ -51,19 +54,20 @@ impl FalseWitness {
             Message::NewView(new_view) => Statement::NewView(Box::new(new_view.clone())),
             _ => return,
         };
-        let place = statement.key();
-        self.received.entry(place.kind).or_insert_with(|| Recent::new(KEPT)).get_or(place, || statement);
+        let key = statement.key();
+        self.received.entry(key.kind).or_insert_with(|| Recent::new(KEPT)).get_or(key, || statement);
     }
 
     fn on_send(&mut self, to: ReplicaId, leaving: Message) -> Vec<Message> {
         match leaving {
-            Message::Witness(witness) => {
-                let asked = witness.asked;
-                let mut sent: Vec<RecoveryResponse> = self.inventions(to).map(|votes| RecoveryResponse { asked, votes }).into();
-                // To another start the answer is a stale one.
-                sent.extend(self.sent.insert(to, (*witness).clone()));
-                sent.push(*witness);
-                sent.into_iter().map(|sent| Message::Witness(Box::new(sent))).collect()
+            Message::Witness(honest) => {
+                let asked = honest.asked;
+                let mut responses: Vec<RecoveryResponse> =
+                    self.false_votes(to).map(|votes| RecoveryResponse { asked, votes }).into();
+                // The previous response is stale if the receiver has restarted since.
+                responses.extend(self.last_response.insert(to, (*honest).clone()));
+                responses.push(*honest);
+                responses.into_iter().map(|response| Message::Witness(Box::new(response))).collect()
             }
             Message::Status(status) => {
                 let evidence = self.accusation().map(Message::Evidence);
@@ -73,42 +77,42 @@ impl FalseWitness {
         }
     }
 
-    /// Votes that the receiver never cast, under its name; and another's that was cast, as if it were its own.
-    fn inventions(&self, replica: ReplicaId) -> [Votes; 6] {
+    /// False vote reports for `replica`: another replica's real commit, and five forgeries under its own id.
+    fn false_votes(&self, replica: ReplicaId) -> [Votes; 6] {
         let genesis = self.context.authenticator.genesis();
         let (sequence, digest) = (SequenceNumber(genesis.parameters.checkpoint_interval.saturating_mul(AHEAD)), NULL_DIGEST);
-        // One that the receiver leads, and the next one.
+        // A view in which the receiver is the primary. Votes use the view after it.
         let led = View(AHEAD.saturating_mul(genesis.replica_count() as u64).saturating_add(replica.0.into()));
         let (view, prepared) = (led.next(), Vec::new());
-        let other = self.of(StatementKind::Commit).find_map(|(place, statement)| match statement {
-            Statement::Commit(commit) if place.signer != replica => Some(commit.clone()),
+        let other = self.of_kind(StatementKind::Commit).find_map(|(key, statement)| match statement {
+            Statement::Commit(commit) if key.signer != replica => Some(commit.clone()),
             _ => None,
         });
         let none = Votes::default;
         [
             Votes { commit: other, ..none() },
-            Votes { pre_prepare: self.in_another_name(PrePrepare { view: led, sequence, digest, replica }), ..none() },
-            Votes { prepare: self.in_another_name(Prepare { view, sequence, digest, replica }), ..none() },
-            Votes { commit: self.in_another_name(Commit { view, sequence, digest, replica }), ..none() },
-            Votes { checkpoint: self.in_another_name(Checkpoint { sequence, digest, replica }), ..none() },
-            Votes { view_change: self.in_another_name(ViewChange { view, stable: None, prepared, replica }), ..none() },
+            Votes { pre_prepare: self.impersonate(PrePrepare { view: led, sequence, digest, replica }), ..none() },
+            Votes { prepare: self.impersonate(Prepare { view, sequence, digest, replica }), ..none() },
+            Votes { commit: self.impersonate(Commit { view, sequence, digest, replica }), ..none() },
+            Votes { checkpoint: self.impersonate(Checkpoint { sequence, digest, replica }), ..none() },
+            Votes { view_change: self.impersonate(ViewChange { view, stable: None, prepared, replica }), ..none() },
         ]
     }
 
-    /// Its replica's words with this liar's signature.
-    fn in_another_name<T: Body + Clone>(&self, words: T) -> Option<Signed<T>> {
-        with_signature(&words, self.context.signer.sign(words.clone()).signature())
+    /// Signs a body that names another replica with this replica's key.
+    fn impersonate<T: Body + Clone>(&self, body: T) -> Option<Signed<T>> {
+        with_signature(&body, self.context.signer.sign(body.clone()).signature())
     }
 
-    fn of(&self, kind: StatementKind) -> impl Iterator<Item = (&StatementKey, &Statement)> {
+    fn of_kind(&self, kind: StatementKind) -> impl Iterator<Item = (&StatementKey, &Statement)> {
         self.received.get(&kind).into_iter().flat_map(Recent::iter)
     }
 
-    /// Something that one of the others said.
-    fn something(&mut self, kind: StatementKind, matches: impl Fn(&StatementKey) -> bool) -> Option<Statement> {
+    /// A random remembered statement by another replica.
+    fn pick(&mut self, kind: StatementKind, matches: impl Fn(&StatementKey) -> bool) -> Option<Statement> {
         let own = self.context.signer.replica();
         let known: Vec<Statement> =
-            self.of(kind).filter(|(place, _)| place.signer != own && matches(place)).map(|(_, said)| said.clone()).collect();
+            self.of_kind(kind).filter(|(key, _)| key.signer != own && matches(key)).map(|(_, signed)| signed.clone()).collect();
         self.rng.one_of(&known).cloned()
     }
 
@@ -121,39 +125,39 @@ impl FalseWitness {
             3 => self.pair(Kind::ViewChange),
             4 => self.pair(Kind::NewView),
             5 => {
-                // Of one replica, or of two.
-                let Statement::Commit(commit) = self.something(Kind::Commit, |_| true)? else { return None };
+                // The two messages may come from the same replica or from different ones.
+                let Statement::Commit(commit) = self.pick(Kind::Commit, |_| true)? else { return None };
                 let signer = (self.rng.below(3) > 0).then_some(commit.replica);
-                let change = self.something(Kind::ViewChange, |place| signer.is_none_or(|signer| signer == place.signer))?;
+                let change = self.pick(Kind::ViewChange, |key| signer.is_none_or(|signer| signer == key.signer))?;
                 let Statement::ViewChange(change) = change else { return None };
                 Some(Evidence::HiddenPrepared(commit, change))
             }
             6 => {
-                let Statement::PrePrepare(header) = self.something(Kind::PrePrepare, |_| true)? else { return None };
+                let Statement::PrePrepare(header) = self.pick(Kind::PrePrepare, |_| true)? else { return None };
                 let junk = Blob::from(b"no batch at all".as_slice());
                 match self.rng.below(3) {
                     0 => Some(Evidence::InvalidBatch(header.clone(), self.bodies.get(&header.digest)?.clone())),
                     1 => Some(Evidence::InvalidBatch(header, junk)),
                     _ => {
                         let invented = PrePrepare { digest: batch_digest(&junk), ..*header };
-                        Some(Evidence::InvalidBatch(self.in_another_name(invented)?, junk))
+                        Some(Evidence::InvalidBatch(self.impersonate(invented)?, junk))
                     }
                 }
             }
-            _ => match self.something(Kind::NewView, |_| true)? {
+            _ => match self.pick(Kind::NewView, |_| true)? {
                 Statement::NewView(new_view) => Some(Evidence::FalseNewView(new_view)),
                 _ => None,
             },
         }
     }
 
-    /// One statement twice, two of one replica that stand at different places, or one beside an invented one in the same name.
+    /// A pair that proves nothing: one statement twice, two unrelated statements of one replica, or a statement and a forgery.
     fn pair(&mut self, kind: StatementKind) -> Option<Evidence> {
-        let first = self.something(kind, |_| true)?;
-        let place = first.key();
+        let first = self.pick(kind, |_| true)?;
+        let key = first.key();
         let second = match self.rng.below(3) {
             0 => first.clone(),
-            1 => self.something(kind, |other| other.signer == place.signer && *other != place)?,
+            1 => self.pick(kind, |other| other.signer == key.signer && *other != key)?,
             _ => self.altered(&first)?,
         };
         Some(match (first, second) {
@@ -168,18 +172,18 @@ impl FalseWitness {
 
     fn altered(&self, statement: &Statement) -> Option<Statement> {
         match statement {
-            Statement::PrePrepare(said) => {
-                self.in_another_name(PrePrepare { digest: NULL_DIGEST, ..**said }).map(Statement::PrePrepare)
+            Statement::PrePrepare(signed) => {
+                self.impersonate(PrePrepare { digest: NULL_DIGEST, ..**signed }).map(Statement::PrePrepare)
             }
-            Statement::Prepare(said) => self.in_another_name(Prepare { digest: NULL_DIGEST, ..**said }).map(Statement::Prepare),
-            Statement::Commit(said) => self.in_another_name(Commit { digest: NULL_DIGEST, ..**said }).map(Statement::Commit),
-            Statement::ViewChange(said) => {
-                let other = ViewChange { stable: None, prepared: Vec::new(), ..(***said).clone() };
-                self.in_another_name(other).map(|said| Statement::ViewChange(Box::new(said)))
+            Statement::Prepare(signed) => self.impersonate(Prepare { digest: NULL_DIGEST, ..**signed }).map(Statement::Prepare),
+            Statement::Commit(signed) => self.impersonate(Commit { digest: NULL_DIGEST, ..**signed }).map(Statement::Commit),
+            Statement::ViewChange(signed) => {
+                let other = ViewChange { stable: None, prepared: Vec::new(), ..(***signed).clone() };
+                self.impersonate(other).map(|signed| Statement::ViewChange(Box::new(signed)))
             }
-            Statement::NewView(said) => {
-                let other = NewView { pre_prepares: Vec::new(), ..(***said).clone() };
-                self.in_another_name(other).map(|said| Statement::NewView(Box::new(said)))
+            Statement::NewView(signed) => {
+                let other = NewView { pre_prepares: Vec::new(), ..(***signed).clone() };
+                self.impersonate(other).map(|signed| Statement::NewView(Box::new(signed)))
             }
             Statement::Checkpoint(_) => None,
         }

@@ -1,10 +1,13 @@
+//! The `small-scope-mutator` strategy: alters one field in about one of eight signed messages, and signs it again.
+//!
+//! A number changes by one. A digest is replaced by a new one or by one from an earlier mutation. Nearly correct messages find bugs
+//! that grossly wrong ones miss.
+
 use crate::support::{Context, Rng, rewriting};
 use pbft_crypto::Digest;
 use pbft_message::{Checkpoint, Commit, Message, PrePrepare, Prepare, ReplicaId, SequenceNumber, View};
 use pbft_protocol::Outbound;
 
-/// Every eighth signed message has one field altered, a number by one, a digest into another or that of the message altered before,
-/// and is signed again: small lies that are nearly right find what great ones miss.
 pub fn outbound(context: &Context) -> Outbound {
     let mut mutator = Mutator { context: context.clone(), rng: Rng::new(context.seed, 0), last: Digest::ZERO };
     rewriting(move |_, _, message| {
@@ -18,11 +21,11 @@ pub fn outbound(context: &Context) -> Outbound {
 struct Mutator {
     context: Context,
     rng: Rng,
-    /// The digest that was altered last.
+    /// The digest that the last swap removed.
     last: Digest,
 }
 
-/// A field that a message may have.
+/// A message field that can be altered.
 enum Field<'a> {
     View(&'a mut View),
     Sequence(&'a mut SequenceNumber),
@@ -31,7 +34,7 @@ enum Field<'a> {
 }
 
 impl Mutator {
-    /// The message with one field altered. None if it is not signed, or not by this replica.
+    /// The message with one field altered. `None` unless this replica signed it.
     fn mutated(&mut self, message: &Message) -> Option<Message> {
         let signer = self.context.signer.clone();
         Some(match message {

@@ -1,4 +1,4 @@
-//! What leaves when each strategy lies, and which of it is valid.
+//! Tests of the messages that each strategy sends, and of which of them pass verification.
 
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used, clippy::panic)]
 

@@ -1,4 +1,4 @@
-//! Names, the modifier, and what holds for all.
+//! Tests of strategy names, the `intermittent:` modifier and properties shared by all strategies.
 
 use crate::world::{Liar, World, digest, id};
 use pbft_byzantine::{Lie, Strategy, intermittent};
@@ -6,7 +6,7 @@ use pbft_message::*;
 use std::collections::BTreeSet;
 
 #[test]
-fn every_strategy_has_a_name_of_its_own_and_a_summary() {
+fn every_strategy_has_a_unique_name_and_a_summary() {
     let names: BTreeSet<_> = Strategy::ALL.into_iter().map(Strategy::name).collect();
     assert_eq!(names.len(), Strategy::ALL.len());
     for strategy in Strategy::ALL {
@@ -17,7 +17,7 @@ fn every_strategy_has_a_name_of_its_own_and_a_summary() {
         }
     }
     let refused = "flatter".parse::<Lie>().unwrap_err().to_string();
-    assert!(refused.starts_with("flatter is no strategy: one of equivocate, belated, double-vote,"), "{refused}");
+    assert!(refused.starts_with("flatter is not a strategy: use one of equivocate, belated, double-vote,"), "{refused}");
     assert!("intermittent:".parse::<Lie>().is_err() && "intermittent:intermittent:mute".parse::<Lie>().is_err());
 }
 
@@ -33,7 +33,7 @@ fn an_intermittent_liar_is_honest_until_it_sees_a_view_change() {
 }
 
 #[test]
-fn r17_no_liar_testifies_against_itself() {
+fn r17_no_strategy_sends_evidence_against_itself() {
     let world = World::of(4);
     let evidence = |accused: u64| {
         let header = |text| world.header(accused, 1, digest(text));
@@ -46,7 +46,7 @@ fn r17_no_liar_testifies_against_itself() {
 }
 
 #[test]
-fn the_same_seed_tells_the_same_lies() {
+fn the_same_seed_gives_the_same_messages() {
     let world = World::of(4);
     let run = |strategy: Strategy, seed: u64| {
         let mut liar = Liar::with_seed(&world, strategy, id(0), seed);

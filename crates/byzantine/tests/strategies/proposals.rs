@@ -1,4 +1,4 @@
-//! Lies of a primary about what it proposes.
+//! Tests of strategies that alter a primary's proposals.
 
 use crate::world::{Liar, World, digest, id, status};
 use pbft_byzantine::Strategy;
@@ -15,7 +15,7 @@ const HEARTBEAT: Message = Message::Heartbeat { view: View(0), counter: 1 };
 fn valid(world: &World, message: &Message) -> (PrePrepare, Proposal) {
     match world.verify(PRIMARY, message).unwrap() {
         VerifiedMessage::PrePrepare { header, body } => (**header, body),
-        other => panic!("{other:?} is no proposal"),
+        other => panic!("{other:?} is not a proposal"),
     }
 }
 
@@ -46,7 +46,7 @@ fn an_equivocator_proposes_two_valid_batches_and_votes_for_both() {
 }
 
 #[test]
-fn a_belated_primary_proposes_to_one_backup_what_contradicts_the_batch_that_it_has_executed() {
+fn a_belated_primary_sends_one_backup_a_conflicting_proposal_after_execution() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::Belated, PRIMARY);
     let proposal = world.pre_prepare(0, 1, &world.batch(&[0]));
@@ -62,7 +62,7 @@ fn a_belated_primary_proposes_to_one_backup_what_contradicts_the_batch_that_it_h
     assert_eq!((first.view, first.sequence), (second.view, second.sequence));
     assert_ne!(first.digest, second.digest);
     assert_eq!(requests(&one), requests(&other));
-    assert_eq!(liar.receives(left_out[0], &status(0, 1)), [], "once");
+    assert_eq!(liar.receives(left_out[0], &status(0, 1)), [], "it is sent only once");
 }
 
 #[test]
@@ -79,17 +79,17 @@ fn a_second_equivocator_votes_for_whatever_each_replica_prepared() {
     assert_eq!(liar.sends_to(id(2), &own), []);
     assert_eq!(liar.sends_to(id(2), &world.commit(0, 1, other, id(1))), []);
     let answers: Vec<_> = (0..9).flat_map(|_| liar.receives(id(2), &received)).collect();
-    assert_eq!(answers.len(), 4, "two of these do not go on for ever");
+    assert_eq!(answers.len(), 4, "the number of answers is limited");
 }
 
 #[test]
-fn a_slow_primary_holds_its_proposals_just_so_long() {
+fn a_slow_primary_delays_proposals_but_not_heartbeats() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::SlowPrimary, PRIMARY);
     let proposal = world.pre_prepare(0, 1, &world.batch(&[0]));
     assert_eq!(liar.sends_to(id(1), &proposal), []);
     liar.now = Duration::from_millis(200);
-    assert_eq!(liar.sends_to(id(1), &proposal), [], "sent again, it is not sent twice");
+    assert_eq!(liar.sends_to(id(1), &proposal), [], "a retransmission is merged with the delayed proposal");
     assert_eq!(liar.sends_to(id(1), &HEARTBEAT), [HEARTBEAT]);
     liar.now = Duration::from_millis(290);
     assert_eq!(liar.sends(id(2), &HEARTBEAT), [(id(2), HEARTBEAT), (id(1), proposal)]);
@@ -116,7 +116,7 @@ fn a_censor_leaves_one_client_out_and_serves_the_others() {
 }
 
 #[test]
-fn a_hole_maker_skips_numbers() {
+fn a_hole_maker_skips_sequence_numbers() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::HoleMaker, PRIMARY);
     let mut proposed = |sequence| {
@@ -166,7 +166,7 @@ fn a_body_withholder_proposes_to_a_weak_quorum_at_most_and_serves_no_body() {
 }
 
 #[test]
-fn a_poisoned_batch_is_named_rightly_and_invalid_for_all() {
+fn a_poisoned_batch_matches_its_header_and_is_invalid_for_all() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::PoisonBatch, PRIMARY);
     let proposal = world.pre_prepare(0, 1, &world.batch(&[0, 1, 2]));
@@ -179,7 +179,7 @@ fn a_poisoned_batch_is_named_rightly_and_invalid_for_all() {
 }
 
 #[test]
-fn a_split_commit_reaches_one_replica_and_then_all_is_silent() {
+fn a_split_commit_reaches_one_replica_and_then_goes_silent() {
     let world = World::of(7);
     let mut liar = Liar::new(&world, Strategy::SplitCommit, PRIMARY);
     let batch = world.batch(&[0]);
@@ -199,7 +199,7 @@ fn a_split_commit_reaches_one_replica_and_then_all_is_silent() {
 }
 
 #[test]
-fn the_mute_say_nothing_and_a_mute_primary_only_as_primary() {
+fn mute_never_sends_and_mute_primary_is_silent_only_as_primary() {
     let world = World::of(4);
     let mut mute = Liar::new(&world, Strategy::Mute, id(1));
     let mut primary = Liar::new(&world, Strategy::MutePrimary, id(1));
@@ -209,7 +209,7 @@ fn the_mute_say_nothing_and_a_mute_primary_only_as_primary() {
     let change = |view| Message::ViewChange(world.view_change(view, None, &[], id(1)));
     assert!(mute.sends_to(id(2), &vote).is_empty() && mute.answers(replies()).is_empty());
     assert_eq!(primary.sends_to(id(2), &vote), [vote]);
-    assert_eq!(primary.sends_to(id(2), &change(1)), [], "of view 1 it would be primary");
+    assert_eq!(primary.sends_to(id(2), &change(1)), [], "it is the primary of view 1");
     assert_eq!(primary.sends_to(id(2), &world.new_view(1, vec![])), []);
     assert_eq!(primary.answers(replies()), []);
     assert_eq!(primary.sends_to(id(2), &change(2)), [change(2)]);
@@ -220,31 +220,31 @@ fn the_mute_say_nothing_and_a_mute_primary_only_as_primary() {
 fn a_usurper_proposes_for_another_primary_and_prepares_as_primary() {
     let world = World::of(4);
     let (batch, own) = (world.batch(&[0]), id(1));
-    let who_votes = |own| {
+    let voting_usurper = |own| {
         let mut liar = Liar::new(&world, Strategy::Usurper, own);
         liar.sends_to(PRIMARY, &world.commit(0, 1, batch.digest(), own));
         liar
     };
     let early = Liar::new(&world, Strategy::Usurper, own).receives(PRIMARY, &world.pre_prepare(0, 1, &batch));
     assert_eq!(early, [], "the replica behind it has signed nothing yet");
-    let proposals = who_votes(own).receives(PRIMARY, &world.pre_prepare(0, 1, &batch));
+    let proposals = voting_usurper(own).receives(PRIMARY, &world.pre_prepare(0, 1, &batch));
     assert_eq!(proposals.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [id(0), id(2), id(3)]);
     for (_, proposal) in &proposals {
-        let Message::PrePrepare { header, .. } = proposal else { panic!("{proposal:?} is no proposal") };
+        let Message::PrePrepare { header, .. } = proposal else { panic!("{proposal:?} is not a proposal") };
         let expected = PrePrepare { view: View(0), sequence: SequenceNumber(2), digest: batch.digest(), replica: own };
         assert_eq!(**header, expected);
         assert!(world.verify(own, proposal).is_err(), "only the primary proposes");
-        assert_eq!(who_votes(id(2)).receives(own, proposal), [], "it does not usurp a usurper");
+        assert_eq!(voting_usurper(id(2)).receives(own, proposal), [], "it does not usurp a usurper");
     }
     let mut liar = Liar::new(&world, Strategy::Usurper, PRIMARY);
     let proposal = world.pre_prepare(0, 1, &batch);
-    assert_eq!(liar.receives(id(2), &world.pre_prepare(0, 1, &batch)), [], "nobody proposes to its primary");
+    assert_eq!(liar.receives(id(2), &world.pre_prepare(0, 1, &batch)), [], "it ignores proposals in its own view");
     let sent = liar.sends_to(id(2), &proposal);
     assert_eq!(sent, [proposal, world.prepare(0, 1, batch.digest(), PRIMARY)]);
 }
 
 #[test]
-fn a_time_racer_proposes_valid_batches_of_later_times() {
+fn a_time_racer_proposes_valid_batches_with_future_times() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::TimeRacer, PRIMARY);
     let times = (1..40).map(|sequence| {
@@ -261,19 +261,19 @@ fn a_time_racer_proposes_valid_batches_of_later_times() {
     assert!(times.contains(&0) && times.contains(&3_600_000_000));
 }
 
-/// The times and requests of what a liar makes of 40 proposals, each of one request.
+/// The batches that a strategy sends in place of 40 proposals of one request each.
 fn proposed(world: &World, liar: &mut Liar) -> Vec<Batch> {
-    let sent = |sequence: u64| {
+    let propose = |sequence: u64| {
         let sent = liar.sends_to(id(1), &world.pre_prepare(0, sequence, &world.batch(&[sequence % 3])));
-        let (header, Proposal::Valid(batch)) = valid(world, &sent[0]) else { panic!("it is no batch") };
+        let (header, Proposal::Valid(batch)) = valid(world, &sent[0]) else { panic!("expected a valid batch") };
         assert_eq!((sent.len(), header.sequence, header.digest), (1, SequenceNumber(sequence), batch.digest()));
         batch.into_inner()
     };
-    (1..=40).map(sent).collect()
+    (1..=40).map(propose).collect()
 }
 
 #[test]
-fn r08_a_reorderer_orders_again_what_it_heard_and_what_bears_a_used_timestamp() {
+fn r08_a_reorderer_adds_duplicate_requests_to_its_batches() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::Reorderer, PRIMARY);
     let relayed = world.request(7, 1);
@@ -292,7 +292,7 @@ fn r08_a_reorderer_orders_again_what_it_heard_and_what_bears_a_used_timestamp() 
 }
 
 #[test]
-fn r08_a_stranger_signs_for_itself_what_another_asked_for() {
+fn r08_a_stranger_copies_a_request_under_an_unknown_key() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::Stranger, PRIMARY);
     for batch in proposed(&world, &mut liar) {
@@ -303,13 +303,13 @@ fn r08_a_stranger_signs_for_itself_what_another_asked_for() {
 }
 
 #[test]
-fn r04_a_malformed_batch_is_invalid_by_its_bytes_under_a_right_header() {
+fn r04_a_malformed_batch_is_invalid_but_matches_its_header() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::MalformedBatch, PRIMARY);
     let mut reasons = BTreeSet::new();
     for sequence in 1..=60 {
         let sent = liar.sends_to(id(1), &world.pre_prepare(0, sequence, &world.batch(&[0])));
-        let (header, Proposal::Invalid(invalid)) = valid(&world, &sent[0]) else { panic!("it is a batch") };
+        let (header, Proposal::Invalid(invalid)) = valid(&world, &sent[0]) else { panic!("expected an invalid batch") };
         assert_eq!(invalid.digest(), header.digest);
         reasons.insert(invalid.reason().to_owned());
     }

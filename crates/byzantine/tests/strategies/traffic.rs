@@ -1,4 +1,4 @@
-//! Lies about who gets what, and when.
+//! Tests of strategies that drop, replay or flood messages, or falsify their status.
 
 use crate::world::{Liar, World, digest, id};
 use pbft_byzantine::Strategy;
@@ -9,7 +9,7 @@ use std::time::Duration;
 const OWN: ReplicaId = ReplicaId(1);
 
 #[test]
-fn a_selective_sender_talks_to_fewer_than_make_a_quorum_and_changes_them() {
+fn a_selective_sender_reaches_a_changing_set_smaller_than_a_quorum() {
     let world = World::of(7);
     let mut liar = Liar::new(&world, Strategy::SelectiveSender, OWN);
     let vote = world.commit(0, 1, digest("one"), OWN);
@@ -26,12 +26,12 @@ fn a_selective_sender_talks_to_fewer_than_make_a_quorum_and_changes_them() {
 }
 
 #[test]
-fn a_replayer_sends_old_messages_again_and_some_as_signed_elsewhere() {
+fn a_replayer_resends_old_messages_some_signed_for_another_domain() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::Replayer, OWN);
     let received: Vec<Message> = (1..=20).map(|number| world.commit(0, number, digest("one"), id(3))).collect();
     for message in &received {
-        assert_eq!(liar.receives(id(3), message), [], "two of these would excite each other");
+        assert_eq!(liar.receives(id(3), message), [], "it never replays on receipt");
     }
     let own: Vec<Message> = (1..=200).map(|number| world.commit(0, number, digest("one"), OWN)).collect();
     let (mut again, mut elsewhere, mut others) = (0, 0, 0);
@@ -53,7 +53,7 @@ fn a_replayer_sends_old_messages_again_and_some_as_signed_elsewhere() {
 }
 
 #[test]
-fn r01_what_a_replayer_signs_elsewhere_is_valid_there_and_nowhere_else() {
+fn r01_a_signature_for_another_epoch_is_refused() {
     let world = World::of(4);
     let signer = world.signer(OWN);
     let here = *world.authenticator.domain();
@@ -65,7 +65,7 @@ fn r01_what_a_replayer_signs_elsewhere_is_valid_there_and_nowhere_else() {
 }
 
 #[test]
-fn only_those_that_fall_silent_hold_back_what_they_do_not_lie_about() {
+fn only_silent_strategies_drop_unrelated_messages() {
     let world = World::of(4);
     let heartbeat = Message::Heartbeat { view: View(0), counter: 1 };
     for strategy in Strategy::ALL {
@@ -97,36 +97,36 @@ fn status() -> Status {
 }
 
 #[test]
-fn r23_a_status_liar_stands_anywhere_but_where_it_does_and_presses_for_views() {
+fn r23_a_status_liar_falsifies_every_status_and_suspects_primaries() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::StatusLiar, OWN);
-    let (mut lies, mut pressed) = (0, 0);
+    let (mut lies, mut suspicions) = (0, 0);
     for _ in 0..100 {
         let sent = liar.sends_to(id(2), &Message::Status(status()));
-        let Message::Status(lie) = &sent[0] else { panic!("no status leaves") };
+        let Message::Status(lie) = &sent[0] else { panic!("expected a status") };
         assert_eq!(lie.asks, Some(5));
         lies += usize::from(lie.executed == SequenceNumber(u64::MAX) && lie.oldest_served == SequenceNumber(0));
         assert_ne!(*lie, status());
-        pressed += sent[1..].iter().filter(|one| matches!(one, Message::Suspect { view } if *view >= View(3))).count();
+        suspicions += sent[1..].iter().filter(|one| matches!(one, Message::Suspect { view } if *view >= View(3))).count();
     }
-    assert!(lies > 20 && pressed > 20, "{lies} {pressed}");
+    assert!(lies > 20 && suspicions > 20, "{lies} {suspicions}");
 }
 
 #[test]
-fn r19_a_flooder_asks_many_times_over() {
+fn r19_a_flooder_repeats_statuses_and_body_requests() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::Flooder, OWN);
     let sent = liar.sends_to(id(2), &Message::Status(status()));
     assert_eq!((sent.len(), &sent[0]), (11, &Message::Status(status())));
-    assert!(sent[1..].iter().all(|one| matches!(one, Message::Status(needy) if needy.executed == SequenceNumber(0))));
+    assert!(sent[1..].iter().all(|one| matches!(one, Message::Status(empty) if empty.executed == SequenceNumber(0))));
     let prepare = world.prepare(0, 1, digest("one"), OWN);
     assert_eq!(liar.sends_to(id(2), &prepare), [prepare]);
     liar.now = std::time::Duration::from_secs(3);
     let fetches = |sent: Vec<Message>| {
-        let question = Message::FetchBody { digest: digest("one") };
-        sent.iter().filter(|one| **one == question).count()
+        let fetch = Message::FetchBody { digest: digest("one") };
+        sent.iter().filter(|one| **one == fetch).count()
     };
     assert_eq!(fetches(liar.sends_to(id(2), &Message::Status(status()))), 0, "replica 0 comes first");
     assert_eq!(fetches(liar.sends_to(id(0), &Message::Status(status()))), 800);
-    assert_eq!(fetches(liar.sends_to(id(0), &Message::Status(status()))), 0, "it rests");
+    assert_eq!(fetches(liar.sends_to(id(0), &Message::Status(status()))), 0, "it pauses between bursts");
 }

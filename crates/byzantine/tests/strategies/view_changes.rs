@@ -1,4 +1,4 @@
-//! Lies in view changes.
+//! Tests of strategies that attack view changes.
 
 use crate::world::{Liar, World, digest, id, status};
 use pbft_byzantine::Strategy;
@@ -10,14 +10,14 @@ use std::time::Duration;
 /// The primary of view 1.
 const OWN: ReplicaId = ReplicaId(1);
 
-fn told_change(liar: &mut Liar, change: &Signed<ViewChange>) -> Signed<ViewChange> {
+fn sent_change(liar: &mut Liar, change: &Signed<ViewChange>) -> Signed<ViewChange> {
     match &liar.sends_to(id(2), &Message::ViewChange(change.clone()))[..] {
         [Message::ViewChange(sent)] => sent.clone(),
         other => panic!("{other:?} is not one view-change"),
     }
 }
 
-fn told_new_view(liar: &mut Liar, to: ReplicaId, new_view: &Message) -> Signed<NewView> {
+fn sent_new_view(liar: &mut Liar, to: ReplicaId, new_view: &Message) -> Signed<NewView> {
     match &liar.sends_to(to, new_view)[..] {
         [Message::NewView(sent)] => sent.clone(),
         other => panic!("{other:?} is not one new-view"),
@@ -29,7 +29,7 @@ fn is_valid(world: &World, new_view: &Signed<NewView>) -> bool {
 }
 
 #[test]
-fn a_view_change_liar_reports_less_and_all_of_it_is_valid() {
+fn a_view_change_liar_under_reports_in_valid_messages() {
     let world = World::of(4);
     let honest = world.view_change(1, Some(8), &[9, 10, 20, 24], OWN);
     let mut reports = BTreeSet::new();
@@ -45,8 +45,8 @@ fn a_view_change_liar_reports_less_and_all_of_it_is_valid() {
                 }
             }
         }
-        let lie = told_change(&mut liar, &honest);
-        assert_eq!(told_change(&mut liar, &honest), lie, "it does not contradict itself");
+        let lie = sent_change(&mut liar, &honest);
+        assert_eq!(sent_change(&mut liar, &honest), lie, "it does not contradict itself");
         assert!(world.verify(OWN, &Message::ViewChange(lie.clone())).is_ok());
         reports.insert((lie.low_watermark().0, lie.prepared.iter().map(|entry| entry.sequence.0).collect::<Vec<_>>()));
     }
@@ -55,7 +55,7 @@ fn a_view_change_liar_reports_less_and_all_of_it_is_valid() {
 }
 
 #[test]
-fn a_view_change_liar_hides_what_prepared_in_its_own_new_view_too() {
+fn a_view_change_liar_also_hides_prepared_batches_in_its_new_view() {
     let world = World::of(4);
     let honest = world.view_change(1, None, &[1, 2], OWN);
     let others = [0, 2].map(|replica| world.view_change(1, None, &[], id(replica)));
@@ -63,8 +63,8 @@ fn a_view_change_liar_hides_what_prepared_in_its_own_new_view_too() {
     let mut hidden = BTreeSet::new();
     for seed in 0..32 {
         let mut liar = Liar::with_seed(&world, Strategy::ViewChangeLiar, OWN, seed);
-        let change = told_change(&mut liar, &honest);
-        let sent = told_new_view(&mut liar, id(2), &new_view);
+        let change = sent_change(&mut liar, &honest);
+        let sent = sent_new_view(&mut liar, id(2), &new_view);
         assert!(is_valid(&world, &sent) && sent.follows() == Ok(true));
         assert!(sent.view_changes.contains(&change));
         hidden.insert(sent.pre_prepares.len());
@@ -80,7 +80,7 @@ fn r11_no_forgery_of_a_view_change_forger_is_valid() {
         let honest = world.view_change(1, stable, prepared, OWN);
         assert!(world.verify(OWN, &Message::ViewChange(honest.clone())).is_ok());
         let refusals: Vec<_> =
-            (0..8).map(|_| world.verify(OWN, &Message::ViewChange(told_change(&mut liar, &honest))).unwrap_err()).collect();
+            (0..8).map(|_| world.verify(OWN, &Message::ViewChange(sent_change(&mut liar, &honest))).unwrap_err()).collect();
         let expected = [
             Invalid::BadCertificate,
             Invalid::BadViewChange("a prepared certificate of the new view or a later one"),
@@ -96,12 +96,12 @@ fn r11_no_forgery_of_a_view_change_forger_is_valid() {
 }
 
 #[test]
-fn r05_a_view_change_forger_that_was_primary_prepares_among_the_backups() {
+fn r05_a_view_change_forger_that_was_primary_adds_its_own_prepare() {
     let world = World::of(4);
     let primary = id(0);
     let mut liar = Liar::new(&world, Strategy::ViewChangeForger, primary);
     let honest = world.view_change(1, None, &[1], primary);
-    let forged: Vec<_> = (0..8).map(|_| told_change(&mut liar, &honest)).collect();
+    let forged: Vec<_> = (0..8).map(|_| sent_change(&mut liar, &honest)).collect();
     let own = |change: &&Signed<ViewChange>| {
         change.prepared.iter().flat_map(|entry| &entry.prepares).any(|(signer, _)| *signer == primary)
     };
@@ -118,22 +118,22 @@ fn r13_a_new_view_liar_is_refuted_by_its_own_view_changes() {
     let mut lies = BTreeSet::new();
     for seed in 0..32 {
         let mut liar = Liar::with_seed(&world, Strategy::NewViewLiar, OWN, seed);
-        let sent = told_new_view(&mut liar, id(2), &new_view);
-        assert_eq!(told_new_view(&mut liar, id(3), &new_view), sent);
-        assert!(is_valid(&world, &sent), "that O does not follow is for the core");
+        let sent = sent_new_view(&mut liar, id(2), &new_view);
+        assert_eq!(sent_new_view(&mut liar, id(3), &new_view), sent);
+        assert!(is_valid(&world, &sent), "only the core checks that the pre-prepares follow");
         assert_eq!(sent.follows(), Ok(false));
         let nulls = sent.pre_prepares.iter().filter(|header| header.digest == NULL_DIGEST).count();
         lies.insert((sent.pre_prepares.len(), nulls));
     }
-    // Honest are 3 numbers, of which 6 is null: another digest, null over prepared, too short, too long.
+    // The honest new-view has three entries, one of them null. The lies: another digest, an extra null, too short, too long.
     assert_eq!(lies, BTreeSet::from([(3, 1), (3, 2), (2, 1), (4, 2)]));
     let empty = world.new_view(1, [0, 1, 2].map(|replica| world.view_change(1, None, &[], id(replica))).to_vec());
-    let sent = told_new_view(&mut Liar::new(&world, Strategy::NewViewLiar, OWN), id(2), &empty);
+    let sent = sent_new_view(&mut Liar::new(&world, Strategy::NewViewLiar, OWN), id(2), &empty);
     assert_eq!((is_valid(&world, &sent), sent.follows()), (true, Ok(false)));
 }
 
 #[test]
-fn a_new_view_splitter_proposes_otherwise_before_the_view_begins() {
+fn a_new_view_splitter_sends_a_conflicting_proposal_before_the_view_starts() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::NewViewSplitter, OWN);
     let batch = world.batch(&[0, 1]);
@@ -148,7 +148,7 @@ fn a_new_view_splitter_proposes_otherwise_before_the_view_begins() {
 }
 
 #[test]
-fn a_new_view_splitter_opens_the_view_twice_and_both_follow() {
+fn a_new_view_splitter_sends_two_different_valid_new_views() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::NewViewSplitter, OWN);
     let change = |replica: u32, prepared: &[u64]| world.view_change(1, None, prepared, id(replica));
@@ -156,13 +156,13 @@ fn a_new_view_splitter_opens_the_view_twice_and_both_follow() {
     for late in [&first, &second, &third] {
         assert_eq!(liar.receives(late.replica, &Message::ViewChange(late.clone())), []);
     }
-    // What its sender did not sign is not used.
+    // A view change that its sender did not sign is ignored.
     liar.receives(id(3), &Message::ViewChange(change(2, &[1, 2])));
     let new_view = world.new_view(1, vec![first, own, second]);
-    let even = told_new_view(&mut liar, id(2), &new_view);
-    let odd = told_new_view(&mut liar, id(3), &new_view);
+    let even = sent_new_view(&mut liar, id(2), &new_view);
+    let odd = sent_new_view(&mut liar, id(3), &new_view);
     assert_eq!(Message::NewView(even.clone()), new_view);
-    assert_eq!(told_new_view(&mut liar, id(3), &new_view), odd);
+    assert_eq!(sent_new_view(&mut liar, id(3), &new_view), odd);
     for sent in [&even, &odd] {
         assert!(is_valid(&world, sent) && sent.follows() == Ok(true));
     }
@@ -171,8 +171,8 @@ fn a_new_view_splitter_opens_the_view_twice_and_both_follow() {
     let suspect = Message::Suspect { view: View(1) };
     assert_eq!(liar.sends_to(id(3), &suspect), [suspect]);
     let sent: Vec<_> = (0..80).flat_map(|executed| liar.sends_to(id(3), &status(1, executed))).collect();
-    let given_away = sent.iter().filter(|message| **message == new_view).count();
-    assert!(sent.len() == 80 + given_away && (3..30).contains(&given_away), "{given_away}");
+    let exposed = sent.iter().filter(|message| **message == new_view).count();
+    assert!(sent.len() == 80 + exposed && (3..30).contains(&exposed), "{exposed}");
 }
 
 #[test]
@@ -185,8 +185,8 @@ fn a_view_change_spammer_reaches_a_million_views_ahead_a_few_messages_at_a_time(
         liar.now = Duration::from_millis(10 * turn);
         let sent = liar.sends(id(2), &heartbeat);
         assert_eq!((sent.len(), &sent[0].1), (4, &heartbeat));
-        assert_eq!(liar.sends(id(2), &heartbeat).len(), 1, "not at every message");
-        let Ok(VerifiedMessage::ViewChange(change)) = world.verify(OWN, &sent[1].1) else { panic!("it is valid") };
+        assert_eq!(liar.sends(id(2), &heartbeat).len(), 1, "broadcasts are rate limited");
+        let Ok(VerifiedMessage::ViewChange(change)) = world.verify(OWN, &sent[1].1) else { panic!("expected a valid view change") };
         views.push(change.view.0);
     }
     assert_eq!((views[0], views[1], views[13], views[14]), (6, 8, 1_000_005, 6));
@@ -199,28 +199,28 @@ fn a_usurper_opens_views_that_it_does_not_lead() {
     let mut liar = Liar::new(&world, Strategy::Usurper, own);
     let change = |replica| world.view_change(1, None, &[1], id(replica));
     liar.sends_to(id(0), &Message::ViewChange(change(2)));
-    assert_eq!(liar.receives(id(3), &Message::ViewChange(change(3))), [], "that is no quorum yet");
+    assert_eq!(liar.receives(id(3), &Message::ViewChange(change(3))), [], "there is no quorum yet");
     let opened = liar.receives(id(0), &Message::ViewChange(change(0)));
     assert_eq!(opened.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [id(0), id(1), id(3)]);
     let Message::NewView(new_view) = &opened[0].1 else { panic!("{opened:?}") };
     assert_eq!((new_view.view, new_view.replica, new_view.view_changes.len()), (View(1), own, 3));
     assert_eq!(world.verify(own, &opened[0].1), Err(Invalid::WrongRole));
-    assert_eq!(liar.receives(id(1), &Message::ViewChange(change(1))), [], "once a view");
+    assert_eq!(liar.receives(id(1), &Message::ViewChange(change(1))), [], "it sends one new-view per view");
 }
 
 #[test]
-fn r12_a_new_view_forger_shows_no_quorum_or_false_proposals_in_eight_ways() {
+fn r12_a_new_view_forger_cycles_through_eight_invalid_new_views() {
     let world = World::of(4);
     let mut liar = Liar::with_seed(&world, Strategy::NewViewForger, OWN, 0);
     let change = |view, replica| world.view_change(view, None, &[1], id(replica));
-    // Replica 1 leads every fourth view.
+    // Replica 1 is the primary of every fourth view.
     let shown = [1, 5, 9, 13, 17, 21, 25, 29].map(|view| {
         for replica in [0, 2, 3] {
             liar.receives(id(replica), &Message::ViewChange(change(view, replica)));
         }
         let honest = world.new_view(view, [0, 1, 2].map(|replica| change(view, replica)).to_vec());
-        let forged = told_new_view(&mut liar, id(0), &honest);
-        assert_eq!(told_new_view(&mut liar, id(3), &honest), forged, "the same to all");
+        let forged = sent_new_view(&mut liar, id(0), &honest);
+        assert_eq!(sent_new_view(&mut liar, id(3), &honest), forged, "the same to all");
         assert!(!is_valid(&world, &forged));
         forged.view_changes.iter().map(|change| (change.view.0, change.replica.0)).collect::<Vec<_>>()
     });
@@ -232,7 +232,7 @@ fn r12_a_new_view_forger_shows_no_quorum_or_false_proposals_in_eight_ways() {
 }
 
 #[test]
-fn a_deserter_leaves_behind_its_proposal_and_reports_later_what_two_backups_prepared() {
+fn a_deserter_abandons_its_proposal_and_later_reports_it_as_prepared() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::Deserter, id(0));
     let batch = world.batch(&[0]);
@@ -244,8 +244,8 @@ fn a_deserter_leaves_behind_its_proposal_and_reports_later_what_two_backups_prep
     for backup in [2, 3] {
         liar.receives(id(backup), &world.prepare(0, 16, batch.digest(), id(backup)));
     }
-    assert_eq!(told_change(&mut liar, &world.view_change(1, None, &[], id(0))), *left, "it does not contradict itself");
-    let later = told_change(&mut liar, &world.view_change(2, None, &[], id(0)));
+    assert_eq!(sent_change(&mut liar, &world.view_change(1, None, &[], id(0))), *left, "it does not contradict itself");
+    let later = sent_change(&mut liar, &world.view_change(2, None, &[], id(0)));
     assert_eq!(later.prepared.iter().map(|entry| entry.digest).collect::<Vec<_>>(), [batch.digest()]);
     assert!(world.verify(id(0), &Message::ViewChange(later)).is_ok());
 }

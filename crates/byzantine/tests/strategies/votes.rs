@@ -1,4 +1,4 @@
-//! Lies in votes and checkpoints.
+//! Tests of strategies that falsify votes, checkpoints, certificates and evidence.
 
 use crate::world::{Liar, World, digest, id, status};
 use pbft_byzantine::Strategy;
@@ -36,11 +36,11 @@ fn a_double_voter_votes_for_both_proposals_of_a_lying_primary() {
     assert_eq!(liar.sends_to(id(3), &prepare), [second_prepare, prepare]);
     assert_eq!(liar.sends_to(id(3), &commit), [second_commit, commit]);
     let third = liar.receives(id(3), &world.prepare(0, 1, digest("third"), id(3)));
-    assert_eq!(third, [], "two are enough");
+    assert_eq!(third, [], "a third proposal is ignored");
 }
 
 #[test]
-fn a_double_voter_takes_no_invention_of_another_liar_for_a_proposal() {
+fn a_double_voter_ignores_a_digest_that_the_primary_did_not_sign() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::DoubleVote, OWN);
     liar.sends_to(id(2), &world.prepare(0, 1, digest("one"), OWN));
@@ -51,13 +51,13 @@ fn a_double_voter_takes_no_invention_of_another_liar_for_a_proposal() {
 }
 
 #[test]
-fn checkpoint_liars_sign_the_same_false_states_here_and_far_ahead() {
+fn checkpoint_liars_sign_the_same_false_digests_for_current_and_future_checkpoints() {
     let world = World::of(7);
     let sent = |own: ReplicaId| {
         let sent = Liar::new(&world, Strategy::CheckpointLiar, own).sends_to(id(0), &world.checkpoint(8, digest("state"), own));
         let sent = sent.into_iter().map(|message| match world.verify(own, &message).unwrap() {
             VerifiedMessage::Checkpoint(checkpoint) => (checkpoint.sequence.0, checkpoint.digest),
-            other => panic!("{other:?} is no checkpoint"),
+            other => panic!("{other:?} is not a checkpoint"),
         });
         sent.collect::<Vec<_>>()
     };
@@ -75,7 +75,7 @@ fn a_small_scope_mutator_alters_one_field_of_some_votes() {
     let vote = world.prepare(2, 5, digest("one"), OWN);
     let fields = |message: &Message| match message {
         Message::Prepare { prepare, .. } => **prepare,
-        other => panic!("{other:?} is no prepare"),
+        other => panic!("{other:?} is not a prepare"),
     };
     let honest = fields(&vote);
     let (mut altered, mut refused) = ([0; 4], 0);
@@ -91,7 +91,7 @@ fn a_small_scope_mutator_alters_one_field_of_some_votes() {
     }
     assert!(altered.iter().all(|count| *count > 5), "{altered:?}");
     assert!((50..150).contains(&altered.iter().sum::<usize>()), "{altered:?}");
-    // Its own view's primary prepares nothing (view 1), and nobody speaks for another.
+    // Only some mutations are refused: a changed sender, and view 1, where this replica is the primary and may not prepare.
     assert!(refused >= altered[3] && refused < altered.iter().sum());
 }
 
@@ -101,12 +101,12 @@ fn r06_no_certificate_of_a_certificate_forger_is_valid() {
     let mut liar = Liar::new(&world, Strategy::CertificateForger, OWN);
     let batch = world.batch(&[0]);
     let prepare = |backup| world.prepare(0, 1, batch.digest(), id(backup));
-    // Refused for who signed what alone: all else about it is right.
+    // The forgery must be rejected for its signatures and for nothing else.
     let proves_nothing =
         |message: &Message| matches!(world.verify(OWN, message), Err(Invalid::BadSignature | Invalid::BadCertificate));
     assert_eq!(liar.receives(id(0), &world.pre_prepare(0, 1, &batch)), []);
     assert_eq!(liar.receives(id(2), &prepare(2)), []);
-    // Another place, of which it has no body, is in nobody's way.
+    // A prepare for another proposal, whose body is unknown, has no effect.
     assert_eq!(liar.receives(id(3), &world.prepare(0, 2, digest("unknown"), id(3))), []);
     let in_time = liar.receives(id(3), &prepare(3));
     assert_eq!(in_time.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [id(0), id(2), id(3)]);
@@ -119,7 +119,7 @@ fn r06_no_certificate_of_a_certificate_forger_is_valid() {
         let (kind, signers) = match &sent[1] {
             Message::Committed { certificate, .. } => ((0, certificate.digest == NULL_DIGEST), &certificate.commits),
             Message::Stable(certificate) => ((1, false), &certificate.checkpoints),
-            other => panic!("{other:?} is no certificate"),
+            other => panic!("{other:?} is not a certificate"),
         };
         repeated += usize::from(signers.len() > 1 && signers.iter().all(|(signer, _)| *signer == OWN));
         kinds.insert((kind, signers.len()));
@@ -129,7 +129,7 @@ fn r06_no_certificate_of_a_certificate_forger_is_valid() {
 }
 
 #[test]
-fn r01_half_of_what_a_bad_signer_signs_is_refused_for_its_signature_alone() {
+fn r01_a_bad_signer_corrupts_half_of_its_signatures() {
     let world = World::of(4);
     let honest = [
         world.prepare(0, 1, digest("one"), OWN),
@@ -151,7 +151,7 @@ fn r01_half_of_what_a_bad_signer_signs_is_refused_for_its_signature_alone() {
 }
 
 #[test]
-fn r17_no_accusation_of_a_false_witness_is_valid_and_no_vote_that_it_shows() {
+fn r17_a_false_witness_sends_only_invalid_evidence_and_forged_votes() {
     let world = World::of(4);
     let mut liar = Liar::new(&world, Strategy::FalseWitness, OWN);
     let honest = |sender| world.view_change(2, None, &[1, 2], id(sender));
@@ -168,12 +168,12 @@ fn r17_no_accusation_of_a_false_witness_is_valid_and_no_vote_that_it_shows() {
     for number in 0..200 {
         for message in liar.sends_to(id(3), &status(0, number)).into_iter().skip(1) {
             assert!(world.verify(OWN, &message).is_err(), "{message:?}");
-            let Message::Evidence(evidence) = message else { panic!("{message:?} is no evidence") };
+            let Message::Evidence(evidence) = message else { panic!("{message:?} is not evidence") };
             kinds.insert(evidence.kind());
         }
-        let witness = Message::Witness(Box::new(RecoveryResponse { asked: number, votes: Votes::default() }));
-        for message in liar.sends_to(id(3), &witness) {
-            let Message::Witness(sent) = message else { panic!("it says something else") };
+        let response = Message::Witness(Box::new(RecoveryResponse { asked: number, votes: Votes::default() }));
+        for message in liar.sends_to(id(3), &response) {
+            let Message::Witness(sent) = message else { panic!("expected a recovery response") };
             let own = sent.votes.commit.as_ref().filter(|commit| commit.replica == id(3));
             assert!(own.is_none() || world.verify(OWN, &Message::Witness(sent.clone())).is_err());
             invented += usize::from(own.is_some());

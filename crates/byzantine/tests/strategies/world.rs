@@ -1,4 +1,4 @@
-//! A genesis, its keys, real messages, and a liar to drive with them.
+//! Fixtures: a cluster that signs honest messages, and a driver for one strategy.
 
 use pbft_byzantine::{Context, Strategy};
 use pbft_crypto::{Digest, SecretKey, Signature};
@@ -55,7 +55,7 @@ impl World {
         self.genesis().replica_ids().filter(|replica| *replica != own).collect()
     }
 
-    /// What a replica makes of a message.
+    /// Encodes, decodes and verifies a message as a receiving replica would.
     pub fn verify(&self, from: ReplicaId, message: &Message) -> Result<VerifiedMessage, Invalid> {
         let message = codec::decode(&codec::encode(message)).unwrap();
         self.authenticator.verify_message(from, message)
@@ -68,7 +68,7 @@ impl World {
         sign_request(request, self.authenticator.domain(), &key)
     }
 
-    /// One request of each of these clients.
+    /// A batch with one request from each of the clients.
     pub fn batch(&self, clients: &[u64]) -> Verified<Batch> {
         let requests = clients.iter().map(|client| self.request(*client, 1)).collect();
         let requests = self.authenticator.verify_requests(requests).into_iter().map(Result::unwrap).collect();
@@ -129,7 +129,7 @@ impl World {
         }
     }
 
-    /// A view-change that reports numbers as prepared in view 0, each under its own digest.
+    /// A view change that reports the sequence numbers as prepared in view 0, each with a distinct digest.
     pub fn view_change(&self, view: u64, stable: Option<u64>, prepared: &[u64], replica: ReplicaId) -> Signed<ViewChange> {
         let prepared = prepared.iter().map(|sequence| self.prepared(0, *sequence, digest(&sequence.to_string()))).collect();
         let stable = stable.map(|sequence| self.stable(sequence));
@@ -147,7 +147,7 @@ impl World {
     }
 }
 
-/// Where a replica that has executed so much in this view says that it stands.
+/// The status of a replica in `view` that has executed up to `executed`.
 pub fn status(view: u64, executed: u64) -> Message {
     Message::Status(Status {
         view: View(view),
@@ -162,7 +162,7 @@ pub fn status(view: u64, executed: u64) -> Message {
     })
 }
 
-/// A lie at the seam, and the replica that tells it.
+/// Drives a strategy's hook with a manual clock.
 pub struct Liar {
     outbound: Outbound,
     pub now: Duration,
@@ -186,24 +186,24 @@ impl Liar {
         (self.outbound)(Now { monotonic: self.now, wall: 0 }, traffic)
     }
 
-    /// What leaves for other replicas when this is about to leave.
+    /// Passes an outgoing message through the hook. Returns the resulting messages with their receivers.
     pub fn sends(&mut self, to: ReplicaId, message: &Message) -> Vec<(ReplicaId, Message)> {
         self.pass(Traffic::Leaving { to, message: Box::new(message.clone()) }).into_iter().map(to_replica).collect()
     }
 
-    /// The same, where all of it goes to the one it was for.
+    /// Like `sends`, but asserts that every resulting message goes to `to`.
     pub fn sends_to(&mut self, to: ReplicaId, message: &Message) -> Vec<Message> {
         let sent = self.sends(to, message);
         assert!(sent.iter().all(|(receiver, _)| *receiver == to));
         sent.into_iter().map(|(_, message)| message).collect()
     }
 
-    /// What leaves when this comes.
+    /// Passes an incoming message to the hook. Returns the messages sent in reaction.
     pub fn receives(&mut self, from: ReplicaId, message: &Message) -> Vec<(ReplicaId, Message)> {
         self.pass(Traffic::Received { from, message }).into_iter().map(to_replica).collect()
     }
 
-    /// What leaves when this is about to leave for a client.
+    /// Passes a message for a client through the hook.
     pub fn answers(&mut self, message: ReplicaMessage) -> Vec<Outgoing> {
         self.pass(Traffic::Answering { message: Box::new(message) })
     }
@@ -212,6 +212,6 @@ impl Liar {
 fn to_replica(outgoing: Outgoing) -> (ReplicaId, Message) {
     match outgoing {
         Outgoing::Replica(to, message) => (to, message),
-        Outgoing::Client(message) => panic!("{message:?} leaves for a client"),
+        Outgoing::Client(message) => panic!("unexpected message to a client: {message:?}"),
     }
 }
