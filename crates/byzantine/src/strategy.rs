@@ -6,45 +6,70 @@ use pbft_message::{Message, ReplicaId};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use std::str::FromStr;
 
-/// A Byzantine behaviour. See [`summary`](Strategy::summary) for a description of each.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[expect(missing_docs, reason = "`summary` describes each variant")]
-pub enum Strategy {
-    Equivocate,
-    Belated,
-    DoubleVote,
-    Mute,
-    MutePrimary,
-    SlowPrimary,
-    Censor,
-    HoleMaker,
-    WindowRacer,
-    Usurper,
-    BodyWithholder,
-    PoisonBatch,
-    MalformedBatch,
-    Reorderer,
-    Stranger,
-    TimeRacer,
-    SplitCommit,
-    Deserter,
-    ViewChangeLiar,
-    ViewChangeForger,
-    NewViewLiar,
-    NewViewForger,
-    NewViewSplitter,
-    ViewChangeSpammer,
-    Replayer,
-    CheckpointLiar,
-    CertificateForger,
-    FalseWitness,
-    BadSigner,
-    StatusLiar,
-    Flooder,
-    WrongReplier,
-    SmallScopeMutator,
-    SelectiveSender,
-    StateTransferPoisoner,
+/// Defines [`Strategy`] from rows of variant, command-line name and summary.
+macro_rules! strategies {
+    ($($variant:ident, $name:literal, $summary:literal;)*) => {
+        /// A Byzantine behaviour.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Strategy {
+            $(#[doc = $summary] $variant,)*
+        }
+
+        impl Strategy {
+            /// All strategies.
+            pub const ALL: [Self; 35] = [$(Self::$variant),*];
+
+            /// The name on the command line.
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$variant => $name,)* }
+            }
+
+            /// A one-line description, for `--help`.
+            pub const fn summary(self) -> &'static str {
+                match self { $(Self::$variant => $summary,)* }
+            }
+        }
+    };
+}
+
+strategies! {
+    Equivocate, "equivocate", "as primary, sends conflicting proposals to two halves of the cluster and votes for both";
+    Belated, "belated", "as primary, skips one backup, then sends it a proposal that conflicts with the committed one";
+    DoubleVote, "double-vote", "prepares and commits two digests for one sequence number";
+    Mute, "mute", "sends no messages";
+    MutePrimary, "mute-primary", "sends no messages while it is the primary";
+    SlowPrimary, "slow-primary", "as primary, delays proposals until just before the timeout";
+    Censor, "censor", "drops one client's requests";
+    HoleMaker, "hole-maker", "as primary, skips sequence numbers";
+    WindowRacer, "window-racer", "as primary, proposes at the high watermark, beyond it, and at the maximum sequence number";
+    Usurper, "usurper", "proposes and starts views as a backup, and sends prepares as the primary";
+    BodyWithholder, "body-withholder", "as primary, proposes to at most f + 1 backups and serves no batch bodies";
+    PoisonBatch, "poison-batch", "as primary, puts one bad client signature into each batch";
+    MalformedBatch, "malformed-batch",
+        "as primary, proposes batches that are empty, too large, badly encoded or hold an empty request";
+    Reorderer, "reorderer", "as primary, orders duplicate requests and requests with reused timestamps";
+    Stranger, "stranger", "as primary, orders requests from an unauthorised client";
+    TimeRacer, "time-racer", "as primary, proposes batches dated in the future";
+    SplitCommit, "split-commit", "lets one replica commit, then stalls";
+    Deserter, "deserter", "as primary, abandons its view after proposing, then reports the lost batch as prepared";
+    ViewChangeLiar, "view-change-liar", "omits prepared batches from its view changes, or reports an older checkpoint";
+    ViewChangeForger, "view-change-forger", "puts invalid certificates into its view changes";
+    NewViewLiar, "new-view-liar", "as new primary, sends proposals that do not follow from the view changes";
+    NewViewForger, "new-view-forger", "as new primary, starts the view without a valid quorum of view changes";
+    NewViewSplitter, "new-view-splitter", "as new primary, proposes too early and sends each half a different new-view";
+    ViewChangeSpammer, "view-change-spammer", "requests ever higher views, up to a million ahead";
+    Replayer, "replayer", "resends old messages to random peers, some signed for another cluster or epoch";
+    CheckpointLiar, "checkpoint-liar", "signs false checkpoints, some far ahead";
+    CertificateForger, "certificate-forger", "sends invalid commit and checkpoint certificates";
+    FalseWitness, "false-witness", "accuses correct replicas falsely, and shows them votes that they never cast";
+    BadSigner, "bad-signer", "corrupts the signature on half of its signed messages and forwarded requests";
+    StatusLiar, "status-liar", "misreports its progress, suspects every primary and fakes the primary's heartbeats";
+    Flooder, "flooder", "floods peers with requests for retransmissions and batch bodies";
+    WrongReplier, "wrong-replier", "sends clients false replies";
+    SmallScopeMutator, "small-scope-mutator", "slightly alters one field in some messages";
+    SelectiveSender, "selective-sender", "sends to fewer replicas than a quorum";
+    StateTransferPoisoner, "state-transfer-poisoner",
+        "answers state transfer requests with false data, tiny pieces, refusals or silence";
 }
 
 /// The error for an unknown strategy name.
@@ -57,129 +82,6 @@ fn names() -> String {
 }
 
 impl Strategy {
-    /// All strategies.
-    pub const ALL: [Self; 35] = [
-        Self::Equivocate,
-        Self::Belated,
-        Self::DoubleVote,
-        Self::Mute,
-        Self::MutePrimary,
-        Self::SlowPrimary,
-        Self::Censor,
-        Self::HoleMaker,
-        Self::WindowRacer,
-        Self::Usurper,
-        Self::BodyWithholder,
-        Self::PoisonBatch,
-        Self::MalformedBatch,
-        Self::Reorderer,
-        Self::Stranger,
-        Self::TimeRacer,
-        Self::SplitCommit,
-        Self::Deserter,
-        Self::ViewChangeLiar,
-        Self::ViewChangeForger,
-        Self::NewViewLiar,
-        Self::NewViewForger,
-        Self::NewViewSplitter,
-        Self::ViewChangeSpammer,
-        Self::Replayer,
-        Self::CheckpointLiar,
-        Self::CertificateForger,
-        Self::FalseWitness,
-        Self::BadSigner,
-        Self::StatusLiar,
-        Self::Flooder,
-        Self::WrongReplier,
-        Self::SmallScopeMutator,
-        Self::SelectiveSender,
-        Self::StateTransferPoisoner,
-    ];
-
-    /// The name on the command line.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Equivocate => "equivocate",
-            Self::Belated => "belated",
-            Self::DoubleVote => "double-vote",
-            Self::Mute => "mute",
-            Self::MutePrimary => "mute-primary",
-            Self::SlowPrimary => "slow-primary",
-            Self::Censor => "censor",
-            Self::HoleMaker => "hole-maker",
-            Self::WindowRacer => "window-racer",
-            Self::Usurper => "usurper",
-            Self::BodyWithholder => "body-withholder",
-            Self::PoisonBatch => "poison-batch",
-            Self::MalformedBatch => "malformed-batch",
-            Self::Reorderer => "reorderer",
-            Self::Stranger => "stranger",
-            Self::TimeRacer => "time-racer",
-            Self::SplitCommit => "split-commit",
-            Self::Deserter => "deserter",
-            Self::ViewChangeLiar => "view-change-liar",
-            Self::ViewChangeForger => "view-change-forger",
-            Self::NewViewLiar => "new-view-liar",
-            Self::NewViewForger => "new-view-forger",
-            Self::NewViewSplitter => "new-view-splitter",
-            Self::ViewChangeSpammer => "view-change-spammer",
-            Self::Replayer => "replayer",
-            Self::CheckpointLiar => "checkpoint-liar",
-            Self::CertificateForger => "certificate-forger",
-            Self::FalseWitness => "false-witness",
-            Self::BadSigner => "bad-signer",
-            Self::StatusLiar => "status-liar",
-            Self::Flooder => "flooder",
-            Self::WrongReplier => "wrong-replier",
-            Self::SmallScopeMutator => "small-scope-mutator",
-            Self::SelectiveSender => "selective-sender",
-            Self::StateTransferPoisoner => "state-transfer-poisoner",
-        }
-    }
-
-    /// A one-line description, for `--help`.
-    pub const fn summary(self) -> &'static str {
-        match self {
-            Self::Equivocate => "as primary, sends conflicting proposals to two halves of the cluster and votes for both",
-            Self::Belated => "as primary, skips one backup, then sends it a proposal that conflicts with the committed one",
-            Self::DoubleVote => "prepares and commits two digests for one sequence number",
-            Self::Mute => "sends no messages",
-            Self::MutePrimary => "sends no messages while it is the primary",
-            Self::SlowPrimary => "as primary, delays proposals until just before the timeout",
-            Self::Censor => "drops one client's requests",
-            Self::HoleMaker => "as primary, skips sequence numbers",
-            Self::WindowRacer => "as primary, proposes at the high watermark, beyond it, and at the maximum sequence number",
-            Self::Usurper => "proposes and starts views as a backup, and sends prepares as the primary",
-            Self::BodyWithholder => "as primary, proposes to at most f + 1 backups and serves no batch bodies",
-            Self::PoisonBatch => "as primary, puts one bad client signature into each batch",
-            Self::MalformedBatch => {
-                "as primary, proposes batches that are empty, too large, badly encoded or hold an empty request"
-            }
-            Self::Reorderer => "as primary, orders duplicate requests and requests with reused timestamps",
-            Self::Stranger => "as primary, orders requests from an unauthorised client",
-            Self::TimeRacer => "as primary, proposes batches dated in the future",
-            Self::SplitCommit => "lets one replica commit, then stalls",
-            Self::Deserter => "as primary, abandons its view after proposing, then reports the lost batch as prepared",
-            Self::ViewChangeLiar => "omits prepared batches from its view changes, or reports an older checkpoint",
-            Self::ViewChangeForger => "puts invalid certificates into its view changes",
-            Self::NewViewLiar => "as new primary, sends proposals that do not follow from the view changes",
-            Self::NewViewForger => "as new primary, starts the view without a valid quorum of view changes",
-            Self::NewViewSplitter => "as new primary, proposes too early and sends each half a different new-view",
-            Self::ViewChangeSpammer => "requests ever higher views, up to a million ahead",
-            Self::Replayer => "resends old messages to random peers, some signed for another cluster or epoch",
-            Self::CheckpointLiar => "signs false checkpoints, some far ahead",
-            Self::CertificateForger => "sends invalid commit and checkpoint certificates",
-            Self::FalseWitness => "accuses correct replicas falsely, and shows them votes that they never cast",
-            Self::BadSigner => "corrupts the signature on half of its signed messages and forwarded requests",
-            Self::StatusLiar => "misreports its progress, suspects every primary and fakes the primary's heartbeats",
-            Self::Flooder => "floods peers with requests for retransmissions and batch bodies",
-            Self::WrongReplier => "sends clients false replies",
-            Self::SmallScopeMutator => "slightly alters one field in some messages",
-            Self::SelectiveSender => "sends to fewer replicas than a quorum",
-            Self::StateTransferPoisoner => "answers state transfer requests with false data, tiny pieces, refusals or silence",
-        }
-    }
-
     /// The view in which the replica must be the primary for the strategy to take effect. `None` if it works in any role.
     pub const fn leads(self) -> Option<u32> {
         match self {

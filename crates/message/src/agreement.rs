@@ -120,50 +120,17 @@ pub struct Status {
     pub votes: bool,
 }
 
-impl Body for PrePrepare {
-    const TYPE: u8 = 2;
+/// Implements [`Body`], with the given type tag, for messages signed by their `replica`.
+macro_rules! signed_by_replica {
+    ($($message:ty = $tag:literal),*) => {$(
+        impl Body for $message {
+            const TYPE: u8 = $tag;
 
-    fn signer(&self) -> Party {
-        Party::Replica(self.replica)
-    }
+            fn signer(&self) -> Party {
+                Party::Replica(self.replica)
+            }
+        }
+    )*};
 }
 
-impl Body for Prepare {
-    const TYPE: u8 = 3;
-
-    fn signer(&self) -> Party {
-        Party::Replica(self.replica)
-    }
-}
-
-impl Body for Commit {
-    const TYPE: u8 = 4;
-
-    fn signer(&self) -> Party {
-        Party::Replica(self.replica)
-    }
-}
-
-impl Body for Checkpoint {
-    const TYPE: u8 = 5;
-
-    fn signer(&self) -> Party {
-        Party::Replica(self.replica)
-    }
-}
-
-impl Body for ViewChange {
-    const TYPE: u8 = 6;
-
-    fn signer(&self) -> Party {
-        Party::Replica(self.replica)
-    }
-}
-
-impl Body for NewView {
-    const TYPE: u8 = 7;
-
-    fn signer(&self) -> Party {
-        Party::Replica(self.replica)
-    }
-}
+signed_by_replica!(PrePrepare = 2, Prepare = 3, Commit = 4, Checkpoint = 5, ViewChange = 6, NewView = 7);
