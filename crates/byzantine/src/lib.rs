@@ -1,75 +1,24 @@
-//! Lies, one strategy a file. Each is a pure function of what is about to leave and what has come; an honest replica
-//! runs behind it and does not know. No production program contains this crate.
+//! Byzantine behaviours for tests, one [`Strategy`] per file. The production daemon does not link this crate.
 //!
-//! Whatever a strategy signs is signed with its replica's own key and is well formed, unless the lie is about form: so
-//! that it reaches the core. Chance comes from a seed and time from the seam, so that the same run tells the same lies.
+//! A strategy is an [`Outbound`](pbft_protocol::Outbound) hook between an unmodified replica and the network. It sees incoming
+//! messages and can drop, alter or add outgoing ones. Each strategy's module has an `outbound` function that builds the hook.
+//!
+//! A strategy signs with its replica's own key. Its messages are well formed, so that they reach the consensus core, unless
+//! malformed input is its purpose. Randomness comes from a seed and time from the hook's argument, so runs are reproducible.
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 
-mod bad_signer;
-mod belated;
-mod body_withholder;
-mod censor;
-mod certificate_forger;
-mod checkpoint_liar;
-mod deserter;
-mod dice;
-mod double_voter;
-mod echo;
-mod equivocator;
-mod false_witness;
-mod flooder;
-mod hole_maker;
 mod intermittent;
 mod lie;
-mod malformed_batch;
-mod mute;
-mod mute_primary;
-mod new_view_forger;
-mod new_view_liar;
-mod new_view_splitter;
-mod new_views;
-mod poison_batch;
-mod recent;
-mod reorderer;
-mod replayer;
-mod seam;
-mod selective_sender;
-mod slow_primary;
-mod small_scope_mutator;
-mod split_commit;
-mod state_transfer_poisoner;
-mod status_liar;
-mod stranger;
+mod primary;
 mod strategy;
-mod time_racer;
-mod usurper;
-mod view_change_forger;
-mod view_change_liar;
-mod view_change_spammer;
-mod window_racer;
-mod wrong_replier;
+mod support;
+mod sync;
+mod traffic;
+mod view_change;
+mod votes;
 
 pub use intermittent::intermittent;
 pub use lie::Lie;
 pub use strategy::{Strategy, UnknownStrategy};
-
-use pbft_message::{Authenticator, Signer, View};
-
-/// What a liar has to work with.
-#[derive(Clone, Debug)]
-pub struct Context {
-    /// The cluster: what it signs must pass this, or must not.
-    pub authenticator: Authenticator,
-    /// Its own voice.
-    pub signer: Signer,
-    /// Where its chance comes from.
-    pub seed: u64,
-}
-
-impl Context {
-    /// Whether this replica is the primary of a view.
-    fn leads(&self, view: View) -> bool {
-        self.authenticator.genesis().primary(view) == self.signer.replica()
-    }
-}
+pub use support::Context;

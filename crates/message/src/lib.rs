@@ -1,8 +1,7 @@
-//! What replicas and clients say to each other: wire types, their canonical bounded encoding, and the types that
-//! prove a signature was checked.
+//! The messages that replicas and clients exchange: wire types, their canonical encoding, and signature checking.
 //!
-//! What comes off the wire is [`Signed`] or a bare certificate. Only an [`Authenticator`] turns it into a
-//! [`Verified`], which cannot be built or decoded in any other way.
+//! Received data is [`Signed`] or a bare certificate. Only an [`Authenticator`] turns it into a [`Verified`] value, which cannot be
+//! decoded or constructed directly.
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 
@@ -15,19 +14,20 @@ mod blobs;
 mod certificate;
 mod client;
 pub mod codec;
+mod compat;
 mod evidence;
 mod genesis;
 mod hello;
 mod ids;
 mod membership;
 mod plan;
+mod recovery;
 mod report;
 mod request;
 mod signed;
 mod state;
 mod statement;
 mod wire;
-mod witness;
 
 pub use agreement::{Checkpoint, Commit, NewView, PrePrepare, Prepare, Status, ViewChange};
 pub use authenticator::{Authenticator, Invalid};
@@ -36,19 +36,20 @@ pub use blob::Blob;
 pub use blobs::Blobs;
 pub use certificate::{CommitCertificate, PreparedCertificate, SignatureList, StableCertificate};
 pub use client::{ClientMessage, Outcome, ReplicaMessage, Reply, RequestRefusal, RequestState};
+pub use compat::*;
 pub use evidence::{Evidence, EvidenceKind, Lie};
 pub use genesis::{ClientEntry, Genesis, GenesisError, Parameters, ReplicaEntry, ServiceParameters};
 pub use hello::{Hello, HelloRefused, Role, WIRE_VERSIONS, alpn};
 pub use ids::{ClientId, Epoch, ReplicaId, SequenceNumber, Timestamp, View};
-pub use membership::{ClientRole, MembershipError, MembershipOperation, MembershipResult, Standing};
+pub use membership::{ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
 pub use plan::{NewViewPlan, TooManyFaults};
+pub use recovery::{RecoveryResponse, Votes};
 pub use report::{Awaited, Condition, PeerReport, ReplicaReport};
 pub use request::Request;
 pub use signed::{Body, Domain, Party, Signed, Signer, Verified, sign_request};
 pub use state::{CheckpointState, ChunkPiece, FetchState, StatePart, StateReply};
-pub use statement::{Place, Statement, StatementKind};
+pub use statement::{Statement, StatementKey, StatementKind};
 pub use wire::{Message, Proposal, VerifiedMessage};
-pub use witness::{Votes, Witness};
 
-/// The version of the rules that signatures are made under (R1).
+/// The protocol version, which every signature covers (R1).
 pub const PROTOCOL_VERSION: u16 = 1;
