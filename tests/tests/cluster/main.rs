@@ -23,6 +23,8 @@ mod ports;
 mod requests;
 mod rolling;
 mod start;
+mod stored_data;
+mod upgrade;
 
 use pbft_client::Client;
 use pbft_message::ReplicaId;

@@ -1,0 +1,107 @@
+//! Data written by release a0b3830 opens whole. `tests/fixtures/write` says what the archive holds.
+
+use pbft_localnet::Process;
+use pbft_tests::{eventually, free_port, pbft, pbftd};
+use serde_json::Value;
+use std::fs;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// An unpacked copy of the archive.
+struct Stored(TempDir);
+
+impl Stored {
+    fn unpack() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/a0b3830.tar.gz");
+        assert!(Command::new("tar").args(["-xzpf", archive]).current_dir(&folder).status().unwrap().success());
+        Self(folder)
+    }
+
+    /// Runs `pbft` in the folder, and returns its JSON output. The command must succeed.
+    fn pbft(&self, arguments: &str) -> Value {
+        let mut command = pbft();
+        command.args(arguments.split(' ')).args(["-o", "json"]).current_dir(&self.0);
+        let output = command.env("PBFT_HOME", "net/client-0").env("PBFT_TIMEOUT", "90s").output().unwrap();
+        assert!(output.status.success(), "pbft {arguments}: {output:?}");
+        serde_json::from_slice(&output.stdout).unwrap()
+    }
+
+    /// The output that the release gave.
+    fn expected(&self, name: &str) -> Value {
+        serde_json::from_slice(&fs::read(self.0.path().join(format!("expected/{name}.json"))).unwrap()).unwrap()
+    }
+
+    /// Asserts that a command prints everything that the release printed.
+    fn assert_output(&self, arguments: &str, name: &str) {
+        let (actual, expected) = (self.pbft(arguments), self.expected(name));
+        assert!(includes(&actual, &expected), "pbft {arguments}\nprints   {actual}\nexpected {expected}");
+    }
+
+    /// Moves the network to free ports, and starts its replicas.
+    fn start(&self) -> Vec<Process> {
+        let net = self.0.path().join("net");
+        let addresses = [(); 4].map(|()| free_port());
+        for home in ["replica-0", "replica-1", "replica-2", "replica-3", "client-0", "operator"] {
+            let path = net.join(home).join("config.toml");
+            // In two passes, because a free port may be one of the old ones.
+            let marked = fs::read_to_string(&path).unwrap().replace("127.0.0.1:1750", "REPLICA-");
+            let config = (0..4).fold(marked, |text, id| text.replace(&format!("REPLICA-{id}"), &addresses[id].to_string()));
+            fs::write(path, config).unwrap();
+        }
+        let start = |id| {
+            let home = net.join(format!("replica-{id}"));
+            Process::spawn(pbftd().args(["start", "--home"]).arg(&home), home.join("log")).unwrap()
+        };
+        (0..4).map(start).collect()
+    }
+}
+
+/// Whether `actual` has all of `expected`. Later releases may add keys, and reword the sentence under `reason`.
+fn includes(actual: &Value, expected: &Value) -> bool {
+    match (actual, expected) {
+        (Value::Object(actual), Value::Object(expected)) => {
+            expected.iter().all(|(key, value)| actual.get(key).is_some_and(|actual| key == "reason" || includes(actual, value)))
+        }
+        (Value::Array(actual), Value::Array(expected)) => {
+            actual.len() == expected.len() && actual.iter().zip(expected).all(|(actual, expected)| includes(actual, expected))
+        }
+        _ => actual == expected,
+    }
+}
+
+#[test]
+fn the_genesis_journals_and_evidence_read_as_they_did() {
+    let stored = Stored::unpack();
+    stored.assert_output("genesis show net/genesis.toml", "genesis");
+    stored.assert_output("evidence verify proof.evidence --genesis net/genesis.toml", "proof");
+    stored.assert_output("journal verify unused", "journal-unused");
+    for id in 0..4 {
+        stored.assert_output(&format!("journal verify net/replica-{id}"), &format!("journal-replica-{id}"));
+    }
+}
+
+#[test]
+fn the_backup_verifies_and_restores() {
+    let stored = Stored::unpack();
+    stored.assert_output("snapshot verify backup.snapshot --genesis net/genesis.toml", "backup");
+    fs::remove_dir_all(stored.0.path().join("net/replica-2/data")).unwrap();
+    stored.pbft("snapshot restore backup.snapshot --home net/replica-2");
+    stored.pbft("snapshot save net/replica-2 restored.snapshot");
+    stored.assert_output("snapshot verify restored.snapshot --genesis net/genesis.toml", "backup");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_homes_start_with_all_their_data_and_accept_writes() {
+    let stored = Stored::unpack();
+    let mut replicas = stored.start();
+    stored.assert_output("range  --all", "range");
+    stored.assert_output("client list --home net/operator", "clients");
+    let evidence = stored.expected("evidence");
+    eventually("the stored evidence is listed", async || includes(&stored.pbft("evidence list"), &evidence).then_some(())).await;
+
+    // With one replica down, a write needs the votes of all three others. The release's last revision was 42.
+    stored.pbft("status --wait-stable");
+    replicas[0].kill();
+    assert_eq!(stored.pbft("put new value")["revision"], 43);
+}

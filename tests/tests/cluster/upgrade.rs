@@ -1,0 +1,64 @@
+//! The programs of the last release together with this build. `.ci/deep upgrade` builds them and sets `PBFT_RELEASED`.
+
+use crate::{OBSERVER, all_is_well};
+use pbft_tests::{Load, Network, Plan};
+use std::path::Path;
+use std::process::Command;
+
+/// A program of the release.
+fn released(program: &str) -> Command {
+    let folder = std::env::var("PBFT_RELEASED").expect("PBFT_RELEASED must name the release's build; run `.ci/deep upgrade`");
+    Command::new(Path::new(&folder).join(program))
+}
+
+/// Runs a command that must succeed, and returns its standard output.
+fn stdout(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the programs of the last release"]
+async fn the_released_tool_and_example_work_with_this_daemon() {
+    let mut network = Network::started(&Plan::of(4)).await;
+    let home = network.client_home(0);
+    let pbft = |arguments: &str| stdout(released("pbft").args(arguments.split(' ')).env("PBFT_HOME", &home).arg("--timeout=90s"));
+
+    pbft("put greeting hello");
+    pbft("cas greeting goodbye --expect-value hello");
+    assert_eq!(pbft("get greeting").trim(), "goodbye");
+    pbft("delete greeting");
+    assert!(stdout(released("examples/put").arg(&home)).starts_with("ordered at "));
+    let range: serde_json::Value = serde_json::from_str(&pbft("range  --all -o json")).unwrap();
+    let keys: Vec<_> = range["kvs"].as_array().unwrap().iter().map(|entry| &entry["key"]).collect();
+    assert_eq!(keys, ["colour", "shape"]);
+    pbft("status --wait-stable");
+    assert_eq!(pbft("evidence list -o json").trim(), "[]");
+
+    let id = network.ids()[3];
+    stdout(released("pbft").args(["drain", "--home"]).arg(network.home(id)));
+    assert_eq!(network.exit_code(id), Some(0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the programs of the last release"]
+async fn a_released_cluster_upgrades_one_replica_at_a_time_under_load() {
+    // The short log makes both builds write snapshots and serve state transfers.
+    let mut network = Network::new(&Plan::of(4).with_short_log()).await;
+    for id in network.ids() {
+        let home = network.home(id);
+        network.spawn(id, released("pbftd").args(["start", "--home"]).arg(home));
+    }
+    let observer = network.client(OBSERVER);
+    let mut load = Load::start(&network, 27);
+    for id in network.ids() {
+        load.wait_for_answers(100).await;
+        assert_eq!(network.drain(id), Some(0));
+        load.wait_for_answers(100).await;
+        network.start_and_wait(&observer, id).await;
+    }
+    load.wait_for_answers(100).await;
+    all_is_well(&network, &observer, load.finish().await).await;
+    network.audit_journals();
+}
