@@ -10,13 +10,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let number = |index, default| arguments.get(index).map_or(default, |text: &String| text.parse().unwrap());
-    let (first, most): (u64, u64) = (number(0, 0), number(1, 100));
+    let (first, max): (u64, u64) = (number(0, 0), number(1, 100));
     let are_twins = arguments.get(2).is_some_and(|kind| kind == "twins");
     // A panic is a violation and is told as one.
     std::panic::set_hook(Box::new(|_| {}));
     let options = Options::default();
     let next = AtomicU64::new(0);
-    let end = AtomicU64::new(most);
+    let end = AtomicU64::new(max);
     let failed: Mutex<BTreeMap<u64, Violation>> = Mutex::default();
     let work = || {
         loop {
@@ -44,7 +44,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         None => {
-            println!("{most} none");
+            println!("{max} none");
             ExitCode::FAILURE
         }
     }

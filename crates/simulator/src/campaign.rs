@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// One run in so many is done twice and compared.
-const TWICE: u64 = 16;
+const RERUN_INTERVAL: u64 = 16;
 
 /// How many seeds to run: one at least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,22 +54,22 @@ pub fn run_all(
     extent: Extent,
     threads: usize,
     run: impl Fn(u64) -> Outcome + Sync,
-    goes_on: impl Fn(&Summary) -> bool + Sync,
+    keep_going: impl Fn(&Summary) -> bool + Sync,
 ) -> Summary {
     let start = Instant::now();
     let next = AtomicU64::new(0);
-    let over = AtomicBool::new(false);
+    let stopped = AtomicBool::new(false);
     let summary = Mutex::new(Summary::default());
     let work = || {
         loop {
             let index = next.fetch_add(1, Ordering::Relaxed);
             let is_done = index >= extent.count || (index > 0 && start.elapsed() >= extent.time);
-            if is_done || over.load(Ordering::Relaxed) {
+            if is_done || stopped.load(Ordering::Relaxed) {
                 return;
             }
             let seed = first + index;
             let mut outcome = run(seed);
-            if index.is_multiple_of(TWICE) {
+            if index.is_multiple_of(RERUN_INTERVAL) {
                 let again = run(seed);
                 if again.hash != outcome.hash && outcome.violation.is_none() {
                     let detail = format!("trace {:016x} and then {:016x}", outcome.hash, again.hash);
@@ -83,8 +83,8 @@ pub fn run_all(
             if let Some(violation) = outcome.violation {
                 summary.failed.push((seed, violation));
             }
-            if !goes_on(&summary) {
-                over.store(true, Ordering::Relaxed);
+            if !keep_going(&summary) {
+                stopped.store(true, Ordering::Relaxed);
             }
         }
     };

@@ -10,29 +10,15 @@
 )]
 #![allow(clippy::cast_possible_truncation)]
 
-mod audit;
-#[cfg(test)]
-mod backup;
 mod campaign;
 mod checks;
-mod client;
-mod cluster;
-mod damage;
-mod disk;
-mod drill;
-mod frame;
-mod lapse;
-mod network;
+mod faults;
+mod genesis;
 mod options;
 mod plan;
-mod process;
-mod random;
-mod replicas;
-mod rest;
 mod run;
-mod spread;
-mod trace;
-mod trouble;
+mod scenarios;
+mod service;
 mod twins;
 mod world;
 

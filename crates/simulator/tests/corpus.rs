@@ -13,7 +13,7 @@ fn corpus() -> Vec<(u64, &'static str)> {
 }
 
 #[test]
-fn no_seed_of_the_corpus_finds_anything_any_more() {
+fn every_corpus_seed_passes() {
     let seeds = corpus();
     let options = Options::default();
     let threads = std::thread::available_parallelism().unwrap().get();
@@ -40,18 +40,18 @@ fn small(lies: bool, faults: bool) -> Options {
 }
 
 #[test]
-fn the_same_seed_is_the_same_run_also_when_it_is_told() {
+fn a_seed_gives_the_same_run_with_and_without_a_trace() {
     for seed in [1, 2, 3] {
         let options = small(true, true);
-        let (first, again, told) = (run(seed, &options, false), run(seed, &options, false), run(seed, &options, true));
+        let (first, again, verbose) = (run(seed, &options, false), run(seed, &options, false), run(seed, &options, true));
         assert_eq!(first, again);
-        assert_eq!((first.hash, first.events, &first.violation), (told.hash, told.events, &told.violation));
-        assert!(first.lines.is_empty() && told.lines.len() as u64 > told.events);
+        assert_eq!((first.hash, first.events, &first.violation), (verbose.hash, verbose.events, &verbose.violation));
+        assert!(first.lines.is_empty() && verbose.lines.len() as u64 > verbose.events);
     }
 }
 
 #[test]
-fn another_seed_and_other_options_are_another_run() {
+fn a_different_seed_or_option_gives_a_different_run() {
     let one = run(7, &small(true, true), false).hash;
     assert_ne!(one, run(8, &small(true, true), false).hash);
     assert_ne!(one, run(7, &Options { requests: Some(80), ..small(true, true) }, false).hash);
@@ -59,7 +59,7 @@ fn another_seed_and_other_options_are_another_run() {
 }
 
 #[test]
-fn a_cluster_without_lies_and_faults_is_quiet() {
+fn a_cluster_without_lies_or_faults_passes() {
     for seed in 0..4 {
         let outcome = run(seed, &small(false, false), false);
         assert_eq!((outcome.violation, outcome.seed), (None, seed));
@@ -67,7 +67,7 @@ fn a_cluster_without_lies_and_faults_is_quiet() {
 }
 
 #[test]
-fn every_fault_is_read_by_its_name() {
+fn fault_names_parse() {
     for fault in Fault::ALL {
         assert_eq!(fault.name().parse(), Ok(fault));
         assert_eq!(Fault::parse_list(fault.name()), Ok([fault].into()));
@@ -81,19 +81,19 @@ fn every_fault_is_read_by_its_name() {
 }
 
 #[test]
-fn the_page_on_testing_lists_what_there_is() {
+fn the_testing_page_lists_all_faults_strategies_and_invariants() {
     let page = include_str!("../../../docs/testing.md");
-    let told = |what: &str| assert!(page.contains(what), "docs/testing.md does not say {what:?}");
+    let expect_listed = |what: &str| assert!(page.contains(what), "docs/testing.md does not say {what:?}");
     for fault in Fault::ALL {
-        told(&format!("\n| `{}` | ", fault.name()));
+        expect_listed(&format!("\n| `{}` | ", fault.name()));
     }
     for strategy in Strategy::ALL {
-        told(&format!("\n| `{}` | {} |\n", strategy.name(), strategy.summary()));
+        expect_listed(&format!("\n| `{}` | {} |\n", strategy.name(), strategy.summary()));
     }
     // Every text from here on is an invariant's name or its words.
     let (_, texts) = include_str!("../src/checks/invariant.rs").split_once("impl Invariant").unwrap();
-    let (words, names): (Vec<&str>, Vec<&str>) = texts.split('"').skip(1).step_by(2).partition(|text| text.contains(' '));
-    assert_eq!(words.len(), names.len());
-    words.iter().for_each(|words| told(&format!("` | {words} |\n")));
-    names.iter().for_each(|name| told(&format!("\n| `{name}` | ")));
+    let (descriptions, names): (Vec<&str>, Vec<&str>) = texts.split('"').skip(1).step_by(2).partition(|text| text.contains(' '));
+    assert_eq!(descriptions.len(), names.len());
+    descriptions.iter().for_each(|text| expect_listed(&format!("` | {text} |\n")));
+    names.iter().for_each(|name| expect_listed(&format!("\n| `{name}` | ")));
 }

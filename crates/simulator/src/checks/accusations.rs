@@ -2,8 +2,8 @@
 
 use super::checker::Checker;
 use super::invariant::Invariant;
-use super::views::must_propose;
-use super::votes::{Kind, Vote};
+use super::view_changes::expected_proposals;
+use super::votes::{Vote, VoteKind};
 use pbft_crypto::Digest;
 use pbft_message::{
     Checkpoint, Commit, CommitCertificate, Evidence, EvidenceKind, Invalid, Lie, Message, NewView, PrePrepare, ReplicaId,
@@ -13,17 +13,17 @@ use pbft_protocol::agreement::{Action, Record, Replica};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// So many pieces of evidence of one kind against one replica are enough (R19).
-const ENOUGH: usize = 4;
+const MAX_EVIDENCE_PER_KIND: usize = 4;
 /// So many votes of one replica that have no place in the log are remembered for certain.
-const LEFT_ASIDE: usize = 8;
+const MAX_CACHED_VOTES: usize = 8;
 
 /// What replicas have taken in since they started, as they must still know it.
 #[derive(Default)]
-pub struct Seen {
+pub struct Observed {
     /// By replica, signer, kind and number: what was signed.
-    votes: BTreeMap<(u32, u32, Kind, SequenceNumber), (View, Digest)>,
+    votes: BTreeMap<(u32, u32, VoteKind, SequenceNumber), (View, Digest)>,
     /// By replica and signer: the last votes that it had no place for.
-    left_aside: BTreeMap<(u32, u32), VecDeque<Vote>>,
+    cached_votes: BTreeMap<(u32, u32), VecDeque<Vote>>,
     /// By replica and signer: the view-change of the highest view.
     pub(super) changes: BTreeMap<(u32, u32), Signed<ViewChange>>,
     /// The one before, if nothing else of that signer has come since that is kept in the same place.
@@ -31,30 +31,31 @@ pub struct Seen {
     /// By replica, signer and number: the state that was signed.
     checkpoints: BTreeMap<(u32, u32, SequenceNumber), Digest>,
     /// Who is to be told that a signer has two states for one number.
-    doubtful: BTreeSet<(u32, u32, SequenceNumber)>,
+    pending_alarms: BTreeSet<(u32, u32, SequenceNumber)>,
     /// By replica: the new-view that it entered its view with.
     new_views: BTreeMap<u32, Signed<NewView>>,
     /// By replica and peer: what evidence the one is to tell the other, since there is a connection.
-    owed: BTreeSet<(u32, u32, Lie)>,
+    unsent: BTreeSet<(u32, u32, Lie)>,
     /// Which bodies keep to R4.
-    pub(super) sound: BTreeMap<Digest, bool>,
+    pub(super) valid_bodies: BTreeMap<Digest, bool>,
 }
 
-impl Seen {
+impl Observed {
     /// A replica that starts anew knows what its journal says, and that is less.
     pub fn forget(&mut self, id: u32) {
         self.votes.retain(|(replica, ..), _| *replica != id);
-        self.left_aside.retain(|(replica, _), _| *replica != id);
+        self.cached_votes.retain(|(replica, _), _| *replica != id);
         self.changes.retain(|(replica, _), _| *replica != id);
         self.replaced.retain(|(replica, _), _| *replica != id);
         self.checkpoints.retain(|(replica, ..), _| *replica != id);
-        self.doubtful.retain(|(replica, ..)| *replica != id);
+        self.pending_alarms.retain(|(replica, ..)| *replica != id);
         self.new_views.remove(&id);
-        self.owed.retain(|(replica, ..)| *replica != id);
+        self.unsent.retain(|(replica, ..)| *replica != id);
     }
 
     fn commits_of(&self, id: u32, signer: u32) -> impl Iterator<Item = (SequenceNumber, View)> {
-        let commits = (id, signer, Kind::Commit, SequenceNumber::GENESIS)..=(id, signer, Kind::Commit, SequenceNumber(u64::MAX));
+        let commits =
+            (id, signer, VoteKind::Commit, SequenceNumber::GENESIS)..=(id, signer, VoteKind::Commit, SequenceNumber(u64::MAX));
         self.votes.range(commits).map(|((.., sequence), (view, _))| (*sequence, *view))
     }
 }
@@ -62,32 +63,32 @@ impl Seen {
 impl Checker {
     /// The lies that this message shows, with what the replica has taken in since it started. Before the replica handles it.
     pub fn contradictions(&mut self, id: u32, message: &Message, replica: &Replica) -> Vec<Lie> {
-        let mut lies = self.second_votes(id, message, replica);
-        lies.extend(self.against_left_aside(id, votes_in(message)));
+        let mut lies = self.conflicting_votes(id, message, replica);
+        lies.extend(self.conflicts_with_cached(id, votes_in(message)));
         match message {
             Message::PrePrepare { header, body } => {
                 let lie = (header.replica, EvidenceKind::InvalidBatch, header.view);
-                lies.extend((!self.is_sound(body)).then_some(lie));
+                lies.extend((!self.is_valid_body(body)).then_some(lie));
             }
             Message::Commit(commit) => {
-                let change = self.seen.changes.get(&(id, commit.replica.0)).filter(|change| hides(change, commit));
+                let change = self.observed.changes.get(&(id, commit.replica.0)).filter(|change| hides(change, commit));
                 lies.extend(change.map(|_| (commit.replica, EvidenceKind::HiddenPrepared, commit.view)));
             }
-            Message::Committed { certificate, .. } => lies.extend(self.second_commits_in(id, certificate, replica)),
-            Message::Checkpoint(checkpoint) => self.compare_states(id, checkpoint, replica),
+            Message::Committed { certificate, .. } => lies.extend(self.conflicting_commits_in(id, certificate, replica)),
+            Message::Checkpoint(checkpoint) => self.compare_checkpoints(id, checkpoint, replica),
             Message::ViewChange(change) => lies.extend(self.lies_in_change(id, change, replica)),
             Message::NewView(new_view) => {
-                let known = self.seen.new_views.get(&id).filter(|known| known.view == new_view.view);
+                let known = self.observed.new_views.get(&id).filter(|known| known.view == new_view.view);
                 if known == Some(new_view) {
                     return lies;
                 }
                 let opening = Vote::signed_in(message).into_iter().filter(|(_, vote)| vote.is_agreement());
-                lies.extend(self.against_left_aside(id, opening));
+                lies.extend(self.conflicts_with_cached(id, opening));
                 lies.extend(new_view.view_changes.iter().flat_map(|change| self.lies_in_change(id, change, replica)));
                 lies.extend(known.map(|_| (new_view.replica, EvidenceKind::TwoNewViews, new_view.view)));
                 let proposed: BTreeMap<SequenceNumber, Digest> =
                     new_view.pre_prepares.iter().map(|header| (header.sequence, header.digest)).collect();
-                let follows = must_propose(new_view).1 == proposed;
+                let follows = expected_proposals(new_view).1 == proposed;
                 lies.extend((!follows).then_some((new_view.replica, EvidenceKind::FalseNewView, new_view.view)));
             }
             _ => {}
@@ -98,22 +99,22 @@ impl Checker {
     /// What a primary proposed under its signature proves something, whatever the body is (R4): it is not refused before that is seen.
     pub fn refused(&mut self, sender: ReplicaId, message: &Message, invalid: &Invalid) {
         let Message::PrePrepare { header, body } = message else { return };
-        let is_its = header.replica == sender && batch_digest(body) == header.digest;
-        let is_signed = is_its && self.authenticator.verify_header(**header, header.signature()).is_ok();
+        let is_own = header.replica == sender && batch_digest(body) == header.digest;
+        let is_signed = is_own && self.authenticator.verify_header(**header, header.signature()).is_ok();
         self.expect(!is_signed, Invariant::ContradictionsAreAccused, || {
             format!("what replica {sender} signed as {} in view {} is refused: {invalid}", header.sequence, header.view)
         });
     }
 
     /// Votes for another digest than the one that is known, in the replica's view and window.
-    fn second_votes(&self, id: u32, message: &Message, replica: &Replica) -> Vec<Lie> {
+    fn conflicting_votes(&self, id: u32, message: &Message, replica: &Replica) -> Vec<Lie> {
         let mut lies = Vec::new();
         for (signer, vote) in votes_in(message).filter(|(_, vote)| self.is_kept(vote, replica)) {
-            let known = self.seen.votes.get(&(id, signer, vote.kind, vote.sequence));
+            let known = self.observed.votes.get(&(id, signer, vote.kind, vote.sequence));
             if vote.view == replica.view() && known.is_some_and(|known| known.0 == vote.view && known.1 != vote.digest) {
                 lies.push(twice(signer, &vote));
             }
-            if vote.kind != Kind::Commit && self.is_equivocation(id, message, &vote) {
+            if vote.kind != VoteKind::Commit && self.is_equivocation(id, message, &vote) {
                 lies.push((self.genesis.primary(vote.view), EvidenceKind::TwoPrePrepares, vote.view));
             }
         }
@@ -121,20 +122,20 @@ impl Checker {
     }
 
     /// Votes for another digest than one that had no place in the log.
-    fn against_left_aside(&self, id: u32, votes: impl Iterator<Item = (u32, Vote)>) -> Vec<Lie> {
+    fn conflicts_with_cached(&self, id: u32, votes: impl Iterator<Item = (u32, Vote)>) -> Vec<Lie> {
         let again = votes.filter(|(signer, vote)| {
-            let place = |vote: &Vote| (vote.kind, vote.view, vote.sequence);
-            let mut known = self.seen.left_aside.get(&(id, *signer)).into_iter().flatten();
-            known.any(|known| place(known) == place(vote) && known.digest != vote.digest)
+            let slot = |vote: &Vote| (vote.kind, vote.view, vote.sequence);
+            let mut known = self.observed.cached_votes.get(&(id, *signer)).into_iter().flatten();
+            known.any(|known| slot(known) == slot(vote) && known.digest != vote.digest)
         });
         again.map(|(signer, vote)| twice(signer, &vote)).collect()
     }
 
     /// Commits in a certificate for another digest than those that the replica holds.
-    fn second_commits_in(&self, id: u32, certificate: &CommitCertificate, replica: &Replica) -> Vec<Lie> {
+    fn conflicting_commits_in(&self, id: u32, certificate: &CommitCertificate, replica: &Replica) -> Vec<Lie> {
         let CommitCertificate { view, sequence, digest, commits } = certificate;
         let differs = |signer: &ReplicaId| {
-            let known = self.seen.votes.get(&(id, signer.0, Kind::Commit, *sequence));
+            let known = self.observed.votes.get(&(id, signer.0, VoteKind::Commit, *sequence));
             *sequence > replica.low_watermark() && known.is_some_and(|known| known.0 == *view && known.1 != *digest)
         };
         let again = commits.iter().map(|(signer, _)| *signer).filter(differs);
@@ -142,39 +143,39 @@ impl Checker {
     }
 
     /// Two states of one signer for one number are no lie, but an alarm.
-    fn compare_states(&mut self, id: u32, checkpoint: &Checkpoint, replica: &Replica) {
+    fn compare_checkpoints(&mut self, id: u32, checkpoint: &Checkpoint, replica: &Replica) {
         let (low, parameters) = (replica.low_watermark(), &self.genesis.parameters);
         let Checkpoint { sequence, digest, replica: signer } = *checkpoint;
-        let has_place = sequence > low && sequence <= low.plus(parameters.log_window);
-        if !has_place || !sequence.0.is_multiple_of(parameters.checkpoint_interval) {
+        let in_window = sequence > low && sequence <= low.plus(parameters.log_window);
+        if !in_window || !sequence.0.is_multiple_of(parameters.checkpoint_interval) {
             return;
         }
-        if *self.seen.checkpoints.entry((id, signer.0, sequence)).or_insert(digest) != digest {
-            self.seen.doubtful.insert((id, signer.0, sequence));
+        if *self.observed.checkpoints.entry((id, signer.0, sequence)).or_insert(digest) != digest {
+            self.observed.pending_alarms.insert((id, signer.0, sequence));
         }
     }
 
     /// A correct replica says that a signer has two states for one number.
-    pub(super) fn doubted(&mut self, id: u32, signer: u32, sequence: SequenceNumber) {
-        self.seen.doubtful.remove(&(id, signer, sequence));
+    pub(super) fn checkpoint_alarm_raised(&mut self, id: u32, signer: u32, sequence: SequenceNumber) {
+        self.observed.pending_alarms.remove(&(id, signer, sequence));
     }
 
     /// Whether a primary's proposal and another one that a prepare carries with it now meet at a replica (R5).
     fn is_equivocation(&self, id: u32, message: &Message, vote: &Vote) -> bool {
         let primary = self.genesis.primary(vote.view);
-        let differs = |signer: u32, kind: Kind| {
-            let known = self.seen.votes.get(&(id, signer, kind, vote.sequence));
+        let differs = |signer: u32, kind: VoteKind| {
+            let known = self.observed.votes.get(&(id, signer, kind, vote.sequence));
             known.is_some_and(|known| known.0 == vote.view && known.1 != vote.digest)
         };
         let by_correct = || {
             let mut backups = self.genesis.replica_ids().filter(|backup| *backup != primary && backup.0 != id);
-            backups.any(|backup| self.is_correct(backup.0) && differs(backup.0, Kind::Prepare))
+            backups.any(|backup| self.is_correct(backup.0) && differs(backup.0, VoteKind::Prepare))
         };
         match message {
             Message::PrePrepare { .. } => by_correct(),
-            Message::Prepare { pre_prepare, .. } if differs(primary.0, Kind::PrePrepare) || by_correct() => {
-                let half = PrePrepare { view: vote.view, sequence: vote.sequence, digest: vote.digest, replica: primary };
-                self.authenticator.verify_header(half, *pre_prepare).is_ok()
+            Message::Prepare { pre_prepare, .. } if differs(primary.0, VoteKind::PrePrepare) || by_correct() => {
+                let header = PrePrepare { view: vote.view, sequence: vote.sequence, digest: vote.digest, replica: primary };
+                self.authenticator.verify_header(header, *pre_prepare).is_ok()
             }
             _ => false,
         }
@@ -182,35 +183,35 @@ impl Checker {
 
     /// What it reports is compared with the commits above h.
     fn lies_in_change(&self, id: u32, change: &Signed<ViewChange>, replica: &Replica) -> Vec<Lie> {
-        let known = self.seen.changes.get(&(id, change.replica.0));
+        let known = self.observed.changes.get(&(id, change.replica.0));
         if known == Some(change) {
             return Vec::new();
         }
-        let mut others = known.into_iter().chain(self.seen.replaced.get(&(id, change.replica.0)));
+        let mut others = known.into_iter().chain(self.observed.replaced.get(&(id, change.replica.0)));
         let second = others.any(|known| known.view == change.view && **known != **change);
         let second = second.then_some((change.replica, EvidenceKind::TwoViewChanges, change.view));
         let low = change.stable.as_ref().map_or(SequenceNumber::GENESIS, |stable| stable.sequence);
-        let hidden = self.seen.commits_of(id, change.replica.0).find(|(sequence, view)| {
-            let told = change.prepared.iter().any(|one| one.sequence == *sequence && one.view >= *view);
-            change.view > *view && low.max(replica.low_watermark()) < *sequence && !told
+        let hidden = self.observed.commits_of(id, change.replica.0).find(|(sequence, view)| {
+            let reported = change.prepared.iter().any(|prepared| prepared.sequence == *sequence && prepared.view >= *view);
+            change.view > *view && low.max(replica.low_watermark()) < *sequence && !reported
         });
         let hidden = hidden.map(|(_, view)| (change.replica, EvidenceKind::HiddenPrepared, view));
-        second.into_iter().chain(hidden).chain(self.second_votes_in(id, change, replica)).collect()
+        second.into_iter().chain(hidden).chain(self.conflicting_votes_in(id, change, replica)).collect()
     }
 
     /// Its certificates are compared with what came in the view that the replica entered last, whose votes it still holds.
-    fn second_votes_in(&self, id: u32, change: &ViewChange, replica: &Replica) -> Vec<Lie> {
+    fn conflicting_votes_in(&self, id: u32, change: &ViewChange, replica: &Replica) -> Vec<Lie> {
         let (entered, low) = (self.replicas[id as usize].known.entered, replica.low_watermark());
         let compared = change.prepared.iter().filter(|certificate| certificate.view == entered && certificate.sequence > low);
         let lies = compared.flat_map(|certificate| {
-            let differs = |signer: ReplicaId, kind: Kind| {
-                let known = self.seen.votes.get(&(id, signer.0, kind, certificate.sequence));
+            let differs = |signer: ReplicaId, kind: VoteKind| {
+                let known = self.observed.votes.get(&(id, signer.0, kind, certificate.sequence));
                 known.is_some_and(|known| known.0 == entered && known.1 != certificate.digest)
             };
             let primary = self.genesis.primary(entered);
-            let proposed = differs(primary, Kind::PrePrepare).then_some((primary, EvidenceKind::TwoPrePrepares, entered));
+            let proposed = differs(primary, VoteKind::PrePrepare).then_some((primary, EvidenceKind::TwoPrePrepares, entered));
             let signers = certificate.prepares.iter().map(|(signer, _)| *signer);
-            let prepared = signers.filter(move |signer| differs(*signer, Kind::Prepare));
+            let prepared = signers.filter(move |signer| differs(*signer, VoteKind::Prepare));
             proposed.into_iter().chain(prepared.map(move |signer| (signer, EvidenceKind::TwoPrepares, entered)))
         });
         lies.collect()
@@ -221,47 +222,47 @@ impl Checker {
         let Vote { kind, view, sequence, .. } = *vote;
         let low = replica.low_watermark();
         let inside = sequence > low && sequence <= low.plus(self.genesis.parameters.log_window);
-        let current = view == replica.view() || (view > replica.view() && kind == Kind::Commit);
+        let current = view == replica.view() || (view > replica.view() && kind == VoteKind::Commit);
         inside && replica.is_active() && current
     }
 
     /// The replica is about to take this in, unless it rejects it: then what is returned is to be given to [`Self::took`].
-    pub fn keeps(&self, message: &Message, replica: &Replica) -> Vec<(u32, Vote)> {
+    pub fn votes_to_keep(&self, message: &Message, replica: &Replica) -> Vec<(u32, Vote)> {
         votes_in(message).filter(|(_, vote)| self.is_kept(vote, replica)).collect()
     }
 
     /// The replica took this in.
-    pub fn took(&mut self, id: u32, from: ReplicaId, message: &Message, votes: Vec<(u32, Vote)>) {
+    pub fn handled(&mut self, id: u32, from: ReplicaId, message: &Message, votes: Vec<(u32, Vote)>) {
         for (signer, vote) in votes {
-            self.seen.votes.insert((id, signer, vote.kind, vote.sequence), (vote.view, vote.digest));
+            self.observed.votes.insert((id, signer, vote.kind, vote.sequence), (vote.view, vote.digest));
         }
         match message {
             Message::ViewChange(change) => {
-                let place = (id, change.replica.0);
-                let earlier = self.seen.changes.insert(place, change.clone());
-                self.seen.replaced.extend(earlier.map(|earlier| (place, earlier)));
+                let key = (id, change.replica.0);
+                let earlier = self.observed.changes.insert(key, change.clone());
+                self.observed.replaced.extend(earlier.map(|earlier| (key, earlier)));
             }
             Message::NewView(new_view) => {
-                let left = self.seen.new_views.insert(id, new_view.clone());
-                left.into_iter().for_each(|left| _ = self.seen.replaced.remove(&(id, left.replica.0)));
+                let left = self.observed.new_views.insert(id, new_view.clone());
+                left.into_iter().for_each(|left| _ = self.observed.replaced.remove(&(id, left.replica.0)));
             }
-            Message::Heartbeat { view, .. } => self.took_heartbeat(id, from, *view),
+            Message::Heartbeat { view, .. } => self.handled_heartbeat(id, from, *view),
             _ => {}
         }
     }
 
     /// The replica has no place for this, and remembers it only to compare.
-    pub fn left_aside(&mut self, id: u32, message: &Message) {
+    pub fn cached(&mut self, id: u32, message: &Message) {
         if let Message::ViewChange(_) | Message::NewView(_) = message {
-            Vote::signed_in(message).iter().for_each(|(signer, _)| _ = self.seen.replaced.remove(&(id, *signer)));
+            Vote::signed_in(message).iter().for_each(|(signer, _)| _ = self.observed.replaced.remove(&(id, *signer)));
         }
         for (signer, vote) in votes_in(message) {
-            let known = self.seen.left_aside.entry((id, signer)).or_default();
+            let known = self.observed.cached_votes.entry((id, signer)).or_default();
             if known.contains(&vote) {
                 continue;
             }
             known.push_back(vote);
-            if known.len() > LEFT_ASIDE {
+            if known.len() > MAX_CACHED_VOTES {
                 known.pop_front();
             }
         }
@@ -269,9 +270,9 @@ impl Checker {
 
     /// After the replica has handled what shows these lies.
     pub fn expect_accused(&mut self, id: u32, lies: &[Lie], replica: &Replica) {
-        let untold = self.seen.doubtful.iter().find(|(doubts, ..)| *doubts == id).copied();
-        self.expect(untold.is_none(), Invariant::ContradictionsAreAccused, || {
-            format!("replica {id} says nothing of the two states of a signer for one number: {untold:?}")
+        let unreported = self.observed.pending_alarms.iter().find(|(observer, ..)| *observer == id).copied();
+        self.expect(unreported.is_none(), Invariant::ContradictionsAreAccused, || {
+            format!("replica {id} says nothing of the two states of a signer for one number: {unreported:?}")
         });
         for lie in lies {
             let (liar, kind, view) = *lie;
@@ -279,7 +280,7 @@ impl Checker {
             let alike: Vec<Lie> = proofs.filter(|(accused, of, _)| (*accused, *of) == (liar, kind)).collect();
             // One message may hide much, and proves it once.
             let is_proof = |known: &Lie| known.2 == view || kind == EvidenceKind::HiddenPrepared;
-            let proven = alike.iter().any(is_proof) || alike.len() >= ENOUGH;
+            let proven = alike.iter().any(is_proof) || alike.len() >= MAX_EVIDENCE_PER_KIND;
             self.expect(proven, Invariant::ContradictionsAreAccused, || {
                 format!("replica {id} saw replica {liar} lie in view {view}, and holds no evidence of {}", kind.name())
             });
@@ -305,26 +306,26 @@ impl Checker {
             Record::Evidence(evidence) => Some(evidence),
             _ => None,
         });
-        let tells = |evidence: &Evidence| {
-            actions.iter().any(|action| matches!(action, Action::Broadcast(Message::Evidence(told)) if told == evidence))
+        let is_broadcast = |evidence: &Evidence| {
+            actions.iter().any(|action| matches!(action, Action::Broadcast(Message::Evidence(reported)) if reported == evidence))
         };
-        if let Some(evidence) = new.into_iter().find(|evidence| !tells(evidence)) {
+        if let Some(evidence) = new.into_iter().find(|evidence| !is_broadcast(evidence)) {
             self.fail(Invariant::EvidenceIsEverywhere, || format!("replica {id} does not tell the others of {:?}", evidence.lie()));
         }
     }
 
     /// A correct replica has a connection to another one, who may have been away when it told of its evidence.
     pub fn connected(&mut self, id: u32, peer: u32, replica: &Replica) {
-        self.seen.owed.extend(replica.evidence().iter().map(|evidence| (id, peer, evidence.lie())));
+        self.observed.unsent.extend(replica.evidence().iter().map(|evidence| (id, peer, evidence.lie())));
     }
 
-    pub(super) fn told_of(&mut self, id: u32, peer: u32, lie: Lie) {
-        self.seen.owed.remove(&(id, peer, lie));
+    pub(super) fn evidence_sent(&mut self, id: u32, peer: u32, lie: Lie) {
+        self.observed.unsent.remove(&(id, peer, lie));
     }
 
     /// Whom a replica has not told yet of what evidence.
-    pub fn owes(&self, id: u32) -> Option<(u32, Lie)> {
-        self.seen.owed.iter().find(|(replica, ..)| *replica == id).map(|(_, peer, lie)| (*peer, *lie))
+    pub fn unsent_evidence(&self, id: u32) -> Option<(u32, Lie)> {
+        self.observed.unsent.iter().find(|(replica, ..)| *replica == id).map(|(_, peer, lie)| (*peer, *lie))
     }
 
     /// Which replicas are proven liars to this one, in its journal's words.
@@ -341,11 +342,11 @@ fn votes_in(message: &Message) -> impl Iterator<Item = (u32, Vote)> {
 
 /// The second vote of a replica for one place.
 const fn twice(signer: u32, vote: &Vote) -> Lie {
-    (ReplicaId(signer), vote.kind.twice(), vote.view)
+    (ReplicaId(signer), vote.kind.equivocation(), vote.view)
 }
 
 fn hides(change: &ViewChange, commit: &Commit) -> bool {
     let low = change.stable.as_ref().map_or(SequenceNumber::GENESIS, |stable| stable.sequence);
-    let told = change.prepared.iter().any(|one| one.sequence == commit.sequence && one.view >= commit.view);
-    change.view > commit.view && low < commit.sequence && !told
+    let reported = change.prepared.iter().any(|prepared| prepared.sequence == commit.sequence && prepared.view >= commit.view);
+    change.view > commit.view && low < commit.sequence && !reported
 }

@@ -2,25 +2,25 @@
 
 use super::checker::Checker;
 use super::invariant::Invariant;
-use crate::cluster::client_key;
+use crate::genesis::client_key;
 use pbft_message::{Blob, Blobs, ClientId, Proposal, Request, Signed, Timestamp, batch_digest, codec};
 
 /// A signature with its length.
-const SIGNATURE: usize = 72;
+const SIGNATURE_BYTES: usize = 72;
 
 impl Checker {
     /// Whether a body is a batch by its bytes alone: its size, its requests and their signatures. None is the null request.
-    pub(super) fn is_sound(&mut self, body: &Blob) -> bool {
+    pub(super) fn is_valid_body(&mut self, body: &Blob) -> bool {
         if body.is_empty() {
             return true;
         }
         let digest = batch_digest(body);
-        if let Some(known) = self.seen.sound.get(&digest) {
+        if let Some(known) = self.observed.valid_bodies.get(&digest) {
             return *known;
         }
-        let sound = self.judge(body);
-        self.seen.sound.insert(digest, sound);
-        sound
+        let valid = self.validate_body(body);
+        self.observed.valid_bodies.insert(digest, valid);
+        valid
     }
 
     /// Bodies at each limit, and just beyond it. Liars are too seldom primary to try them all.
@@ -31,33 +31,36 @@ impl Checker {
             self.authenticator.sign_request(request, &key)
         };
         let body = |requests: Vec<Signed<Request>>| Blob::from(codec::encode(&(0_u64, requests)));
-        let least = codec::encoded_size(&signed(&[vec![]]));
-        let of_size = |bytes: usize| signed(&[vec![0; bytes - least]]);
-        let (room, part) = (limits.max_batch_bytes - body(vec![]).len(), limits.max_request_bytes / 2);
-        let filling = vec![of_size(part); room / part - 1];
+        let min = codec::encoded_size(&signed(&[vec![]]));
+        let of_size = |bytes: usize| signed(&[vec![0; bytes - min]]);
+        let (capacity, part) = (limits.max_batch_bytes - body(vec![]).len(), limits.max_request_bytes / 2);
+        let filling = vec![of_size(part); capacity / part - 1];
         let mut cases = vec![("no request", vec![], false), ("no operation", vec![signed(&[])], false)];
         for (more, is_valid) in [(0, true), (1, false)] {
             cases.extend([
                 ("many operations", vec![signed(&vec![vec![]; limits.max_operations + more])], is_valid),
                 ("a large request", vec![of_size(limits.max_request_bytes + more)], is_valid),
-                ("many bytes", [filling.clone(), vec![of_size(part + room % part + more)]].concat(), is_valid),
+                ("many bytes", [filling.clone(), vec![of_size(part + capacity % part + more)]].concat(), is_valid),
             ]);
         }
         for (what, requests, is_valid) in cases {
-            let is_taken = matches!(self.authenticator.verify_body(body(requests)), Proposal::Valid(_));
-            self.expect(is_taken == is_valid, Invariant::LimitsAreExact, || {
-                format!("a batch with {what} is {}", if is_taken { "valid beyond the limit" } else { "invalid within the limit" })
+            let is_accepted = matches!(self.authenticator.verify_body(body(requests)), Proposal::Valid(_));
+            self.expect(is_accepted == is_valid, Invariant::LimitsAreExact, || {
+                format!(
+                    "a batch with {what} is {}",
+                    if is_accepted { "valid beyond the limit" } else { "invalid within the limit" }
+                )
             });
         }
     }
 
-    fn judge(&self, body: &Blob) -> bool {
+    fn validate_body(&self, body: &Blob) -> bool {
         let limits = &self.genesis.parameters;
         let Ok((_, requests)) = codec::decode::<(u64, Vec<Signed<Request>>)>(body) else { return false };
         let fits = |request: &Signed<Request>| {
             let operations = request.operations.len();
             (1..=limits.max_operations).contains(&operations)
-                && codec::encode(&**request).len() + SIGNATURE <= limits.max_request_bytes
+                && codec::encode(&**request).len() + SIGNATURE_BYTES <= limits.max_request_bytes
         };
         let whole = body.len() <= limits.max_batch_bytes && !requests.is_empty() && requests.iter().all(fits);
         whole && self.authenticator.verify_requests(requests).iter().all(Result::is_ok)

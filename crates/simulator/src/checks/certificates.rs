@@ -1,6 +1,6 @@
 use super::checker::Checker;
 use super::invariant::Invariant;
-use super::votes::Kind;
+use super::votes::VoteKind;
 use pbft_crypto::Digest;
 use pbft_message::{
     CommitCertificate, NULL_DIGEST, PreparedCertificate, ReplicaId, SequenceNumber, SignatureList, StableCertificate, View,
@@ -10,16 +10,16 @@ impl Checker {
     /// Every signer is counted once, exists, and signed exactly this if it is correct.
     fn check_signers(
         &mut self,
-        kind: Kind,
+        kind: VoteKind,
         (view, sequence, digest): (View, SequenceNumber, Digest),
         list: &SignatureList,
-        least: usize,
+        min: usize,
     ) {
         let distinct = list.is_sorted_by(|one, other| one.0 < other.0);
         let members = list.iter().all(|(signer, _)| (signer.0 as usize) < self.replicas.len());
-        self.expect(distinct && members && list.len() >= least, Invariant::CertificatesAreSound, || {
+        self.expect(distinct && members && list.len() >= min, Invariant::CertificatesAreSound, || {
             let signers: Vec<ReplicaId> = list.iter().map(|(signer, _)| *signer).collect();
-            format!("{kind:?} certificate of view {view} at {sequence} has the signers {signers:?}; {least} are needed")
+            format!("{kind:?} certificate of view {view} at {sequence} has the signers {signers:?}; {min} are needed")
         });
         for (signer, _) in list {
             self.check_signer(kind, signer.0, (view, sequence, digest));
@@ -31,7 +31,7 @@ impl Checker {
         self.expect(valid, Invariant::CertificatesAreSound, || format!("the {kind} certificate at {sequence} does not verify"));
     }
 
-    fn check_signer(&mut self, kind: Kind, signer: u32, (view, sequence, digest): (View, SequenceNumber, Digest)) {
+    fn check_signer(&mut self, kind: VoteKind, signer: u32, (view, sequence, digest): (View, SequenceNumber, Digest)) {
         if !self.is_correct(signer) {
             return;
         }
@@ -48,8 +48,8 @@ impl Checker {
         let PreparedCertificate { view, sequence, digest, prepares, .. } = certificate;
         let what = (*view, *sequence, *digest);
         let primary = self.genesis.primary(*view);
-        self.check_signers(Kind::Prepare, what, prepares, self.genesis.quorum() - 1);
-        self.check_signer(Kind::PrePrepare, primary.0, what);
+        self.check_signers(VoteKind::Prepare, what, prepares, self.genesis.quorum() - 1);
+        self.check_signer(VoteKind::PrePrepare, primary.0, what);
         self.check_signatures(self.authenticator.verify_prepared(certificate.clone()).is_ok(), "prepared", *sequence);
         let primary_prepared = prepares.iter().any(|(signer, _)| *signer == primary);
         self.expect(!primary_prepared, Invariant::CertificatesAreSound, || {
@@ -63,7 +63,7 @@ impl Checker {
 
     pub(super) fn check_committed(&mut self, id: u32, certificate: &CommitCertificate) {
         let CommitCertificate { view, sequence, digest, commits } = certificate;
-        self.check_signers(Kind::Commit, (*view, *sequence, *digest), commits, self.genesis.quorum());
+        self.check_signers(VoteKind::Commit, (*view, *sequence, *digest), commits, self.genesis.quorum());
         self.check_signatures(self.authenticator.verify_committed(certificate.clone()).is_ok(), "commit", *sequence);
         self.agreed(id, *sequence, *digest);
         let lowest = self.committed_in.entry(*sequence).or_insert(*view);
@@ -73,7 +73,7 @@ impl Checker {
 
     pub(super) fn check_stable(&mut self, certificate: &StableCertificate) {
         let StableCertificate { sequence, digest, checkpoints } = certificate;
-        self.check_signers(Kind::Checkpoint, (View(0), *sequence, *digest), checkpoints, self.genesis.quorum());
+        self.check_signers(VoteKind::Checkpoint, (View(0), *sequence, *digest), checkpoints, self.genesis.quorum());
         self.check_signatures(self.authenticator.verify_stable(certificate.clone()).is_ok(), "stable", *sequence);
         let known = *self.stable.entry(*sequence).or_insert(*digest);
         self.expect(known == *digest, Invariant::StableWasComputed, || {

@@ -1,14 +1,14 @@
-use super::accusations::Seen;
-use super::floods::Asked;
+use super::accusations::Observed;
 use super::invariant::{Invariant, Violation};
-use super::pressure::Pressure;
 use super::promises::{Promises, digest_of};
 use super::proposals::Proposals;
-use super::reference::Reference;
-use super::views::AcceptedNewView;
-use super::votes::{Kind, Vote};
-use super::witnesses::{Comeback, Heard};
-use crate::client::strangers;
+use super::rate_limits::SendHistory;
+use super::recovery::{HighestVotes, Recovery};
+use super::reference::ReferenceModel;
+use super::suspicions::Suspicions;
+use super::view_changes::AcceptedNewView;
+use super::votes::{Vote, VoteKind};
+use crate::genesis::dynamic_clients;
 use pbft_crypto::Digest;
 use pbft_message::{
     Authenticator, Batch, CheckpointState, ClientId, Domain, Genesis, NULL_DIGEST, Reply, Request, RequestState, SequenceNumber,
@@ -26,9 +26,9 @@ use std::time::Duration;
 /// works out by itself what follows from it. It stops at the first violation.
 pub struct Checker {
     pub(super) genesis: Arc<Genesis>,
-    pub(super) replicas: Vec<Watched>,
+    pub(super) replicas: Vec<ReplicaModel>,
     /// Once only for each: who voted, in which kind, for which view and number, and for what.
-    pub(super) votes: BTreeMap<(u32, Kind, View, SequenceNumber), Digest>,
+    pub(super) votes: BTreeMap<(u32, VoteKind, View, SequenceNumber), Digest>,
     /// 1: what is committed at each number.
     committed: BTreeMap<SequenceNumber, Digest>,
     /// 2.
@@ -43,53 +43,53 @@ pub struct Checker {
     /// 19.
     states: BTreeMap<SequenceNumber, CheckpointState>,
     batches: BTreeMap<SequenceNumber, Option<Batch>>,
-    pub(super) seen: Seen,
-    pub(super) asked: Asked,
+    pub(super) observed: Observed,
+    pub(super) send_history: SendHistory,
     /// All whose requests are known: those of the genesis, and the strangers.
     clients: BTreeSet<ClientId>,
     /// 18: the digests of all requests that clients signed.
     signed: BTreeSet<Digest>,
-    pub(super) reference: Reference,
-    pub(super) pressure: Pressure,
+    pub(super) reference: ReferenceModel,
+    pub(super) suspicions: Suspicions,
     pub(super) proposals: Proposals,
     pub(super) limits: Limits,
     /// Of replicas that came back from a disk, those that lie aside.
-    pub(super) comebacks: BTreeMap<u32, Comeback>,
-    pub(super) heard: Heard,
+    pub(super) recoveries: BTreeMap<u32, Recovery>,
+    pub(super) received: HighestVotes,
     /// Those of them that stand in certificates which a replica had when it started again.
-    pub(super) certified: Heard,
+    pub(super) certified: HighestVotes,
     /// What replicas asked with that came back: each time with another number.
-    pub(super) asked_with: BTreeSet<(u32, u64)>,
+    pub(super) recovery_nonces: BTreeSet<(u32, u64)>,
     pub(super) authenticator: Authenticator,
     pub(super) domain: Domain,
     violation: Option<Violation>,
 }
 
 /// What became durable together.
-pub struct Written {
+pub struct DurableGroup {
     pub records: Vec<Record>,
     /// Behind these.
-    pub base: Option<Vec<Record>>,
-    pub adopts_base: bool,
+    pub compacted: Option<Vec<Record>>,
+    pub adopts_compacted: bool,
 }
 
-impl Written {
+impl DurableGroup {
     pub fn of(group: &Unpersisted) -> Self {
-        let base = group.base().map(<[Record]>::to_vec);
-        Self { records: group.records().to_vec(), base, adopts_base: group.adopts_base() }
+        let compacted = group.base().map(<[Record]>::to_vec);
+        Self { records: group.records().to_vec(), compacted, adopts_compacted: group.adopts_base() }
     }
 }
 
 /// A replica as the checker knows it.
-#[derive(Clone, Debug)]
-pub struct Watched {
+#[derive(Clone, Debug, Default)]
+pub struct ReplicaModel {
     pub correct: bool,
     /// What its records say, those included that are on their way to the disk.
     pub known: Promises,
     /// What is on the disk for certain.
     pub durable: Promises,
     /// What will be, once the journal begins with the base that was written last.
-    pub base: Option<Promises>,
+    pub compacted: Option<Promises>,
     /// All votes that ever were: of those in views that it left, a journal that begins anew keeps none.
     pub voted: BTreeSet<Vote>,
     pub view: View,
@@ -99,7 +99,7 @@ pub struct Watched {
     pub saved: SequenceNumber,
     pub replayable: SequenceNumber,
     /// What it had executed when it made the journal's next base.
-    pub executed_at_base: SequenceNumber,
+    pub executed_at_compaction: SequenceNumber,
     /// The next number to be handed to the executor.
     pub next: SequenceNumber,
     /// In which views the last ones were.
@@ -109,31 +109,16 @@ pub struct Watched {
 }
 
 /// Of so many numbers it is known in which view they were executed: more than may be under way.
-const UNDER_WAY: usize = 64;
+const TRACKED_VIEWS: usize = 64;
 
 impl Checker {
     pub fn new(authenticator: &Authenticator, limits: &Limits, correct: impl Iterator<Item = bool>) -> Self {
         let genesis = authenticator.genesis().clone();
-        let replicas = correct.map(|correct| Watched {
-            correct,
-            known: Promises::default(),
-            durable: Promises::default(),
-            base: None,
-            voted: BTreeSet::new(),
-            view: View(0),
-            low: SequenceNumber::GENESIS,
-            executed: SequenceNumber::GENESIS,
-            saved: SequenceNumber::GENESIS,
-            replayable: SequenceNumber::GENESIS,
-            executed_at_base: SequenceNumber::GENESIS,
-            next: SequenceNumber(1),
-            ordered_in: BTreeMap::new(),
-            replays: false,
-        });
+        let replicas = correct.map(|correct| ReplicaModel { correct, next: SequenceNumber(1), ..ReplicaModel::default() });
         let clients = genesis.clients.iter().chain(&genesis.operators).map(|client| client.signing_key);
         let mut checker = Self {
             replicas: replicas.collect(),
-            clients: clients.chain(strangers()).collect(),
+            clients: clients.chain(dynamic_clients()).collect(),
             votes: BTreeMap::new(),
             committed: BTreeMap::new(),
             prepared: BTreeMap::new(),
@@ -143,17 +128,17 @@ impl Checker {
             computed: BTreeMap::new(),
             states: BTreeMap::new(),
             batches: BTreeMap::new(),
-            seen: Seen::default(),
-            asked: Asked::default(),
+            observed: Observed::default(),
+            send_history: SendHistory::default(),
             signed: BTreeSet::new(),
-            reference: Reference::new(&genesis, *authenticator.domain()),
-            pressure: Pressure::default(),
+            reference: ReferenceModel::new(&genesis, *authenticator.domain()),
+            suspicions: Suspicions::default(),
             proposals: Proposals::default(),
             limits: limits.clone(),
-            comebacks: BTreeMap::new(),
-            heard: BTreeMap::new(),
+            recoveries: BTreeMap::new(),
+            received: BTreeMap::new(),
             certified: BTreeMap::new(),
-            asked_with: BTreeSet::new(),
+            recovery_nonces: BTreeSet::new(),
             authenticator: authenticator.clone(),
             domain: *authenticator.domain(),
             violation: None,
@@ -180,7 +165,7 @@ impl Checker {
         }
     }
 
-    fn take(&mut self, result: Result<(), Violation>) {
+    fn keep_violation(&mut self, result: Result<(), Violation>) {
         if let Err(violation) = result {
             self.violation.get_or_insert(violation);
         }
@@ -198,15 +183,15 @@ impl Checker {
     /// What a correct client accepts.
     pub fn client_answered(&mut self, completed: &Completed) {
         let result = self.reference.check_answer(completed);
-        self.take(result);
+        self.keep_violation(result);
     }
 
     /// What a replica that has executed everything says of an executed request, if it is wrong.
-    pub fn known_otherwise(
+    pub fn wrong_request_state(
         &self,
         state: impl Fn(ClientId, Timestamp) -> RequestState,
     ) -> Option<(ClientId, Timestamp, RequestState)> {
-        self.reference.known_otherwise(state)
+        self.reference.wrong_request_state(state)
     }
 
     /// A correct replica hands a batch to its executor.
@@ -217,11 +202,11 @@ impl Checker {
         self.expect(sequence == expected, Invariant::ExecutedOnceInOrder, || {
             format!("replica {id} executes {sequence} where {expected} is next")
         });
-        let watched = &mut self.replicas[id as usize];
-        watched.next = sequence.next();
-        watched.ordered_in.insert(sequence, ordered.view);
-        if watched.ordered_in.len() > UNDER_WAY {
-            watched.ordered_in.pop_first();
+        let model = &mut self.replicas[id as usize];
+        model.next = sequence.next();
+        model.ordered_in.insert(sequence, ordered.view);
+        if model.ordered_in.len() > TRACKED_VIEWS {
+            model.ordered_in.pop_first();
         }
         self.check_lag(id, sequence);
         self.agreed(id, sequence, digest_of(ordered.body.as_deref()));
@@ -236,8 +221,8 @@ impl Checker {
             let digest = request.digest(&self.domain);
             // The client made it, and it still has its signature. Of one that a liar made up only that is known.
             let valid = || self.authenticator.verify_requests(vec![request.clone()]).iter().all(Result::is_ok);
-            let stranger = !self.clients.contains(&request.client);
-            let signed = (stranger || self.signed.contains(&digest)) && valid();
+            let is_unknown = !self.clients.contains(&request.client);
+            let signed = (is_unknown || self.signed.contains(&digest)) && valid();
             self.expect(signed, Invariant::RequestsAreSigned, || {
                 format!("at {sequence} stands a request that {} never signed", request.client)
             });
@@ -268,8 +253,8 @@ impl Checker {
 
     /// A correct replica that has executed all up to a number answers a client.
     pub fn replied(&mut self, id: u32, reply: &Reply, executed: SequenceNumber) {
-        let watched = &self.replicas[id as usize];
-        let views = watched.ordered_in.get(&executed).copied().unwrap_or_default()..=watched.view;
+        let model = &self.replicas[id as usize];
+        let views = model.ordered_in.get(&executed).copied().unwrap_or_default()..=model.view;
         self.expect(reply.epoch == self.domain.epoch && views.contains(&reply.view), Invariant::AnswersAreRight, || {
             format!("replica {id} answers from view {} and epoch {}; its views were {views:?}", reply.view, reply.epoch.0)
         });
@@ -279,7 +264,7 @@ impl Checker {
                 .fail(Invariant::AnswersAreRight, || format!("replica {id} answers from {}, which is not known", reply.sequence));
         }
         let result = self.reference.check_reply(reply, executed);
-        self.take(result);
+        self.keep_violation(result);
     }
 
     /// A correct replica's executor came to this state at a checkpoint.
@@ -295,11 +280,11 @@ impl Checker {
         let before = self.states.range(..state.sequence).next_back().map(|(_, before)| before.clone());
         if let Some(before) = before {
             let between = self.committed.range(before.sequence.next()..=state.sequence);
-            let nothing = between.clone().count() as u64 == state.sequence.above(before.sequence)
+            let only_nulls = between.clone().count() as u64 == state.sequence.above(before.sequence)
                 && between.into_iter().all(|(_, digest)| *digest == NULL_DIGEST);
             let same =
                 (state.service_root, state.clients_root, state.time) == (before.service_root, before.clients_root, before.time);
-            self.expect(!nothing || same, Invariant::NullChangesNothing, || {
+            self.expect(!only_nulls || same, Invariant::NullChangesNothing, || {
                 format!("from {} to {} only null requests were executed, and the state changed", before.sequence, state.sequence)
             });
         }
@@ -313,12 +298,12 @@ impl Checker {
 
     /// After every event of a correct replica.
     pub fn observe(&mut self, id: u32, replica: &Replica) {
-        let watched = &mut self.replicas[id as usize];
+        let model = &mut self.replicas[id as usize];
         let (view, low, executed) = (replica.view(), replica.low_watermark(), replica.executed());
-        let went_back = view < watched.view || low < watched.low || executed < watched.executed;
-        let before = (watched.view, watched.low, watched.executed);
-        let moved = low != watched.low;
-        (watched.view, watched.low, watched.executed) = (view, low, executed);
+        let went_back = view < model.view || low < model.low || executed < model.executed;
+        let before = (model.view, model.low, model.executed);
+        let moved = low != model.low;
+        (model.view, model.low, model.executed) = (view, low, executed);
         self.expect(!went_back, Invariant::NothingGoesBack, || {
             format!("replica {id} is at view {view}, h {low}, executed {executed} after {before:?}")
         });
@@ -328,65 +313,65 @@ impl Checker {
                 format!("replica {id} has h {low} with a certificate for {proven}")
             });
         }
-        self.expect_proven_is_left(id, replica);
+        self.expect_faulty_primary_suspected(id, replica);
         if let Some(alarm) = replica.halted() {
             self.alarm(id, view, alarm);
         }
     }
 
     /// A correct replica wants these records to be made durable. `low` is its h.
-    pub fn recorded(&mut self, id: u32, rest: &Unpersisted, replica: &Replica) {
-        for record in rest.records() {
+    pub fn recorded(&mut self, id: u32, unpersisted: &Unpersisted, replica: &Replica) {
+        for record in unpersisted.records() {
             self.record(id, record, replica);
             self.replicas[id as usize].known.extend(id, std::slice::from_ref(record));
         }
-        if rest.records().iter().any(|record| matches!(record, Record::ViewChange(_) | Record::NewView(_))) {
+        if unpersisted.records().iter().any(|record| matches!(record, Record::ViewChange(_) | Record::NewView(_))) {
             let mut other = replica.clone();
             other.handle_snapshot_started(Now { monotonic: Duration::ZERO, wall: 0 }, replica.low_watermark());
-            self.begins_anew(id, &other.poll_effects().split().1);
+            self.check_compaction(id, &other.poll_effects().split().1);
         }
-        let Some(anew) = self.begins_anew(id, rest) else { return };
-        let watched = &mut self.replicas[id as usize];
-        (watched.known, watched.executed_at_base) = (anew, replica.executed());
+        let Some(promises) = self.check_compaction(id, unpersisted) else { return };
+        let model = &mut self.replicas[id as usize];
+        (model.known, model.executed_at_compaction) = (promises, replica.executed());
     }
 
     /// What a replica's journal is to begin with from now on, or would if a snapshot were begun now, is all that binds it.
-    fn begins_anew(&mut self, id: u32, rest: &Unpersisted) -> Option<Promises> {
-        let anew = Promises::of(id, rest.base()?);
-        let lost = self.replicas[id as usize].known.lost_in(&anew);
+    fn check_compaction(&mut self, id: u32, unpersisted: &Unpersisted) -> Option<Promises> {
+        let promises = Promises::of(id, unpersisted.base()?);
+        let lost = self.replicas[id as usize].known.lost_in(&promises);
         if let Some(lost) = lost {
             self.fail(Invariant::TransferForgetsNothing, || format!("replica {id}'s journal is to begin anew, and {lost}"));
         }
-        Some(anew)
+        Some(promises)
     }
 
     /// They are durable.
-    pub fn durable(&mut self, id: u32, written: &Written) {
+    pub fn durable(&mut self, id: u32, written: &DurableGroup) {
         let records = &written.records;
-        let watched = &mut self.replicas[id as usize];
-        watched.durable.extend(id, records);
-        if let Some(base) = &mut watched.base {
-            base.extend(id, records);
+        let model = &mut self.replicas[id as usize];
+        model.durable.extend(id, records);
+        if let Some(compacted) = &mut model.compacted {
+            compacted.extend(id, records);
         }
-        if let Some(base) = &written.base {
-            watched.base = Some(Promises::of(id, base));
+        if let Some(compacted) = &written.compacted {
+            model.compacted = Some(Promises::of(id, compacted));
         }
-        if written.adopts_base
-            && let Some(base) = watched.base.take()
+        if written.adopts_compacted
+            && let Some(compacted) = model.compacted.take()
         {
-            watched.durable = base;
+            model.durable = compacted;
             // Of what it had not executed the base may lack certificates that others must give again.
-            let owed = watched.replayable.min(watched.executed_at_base);
-            watched.replayable = watched.saved;
-            let reached = watched.durable.replayed_from(watched.saved);
-            self.expect(reached >= owed, Invariant::Recovers, || {
+            let required = model.replayable.min(model.executed_at_compaction);
+            model.replayable = model.saved;
+            let reached = model.durable.replayed_from(model.saved);
+            self.expect(reached >= required, Invariant::Recovers, || {
                 format!(
-                    "the journal of replica {id} begins anew with what is executed up to {reached}, and had what was up to {owed}"
+                    "the journal of replica {id} begins anew with what is executed up to {reached}, and had what was up to {required}"
                 )
             });
         }
-        let watched = &mut self.replicas[id as usize];
-        watched.replayable = watched.durable.replayed_from(watched.replayable);
+        let model = &mut self.replicas[id as usize];
+        model.replayable = model.durable.replayed_from(model.replayable);
         let votes: Vec<Vote> = Promises::of(id, records).votes.into_iter().collect();
         votes.into_iter().for_each(|vote| self.voted(id, vote));
         for record in records {
@@ -418,36 +403,36 @@ impl Checker {
 
     /// A correct replica came back with these records on its disk, and these numbers.
     pub fn recovered(&mut self, id: u32, records: &[Record], replica: &Replica, executed: SequenceNumber) {
-        self.seen.forget(id);
+        self.observed.forget(id);
         self.clock_restarted(id);
         self.proposals.restarted(id);
-        let anew = Promises::of(id, records);
-        let watched = &self.replicas[id as usize];
-        if let Some(lost) = watched.durable.lost_in(&anew) {
+        let promises = Promises::of(id, records);
+        let model = &self.replicas[id as usize];
+        if let Some(lost) = model.durable.lost_in(&promises) {
             self.fail(Invariant::Recovers, || format!("replica {id} comes back, and {lost}"));
         }
-        anew.votes.iter().for_each(|vote| self.voted(id, *vote));
+        promises.votes.iter().for_each(|vote| self.voted(id, *vote));
         let view = replica.view();
-        let promised = anew.view();
+        let promised = promises.view();
         self.expect(view >= promised, Invariant::NothingGoesBack, || {
             format!("replica {id} comes back in view {view}, though it promised {promised}")
         });
-        let (low, stable) = (replica.low_watermark(), anew.stable);
+        let (low, stable) = (replica.low_watermark(), promises.stable);
         self.expect(low >= stable, Invariant::NothingGoesBack, || {
             format!("replica {id} comes back with h {low}, though {stable} was stable")
         });
-        let (replayable, before) = (anew.replayed_from(executed), self.replicas[id as usize].replayable);
+        let (replayable, before) = (promises.replayed_from(executed), self.replicas[id as usize].replayable);
         self.expect(replayable >= before, Invariant::Recovers, || {
             format!("replica {id} comes back with what it executes up to {replayable}, and had what it executed up to {before}")
         });
-        let watched = &mut self.replicas[id as usize];
-        (watched.saved, watched.replayable) = (executed, replayable);
-        watched.known = anew.clone();
-        watched.durable = anew;
-        watched.base = None;
-        (watched.view, watched.low, watched.executed) = (view, low, executed);
-        watched.next = executed.next();
-        watched.replays = true;
+        let model = &mut self.replicas[id as usize];
+        (model.saved, model.replayable) = (executed, replayable);
+        model.known = promises.clone();
+        model.durable = promises;
+        model.compacted = None;
+        (model.view, model.low, model.executed) = (view, low, executed);
+        model.next = executed.next();
+        model.replays = true;
     }
 
     /// A replica at rest has executed all up to this number, and could do so again from its disk alone.
@@ -460,14 +445,14 @@ impl Checker {
 
     /// A replica's snapshot is durable.
     pub fn saved(&mut self, id: u32, sequence: SequenceNumber) {
-        let watched = &mut self.replicas[id as usize];
-        watched.saved = watched.saved.max(sequence);
-        watched.replayable = watched.durable.replayed_from(watched.replayable.max(sequence));
+        let model = &mut self.replicas[id as usize];
+        model.saved = model.saved.max(sequence);
+        model.replayable = model.durable.replayed_from(model.replayable.max(sequence));
     }
 
     /// A correct replica installed a state.
     pub fn installed(&mut self, id: u32, sequence: SequenceNumber) {
-        *self.pressure.installs.entry(id).or_default() += 1;
+        *self.suspicions.installs.entry(id).or_default() += 1;
         let next = self.replicas[id as usize].next;
         self.expect(sequence >= next, Invariant::TransferForgetsNothing, || {
             format!("replica {id} installs the state at {sequence}, though {next} is next")

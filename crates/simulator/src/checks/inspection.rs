@@ -16,7 +16,7 @@ impl Checker {
             });
         }
         self.expect_evidence_recorded(id, replica);
-        self.check_clocks(id, replica);
+        self.check_timers(id, replica);
         let mut held = replica.held();
         if self.replicas[id as usize].replays {
             held.body_bytes = 0;
@@ -25,15 +25,15 @@ impl Checker {
             self.fail(Invariant::Bounded, || format!("replica {id} holds {excess}"));
         }
         // Half of it is for what other replicas pass on.
-        let (bytes, most) = (replica.progress().request_bytes, self.limits.pending_bytes * 2);
-        self.expect(bytes <= most, Invariant::Bounded, || format!("replica {id} holds {bytes} bytes of requests, not {most}"));
+        let (bytes, max) = (replica.progress().request_bytes, self.limits.pending_bytes * 2);
+        self.expect(bytes <= max, Invariant::Bounded, || format!("replica {id} holds {bytes} bytes of requests, not {max}"));
     }
 
     /// A correct replica is alarmed in this view. What a liar does, or the faults of others, may be told; that a
     /// replica itself is at its end, or what a correct one is to have done, may not.
     pub fn alarm(&mut self, id: u32, view: View, alarm: Alarm) {
         if let Alarm::TwoCheckpoints(sequence, signer) = alarm {
-            self.doubted(id, signer.0, sequence);
+            self.checkpoint_alarm_raised(id, signer.0, sequence);
         }
         let is_true = match alarm {
             Alarm::Diverged(_) | Alarm::ReplayDiffers(_) | Alarm::TooManyFaults(_) | Alarm::RolledBack(_) => false,
@@ -45,7 +45,7 @@ impl Checker {
     }
 
     /// A correct replica says that another sent it false state.
-    pub fn poisoned(&mut self, id: u32, peer: u32) {
+    pub fn reported_false_state(&mut self, id: u32, peer: u32) {
         let lies = !self.is_correct(peer);
         self.expect(lies, Invariant::OnlyLiarsAreAccused, || {
             format!("replica {id} says that the correct replica {peer} sent it false state")

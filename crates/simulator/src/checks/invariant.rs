@@ -125,7 +125,7 @@ impl Invariant {
         }
     }
 
-    const fn words(self) -> &'static str {
+    const fn description(self) -> &'static str {
         match self {
             Self::Agreement => {
                 "for one number, all correct replicas commit the same batch, across views; who knows it proposes and votes for no other"
@@ -211,7 +211,7 @@ impl Invariant {
 
 impl fmt::Display for Invariant {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(self.words())
+        formatter.write_str(self.description())
     }
 }
 

@@ -1,4 +1,4 @@
-use super::votes::{Kind, Vote};
+use super::votes::{Vote, VoteKind};
 use pbft_crypto::Digest;
 use pbft_message::{Batch, Lie, NULL_DIGEST, SequenceNumber, View, batch_digest};
 use pbft_protocol::agreement::Record;
@@ -21,7 +21,7 @@ pub struct Promises {
     pub wanted: View,
     pub entered: View,
     /// The one of them that its last record names: replay ends there.
-    stands_in: View,
+    last_view: View,
     pub stable: SequenceNumber,
     pub halted: bool,
     pub learner: bool,
@@ -47,39 +47,39 @@ impl Promises {
             Record::PrePrepare(header) => {
                 self.accepted.insert((header.view, header.sequence, header.digest));
                 if header.replica.0 == id {
-                    self.votes.insert(Vote::new(Kind::PrePrepare, header.view, header.sequence, header.digest));
+                    self.votes.insert(Vote::new(VoteKind::PrePrepare, header.view, header.sequence, header.digest));
                 }
             }
             Record::Prepare(prepare) => {
-                self.votes.insert(Vote::new(Kind::Prepare, prepare.view, prepare.sequence, prepare.digest));
+                self.votes.insert(Vote::new(VoteKind::Prepare, prepare.view, prepare.sequence, prepare.digest));
             }
             Record::Prepared(certificate) => {
                 self.prepared.insert((certificate.sequence, certificate.view, certificate.digest));
             }
             Record::Commit(commit) => {
-                self.votes.insert(Vote::new(Kind::Commit, commit.view, commit.sequence, commit.digest));
+                self.votes.insert(Vote::new(VoteKind::Commit, commit.view, commit.sequence, commit.digest));
             }
             Record::Committed(certificate) => _ = self.committed.insert(certificate.sequence, certificate.digest),
             Record::Checkpoint(checkpoint) => {
-                self.votes.insert(Vote::new(Kind::Checkpoint, View(0), checkpoint.sequence, checkpoint.digest));
+                self.votes.insert(Vote::new(VoteKind::Checkpoint, View(0), checkpoint.sequence, checkpoint.digest));
             }
             Record::Stable(certificate) => self.stable = self.stable.max(certificate.sequence),
             Record::ViewChange(change) => {
                 self.wanted = self.wanted.max(change.view);
-                self.stands_in = change.view;
-                self.votes.insert(Vote::whole(Kind::ViewChange, change.view, change));
+                self.last_view = change.view;
+                self.votes.insert(Vote::whole(VoteKind::ViewChange, change.view, change));
             }
             Record::NewView(new_view) => {
                 self.entered = self.entered.max(new_view.view);
-                self.stands_in = new_view.view;
+                self.last_view = new_view.view;
                 for header in &new_view.pre_prepares {
                     self.accepted.insert((header.view, header.sequence, header.digest));
                     if header.replica.0 == id {
-                        self.votes.insert(Vote::new(Kind::PrePrepare, header.view, header.sequence, header.digest));
+                        self.votes.insert(Vote::new(VoteKind::PrePrepare, header.view, header.sequence, header.digest));
                     }
                 }
                 if new_view.replica.0 == id {
-                    self.votes.insert(Vote::whole(Kind::NewView, new_view.view, new_view));
+                    self.votes.insert(Vote::whole(VoteKind::NewView, new_view.view, new_view));
                 }
             }
             Record::Evidence(evidence) => _ = self.evidence.insert(evidence.lie()),
@@ -122,8 +122,8 @@ impl Promises {
 
     /// What the records of `later`, which replaced these, have lost that still binds.
     pub fn lost_in(&self, later: &Self) -> Option<String> {
-        if later.stands_in < self.view() {
-            return Some(format!("view {} is forgotten for {}", self.view(), later.stands_in));
+        if later.last_view < self.view() {
+            return Some(format!("view {} is forgotten for {}", self.view(), later.last_view));
         }
         if later.stable < self.stable {
             return Some(format!("the stable checkpoint {} is forgotten for {}", self.stable, later.stable));
@@ -147,7 +147,7 @@ impl Promises {
                 return Some(format!("its vote {vote:?} is forgotten"));
             }
         }
-        let is_state = |vote: &&Vote| vote.kind == Kind::Checkpoint && vote.sequence > low;
+        let is_state = |vote: &&Vote| vote.kind == VoteKind::Checkpoint && vote.sequence > low;
         if let Some(vote) = self.votes.iter().filter(is_state).find(|vote| !later.votes.contains(vote)) {
             return Some(format!("its state at {} is forgotten", vote.sequence));
         }
@@ -156,12 +156,13 @@ impl Promises {
         if let Some(sequence) = committed(self).into_iter().find(|sequence| !replayed.contains(sequence)) {
             return Some(format!("that {sequence} is committed is forgotten"));
         }
-        let (mine, theirs) = (self.highest_prepared(low), later.highest_prepared(low));
+        let (before, after) = (self.highest_prepared(low), later.highest_prepared(low));
         let kept = |sequence, view, digest: &Digest| {
             let has_body = !self.bodies.contains(digest) || later.bodies.contains(digest);
-            has_body && theirs.get(sequence).is_some_and(|kept| kept.0 >= view)
+            has_body && after.get(sequence).is_some_and(|kept| kept.0 >= view)
         };
-        mine.iter()
+        before
+            .iter()
             .find(|(sequence, (view, digest))| !kept(*sequence, *view, digest))
             .map(|(sequence, (view, _))| format!("what prepared at {sequence} in view {view} is forgotten"))
     }

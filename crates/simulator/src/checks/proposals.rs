@@ -21,7 +21,7 @@ pub struct Proposals {
     /// The bodies that the new-view names with which it opened a view.
     opened_with: BTreeMap<u32, (View, BTreeSet<Digest>)>,
     /// Those who have not started again since.
-    hold_them: BTreeSet<u32>,
+    holds_bodies: BTreeSet<u32>,
     /// By replica and client: what waits in a primary's queue.
     waiting: BTreeMap<(u32, ClientId), Waiting>,
 }
@@ -35,12 +35,12 @@ struct Waiting {
 }
 
 /// One turn may have begun before, and a batch may have had no room left.
-const MOST_TURNS: u32 = 2;
+const MAX_TURNS: u32 = 2;
 
 impl Proposals {
     /// What a replica held in memory only is gone.
     pub fn restarted(&mut self, id: u32) {
-        self.hold_them.remove(&id);
+        self.holds_bodies.remove(&id);
         self.waiting.retain(|(primary, _), _| *primary != id);
     }
 }
@@ -48,24 +48,24 @@ impl Proposals {
 impl Checker {
     /// A correct replica sends a pre-prepare of its own, perhaps again.
     pub(super) fn proposed(&mut self, id: u32, header: &PrePrepare, body: &Blob) {
-        let place = (header.view, header.sequence);
-        let again = self.proposals.last.get(&id).is_some_and(|last| *last >= place);
+        let slot = (header.view, header.sequence);
+        let again = self.proposals.last.get(&id).is_some_and(|last| *last >= slot);
         let opened_with = self.proposals.opened_with.get(&id);
-        let of_the_new_view = opened_with.is_some_and(|(view, names)| *view == header.view && names.contains(&header.digest));
+        let of_the_new_view = opened_with.is_some_and(|(view, digests)| *view == header.view && digests.contains(&header.digest));
         if header.digest == NULL_DIGEST || again || of_the_new_view {
             return;
         }
-        self.proposals.last.insert(id, place);
+        self.proposals.last.insert(id, slot);
         let Proposal::Valid(batch) = self.authenticator.verify_body(body.clone()) else {
-            return self.fail(Invariant::ProposalsAreFair, || format!("replica {id} proposes an invalid batch at {}", place.1));
+            return self.fail(Invariant::ProposalsAreFair, || format!("replica {id} proposes an invalid batch at {}", slot.1));
         };
-        self.check_room(id, header.sequence, &batch);
+        self.check_capacity(id, header.sequence, &batch);
         self.check_turns(id, &batch);
         self.check_waiting(id, header.view, &batch);
         for request in batch.requests() {
             let (client, timestamp) = (request.client, request.timestamp);
-            let before = self.proposals.requests.insert((id, client, timestamp), place);
-            let twice = before.is_some_and(|before| before.0 == place.0);
+            let before = self.proposals.requests.insert((id, client, timestamp), slot);
+            let twice = before.is_some_and(|before| before.0 == slot.0);
             let executed = self.reference.executed(client, timestamp).map(|executed| executed.position.0);
             // At its own number it may be proposed once more: as it was, to who lacks it (R23).
             let next = self.replicas[id as usize].next;
@@ -73,28 +73,28 @@ impl Checker {
             self.expect(!twice && !ordered, Invariant::ProposalsAreFair, || {
                 format!(
                     "replica {id} proposes {} of {client} at {}, ordered {executed:?}, proposed {before:?}",
-                    timestamp.0, place.1
+                    timestamp.0, slot.1
                 )
             });
         }
     }
 
     /// The pipeline, and the limits on batches.
-    fn check_room(&mut self, id: u32, sequence: SequenceNumber, batch: &Batch) {
-        let watched = &self.replicas[id as usize];
-        let mut frontier = watched.low.max(watched.next.minus(1));
-        while watched.known.committed.contains_key(&frontier.next()) {
+    fn check_capacity(&mut self, id: u32, sequence: SequenceNumber, batch: &Batch) {
+        let model = &self.replicas[id as usize];
+        let mut frontier = model.low.max(model.next.minus(1));
+        while model.known.committed.contains_key(&frontier.next()) {
             frontier = frontier.next();
         }
         let limits = &self.limits;
-        let most_bytes = self.genesis.parameters.max_batch_bytes;
+        let max_bytes = self.genesis.parameters.max_batch_bytes;
         let (in_flight, count, bytes) = (sequence.above(frontier), batch.requests().len(), batch.bytes().len());
-        let lag = watched.next.minus(1).above(watched.executed);
-        let fits = in_flight <= limits.pipeline && count <= limits.batch_requests && bytes <= most_bytes;
+        let lag = model.next.minus(1).above(model.executed);
+        let fits = in_flight <= limits.pipeline && count <= limits.batch_requests && bytes <= max_bytes;
         self.expect(fits && lag < limits.execution_lag, Invariant::Bounded, || {
             format!(
-                "replica {id} proposes {sequence} with {count} requests and {bytes} bytes, where {frontier} is committed, and {lag} \
-                 batches wait for execution"
+                "replica {id} proposes {sequence} with {count} requests and {bytes} bytes, while {frontier} is committed \
+                 and {lag} batches wait for execution"
             )
         });
     }
@@ -102,9 +102,9 @@ impl Checker {
     /// One request of each client in turn: between two of one client stands one of each that has more.
     fn check_turns(&mut self, id: u32, batch: &Batch) {
         let clients: Vec<ClientId> = batch.requests().iter().map(|request| request.client).collect();
-        let unfair = (0..clients.len()).any(|place| {
-            let again = (place + 1..clients.len()).find(|later| clients[*later] == clients[place]);
-            again.is_some_and(|again| clients[again..].iter().any(|other| !clients[place..again].contains(other)))
+        let unfair = (0..clients.len()).any(|index| {
+            let again = (index + 1..clients.len()).find(|later| clients[*later] == clients[index]);
+            again.is_some_and(|again| clients[again..].iter().any(|other| !clients[index..again].contains(other)))
         });
         self.expect(!unfair, Invariant::ProposalsAreFair, || format!("replica {id} does not serve clients in turn: {clients:?}"));
     }
@@ -126,7 +126,7 @@ impl Checker {
             for other in &served {
                 let turns = waiting.served.entry(*other).or_default();
                 *turns += 1;
-                if *turns > MOST_TURNS && waiting.view == view {
+                if *turns > MAX_TURNS && waiting.view == view {
                     left_out = Some((*client, waiting.timestamp, *other, *turns));
                 }
             }
@@ -152,14 +152,14 @@ impl Checker {
             let unsettled = new_view.pre_prepares.iter().filter(|header| header.sequence > low);
             let digests = unsettled.map(|header| header.digest).collect();
             self.proposals.opened_with.insert(id, (new_view.view, digests));
-            self.proposals.hold_them.insert(id);
+            self.proposals.holds_bodies.insert(id);
         }
     }
 
     pub(super) fn fetched(&mut self, id: u32, digest: Digest) {
         let view = self.replicas[id as usize].view;
-        let opened_with = self.proposals.opened_with.get(&id).filter(|_| self.proposals.hold_them.contains(&id));
-        let lacks = opened_with.is_some_and(|(opened, names)| *opened == view && names.contains(&digest));
+        let opened_with = self.proposals.opened_with.get(&id).filter(|_| self.proposals.holds_bodies.contains(&id));
+        let lacks = opened_with.is_some_and(|(opened, digests)| *opened == view && digests.contains(&digest));
         self.expect(!lacks, Invariant::BodiesAreHeld, || {
             format!("replica {id} opened view {view} with {}, and asks others for it", digest.short())
         });

@@ -1,6 +1,6 @@
 use super::invariant::{Invariant, Violation};
-use super::members::Members;
-use crate::lapse::CLOCK;
+use super::membership::Membership;
+use crate::service::CLOCK_OPERATION;
 use pbft_crypto::Digest;
 use pbft_message::{
     Batch, Blob, ClientId, Domain, Genesis, Outcome, Reply, RequestRefusal, RequestState, SequenceNumber, Timestamp,
@@ -10,10 +10,10 @@ use pbft_services::kv::{Model, Operation};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What must come of the agreed order: the model of the store, and R8 in its simplest form.
-pub struct Reference {
+pub struct ReferenceModel {
     domain: Domain,
     model: Model,
-    members: Members,
+    members: Membership,
     window: usize,
     clients: BTreeMap<ClientId, BTreeSet<Timestamp>>,
     executed: BTreeMap<(ClientId, Timestamp), Executed>,
@@ -25,13 +25,13 @@ pub struct Reference {
     times: BTreeMap<SequenceNumber, u64>,
     /// The results that are still cached, oldest first, with what they count for, and the most bytes that may be (R8).
     cached: BTreeMap<(SequenceNumber, usize), (ClientId, Timestamp, usize)>,
-    most_cached: usize,
+    max_cached_bytes: usize,
     /// At which number a result was evicted.
     evicted: BTreeMap<(ClientId, Timestamp), SequenceNumber>,
 }
 
 /// What even an empty result counts for, in bytes.
-const RESULT: usize = 32;
+const RESULT_OVERHEAD: usize = 32;
 
 /// A request that took effect.
 pub struct Executed {
@@ -41,12 +41,12 @@ pub struct Executed {
     pub results: Vec<Blob>,
 }
 
-impl Reference {
+impl ReferenceModel {
     pub fn new(genesis: &Genesis, domain: Domain) -> Self {
         Self {
             domain,
             model: Model::new(&genesis.service),
-            members: Members::new(genesis),
+            members: Membership::new(genesis),
             window: genesis.parameters.requests_in_flight,
             clients: BTreeMap::new(),
             executed: BTreeMap::new(),
@@ -54,7 +54,7 @@ impl Reference {
             through: SequenceNumber::GENESIS,
             times: BTreeMap::new(),
             cached: BTreeMap::new(),
-            most_cached: genesis.parameters.max_cached_result_bytes,
+            max_cached_bytes: genesis.parameters.max_cached_result_bytes,
             evicted: BTreeMap::new(),
         }
     }
@@ -69,7 +69,7 @@ impl Reference {
         self.through = self.through.next();
         let now = batch.map_or(time, |batch| batch.time().max(time + 1));
         self.times.insert(self.through, now);
-        for (place, request) in batch.into_iter().flat_map(|batch| batch.requests()).enumerate() {
+        for (index, request) in batch.into_iter().flat_map(|batch| batch.requests()).enumerate() {
             let (client, timestamp) = (request.client, request.timestamp);
             let digest = request.digest(&self.domain);
             let mut refuse = |refusal| _ = self.refused.insert((client, timestamp, self.through, refusal));
@@ -88,8 +88,8 @@ impl Reference {
                 refuse(RequestRefusal::TooOld);
                 continue;
             }
-            let may_ask = self.members.may_ask(client, request.operations.each());
-            if !may_ask {
+            let is_permitted = self.members.is_permitted(client, request.operations.each());
+            if !is_permitted {
                 refuse(RequestRefusal::ReadOnly);
             }
             remembered.insert(timestamp);
@@ -97,19 +97,19 @@ impl Reference {
             if let Some(forgotten) = forgotten {
                 self.cached.remove(&self.executed[&(client, forgotten)].position);
             }
-            let operates = self.members.is_operator(client);
-            let results = request.operations.each().filter(|_| may_ask).map(|operation| match Operation::decode(operation) {
-                _ if operates => Blob::from(self.members.apply(operation).encode()),
-                _ if operation == CLOCK => Blob::from(now.to_le_bytes().as_slice()),
+            let is_operator = self.members.is_operator(client);
+            let results = request.operations.each().filter(|_| is_permitted).map(|operation| match Operation::decode(operation) {
+                _ if is_operator => Blob::from(self.members.apply(operation).encode()),
+                _ if operation == CLOCK_OPERATION => Blob::from(now.to_le_bytes().as_slice()),
                 Ok(operation) => Blob::from(self.model.apply(&operation).encode()),
                 Err(_) => Blob::default(),
             });
             let results: Vec<Blob> = results.collect();
             // Whoever is revoked has no results any more.
             self.cached.retain(|_, (client, ..)| self.members.is_authorised(*client));
-            let executed = Executed { request: digest, position: (self.through, place), results };
-            let bytes = executed.results.iter().map(|result| result.len() + RESULT).sum();
-            if may_ask {
+            let executed = Executed { request: digest, position: (self.through, index), results };
+            let bytes = executed.results.iter().map(|result| result.len() + RESULT_OVERHEAD).sum();
+            if is_permitted {
                 self.cached.insert(executed.position, (client, timestamp, bytes));
             }
             self.executed.insert((client, timestamp), executed);
@@ -120,9 +120,9 @@ impl Reference {
     /// The oldest results go, until the rest is within its bound.
     fn evict(&mut self) {
         let mut bytes: usize = self.cached.values().map(|(.., bytes)| bytes).sum();
-        while bytes > self.most_cached {
-            let Some((_, (client, timestamp, of_this))) = self.cached.pop_first() else { return };
-            bytes -= of_this;
+        while bytes > self.max_cached_bytes {
+            let Some((_, (client, timestamp, freed))) = self.cached.pop_first() else { return };
+            bytes -= freed;
             self.evicted.insert((client, timestamp), self.through);
         }
     }
@@ -144,7 +144,7 @@ impl Reference {
     }
 
     /// An executed request that this does not know as such, nor as too old if its client has sent so many since.
-    pub fn known_otherwise(
+    pub fn wrong_request_state(
         &self,
         state: impl Fn(ClientId, Timestamp) -> RequestState,
     ) -> Option<(ClientId, Timestamp, RequestState)> {

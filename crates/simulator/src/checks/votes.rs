@@ -3,7 +3,7 @@ use pbft_message::{EvidenceKind, Message, SequenceNumber, Signed, View};
 
 /// What a vote is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub enum VoteKind {
     PrePrepare,
     Prepare,
     Commit,
@@ -12,9 +12,9 @@ pub enum Kind {
     NewView,
 }
 
-impl Kind {
+impl VoteKind {
     /// What it is called to vote twice for one view and number.
-    pub const fn twice(self) -> EvidenceKind {
+    pub const fn equivocation(self) -> EvidenceKind {
         match self {
             Self::PrePrepare => EvidenceKind::TwoPrePrepares,
             Self::Prepare => EvidenceKind::TwoPrepares,
@@ -26,7 +26,7 @@ impl Kind {
 /// Something that a replica signs at most once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Vote {
-    pub kind: Kind,
+    pub kind: VoteKind,
     /// 0 for checkpoints.
     pub view: View,
     /// 0 for view-changes and new-views.
@@ -36,12 +36,12 @@ pub struct Vote {
 }
 
 impl Vote {
-    pub const fn new(kind: Kind, view: View, sequence: SequenceNumber, digest: Digest) -> Self {
+    pub const fn new(kind: VoteKind, view: View, sequence: SequenceNumber, digest: Digest) -> Self {
         Self { kind, view, sequence, digest }
     }
 
     /// A message that is signed as a whole: its signature tells it from any other one.
-    pub fn whole<T>(kind: Kind, view: View, message: &Signed<T>) -> Self {
+    pub fn whole<T>(kind: VoteKind, view: View, message: &Signed<T>) -> Self {
         let digest = Digest::of("whole", &[message.signature().as_bytes()]);
         Self { kind, view, sequence: SequenceNumber::GENESIS, digest }
     }
@@ -50,18 +50,18 @@ impl Vote {
     pub fn in_message(message: &Message, id: u32) -> Vec<Self> {
         match message {
             Message::PrePrepare { header, .. } if header.replica.0 == id => {
-                vec![Self::new(Kind::PrePrepare, header.view, header.sequence, header.digest)]
+                vec![Self::new(VoteKind::PrePrepare, header.view, header.sequence, header.digest)]
             }
-            Message::Prepare { prepare, .. } => vec![Self::new(Kind::Prepare, prepare.view, prepare.sequence, prepare.digest)],
-            Message::Commit(commit) => vec![Self::new(Kind::Commit, commit.view, commit.sequence, commit.digest)],
+            Message::Prepare { prepare, .. } => vec![Self::new(VoteKind::Prepare, prepare.view, prepare.sequence, prepare.digest)],
+            Message::Commit(commit) => vec![Self::new(VoteKind::Commit, commit.view, commit.sequence, commit.digest)],
             Message::Checkpoint(checkpoint) => {
-                vec![Self::new(Kind::Checkpoint, View(0), checkpoint.sequence, checkpoint.digest)]
+                vec![Self::new(VoteKind::Checkpoint, View(0), checkpoint.sequence, checkpoint.digest)]
             }
-            Message::ViewChange(change) => vec![Self::whole(Kind::ViewChange, change.view, change)],
+            Message::ViewChange(change) => vec![Self::whole(VoteKind::ViewChange, change.view, change)],
             Message::NewView(new_view) if new_view.replica.0 == id => {
                 let headers = new_view.pre_prepares.iter();
-                let headers = headers.map(|header| Self::new(Kind::PrePrepare, header.view, header.sequence, header.digest));
-                headers.chain([Self::whole(Kind::NewView, new_view.view, new_view)]).collect()
+                let headers = headers.map(|header| Self::new(VoteKind::PrePrepare, header.view, header.sequence, header.digest));
+                headers.chain([Self::whole(VoteKind::NewView, new_view.view, new_view)]).collect()
             }
             _ => Vec::new(),
         }
@@ -83,11 +83,11 @@ impl Vote {
 
     /// A vote in agreement, of a view and number.
     pub const fn is_agreement(&self) -> bool {
-        matches!(self.kind, Kind::PrePrepare | Kind::Prepare | Kind::Commit)
+        matches!(self.kind, VoteKind::PrePrepare | VoteKind::Prepare | VoteKind::Commit)
     }
 
     /// An own new-view opens its view.
     pub fn opens(&self, view: View) -> bool {
-        self.kind == Kind::NewView && self.view == view
+        self.kind == VoteKind::NewView && self.view == view
     }
 }

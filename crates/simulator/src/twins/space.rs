@@ -3,7 +3,7 @@
 use super::{Round, TwinsScenario};
 use std::sync::{Arc, LazyLock};
 
-const MOST_GROUPS: u8 = 3;
+const MAX_GROUPS: u8 = 3;
 const ROUNDS: [u32; 4] = [2, 3, 4, 5];
 /// About one view, with a base time-out of 0.5 s: too short for a view change, enough for one, and for two.
 const MILLIS: [u64; 3] = [400, 800, 1500];
@@ -71,7 +71,7 @@ impl Part {
     /// All scenarios with these twins.
     pub fn of(replicas: u32, twins: &[u32]) -> Vec<Self> {
         let later = Arc::new(partitions(replicas as usize + twins.len()));
-        let first = later.iter().filter(|partition| is_lowest(partition, replicas, twins)).cloned().collect();
+        let first = later.iter().filter(|partition| is_canonical(partition, replicas, twins)).cloned().collect();
         let first = Arc::new(first);
         let part = |rounds| Self { replicas, twins: twins.to_vec(), rounds, first: Arc::clone(&first), later: Arc::clone(&later) };
         ROUNDS.into_iter().map(part).collect()
@@ -115,11 +115,11 @@ fn partitions(processes: usize) -> Vec<Partition> {
 
 fn extended(partition: &Partition) -> impl Iterator<Item = Partition> {
     let next = partition.iter().max().map_or(0, |highest| highest + 1);
-    (0..=next.min(MOST_GROUPS - 1)).map(|group| partition.iter().copied().chain([group]).collect())
+    (0..=next.min(MAX_GROUPS - 1)).map(|group| partition.iter().copied().chain([group]).collect())
 }
 
 /// Whether no exchange of the copies of a twin gives a partition that comes before this one.
-fn is_lowest(partition: &Partition, replicas: u32, twins: &[u32]) -> bool {
+fn is_canonical(partition: &Partition, replicas: u32, twins: &[u32]) -> bool {
     let exchanged = |set: u32| {
         let mut other = partition.clone();
         for (number, twin) in twins.iter().enumerate().filter(|(number, _)| set >> number & 1 == 1) {

@@ -1,17 +1,17 @@
-use super::space::Part;
-use super::{Round, TwinsScenario, run_twins, scenario_count};
+use super::space::{Part, scenario_count};
+use super::{Round, TwinsScenario, run_twins};
 use crate::checks::Invariant;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 #[test]
-fn no_scenario_comes_twice() {
+fn scenarios_are_distinct() {
     let scenarios: BTreeSet<TwinsScenario> = (0..100_000).map(TwinsScenario::number).collect();
     assert_eq!(scenarios.len(), 100_000);
 }
 
 #[test]
-fn every_scenario_of_a_part_comes_up() {
+fn a_part_enumerates_all_its_scenarios() {
     let part = &Part::of(4, &[2])[0];
     let scenarios: BTreeSet<TwinsScenario> = (0..part.size()).map(|rank| part.scenario(rank)).collect();
     assert_eq!(scenarios.len() as u128, part.size());
@@ -19,22 +19,23 @@ fn every_scenario_of_a_part_comes_up() {
 }
 
 #[test]
-fn a_few_scenarios_have_all_sizes_twins_and_rounds() {
+fn the_first_scenarios_cover_all_sizes_twins_and_round_counts() {
     let scenarios: Vec<TwinsScenario> = (0..500).map(TwinsScenario::number).collect();
-    let kinds: BTreeSet<_> = scenarios.iter().map(|one| (one.replicas, one.twins.clone(), one.rounds.len())).collect();
+    let kinds: BTreeSet<_> =
+        scenarios.iter().map(|scenario| (scenario.replicas, scenario.twins.clone(), scenario.rounds.len())).collect();
     // Each of 4 to 7 alone, and each pair of 7, with each number of rounds.
     assert_eq!(kinds.len(), (4 + 5 + 6 + 7 + 21) * 4);
-    for one in &scenarios {
-        assert!(one.twins.len() as u32 * 3 < one.replicas);
-        assert!(one.rounds.iter().all(|round| round.groups.len() == one.replicas as usize + one.twins.len()));
+    for scenario in &scenarios {
+        assert!(scenario.twins.len() as u32 * 3 < scenario.replicas);
+        assert!(scenario.rounds.iter().all(|round| round.groups.len() == scenario.replicas as usize + scenario.twins.len()));
     }
     let groups: BTreeSet<Option<u8>> =
-        scenarios.iter().flat_map(|one| &one.rounds).map(|round| round.groups.iter().copied().max()).collect();
+        scenarios.iter().flat_map(|scenario| &scenario.rounds).map(|round| round.groups.iter().copied().max()).collect();
     assert_eq!(groups, [Some(0), Some(1), Some(2)].into());
 }
 
 #[test]
-fn scenarios_hold_and_repeat() {
+fn scenarios_pass_and_are_deterministic() {
     for index in 0..20 {
         let outcome = run_twins(index, false);
         assert_eq!(outcome.violation, None, "scenario {index}");
@@ -51,7 +52,7 @@ fn too_many_twins_break_agreement() {
         plan.parameters.checkpoint_interval = 256;
         plan.parameters.log_window = 512;
         plan.timing.idle_checkpoint = Duration::from_secs(3600);
-        scenario.run_under(plan, seed, false).violation.map(|violation| violation.invariant)
+        scenario.run_with_plan(plan, seed, false).violation.map(|violation| violation.invariant)
     };
     let part = &Part::of(4, &[0, 1])[0];
     let found: BTreeSet<Invariant> = (0..150).filter_map(|rank| broken(part.scenario(rank.into()), rank)).collect();

@@ -1,0 +1,85 @@
+//! Disks that garble or forget what they hold, and what must come of it.
+
+use crate::checks::{Invariant, Promises};
+use crate::options::Fault;
+use crate::world::World;
+use crate::world::process::{JournalBeforeDamage, Process};
+use pbft_message::codec;
+use pbft_protocol::agreement::Record;
+use pbft_replica::RecoveryError;
+use pbft_storage::{Journal, OpenError, SnapshotError};
+
+impl JournalBeforeDamage {
+    /// Only copies of what stands in these records is gone: a base that was begun, of which no snapshot is durable yet.
+    fn has_lost_only_copies(&self, id: u32, records: &[Vec<u8>]) -> bool {
+        let decode = |record: &Vec<u8>| codec::decode::<Record>(record).ok();
+        let promises = Promises::of(id, &records.iter().filter_map(decode).collect::<Vec<_>>());
+        let is_copy = |record: &Vec<u8>| match decode(record) {
+            Some(Record::Opened(view)) => promises.has_opened(view),
+            _ => records.contains(record),
+        };
+        self.records.strip_prefix(records).is_some_and(|lost| lost.iter().all(is_copy))
+    }
+}
+
+impl World {
+    /// The process dies, and finds something else on its disk than it wrote.
+    pub fn damage(&mut self, process: u32, fault: Fault) {
+        let node = &mut self.processes[process as usize];
+        let (Some(running), None) = (&mut node.running, &node.before_damage) else { return };
+        // As after an idle second, on a disk that has room.
+        node.disk.set_free_space(None);
+        let sealed = self.rng.percent(50) && running.writer.seal().is_ok();
+        self.crash(process);
+        let node = &mut self.processes[process as usize];
+        let Some((records, frames)) = read_journal(node) else { return };
+        let Some(damage) = node.disk.damage(fault, &mut self.rng) else { return };
+        self.trace.event(self.now, [13, u64::from(process), 0], &[], || format!("{process}: {damage}"));
+        node.before_damage = Some(JournalBeforeDamage { records, frames, may_lose_last: !sealed, damage });
+    }
+
+    /// It has started from a damaged disk, or not: nothing that it promised may be gone without an error that says where.
+    pub fn after_damage(&mut self, process: u32, started: &Result<(), RecoveryError>) {
+        let node = &mut self.processes[process as usize];
+        let Some(before) = &node.before_damage else { return };
+        let problem = match started {
+            Err(error) if reports_location(error) => None,
+            Err(error) => Some(format!("refused without a place: {error}")),
+            Ok(()) => match read_journal(node) {
+                Some((records, _)) if records == before.records => None,
+                Some((records, frames))
+                    if before.records.starts_with(&records) && frames + 1 == before.frames && before.may_lose_last =>
+                {
+                    None
+                }
+                Some((records, _)) if before.has_lost_only_copies(node.id.0, &records) => None,
+                Some((records, _)) => Some(format!("{} of {} records came back", records.len(), before.records.len())),
+                None => Some("what it started from cannot be read".to_owned()),
+            },
+        };
+        if let Some(problem) = problem {
+            let detail = format!("process {process}, {}: {problem}", before.damage);
+            self.checker.fail(Invariant::DamageIsFound, || detail);
+        }
+        if started.is_ok() {
+            node.before_damage = None;
+        }
+    }
+}
+
+fn read_journal(process: &Process) -> Option<(Vec<Vec<u8>>, u64)> {
+    let mut records = Vec::new();
+    let summary = Journal::read(process.disk.copy(), |_, record| records.push(record.to_vec())).ok()?;
+    Some((records, summary.frames))
+}
+
+const fn reports_location(error: &RecoveryError) -> bool {
+    matches!(
+        error,
+        RecoveryError::Journal(
+            OpenError::Damaged { .. } | OpenError::BrokenChain { .. } | OpenError::MissingSegment { .. } | OpenError::Format { .. }
+        ) | RecoveryError::Undecodable { .. }
+            | RecoveryError::Unverified { .. }
+            | RecoveryError::Snapshot(SnapshotError::Damaged { .. })
+    )
+}

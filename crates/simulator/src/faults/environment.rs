@@ -1,0 +1,150 @@
+//! What befalls the environment.
+
+use crate::plan::{FaultWeights, NetworkConditions, Outage};
+use crate::world::World;
+use crate::world::event::Event;
+use crate::world::network::Endpoint;
+use std::time::Duration;
+
+impl World {
+    /// One thing happens to the environment, and the next one is planned.
+    pub fn inject_fault(&mut self) {
+        if self.healed {
+            return;
+        }
+        let FaultWeights { gap_millis, crash, storm, partition, clog, pause, calm, disk_error, full_disk, damage } =
+            self.plan.trouble;
+        let count = self.processes.len() as u32;
+        let target = self.rng.below(u64::from(count)) as u32;
+        let mut choice = self.rng.below(crash + storm + partition + clog + pause + calm + disk_error + full_disk + damage);
+        let mut chooses = |weight: u64| {
+            let chosen = choice < weight;
+            choice = choice.saturating_sub(weight);
+            chosen
+        };
+        self.trace.event(self.now, [11, u64::from(target), 0], &[], || "trouble".to_owned());
+        if chooses(crash) {
+            self.kill(target);
+        } else if chooses(storm) {
+            (0..count).for_each(|process| self.kill(process));
+        } else if chooses(partition) {
+            self.network.restore_links();
+            let shape = self.network.partition(count);
+            if self.rng.percent(40) {
+                self.network.partition_clients(self.plan.clients, count);
+            }
+            self.apply_outages();
+            self.trace.note(self.now, || format!("a partition {shape}"));
+        } else if chooses(clog) {
+            let other = self.rng.below(u64::from(count + self.plan.clients)) as u32;
+            let other = if other < count { Endpoint::Process(other) } else { Endpoint::Client(other - count) };
+            let link = (Endpoint::Process(target), other);
+            let (from, to) = if self.rng.percent(50) { link } else { (link.1, link.0) };
+            let until = self.now + self.rng.micros(10_000, 1_500_000);
+            self.network.clog(from, to, until);
+            self.trace.note(self.now, || format!("the link from {from:?} to {to:?} stands still until {until:?}"));
+        } else if chooses(pause) {
+            if !self.processes[target as usize].paused {
+                self.processes[target as usize].paused = true;
+                let delay = self.rng.micros(1000, 2_000_000);
+                self.trace.note(self.now, || format!("{target} stands still for {delay:?}"));
+                self.update_timer(target);
+                self.schedule(delay, Event::Resume { process: target });
+            }
+        } else if chooses(calm) {
+            self.network.restore_links();
+            self.apply_outages();
+            self.trace.note(self.now, || "the links are whole".to_owned());
+        } else if chooses(disk_error) {
+            let operations = self.rng.below(12);
+            self.processes[target as usize].disk.fail_after(operations);
+            self.trace.note(self.now, || format!("the disk of {target} fails after {operations} operations"));
+        } else if chooses(full_disk) {
+            if self.processes[target as usize].running.is_some() {
+                let (free_bytes, delay) = (self.rng.below(8192), self.rng.micros(1000, 2_500_000));
+                self.processes[target as usize].disk.set_free_space(Some(free_bytes));
+                self.trace.note(self.now, || format!("the disk of {target} has {free_bytes} bytes left, for {delay:?}"));
+                self.schedule(delay, Event::FreeDisk { process: target });
+            }
+        } else if chooses(damage) {
+            for (process, fault) in self.plan.damaged.clone() {
+                self.damage(process, fault);
+            }
+        }
+        let gap = self.rng.micros(1000, gap_millis * 1000);
+        self.schedule(gap, Event::InjectFault);
+    }
+
+    /// It dies: at once, after some steps, or in the middle of what its disk does.
+    fn kill(&mut self, process: u32) {
+        if self.processes[process as usize].running.is_none() {
+            return;
+        }
+        match self.rng.below(3) {
+            0 => self.crash(process),
+            1 => {
+                let steps = self.rng.below(40);
+                self.processes[process as usize].steps_until_crash = Some(steps);
+            }
+            _ => {
+                let operations = self.rng.below(12);
+                self.processes[process as usize].disk.fail_after(operations);
+            }
+        }
+    }
+
+    /// Those that are lost for good stay lost, whatever heals.
+    pub fn apply_outages(&mut self) {
+        for (lost, loss) in self.plan.lost.clone() {
+            for other in (0..self.processes.len() as u32).filter(|other| *other != lost) {
+                match loss {
+                    Outage::Dead => {}
+                    Outage::ReceiveOnly => self.network.cut(lost, other),
+                    Outage::SendOnly => self.network.cut(other, lost),
+                }
+            }
+        }
+    }
+
+    /// The faults stop. A correct core is whole and connected; liars go on lying, and who is lost stays lost.
+    pub fn heal(&mut self) {
+        self.healed = true;
+        self.trace.event(self.now, [12, 0, 0], &[], || "the faults stop".to_owned());
+        self.network.heal();
+        self.apply_outages();
+        self.network.conditions = NetworkConditions { delay: self.plan.healed_delay, ..NetworkConditions::calm() };
+        for process in 0..self.processes.len() as u32 {
+            let dead = self.plan.lost.get(&process) == Some(&Outage::Dead);
+            let node = &mut self.processes[process as usize];
+            node.paused = false;
+            node.steps_until_crash = None;
+            node.disk.clear_failure();
+            node.disk.set_free_space(None);
+            self.update_timer(process);
+            if dead {
+                if self.processes[process as usize].running.is_some() {
+                    self.crash(process);
+                }
+            } else {
+                self.schedule(Duration::from_millis(1), Event::Start { process });
+            }
+        }
+        for process in 0..self.processes.len() as u32 {
+            let peers: Vec<_> = self.authenticator.genesis().replica_ids().collect();
+            for peer in peers {
+                if self.processes[process as usize].id != peer && !self.network.is_cut(process, peer.0) {
+                    self.schedule(Duration::from_millis(30), Event::PeerUp { process, peer });
+                }
+            }
+        }
+    }
+
+    /// One client has no way but through one correct replica, which passes on what it asks (R2).
+    pub fn restrict_one_client(&mut self) {
+        let available = self.processes.iter().filter(|process| process.correct && !self.plan.lost.contains_key(&process.id.0));
+        let available: Vec<u32> = available.map(|process| process.id.0).collect();
+        let only = *self.rng.choose(&available).expect("the list is not empty");
+        self.network.restrict_client(0, &[only], self.plan.replicas);
+        self.trace.note(self.now, || format!("client 0 reaches {only} only"));
+    }
+}

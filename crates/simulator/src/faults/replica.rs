@@ -1,0 +1,92 @@
+//! Replicas that forget what they signed, or whose service is not the same everywhere (R9, R16). Each counts toward f.
+
+use crate::plan::ReplicaFault;
+use crate::world::World;
+use crate::world::event::Event;
+use pbft_message::{Message, Votes, Witness};
+use pbft_replica::{create_learner, repair};
+use pbft_storage::MemoryDisk;
+use std::time::Duration;
+
+impl World {
+    /// Decides when each lapse comes.
+    pub fn schedule_replica_faults(&mut self) {
+        let max = self.plan.safety.as_micros() as u64;
+        for (process, fault) in self.plan.replica_faults.clone() {
+            let at = self.rng.micros(max / 4, max);
+            if let ReplicaFault::Rollback { .. } = fault {
+                let copied = self.rng.micros(0, at.as_micros() as u64);
+                self.schedule(copied, Event::CopyDisk { process });
+            }
+            if !matches!(fault, ReplicaFault::Nondeterminism(_)) {
+                self.schedule(at, Event::LoseDisk { process });
+            }
+        }
+    }
+
+    /// Someone copies its disk.
+    pub fn on_copy_disk(&mut self, process: u32) {
+        let node = &mut self.processes[process as usize];
+        node.disk_copy = (!node.is_new).then(|| node.disk.copy());
+    }
+
+    /// It dies, and comes back with a disk that is empty or of the past.
+    pub fn on_lose_disk(&mut self, process: u32) {
+        self.crash(process);
+        let node = &mut self.processes[process as usize];
+        let old = node.disk_copy.take();
+        node.is_new = old.is_none();
+        node.disk.replace(old.unwrap_or_default());
+        node.obeys_recovery = self.plan.replica_faults.get(&process).is_none_or(|fault| fault.obeys_recovery());
+        let what = if node.is_new { "empty" } else { "an old copy" };
+        self.trace.event(self.now, [14, u64::from(process), 0], &[], || format!("the disk of {process} is {what}"));
+    }
+
+    /// One that heeds nobody is told that nobody knows of any vote of its.
+    pub fn fake_recovery_responses(&mut self, process: u32) {
+        let node = &mut self.processes[process as usize];
+        let local = node.now(self.now);
+        let Some(running) = &mut node.running else { return };
+        let Some(asked) = running.replica.status().asks else { return };
+        for peer in self.authenticator.genesis().replica_ids().filter(|peer| *peer != node.id) {
+            let empty = Message::Witness(Box::new(Witness { asked, votes: Votes::default() }));
+            let verified = self.authenticator.verify_message(peer, empty).expect("no signature is wrong");
+            running.replica.handle_message(local, peer, verified).expect("it asked");
+        }
+    }
+
+    /// An operator sees what a replica of this kind shows, and acts once.
+    pub fn call_operator(&mut self, process: u32) {
+        let node = &mut self.processes[process as usize];
+        let halted = node.running.as_ref().and_then(|running| running.replica.halted());
+        if halted.is_none() || node.operator_called || !self.plan.replica_faults.contains_key(&process) {
+            return;
+        }
+        node.operator_called = true;
+        let delay = self.rng.micros(50_000, 800_000);
+        self.schedule(delay, Event::Operator { process });
+    }
+
+    /// `pbftd repair`, or `pbftd start --rejoin` on an empty disk.
+    pub fn on_operator(&mut self, process: u32) {
+        self.crash(process);
+        let rejoins = self.rng.percent(50);
+        let node = &mut self.processes[process as usize];
+        let (disk, identity, secret) = (node.disk.clone(), node.identity, [node.id.0 as u8; 32]);
+        let outcome = match repair(disk.clone(), &identity) {
+            Ok(alarm) => format!("has it repaired: {alarm}"),
+            Err(_) if rejoins => {
+                disk.replace(MemoryDisk::default());
+                create_learner(disk, &identity, &secret, self.plan.segment_bytes).expect("an empty disk takes a journal");
+                node.is_learner = true;
+                "lets it rejoin as a learner".to_owned()
+            }
+            Err(error) => format!("leaves it halted: {error}"),
+        };
+        if !outcome.starts_with("leaves") {
+            (node.diverges_at, node.is_repaired) = (None, true);
+        }
+        self.trace.event(self.now, [15, u64::from(process), 0], &[], || format!("the operator of {process} {outcome}"));
+        self.schedule(Duration::from_millis(20), Event::Start { process });
+    }
+}

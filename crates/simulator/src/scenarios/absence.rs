@@ -1,0 +1,64 @@
+//! Replicas that are away for a while (R9, R14, R23).
+
+use crate::checks::Invariant;
+use crate::scenarios::support::{AGREEMENT_TIME, CLIENT_RETRY, RETRANSMIT_TIME, SETTLING_TIME};
+use crate::world::World;
+use std::time::Duration;
+
+impl World {
+    pub(super) fn short_absence(&mut self) {
+        let (before, client, away) = (self.checker.suspicion_count(), self.honest_client(), self.backups()[0]);
+        let installed = self.checker.installs();
+        self.isolate(away);
+        let end = self.now + Duration::from_millis(250);
+        let (interval, window) = (self.plan.parameters.checkpoint_interval, self.plan.parameters.log_window);
+        for _ in 1..(window - interval).min(16) {
+            self.submit_one(client);
+            if !self.wait_for(end, Self::are_clients_done) {
+                break;
+            }
+        }
+        self.network.restore_links();
+        self.expect_answer(client, self.now + AGREEMENT_TIME, "while one replica was away");
+        // It learns of a checkpoint before it is served what that covers.
+        for _ in 0..interval {
+            self.submit_one(client);
+            self.expect_answer(client, self.now + AGREEMENT_TIME, "after one replica was away");
+        }
+        // Large batches are let go of earlier: then it fetches a state.
+        let (tight, time_limit) = if self.plan.value_bytes > 0 { (true, SETTLING_TIME * 2) } else { (false, RETRANSMIT_TIME) };
+        if !self.wait_for(self.now + time_limit, Self::have_converged) {
+            self.fail_stuck(Invariant::LaggardsCatchUp);
+        }
+        let installs = self.checker.installs() - installed;
+        if installs == 0 {
+            self.expect_no_suspicion(before, "a replica was away for a moment");
+        } else if !tight {
+            self.checker.fail(Invariant::LaggardsCatchUp, || {
+                "a replica fetched a state though the others serve all that it missed".to_owned()
+            });
+        }
+    }
+
+    pub(super) fn long_absence(&mut self) {
+        let window = self.plan.parameters.log_window;
+        if window > 16 {
+            return self.short_absence();
+        }
+        let (client, away) = (self.honest_client(), self.backups()[0]);
+        self.isolate(away);
+        self.restrict_client(client, &[away]);
+        self.submit_one(client);
+        self.run_until(self.now + CLIENT_RETRY);
+        self.network.restore_client(client);
+        for _ in 0..=window * 2 + self.plan.parameters.checkpoint_interval {
+            self.expect_answer(client, self.now + AGREEMENT_TIME * 10, "while one replica was away");
+            self.submit_one(client);
+        }
+        self.expect_answer(client, self.now + AGREEMENT_TIME * 10, "while one replica was away");
+        self.network.restore_links();
+        if !self.wait_for(self.now + SETTLING_TIME * 4, Self::have_converged) {
+            self.fail_stuck(Invariant::LaggardsCatchUp);
+        }
+    }
+}

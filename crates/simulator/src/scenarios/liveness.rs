@@ -1,0 +1,189 @@
+use crate::checks::Invariant;
+use crate::plan::Outage;
+use crate::world::World;
+use crate::world::process::Process;
+use pbft_message::{Timestamp, View};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// Requests that every correct client sends at least once the faults have stopped.
+const MIN_FINAL_REQUESTS: u64 = 2;
+/// And at most, if faults kept it from sending more before.
+const MAX_LEFTOVER_REQUESTS: u64 = 10;
+
+/// So soon all that are correct are in one view, where nobody lies or is lost: two time-outs at most, and what is sent again between.
+const VIEW_CONVERGENCE_TIME: Duration = Duration::from_secs(9);
+
+/// Views that it may take to meet, before a request has its f + 1.
+const EXTRA_VIEWS: u64 = 1;
+
+impl World {
+    /// The replicas that are connected and correct, or made to follow again.
+    fn available_replicas(&self) -> impl Iterator<Item = &Process> {
+        self.processes
+            .iter()
+            .filter(|process| (process.correct || process.is_repaired) && !self.plan.lost.contains_key(&process.id.0))
+    }
+
+    pub fn are_clients_done(&self) -> bool {
+        self.clients.iter().all(|client| client.lies || (client.remaining == 0 && client.session.in_flight() == 0))
+    }
+
+    /// How long the cluster may take for whatever is asked once the network is whole: a faulty primary for each view of
+    /// f + 1, each with the longest time-out twice over, and a client that asks again after its longest pause.
+    fn time_limit(&self) -> Duration {
+        let views = self.authenticator.genesis().weak_quorum() as u32 + 1;
+        let timing = &self.plan.timing;
+        let round_trip = Duration::from_micros(self.plan.healed_delay.1) * 2;
+        (timing.max_timeout * 2 + timing.resend * 2 + round_trip) * views + Duration::from_secs(8)
+    }
+
+    /// With the network whole, all is answered, all meet in one view, and all have one state.
+    pub fn check_liveness(&mut self) {
+        let slow = self.network.is_slow();
+        self.reset_view_counts();
+        for client in 0..self.clients.len() as u32 {
+            let calm = self.plan.safety.is_zero();
+            let state = &mut self.clients[client as usize];
+            if !state.lies {
+                let max = if slow { MIN_FINAL_REQUESTS } else { MAX_LEFTOVER_REQUESTS };
+                state.remaining = if calm { state.remaining } else { state.remaining.min(max) } + MIN_FINAL_REQUESTS;
+                self.schedule_submit(client);
+            }
+        }
+        let all_correct = self.plan.lost.is_empty() && self.processes.iter().all(|process| process.correct);
+        if all_correct && !slow && !self.wait_for(self.now + VIEW_CONVERGENCE_TIME, Self::views_agree) {
+            return self.fail_stuck(Invariant::ViewsMeet);
+        }
+        if !self.run_until_answered() {
+            return;
+        }
+        if self.plan.lone_client {
+            self.restrict_one_client();
+            self.clients[0].remaining += 1;
+            self.schedule_submit(0);
+            if !self.run_until_answered() {
+                return;
+            }
+        }
+        let deadline = self.now + self.time_limit();
+        while !self.have_converged() {
+            if !self.step(deadline) {
+                return self.fail_stuck(if self.views_agree() { Invariant::LaggardsCatchUp } else { Invariant::ViewsMeet });
+            }
+        }
+        // Where four requests fill the queue, one may be turned away for longer than its time. And who lags for long does not know that
+        // a client is revoked whose request it waits for.
+        let revokes_early = self.plan.operators > 0 && self.plan.slow_executor.is_some();
+        if self.plan.is_faultless() && self.plan.value_bytes == 0 && !revokes_early {
+            self.expect_quiet();
+        }
+    }
+
+    /// Until all is answered. From time to time something must be.
+    fn run_until_answered(&mut self) -> bool {
+        let mut deadline = self.now + self.time_limit();
+        let mut waiting = self.unanswered();
+        while !self.are_clients_done() {
+            let stepped = self.step(deadline);
+            self.inspect_periodically();
+            if self.unanswered() < waiting {
+                waiting = self.unanswered();
+                deadline = self.now + self.time_limit();
+            }
+            if !stepped {
+                self.fail_stuck(Invariant::RequestsAreAnswered);
+                return false;
+            }
+        }
+        true
+    }
+
+    fn expect_quiet(&mut self) {
+        let replicas = || self.processes.iter().filter_map(|node| node.running.as_ref()).map(|running| &running.replica);
+        // Who is so far behind that it fetches a state may be so for longer than a time-out, and suspect (R10).
+        let changes = self.checker.suspicion_count_without_laggards();
+        let evidence: usize = replicas().map(|replica| replica.evidence().len()).sum();
+        if changes > 0 || evidence > 0 {
+            self.checker.fail(Invariant::QuietWithoutFaults, || {
+                format!("{changes} suspicions or view changes, {evidence} pieces of evidence")
+            });
+        }
+    }
+
+    /// The highest view that a replica of the core wants or is in.
+    pub fn highest_view(&self) -> View {
+        self.available_replicas()
+            .filter_map(|process| process.running.as_ref())
+            .map(|running| running.replica.view())
+            .max()
+            .unwrap_or(View(0))
+    }
+
+    /// Views that went by so far are nobody's fault: there were faults; or, with a log that was full, a quorum needed a replica
+    /// whose state had to be fetched first.
+    pub fn reset_view_counts(&mut self) {
+        let view = self.checker.highest_view();
+        self.submitted_in.values_mut().for_each(|submitted_in| *submitted_in = view);
+    }
+
+    /// A request is answered: once the faults have stopped few views may have gone by since.
+    pub fn count_views(&mut self, client: u32, timestamp: Timestamp) {
+        let Some(submitted_in) = self.submitted_in.remove(&(client, timestamp)) else { return };
+        let max = self.authenticator.genesis().weak_quorum() as u64 + EXTRA_VIEWS;
+        let views = self.checker.highest_view().0.saturating_sub(submitted_in.0);
+        if self.healed && !self.network.is_slow() && views > max {
+            self.checker.fail(Invariant::FewViewsAreNeeded, || {
+                format!("request {} of client {client} took {views} views, where {max} are enough", timestamp.0)
+            });
+        }
+    }
+
+    fn unanswered(&self) -> u64 {
+        let correct = self.clients.iter().filter(|client| !client.lies);
+        correct.map(|client| client.remaining + client.session.in_flight() as u64).sum()
+    }
+
+    /// All of the core are in one view, have executed the same, and have the same stable checkpoint, the last one there is.
+    pub fn have_converged(&self) -> bool {
+        let interval = self.plan.parameters.checkpoint_interval;
+        let mut positions = self.available_replicas().map(|process| {
+            let replica = &process.running.as_ref()?.replica;
+            let executed = process.running.as_ref()?.execution.executed();
+            let (low, settled) = (replica.low_watermark(), executed == replica.executed());
+            let silent = !process.is_learner && replica.silence().is_some();
+            (settled && !silent && executed >= low && executed.above(low) < interval).then_some((executed, low))
+        });
+        let Some(Some(first)) = positions.next() else { return false };
+        positions.all(|position| position == Some(first)) && self.views_agree()
+    }
+
+    /// Who entered a view is in the same one. Fewer than a weak quorum may want a higher one: they cannot go back, and
+    /// need not be followed, or one liar could change views at will.
+    fn views_agree(&self) -> bool {
+        let replicas = || self.available_replicas().filter_map(|process| process.running.as_ref()).map(|running| &running.replica);
+        let entered: BTreeSet<_> = replicas().filter(|replica| replica.is_active()).map(|replica| replica.view()).collect();
+        let waiting = replicas().filter(|replica| !replica.is_active()).count();
+        entered.len() == 1 && waiting < self.authenticator.genesis().weak_quorum()
+    }
+
+    pub fn fail_stuck(&mut self, invariant: Invariant) {
+        let describe = |process: &Process| match &process.running {
+            None => format!("{}: down", process.id),
+            Some(running) => format!(
+                "{}: view {}{} h {} executed {}{}{}",
+                process.id,
+                running.replica.view(),
+                if running.replica.is_active() { "" } else { "?" },
+                running.replica.low_watermark(),
+                running.replica.executed(),
+                if running.execution.executed() == running.replica.executed() { "" } else { ", not yet told" },
+                running.replica.silence().map_or_else(String::new, |silence| format!(", {}", silence.name())),
+            ),
+        };
+        let all: Vec<String> = self.processes.iter().map(describe).collect();
+        let lost: Vec<String> = self.plan.lost.iter().map(|(id, loss): (&u32, &Outage)| format!("{id} {loss:?}")).collect();
+        let detail = format!("{} unanswered, lost {lost:?}; {}", self.unanswered(), all.join("; "));
+        self.checker.fail(invariant, || detail);
+    }
+}

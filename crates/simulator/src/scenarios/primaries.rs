@@ -1,0 +1,345 @@
+//! Primaries that are not heard, and what the others do (R10), or that are slow (R18).
+
+use crate::checks::Invariant;
+use crate::scenarios::support::{AGREEMENT_TIME, CLIENT_RETRY, HEARTBEAT_INTERVAL, RETRANSMIT_TIME, SETTLING_TIME};
+use crate::world::World;
+use crate::world::event::Event;
+use crate::world::frame::Frame;
+use pbft_byzantine::{Context, Strategy};
+use pbft_message::{Message, SequenceNumber, Status, View};
+use std::time::Duration;
+
+/// So many proposals in a row that are held are a habit, with some to spare.
+const SLOW_PROPOSALS: u32 = 12;
+
+/// Between two requests of a client that has one after the other answered.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(10);
+
+impl World {
+    /// The time-out doubles with each view change, and halves with each checkpoint without one.
+    pub(super) fn lost_primaries(&mut self) {
+        for _ in 0..self.rng.between(1, 4) {
+            self.lost_primary();
+        }
+        for _ in 0..self.rng.between(0, 4) {
+            self.reach_checkpoint();
+        }
+        self.lost_primary();
+    }
+
+    fn reach_checkpoint(&mut self) {
+        let client = self.honest_client();
+        self.submit_one(client);
+        self.expect_answer(client, self.now + AGREEMENT_TIME, "of a cluster at rest");
+        self.run_until(self.now + SETTLING_TIME);
+    }
+
+    fn lost_primary(&mut self) {
+        let (view, primary) = (self.view_of(0), self.primary());
+        let backups = self.backups_of(primary);
+        let (min, max) = self.timeouts(&backups);
+        let since = self.now;
+        if self.rng.percent(50) {
+            self.isolate(primary);
+        } else {
+            backups.iter().for_each(|backup| self.network.cut(primary, *backup));
+        }
+        self.wait_for(since + max + AGREEMENT_TIME, |world| backups.iter().any(|backup| world.view_of(*backup) > view));
+        let elapsed = self.now - since;
+        if elapsed + HEARTBEAT_INTERVAL + AGREEMENT_TIME / 4 < min || elapsed > max + AGREEMENT_TIME / 4 {
+            return self.checker.fail(Invariant::TimeOutsFit, || {
+                format!("an idle primary is left after {elapsed:?} of silence, where {min:?} to {max:?} are its time")
+            });
+        }
+        if self.expect_view_change(view, primary, self.now + AGREEMENT_TIME) {
+            self.reconverge();
+        }
+    }
+
+    /// One backup says that it is far ahead: f of them give nobody a reason to catch up first (R10).
+    pub(super) fn inflated_status(&mut self) {
+        let liar = self.backups()[0];
+        let Some(running) = &self.processes[liar as usize].running else { return };
+        let far = SequenceNumber(u64::MAX);
+        let status = Message::Status(Status { low_watermark: far, executed: far, ..running.replica.status() });
+        let frame = Frame::of(&status);
+        self.drop_messages(|_, message| matches!(message, Message::Status(_)));
+        for to in self.backups_of(liar) {
+            self.schedule(Duration::ZERO, Event::Frame { from: liar, to, frame: frame.clone() });
+        }
+        self.lost_primary();
+    }
+
+    /// Each view-change is lost when it is first sent, and no status asks for it.
+    pub(super) fn lost_view_changes(&mut self) {
+        let (view, primary) = (self.view_of(0), self.primary());
+        let backups = self.backups_of(primary);
+        let max = self.timeouts(&backups).1;
+        self.drop_messages(|_, message| matches!(message, Message::ViewChange(_) | Message::Status(_)));
+        self.isolate(primary);
+        self.wait_for(self.now + max + AGREEMENT_TIME, |world| backups.iter().all(|backup| world.view_of(*backup) > view));
+        self.run_until(self.now + AGREEMENT_TIME / 4);
+        self.drop_messages(|_, message| matches!(message, Message::Status(_)));
+        self.expect_view_change(view, primary, self.now + RETRANSMIT_TIME);
+    }
+
+    pub(super) fn weak_quorum_suspects(&mut self) {
+        let (view, primary, backups) = (self.view_of(0), self.primary(), self.backups());
+        let deaf = &backups[..self.authenticator.genesis().weak_quorum()];
+        let max = self.timeouts(deaf).1;
+        deaf.iter().for_each(|backup| self.network.cut(primary, *backup));
+        self.expect_view_change(view, primary, self.now + max + AGREEMENT_TIME);
+    }
+
+    pub(super) fn too_few_suspect(&mut self) {
+        let (view, primary, backups) = (self.view_of(0), self.primary(), self.backups());
+        for deaf in backups.chunks(self.authenticator.genesis().max_faulty()).take(2) {
+            deaf.iter().for_each(|backup| self.network.cut(primary, *backup));
+            self.run_until(self.now + self.timeouts(deaf).1 + SETTLING_TIME);
+            self.network.restore_links();
+            self.run_until(self.now + SETTLING_TIME);
+        }
+        if self.view_of(0) > view {
+            self.checker.fail(Invariant::NoNeedlessViewChange, || {
+                format!("f replicas at a time did not hear the primary of view {view}, and it was left")
+            });
+        }
+    }
+
+    pub(super) fn primary_restart(&mut self) {
+        // Once around, and the first one is primary again: it counts its heartbeats anew.
+        let full_rotation = self.rng.percent(50);
+        let rounds = if full_rotation { self.plan.replicas } else { 1 };
+        if full_rotation {
+            self.run_until(self.now + SETTLING_TIME * 7);
+        }
+        let (view, primary) = (self.view_of(0), self.primary());
+        self.crash(primary);
+        // It says itself that it is the primary no longer: no time-out goes by.
+        self.expect_view_change(view, primary, self.now + AGREEMENT_TIME * 3);
+        self.reconverge();
+        for _ in 1..rounds {
+            self.lost_primary();
+        }
+        if full_rotation {
+            (0..4).for_each(|_| self.reach_checkpoint());
+        }
+    }
+
+    /// Who is told to stop goes once others do without it: nobody waits for a time-out.
+    pub(super) fn handover(&mut self) {
+        let (view, primary) = (self.view_of(0), self.primary());
+        let latest = self.now + AGREEMENT_TIME;
+        while !self.has_handed_over(primary) {
+            if self.now >= latest {
+                return self.fail_stuck(Invariant::SilentPrimariesAreLeft);
+            }
+            self.run_until(self.now + Duration::from_millis(1));
+        }
+        if self.view_of(primary) == view {
+            return self.fail_stuck(Invariant::SilentPrimariesAreLeft);
+        }
+        self.crash(primary);
+        self.expect_view_change(view, primary, self.now + AGREEMENT_TIME);
+    }
+
+    fn has_handed_over(&mut self, process: u32) -> bool {
+        let node = &mut self.processes[process as usize];
+        let now = node.now(self.now);
+        let is_over = node.running.as_mut().is_none_or(|running| running.replica.hand_over(now));
+        self.drain_effects(process);
+        is_over
+    }
+
+    /// Whoever knows what is committed at a number proposes nothing else there, also in a view that the others have left (R6).
+    pub(super) fn stale_primary(&mut self) {
+        let (view, primary, client) = (self.view_of(0), self.primary(), self.honest_client());
+        let max = self.timeouts(&self.backups_of(primary)).1;
+        self.isolate(primary);
+        if !self.expect_view_change(view, primary, self.now + max + AGREEMENT_TIME) {
+            return;
+        }
+        self.restrict_client(client, &self.backups_of(primary));
+        self.submit_one(client);
+        self.expect_answer(client, self.now + CLIENT_RETRY * 2, "after the primary was cut off");
+        self.drop_messages(move |to, message| to == primary && !matches!(message, Message::Committed { .. }));
+        self.network.restore_links();
+        self.run_until(self.now + RETRANSMIT_TIME);
+        // The client knows of the new view, and would ask its primary alone.
+        self.submit_to_all(client);
+        self.run_until(self.now + AGREEMENT_TIME / 4);
+    }
+
+    /// No request is late, and yet a primary that makes a habit of it must go (R18).
+    pub(super) fn delayed_proposals(&mut self) {
+        let (view, primary, client) = (self.view_of(0), self.primary(), self.honest_client());
+        let backups = self.backups_of(primary);
+        // What it holds them for is a while only where time-outs are short.
+        if self.timeouts(&backups).1 > self.plan.timing.base_timeout * 2 {
+            return;
+        }
+        let context = Context {
+            authenticator: self.authenticator.clone(),
+            signer: self.processes[primary as usize].signer.clone(),
+            seed: self.rng.next_u64(),
+        };
+        self.processes[primary as usize].outbound = Some(Strategy::SlowPrimary.outbound(&context));
+        self.restrict_client(client, &backups[..1]);
+        for _ in 0..SLOW_PROPOSALS {
+            self.submit_to_all(client);
+            self.wait_for(self.now + CLIENT_RETRY + RETRANSMIT_TIME, Self::are_clients_done);
+        }
+        // So that nothing is held any more.
+        self.run_until(self.now + SETTLING_TIME);
+        self.processes[primary as usize].outbound = None;
+        self.expect_view_change(view, primary, self.now + AGREEMENT_TIME);
+    }
+
+    /// A request alone may make a large batch, by its number or its bytes, and others may have come first.
+    fn one_fills_a_batch(&self) -> bool {
+        self.plan.limits.batch_requests <= 4 || self.plan.value_bytes > 0
+    }
+
+    /// It gets one client's requests when backups remind it, at half of the time-out (R18).
+    pub(super) fn unfair_primary(&mut self) {
+        let (view, primary) = (self.view_of(0), self.primary());
+        let backups = self.backups_of(primary);
+        let (min, max) = self.timeouts(&backups);
+        let honest = self.plan.clients - self.plan.lying_clients;
+        if max > self.plan.timing.base_timeout || self.one_fills_a_batch() || honest < 2 {
+            return;
+        }
+        let victim = self.honest_client();
+        let (other, name) = ((victim + 1) % honest, self.clients[victim as usize].name);
+        self.restrict_client(victim, &backups);
+        for _ in 0..SLOW_PROPOSALS {
+            if self.highest_view() > view {
+                break;
+            }
+            self.drop_messages(move |to, message| to == primary && matches!(message, Message::Request(of) if of.client == name));
+            self.submit_to_all(victim);
+            let (reminded, latest) = (self.now + min * 9 / 20, self.now + min);
+            while self.clients[victim as usize].session.in_flight() > 0 && self.now < latest {
+                self.drop_filter.take_if(|_| self.now >= reminded);
+                if self.clients[other as usize].session.in_flight() == 0 {
+                    self.submit_one(other);
+                }
+                self.run_until(self.now + REQUEST_INTERVAL);
+            }
+        }
+        self.expect_view_change(view, primary, self.now + AGREEMENT_TIME);
+    }
+
+    pub(super) fn stalled_new_view(&mut self) {
+        let (view, primary, client) = (self.view_of(0), self.primary(), self.honest_client());
+        let others = self.backups_of(primary);
+        let max = self.timeouts(&others).1;
+        self.restrict_client(client, &[primary]);
+        self.drop_messages(|_, message| matches!(message, Message::Commit(_)));
+        self.submit_one(client);
+        self.run_until(self.now + CLIENT_RETRY + AGREEMENT_TIME / 4);
+        self.isolate(primary);
+        if !self.expect_view_change(view, primary, self.now + max + AGREEMENT_TIME) {
+            return;
+        }
+        // Nobody waits for a request, and the new primary shows that it lives.
+        let (entered, max) = (self.view_of(others[0]), self.timeouts(&others).1);
+        self.expect_view_change(entered, primary, self.now + max + AGREEMENT_TIME);
+    }
+
+    pub(super) fn missing_body(&mut self) {
+        let (view, primary, client) = (self.view_of(0), self.primary(), self.honest_client());
+        let next = self.authenticator.genesis().primary(view.next()).0;
+        let others = self.backups_of(primary);
+        let max = self.timeouts(&others).1;
+        self.restrict_client(client, &[primary]);
+        self.network.cut(primary, next);
+        self.drop_messages(|_, message| {
+            matches!(message, Message::FetchBody { .. } | Message::Body(_) | Message::Committed { .. })
+        });
+        self.submit_one(client);
+        self.run_until(self.now + CLIENT_RETRY + AGREEMENT_TIME / 4);
+        self.isolate(primary);
+        self.wait_for(self.now + max + AGREEMENT_TIME, |world| others.iter().all(|other| world.view_of(*other) > view));
+        // The view-changes say what it has to propose again, and it asks for that.
+        self.run_until(self.now + AGREEMENT_TIME / 4);
+        self.drop_filter = None;
+        if self.expect_view_change(view, primary, self.now + RETRANSMIT_TIME) && self.view_of(next) != view.next() {
+            self.fail_stuck(Invariant::ViewsMeet);
+        }
+    }
+
+    /// In each of two views one replica alone prepares, and not the same: the next view begins with what the later prepared (R12).
+    pub(super) fn two_certificates(&mut self) {
+        let (view, genesis) = (self.view_of(0), self.authenticator.genesis().clone());
+        let [second, third] = [View(view.0 + 1), View(view.0 + 2)].map(|view| genesis.primary(view).0);
+        let rest: Vec<u32> = (0..self.plan.replicas).filter(|id| ![second, third].contains(id)).collect();
+        let alone = *self.rng.choose(&rest).expect("the list is not empty");
+        let client = self.honest_client();
+        self.drop_messages(move |to, message| match message {
+            Message::Prepare { prepare, .. } => to != if prepare.view == view { alone } else { third },
+            Message::Commit(_) => true,
+            _ => false,
+        });
+        self.submit_one(client);
+        self.run_until(self.now + AGREEMENT_TIME / 4);
+        self.isolate(alone);
+        let others = self.backups_of(alone);
+        if !self.expect_view_change(view, alone, self.now + CLIENT_RETRY + self.timeouts(&others).1 + AGREEMENT_TIME) {
+            return;
+        }
+        self.run_until(self.now + AGREEMENT_TIME / 4);
+        // They may take part, without f of the others: what both have prepared is seen.
+        let faulty: Vec<u32> = others.into_iter().filter(|id| *id != third).take(genesis.max_faulty()).collect();
+        let rest: Vec<u32> = (0..self.plan.replicas).filter(|id| !faulty.contains(id)).collect();
+        self.network.restore_links();
+        self.network.separate(&[rest.clone(), faulty]);
+        let latest = self.now + self.plan.timing.max_timeout * 2;
+        self.wait_for(latest, |world| rest.iter().any(|id| world.view_of(*id).0 > view.0 + 1));
+        self.drop_filter = None;
+        let entered = |world: &Self| rest.iter().all(|id| world.is_active(*id) && world.view_of(*id).0 > view.0 + 1);
+        if !self.wait_for(latest, entered) {
+            self.fail_stuck(Invariant::ViewsMeet);
+        }
+    }
+
+    pub(super) fn late_join(&mut self) {
+        let (view, mut backups) = (self.view_of(0), self.backups());
+        let away = backups.swap_remove(0);
+        self.isolate(away);
+        self.drop_messages(|_, message| matches!(message, Message::NewView(_) | Message::Heartbeat { .. }));
+        let far = View(view.0 + 4);
+        let next = self.authenticator.genesis().primary(far).0;
+        let others = self.backups_of(away);
+        let Some(gone) = others.iter().copied().find(|other| *other != next) else { return };
+        let latest = self.now + self.plan.timing.max_timeout * 5;
+        let want = |world: &Self, view: View| others.iter().all(|other| world.view_of(*other) >= view);
+        for wanted in (view.0 + 1..far.0).map(View) {
+            let give_up = |world: &Self| others.iter().any(|other| world.view_of(*other) > wanted);
+            self.wait_for(latest, |world| want(world, wanted));
+            let (since, min) = (self.now, self.timeouts(&others).0);
+            if wanted.next() < far && self.wait_for(since + min - AGREEMENT_TIME / 4, give_up) {
+                return self.checker.fail(Invariant::TimeOutsFit, || {
+                    format!("view {wanted} is given up after less than {min:?}, the time for its new-view")
+                });
+            }
+        }
+        // All know by then that all want it, and wait for its primary.
+        self.run_until(self.now + AGREEMENT_TIME);
+        // Of a quorum that wants the next view one is gone before its primary knows: it takes who was away.
+        self.network.cut(gone, next);
+        if !self.wait_for(latest, |world| want(world, far)) || next == away {
+            return;
+        }
+        self.network.restore_links();
+        self.isolate(gone);
+        self.drop_filter = None;
+        let met = self.wait_for(self.now + Duration::from_millis(900), |world| {
+            let rest = world.backups_of(gone);
+            rest.iter().all(|id| world.is_active(*id) && world.view_of(*id) == far)
+        });
+        if !met {
+            self.fail_stuck(Invariant::ViewsMeet);
+        }
+    }
+}

@@ -1,0 +1,240 @@
+use crate::checks::Invariant;
+use crate::plan::ReplicaFault;
+use crate::world::World;
+use crate::world::disk::is_injected;
+use crate::world::event::Event;
+use pbft_message::ReplicaMessage;
+use pbft_replica::{ExecutionEffect, ExecutionError, FromExecutor, Order, SnapshotPolicy, keep_for_forensics, save_snapshot};
+use pbft_storage::SnapshotError;
+use std::time::Duration;
+
+/// After a snapshot that found no room the state is saved again after this, or a newer one in its place, as in the daemon.
+const SNAPSHOT_RETRY: Duration = Duration::from_secs(5);
+
+impl World {
+    pub fn queue_command(&mut self, process: u32, command: Order) {
+        let node = &mut self.processes[process as usize];
+        let Some(running) = &mut node.running else { return };
+        running.commands.push_back(command);
+        if !running.executing {
+            running.executing = true;
+            let incarnation = node.incarnation;
+            let delay = self.execution_time(process);
+            self.schedule(delay, Event::Execute { process, incarnation });
+        }
+    }
+
+    /// Some of those whose state will differ are slow: the others' checkpoint is stable before theirs (R9).
+    fn execution_time(&mut self, process: u32) -> Duration {
+        let (low, high) = self.plan.execute_micros;
+        let is_slow = matches!(self.plan.replica_faults.get(&process), Some(ReplicaFault::Nondeterminism(at)) if at.0 % 2 == 1);
+        let extra = if self.plan.slow_executor == Some(process) { self.rng.micros(2_000, 5_000) } else { Duration::ZERO };
+        self.rng.micros(low, high) * if is_slow { 8 } else { 1 } + extra
+    }
+
+    pub fn on_execute(&mut self, process: u32, incarnation: u64) {
+        if !self.is_current(process, incarnation) || self.defer_if_paused(process, || Event::Execute { process, incarnation }) {
+            return;
+        }
+        let node = &mut self.processes[process as usize];
+        let local = node.now(self.now);
+        let Some(running) = &mut node.running else { return };
+        let Some(command) = running.commands.pop_front() else {
+            running.executing = false;
+            return;
+        };
+        self.trace.event(self.now, [8, u64::from(process), running.execution.executed().0], &[], || format!("{process} executes"));
+        match running.execution.handle(local.monotonic, command) {
+            Ok(effects) => {
+                for effect in effects {
+                    if !self.survives_step(process) {
+                        return;
+                    }
+                    self.execution_effect(process, effect);
+                }
+            }
+            Err(error) => return self.execution_failed(process, &error),
+        }
+        self.drain_effects(process);
+        let delay = self.execution_time(process);
+        let Some(running) = &mut self.processes[process as usize].running else { return };
+        if running.commands.is_empty() {
+            running.executing = false;
+        } else {
+            self.schedule(delay, Event::Execute { process, incarnation });
+        }
+    }
+
+    pub fn execution_failed(&mut self, process: u32, error: &ExecutionError) {
+        match error {
+            // The disk failed under what is fetched: the process ends.
+            ExecutionError::Disk(error) if is_injected(error) => self.crash(process),
+            error => {
+                let node = &self.processes[process as usize];
+                if node.correct {
+                    self.checker.fail(Invariant::ExecutedOnceInOrder, || format!("replica {}: {error}", node.id));
+                }
+            }
+        }
+    }
+
+    pub fn execution_effect(&mut self, process: u32, effect: ExecutionEffect) {
+        let node = &mut self.processes[process as usize];
+        let (id, correct, local) = (node.id, node.correct, node.now(self.now));
+        match effect {
+            ExecutionEffect::Reply(replies) => {
+                let executed = node.running.as_ref().map(|running| running.execution.executed()).unwrap_or_default();
+                for reply in replies {
+                    if correct {
+                        self.checker.replied(id.0, &reply, executed);
+                    }
+                    let client = (0..).zip(&self.clients).find(|(_, client)| client.name == reply.client).map(|(index, _)| index);
+                    if let Some(client) = client {
+                        self.send_reply(process, client, ReplicaMessage::Replies(vec![reply]));
+                    }
+                }
+            }
+            // The simulated network lets all connect; whom it would, is looked at.
+            ExecutionEffect::Authorise(clients) => {
+                if let Some(running) = &mut node.running {
+                    running.authorised = clients;
+                }
+            }
+            ExecutionEffect::Send(to, message) => self.send(process, to, message),
+            ExecutionEffect::Tell(notice) => {
+                match &notice {
+                    FromExecutor::Installed { sequence, .. } if correct => {
+                        self.checker.installed(id.0, *sequence);
+                        self.reset_view_counts();
+                    }
+                    FromExecutor::Installed { .. } => self.checker.installed_after_start(id.0),
+                    FromExecutor::Executed { sequence, checkpoint: Some(digest) } if correct => {
+                        self.checker.computed(id.0, *sequence, *digest);
+                    }
+                    FromExecutor::Executed { sequence, checkpoint: Some(digest) } => {
+                        self.checker.computed_after_start(id.0, *sequence, *digest);
+                    }
+                    _ => {}
+                }
+                self.trace.note(self.now, || format!("      {process} has {}", describe(&notice)));
+                if let Some(running) = &mut self.processes[process as usize].running {
+                    notice.tell(&mut running.replica, local);
+                }
+            }
+            ExecutionEffect::Save { state, certificate, installed } => {
+                if correct {
+                    self.checker.state(&state.state);
+                }
+                let incarnation = node.incarnation;
+                let Some(running) = &mut node.running else { return };
+                if let (true, Some(pending)) = (running.snapshot_retry, &mut running.saving) {
+                    if certificate.sequence > pending.1.sequence {
+                        *pending = (state, certificate);
+                    }
+                    return;
+                }
+                let policy = SnapshotPolicy::new(self.plan.snapshot_bytes, id, self.plan.replicas as usize);
+                let due = installed || policy.is_due(running.writer.bytes(), running.last_snapshot_bytes);
+                if !due || (running.saving.is_some() && !installed) {
+                    return;
+                }
+                let sequence = certificate.sequence;
+                // A fetched state takes the place of what is being saved: replay cannot reach it.
+                let is_scheduled = running.saving.replace((state, certificate)).is_some();
+                FromExecutor::SnapshotStarted(sequence).tell(&mut running.replica, local);
+                if !is_scheduled {
+                    let delay = self.rng.micros(100, 30_000);
+                    self.schedule(delay, Event::SaveSnapshot { process, incarnation });
+                }
+            }
+            ExecutionEffect::Diverged { state, certificate } => {
+                // A disk that does not take it loses nothing that was promised.
+                let _ = keep_for_forensics(&mut node.disk, &node.identity, &state, &certificate);
+            }
+            ExecutionEffect::Poisoned { peer, what } => {
+                self.trace.note(self.now, || format!("      {process} was sent false state by {peer}: {what}"));
+                if correct {
+                    self.checker.reported_false_state(id.0, peer.0);
+                }
+            }
+        }
+    }
+
+    pub fn on_save(&mut self, process: u32, incarnation: u64) {
+        if !self.is_current(process, incarnation) || self.defer_if_paused(process, || Event::SaveSnapshot { process, incarnation })
+        {
+            return;
+        }
+        let node = &mut self.processes[process as usize];
+        let local = node.now(self.now);
+        let Some(running) = &mut node.running else { return };
+        let Some((state, certificate)) = running.saving.take() else { return };
+        if std::mem::take(&mut running.snapshot_retry) {
+            FromExecutor::SnapshotStarted(certificate.sequence).tell(&mut running.replica, local);
+            running.saving = Some((state, certificate));
+            let delay = self.rng.micros(100, 30_000);
+            self.schedule(delay, Event::SaveSnapshot { process, incarnation });
+            return self.drain_effects(process);
+        }
+        self.trace.event(self.now, [9, u64::from(process), certificate.sequence.0], &[], || {
+            format!("{process} saves a snapshot of {}", certificate.sequence)
+        });
+        let saved = save_snapshot(&mut running.snapshots, &state, &certificate);
+        match saved {
+            Ok(bytes) => running.last_snapshot_bytes = bytes,
+            Err(SnapshotError::Full(_)) => {
+                (running.saving, running.snapshot_retry) = (Some((state, certificate)), true);
+                return self.schedule(SNAPSHOT_RETRY, Event::SaveSnapshot { process, incarnation });
+            }
+            Err(SnapshotError::Disk(error)) if is_injected(&error) => return self.crash(process),
+            Err(error) => {
+                return self.checker.fail(Invariant::Recovers, || format!("process {process} saves no snapshot: {error}"));
+            }
+        }
+        FromExecutor::Snapshot(certificate.sequence).tell(&mut running.replica, local);
+        self.checker.saved(self.processes[process as usize].id.0, certificate.sequence);
+        self.queue_command(process, Order::Saved(certificate.sequence));
+        self.drain_effects(process);
+    }
+}
+
+fn describe(notice: &FromExecutor) -> String {
+    match notice {
+        FromExecutor::Diverged(sequence) => format!("has another state at {sequence} than the certified one"),
+        FromExecutor::Executed { sequence, checkpoint } => {
+            format!("executed {sequence}{}", checkpoint.map_or_else(String::new, |digest| format!(", state {}", digest.short())))
+        }
+        FromExecutor::Clients { sequence, .. } => format!("the clients that {sequence} authorised"),
+        FromExecutor::Installed { sequence, .. } => format!("installed the state at {sequence}"),
+        FromExecutor::TransferFailed => "a fetched state that is of no use".to_owned(),
+        FromExecutor::TransferStalled => "nobody who serves the state".to_owned(),
+        FromExecutor::SnapshotStarted(sequence) => format!("begun a snapshot of {sequence}"),
+        FromExecutor::Snapshot(sequence) => format!("a snapshot of {sequence}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::Options;
+    use crate::plan::Plan;
+    use crate::world::disk::SharedDisk;
+    use pbft_storage::{Disk, DiskError};
+
+    /// What becomes of a replica whose executor's disk fails so.
+    fn violation_after(error: DiskError) -> Option<Invariant> {
+        let options = Options { lies: vec![], faults: [].into(), replicas: Some(4), requests: Some(1) };
+        let mut world = World::new(1, Plan::draw(1, &options), &[0, 1, 2, 3], |_| false, false);
+        world.execution_failed(0, &ExecutionError::Disk(error));
+        world.checker.violation().map(|violation| violation.invariant)
+    }
+
+    #[test]
+    fn a_disk_error_that_was_not_injected_is_a_violation() {
+        let mut disk = SharedDisk::default();
+        disk.create("there").unwrap();
+        disk.fail_after(0);
+        assert_eq!(violation_after(disk.write_at("there", 0, &[1]).unwrap_err()), None);
+        assert_eq!(violation_after(disk.write_at("gone", 0, &[1]).unwrap_err()), Some(Invariant::ExecutedOnceInOrder));
+    }
+}

@@ -1,0 +1,246 @@
+pub mod client;
+pub mod disk;
+pub mod event;
+mod executor;
+pub mod frame;
+mod messages;
+pub mod network;
+pub mod process;
+mod replica;
+mod requests;
+pub mod trace;
+
+use crate::checks::{Checker, Invariant};
+use crate::genesis::genesis;
+use crate::plan::Plan;
+use crate::world::client::Client;
+use crate::world::event::Event;
+use crate::world::network::Network;
+use crate::world::process::Process;
+use crate::world::trace::Trace;
+use pbft_message::{Authenticator, Message, ReplicaId, Timestamp, View};
+use pbft_random::Rng;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// So many timers of one process may fire without time going on.
+const MAX_TIMEOUTS_PER_INSTANT: u32 = 1000;
+/// Between two looks at what is costly to look at, in events.
+const INSPECTION_INTERVAL: u64 = 64;
+
+/// Whether a message to this replica is lost.
+pub type DropFilter = Box<dyn Fn(u32, &Message) -> bool>;
+
+/// A cluster, its clients and its surroundings, all in one thread and one time.
+pub struct World {
+    pub plan: Plan,
+    pub authenticator: Authenticator,
+    pub now: Duration,
+    pub processes: Vec<Process>,
+    pub clients: Vec<Client>,
+    pub network: Network,
+    pub checker: Checker,
+    pub trace: Trace,
+    pub rng: Rng,
+    queue: BTreeMap<(Duration, u64), Event>,
+    serial: u64,
+    timers: Vec<Option<Duration>>,
+    client_timers: Vec<Option<Duration>>,
+    timeouts_this_instant: u32,
+    /// The faults have stopped.
+    pub healed: bool,
+    /// The highest view of a correct replica when each request was sent that is not answered, or when the faults stopped.
+    pub submitted_in: BTreeMap<(u32, Timestamp), View>,
+    /// What of correct replicas' messages is lost.
+    pub drop_filter: Option<DropFilter>,
+}
+
+impl World {
+    /// `ids` are the replicas of the processes; `lies` says who is no correct replica.
+    pub fn new(seed: u64, plan: Plan, ids: &[u32], is_faulty: impl Fn(u32) -> bool, verbose: bool) -> Self {
+        let mut rng = Rng::new(seed);
+        let authenticator = Authenticator::with_memory(genesis(&plan), 1 << 16);
+        let checker = Checker::new(&authenticator, &plan.limits, (0..plan.replicas).map(|id| !is_faulty(id)));
+        let mut processes: Vec<Process> = ids.iter().map(|id| Process::new(*id, !is_faulty(*id), &plan, &authenticator)).collect();
+        for process in &mut processes {
+            let seed = rng.next_u64();
+            if let Some(lie) = plan.liars.get(&process.id.0) {
+                let context =
+                    pbft_byzantine::Context { authenticator: authenticator.clone(), signer: process.signer.clone(), seed };
+                process.outbound = Some(lie.outbound(&context));
+            }
+        }
+        let clients = (0..plan.clients + plan.operators).map(|id| Client::new(id, &plan, &authenticator, rng.fork())).collect();
+        let network = Network::new(plan.network.clone(), rng.fork());
+        Self {
+            timers: vec![None; processes.len()],
+            client_timers: vec![None; (plan.clients + plan.operators) as usize],
+            plan,
+            authenticator,
+            now: Duration::ZERO,
+            processes,
+            clients,
+            network,
+            checker,
+            trace: Trace::new(verbose),
+            rng,
+            queue: BTreeMap::new(),
+            serial: 0,
+            timeouts_this_instant: 0,
+            healed: false,
+            drop_filter: None,
+            submitted_in: BTreeMap::new(),
+        }
+    }
+
+    pub fn schedule(&mut self, delay: Duration, event: Event) {
+        self.schedule_at(self.now + delay, event);
+    }
+
+    pub fn schedule_at(&mut self, at: Duration, event: Event) {
+        self.serial += 1;
+        self.queue.insert((at, self.serial), event);
+    }
+
+    /// Does what comes next, if it comes by `end`. False if nothing does, or if an invariant is broken.
+    pub fn step(&mut self, end: Duration) -> bool {
+        if self.checker.violation().is_some() {
+            return false;
+        }
+        let timer = (0..).zip(&self.timers).filter_map(|(process, at)| at.map(|at| (at, process))).min();
+        let client = (0..).zip(&self.client_timers).filter_map(|(id, at)| at.map(|at| (at, id))).min();
+        let next = self.queue.first_key_value().map(|(key, _)| *key);
+        let soonest = [timer.map(|(at, _)| at), client.map(|(at, _)| at), next.map(|(at, _)| at)].into_iter().flatten().min();
+        let Some(soonest) = soonest.filter(|at| *at <= end) else { return false };
+        if soonest > self.now {
+            self.timeouts_this_instant = 0;
+        }
+        self.now = self.now.max(soonest);
+        if let Some((_, process)) = timer.filter(|(at, _)| *at == soonest) {
+            self.wake(process);
+        } else if let Some((_, id)) = client.filter(|(at, _)| *at == soonest) {
+            self.clients[id as usize].session.handle_timeout(soonest);
+            self.drain_client(id);
+        } else if let Some(event) = next.and_then(|key| self.queue.remove(&key)) {
+            self.dispatch(event);
+        }
+        true
+    }
+
+    pub fn run_until(&mut self, end: Duration) {
+        while self.step(end) {
+            self.inspect_periodically();
+        }
+        self.now = self.now.max(end);
+    }
+
+    /// Goes on until then, or until this is so. Tells which.
+    pub fn wait_for(&mut self, end: Duration, condition: impl Fn(&Self) -> bool) -> bool {
+        loop {
+            if condition(self) {
+                return true;
+            }
+            if !self.step(end) {
+                self.now = self.now.max(end);
+                return self.checker.violation().is_some();
+            }
+            self.inspect_periodically();
+        }
+    }
+
+    pub fn inspect_periodically(&mut self) {
+        if !self.trace.events().is_multiple_of(INSPECTION_INTERVAL) {
+            return;
+        }
+        for process in &self.processes {
+            if let (true, Some(running)) = (process.correct, &process.running) {
+                self.checker.inspect(process.id.0, &running.replica);
+                let (admitted, authorised) = (&running.authorised, running.execution.authorised());
+                self.checker.expect(*admitted == authorised, Invariant::ClientsAreKnown, || {
+                    format!("replica {} lets {admitted:?} connect, and its state authorises {authorised:?}", process.id)
+                });
+                let (min, max) = self.timeouts(&[process.id.0]);
+                let timeout = running.replica.progress().timeout;
+                self.checker.expect((min..=max).contains(&timeout), Invariant::TimeOutsFit, || {
+                    format!("replica {} gives its primary {timeout:?}, where {min:?} to {max:?} are its time", process.id)
+                });
+            }
+        }
+    }
+
+    fn wake(&mut self, process: u32) {
+        self.timeouts_this_instant += 1;
+        if self.timeouts_this_instant > MAX_TIMEOUTS_PER_INSTANT {
+            return self.checker.fail(Invariant::RequestsAreAnswered, || format!("a timer of process {process} fires for ever"));
+        }
+        let now = self.now;
+        self.trace.event(now, [1, u64::from(process), 0], &[], || format!("{process} wakes"));
+        let node = &mut self.processes[process as usize];
+        let local = node.now(now);
+        let Some(running) = &mut node.running else { return };
+        if !running.blocked_on_disk && running.replica.poll_timeout().is_some_and(|deadline| deadline <= local.monotonic) {
+            running.replica.handle_timeout(local);
+        }
+        match running.execution.handle_timeout(local.monotonic) {
+            Ok(effects) => effects.into_iter().for_each(|effect| self.execution_effect(process, effect)),
+            Err(error) => return self.execution_failed(process, &error),
+        }
+        self.drain_effects(process);
+    }
+
+    fn dispatch(&mut self, event: Event) {
+        match event {
+            Event::Frame { from, to, frame } => self.on_frame(from, to, &frame),
+            Event::Request { client, to, bytes } => self.on_request(client, to, &bytes),
+            Event::Reply { from, client, bytes } => self.on_reply(from, client, &bytes),
+            Event::PeerUp { process, peer } => {
+                if self.defer_if_paused(process, || Event::PeerUp { process, peer }) {
+                    return;
+                }
+                let node = &mut self.processes[process as usize];
+                let local = node.now(self.now);
+                if let Some(running) = &mut node.running {
+                    if node.correct {
+                        self.checker.connected(node.id.0, peer.0, &running.replica);
+                    }
+                    running.replica.handle_peer_up(local, peer);
+                    self.drain_effects(process);
+                }
+            }
+            Event::Connected { client, replica } => {
+                self.clients[client as usize].session.handle_connected(replica);
+                self.drain_client(client);
+            }
+            Event::Journal { process, incarnation } => self.on_journal(process, incarnation),
+            Event::Execute { process, incarnation } => self.on_execute(process, incarnation),
+            Event::SaveSnapshot { process, incarnation } => self.on_save(process, incarnation),
+            Event::Start { process } => self.start(process),
+            Event::Resume { process } => self.resume(process),
+            Event::FreeDisk { process } => self.processes[process as usize].disk.set_free_space(None),
+            Event::Submit { client } => self.submit(client),
+            Event::CopyDisk { process } => self.on_copy_disk(process),
+            Event::LoseDisk { process } => self.on_lose_disk(process),
+            Event::Operator { process } => self.on_operator(process),
+            Event::InjectFault => self.inject_fault(),
+        }
+    }
+
+    /// A process that stands still takes what has come when it goes on.
+    pub fn defer_if_paused(&mut self, process: u32, event: impl FnOnce() -> Event) -> bool {
+        let paused = self.processes[process as usize].paused;
+        if paused {
+            self.schedule(Duration::from_millis(5), event());
+        }
+        paused
+    }
+
+    pub fn processes_of(&self, replica: ReplicaId) -> Vec<u32> {
+        let found = (0..).zip(&self.processes).filter(|(_, process)| process.id == replica);
+        found.map(|(index, _)| index).collect()
+    }
+
+    /// A process's timers may have changed.
+    pub fn update_timer(&mut self, process: u32) {
+        self.timers[process as usize] = self.processes[process as usize].next_timeout();
+    }
+}

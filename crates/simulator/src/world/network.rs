@@ -1,0 +1,192 @@
+use crate::plan::NetworkConditions;
+use pbft_random::Rng;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// An end of a link: a process of a replica, or a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Endpoint {
+    Process(u32),
+    Client(u32),
+}
+
+/// Decides when, how often, and whether at all a message arrives.
+#[derive(Debug)]
+pub struct Network {
+    pub conditions: NetworkConditions,
+    rng: Rng,
+    /// Directed links that carry nothing.
+    cut: BTreeSet<(Endpoint, Endpoint)>,
+    /// Directed links that stand still until then.
+    clogged: BTreeMap<(Endpoint, Endpoint), Duration>,
+    /// When a link has sent all that was handed to it.
+    busy: BTreeMap<(Endpoint, Endpoint), Duration>,
+}
+
+impl Network {
+    pub fn new(conditions: NetworkConditions, rng: Rng) -> Self {
+        Self { conditions, rng, cut: BTreeSet::new(), clogged: BTreeMap::new(), busy: BTreeMap::new() }
+    }
+
+    /// The times at which a message arrives: none, one or several.
+    pub fn arrivals(&mut self, now: Duration, from: Endpoint, to: Endpoint, bytes: usize) -> Vec<Duration> {
+        if self.cut.contains(&(from, to)) || self.rng.permille(self.conditions.loss) {
+            return Vec::new();
+        }
+        let departs = self.departure(now, from, to, bytes);
+        let mut arrives = departs + self.delay();
+        if let Some(until) = self.clogged.get(&(from, to)) {
+            arrives = arrives.max(*until);
+        }
+        let mut arrivals = vec![arrives];
+        if self.rng.permille(self.conditions.duplication) {
+            arrivals.push(arrives + self.delay());
+        }
+        if self.rng.permille(self.conditions.replay) {
+            arrivals.push(arrives + self.rng.micros(500_000, 5_000_000));
+        }
+        arrivals
+    }
+
+    fn delay(&mut self) -> Duration {
+        let (low, high) = self.conditions.delay;
+        if self.rng.permille(self.conditions.late) {
+            return self.rng.micros(high, 5_000_000);
+        }
+        self.rng.micros(low, high)
+    }
+
+    fn departure(&mut self, now: Duration, from: Endpoint, to: Endpoint, bytes: usize) -> Duration {
+        let Some(bandwidth) = self.conditions.bandwidth else { return now };
+        let busy = self.busy.entry((from, to)).or_insert(now);
+        *busy = (*busy).max(now) + Duration::from_micros(bytes as u64 * 1000 / bandwidth);
+        *busy
+    }
+
+    /// Nothing is cut or clogged any more, and messages arrive soon.
+    pub fn heal(&mut self) {
+        self.conditions = NetworkConditions::calm();
+        self.busy.clear();
+        self.restore_links();
+    }
+
+    pub fn restore_links(&mut self) {
+        self.cut.clear();
+        self.clogged.clear();
+    }
+
+    pub fn cut(&mut self, from: u32, to: u32) {
+        self.cut.insert((Endpoint::Process(from), Endpoint::Process(to)));
+    }
+
+    /// Cuts a client off from a process, in both directions.
+    pub fn cut_client(&mut self, client: u32, process: u32) {
+        self.cut.insert((Endpoint::Client(client), Endpoint::Process(process)));
+        self.cut.insert((Endpoint::Process(process), Endpoint::Client(client)));
+    }
+
+    /// A client's requests do not reach a process; its answers reach the client.
+    pub fn cut_from_client(&mut self, client: u32, process: u32) {
+        self.cut.insert((Endpoint::Client(client), Endpoint::Process(process)));
+    }
+
+    /// A client's links are whole again.
+    pub fn restore_client(&mut self, client: u32) {
+        let own = Endpoint::Client(client);
+        self.cut.retain(|(from, to)| *from != own && *to != own);
+    }
+
+    pub fn restore_link(&mut self, from: u32, to: u32) {
+        self.cut.remove(&(Endpoint::Process(from), Endpoint::Process(to)));
+    }
+
+    /// Messages take longer than between machines of one site.
+    pub const fn is_slow(&self) -> bool {
+        self.conditions.delay.1 > 1000
+    }
+
+    pub fn is_cut(&self, from: u32, to: u32) -> bool {
+        self.cut.contains(&(Endpoint::Process(from), Endpoint::Process(to)))
+    }
+
+    pub fn clog(&mut self, from: Endpoint, to: Endpoint, until: Duration) {
+        self.clogged.insert((from, to), until);
+    }
+
+    /// Cuts all links between these groups, in both directions.
+    pub fn separate(&mut self, groups: &[Vec<u32>]) {
+        for (index, group) in groups.iter().enumerate() {
+            for other in groups.iter().skip(index + 1).flatten() {
+                for member in group {
+                    self.cut(*member, *other);
+                    self.cut(*other, *member);
+                }
+            }
+        }
+    }
+
+    /// Leaves a client the way to one process, or to some, and from all.
+    pub fn restrict_client(&mut self, client: u32, to: &[u32], processes: u32) {
+        (0..processes).filter(|process| !to.contains(process)).for_each(|process| self.cut_from_client(client, process));
+    }
+
+    /// Cuts clients' links: some reach a few processes, or are reached by a few.
+    pub fn partition_clients(&mut self, clients: u32, processes: u32) {
+        for client in 0..clients {
+            let mut all: Vec<u32> = (0..processes).collect();
+            self.rng.shuffle(&mut all);
+            let some = self.rng.between(1, u64::from(processes)) as usize;
+            match self.rng.below(4) {
+                0 => self.restrict_client(client, &all[..1], processes),
+                1 => self.restrict_client(client, &all[..some], processes),
+                2 => all[some..].iter().for_each(|process| self.cut_client(client, *process)),
+                _ => {}
+            }
+        }
+    }
+
+    /// Cuts links after one of the shapes. Returns the shape's name.
+    pub fn partition(&mut self, processes: u32) -> &'static str {
+        let mut all: Vec<u32> = (0..processes).collect();
+        self.rng.shuffle(&mut all);
+        match self.rng.below(5) {
+            0 => {
+                let rest = all.split_off(1);
+                self.separate(&[all, rest]);
+                "isolates one"
+            }
+            1 => {
+                let at = self.rng.between(1, u64::from(processes) - 1) as usize;
+                let rest = all.split_off(at);
+                self.separate(&[all, rest]);
+                "splits"
+            }
+            2 => {
+                let count = all.len();
+                for (position, one) in all.iter().enumerate() {
+                    for (other_position, other) in all.iter().enumerate() {
+                        let distance = position.abs_diff(other_position);
+                        if distance > 1 && distance != count - 1 {
+                            self.cut(*one, *other);
+                        }
+                    }
+                }
+                "leaves a ring"
+            }
+            3 => {
+                let rest = all.split_off(1);
+                let (left, right) = rest.split_at(rest.len() / 2);
+                self.separate(&[left.to_vec(), right.to_vec()]);
+                "leaves a bridge"
+            }
+            _ => {
+                let at = self.rng.between(1, u64::from(processes) - 1) as usize;
+                let (senders, others) = all.split_at(at);
+                for from in senders {
+                    others.iter().for_each(|to| self.cut(*from, *to));
+                }
+                "cuts one way"
+            }
+        }
+    }
+}

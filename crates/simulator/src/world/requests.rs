@@ -1,0 +1,176 @@
+use crate::checks::Invariant;
+use crate::world::World;
+use crate::world::event::Event;
+use crate::world::network::Endpoint;
+use crate::world::process::WALL_AT_START;
+use pbft_message::{ClientMessage, ReplicaId, ReplicaMessage, Request, RequestRefusal, Signed, Timestamp, codec};
+use pbft_protocol::Traffic;
+use std::rc::Rc;
+
+impl World {
+    pub(super) fn on_request(&mut self, client: u32, to: u32, bytes: &Rc<[u8]>) {
+        if self.defer_if_paused(to, || Event::Request { client, to, bytes: bytes.clone() }) {
+            return;
+        }
+        self.trace.event(self.now, [3, u64::from(client), u64::from(to)], bytes, || format!("client {client} -> {to}"));
+        let Ok(ClientMessage::Request(request)) = codec::decode::<ClientMessage>(bytes) else { return };
+        let local = self.processes[to as usize].now(self.now);
+        let Some(running) = &mut self.processes[to as usize].running else { return };
+        let (name, timestamp) = (request.client, request.timestamp);
+        let verified = self.authenticator.verify_requests(vec![request]).pop();
+        let view = running.replica.view();
+        let refusal = match verified {
+            Some(Ok(_)) if running.blocked_on_disk => Some(RequestRefusal::Busy { retry_after_ms: 1000 }),
+            Some(Ok(request)) => {
+                let (before, leads) = (running.replica.held().requests, running.replica.is_active());
+                let refusal = running.replica.handle_request(local, request).err();
+                let is_new = leads && running.replica.held().requests > before;
+                let sender = &self.clients[client as usize];
+                if is_new && self.processes[to as usize].correct && !sender.lies && sender.name == name {
+                    self.checker.queued(to, (name, timestamp), view);
+                }
+                refusal
+            }
+            Some(Err(refusal)) => Some(refusal),
+            None => None,
+        };
+        if let Some(refusal) = refusal {
+            self.trace.note(self.now, || format!("      {to} refuses it: {refusal}"));
+            self.send_reply(to, client, ReplicaMessage::Refused { client: name, timestamp, view, refusal });
+        }
+        self.drain_effects(to);
+    }
+
+    pub(super) fn on_reply(&mut self, from: ReplicaId, client: u32, bytes: &[u8]) {
+        self.trace.event(self.now, [4, u64::from(from.0), u64::from(client)], bytes, || format!("{from} answers client {client}"));
+        let Ok(message) = codec::decode::<ReplicaMessage>(bytes) else { return };
+        self.clients[client as usize].session.handle_message(self.now, from, message);
+        self.drain_client(client);
+        self.check_session(client);
+    }
+
+    /// Sends the client's next request, if it has one.
+    pub fn submit(&mut self, id: u32) {
+        let now = self.now;
+        let client = &mut self.clients[id as usize];
+        client.submit_scheduled = false;
+        if client.remaining == 0 || !client.session.has_room() || client.session.in_flight() as u64 >= self.plan.in_flight {
+            return;
+        }
+        client.remaining -= 1;
+        if client.lies {
+            let sends = client.lie(&self.authenticator, now);
+            for (replica, message) in sends {
+                let ClientMessage::Request(request) = &message else { continue };
+                self.client_signed(id, request);
+                self.send_request(id, replica, &message);
+            }
+            return self.schedule_submit(id);
+        }
+        if !self.healed && client.session.in_flight() == 0 && self.rng.percent(5) {
+            client.restart(&self.authenticator);
+        }
+        let operations = client.next_operations();
+        let wall = WALL_AT_START + now.as_micros() as u64;
+        let Ok(timestamp) = client.session.submit(now, wall, operations) else { return };
+        self.submitted(id, timestamp);
+        let Some(request) = self.clients[id as usize].dynamic_client_request(&self.authenticator, timestamp) else { return };
+        self.trace.note(now, || format!("stranger {} asks {}", request.client, timestamp.0));
+        self.checker.client_signed(&request);
+        let message = ClientMessage::Request(request);
+        for replica in self.authenticator.genesis().clone().replica_ids() {
+            self.send_request(id, replica, &message);
+        }
+    }
+
+    /// A client sends its next request to all replicas at once.
+    pub fn submit_to_all(&mut self, id: u32) {
+        let (now, client) = (self.now, &mut self.clients[id as usize]);
+        let timestamp = Timestamp(WALL_AT_START + now.as_micros() as u64);
+        let operations = client.next_operations();
+        let Ok(request) = client.session.sign(timestamp, operations) else { return };
+        if client.session.resubmit(now, request).is_ok() {
+            self.submitted(id, timestamp);
+        }
+    }
+
+    fn submitted(&mut self, id: u32, timestamp: Timestamp) {
+        let now = self.now;
+        self.submitted_in.insert((id, timestamp), self.checker.highest_view());
+        self.trace.note(now, || format!("client {id} asks {}", timestamp.0));
+        self.drain_client(id);
+    }
+
+    /// Only what bears the client's own name counts as signed by it.
+    fn client_signed(&mut self, id: u32, request: &Signed<Request>) {
+        if request.client == self.clients[id as usize].name {
+            self.checker.client_signed(request);
+        }
+    }
+
+    pub(super) fn drain_client(&mut self, id: u32) {
+        while let Some((replica, message)) = self.clients[id as usize].session.poll_transmit() {
+            if let ClientMessage::Request(request) = &message {
+                self.client_signed(id, request);
+            }
+            self.send_request(id, replica, &message);
+        }
+        while let Some(completed) = self.clients[id as usize].session.poll_completed() {
+            let now = self.now;
+            self.trace.note(now, || format!("client {id} has its answer to {}", completed.timestamp.0));
+            self.checker.client_answered(&completed);
+            self.count_views(id, completed.timestamp);
+        }
+        self.client_timers[id as usize] = self.clients[id as usize].session.poll_timeout();
+        self.schedule_submit(id);
+    }
+
+    /// It believes in no view that nobody correct is in, and asks again in time (R2).
+    fn check_session(&mut self, client: u32) {
+        let session = &self.clients[client as usize].session;
+        let highest = self.checker.highest_view();
+        let (view, timeout) = (session.view(), session.poll_timeout());
+        if view > highest {
+            self.checker.fail(Invariant::AnswersAreRight, || format!("client {client} believes in view {view}"));
+        }
+        let latest = self.now + pbft_protocol::session::RETRY_MAX;
+        if session.in_flight() > 0 && timeout.is_none_or(|timeout| timeout > latest) {
+            self.checker.fail(Invariant::RequestsAreAnswered, || format!("client {client} does not ask again before {timeout:?}"));
+        }
+    }
+
+    /// Lets the client send again soon.
+    pub fn schedule_submit(&mut self, id: u32) {
+        let client = &mut self.clients[id as usize];
+        if client.remaining == 0 || client.submit_scheduled {
+            return;
+        }
+        client.submit_scheduled = true;
+        let delay = self.rng.micros(0, self.plan.think_micros);
+        self.schedule(delay, Event::Submit { client: id });
+    }
+
+    fn send_request(&mut self, client: u32, replica: ReplicaId, message: &ClientMessage) {
+        let bytes: Rc<[u8]> = codec::encode(message).into();
+        for to in self.processes_of(replica) {
+            for at in self.network.arrivals(self.now, Endpoint::Client(client), Endpoint::Process(to), bytes.len()) {
+                self.schedule_at(at, Event::Request { client, to, bytes: bytes.clone() });
+            }
+        }
+    }
+
+    pub fn send_reply(&mut self, process: u32, client: u32, message: ReplicaMessage) {
+        if self.processes[process as usize].outbound.is_some() {
+            return self.intercept(process, Traffic::Answering { message: Box::new(message) });
+        }
+        self.transmit_reply(process, client, &message);
+    }
+
+    pub fn transmit_reply(&mut self, process: u32, client: u32, message: &ReplicaMessage) {
+        let bytes: Rc<[u8]> = codec::encode(message).into();
+        let from = self.processes[process as usize].id;
+        for at in self.network.arrivals(self.now, Endpoint::Process(process), Endpoint::Client(client), bytes.len()) {
+            self.schedule_at(at, Event::Reply { from, client, bytes: bytes.clone() });
+        }
+    }
+}
