@@ -1,5 +1,8 @@
-//! `hunt FIRST MOST [twins]`: runs seeds, or Twins scenarios, from FIRST on until one fails, MOST at the most, on all cores. Prints
-//! how many it took and the invariant that did not hold; ends with 1 if none failed. For the controls, see controls/README.md.
+//! `hunt FIRST COUNT [twins]`: runs up to COUNT seeds or Twins scenarios from FIRST, on all cores, until one fails.
+//!
+//! Prints the number of seeds that it took and the violated invariant. Exits with 1 if none failed. The mutation tests use it: see
+//! mutants/README.md.
+
 #![allow(clippy::unwrap_used, reason = "a tool for tests")]
 use pbft_simulator::{Options, Violation, run, run_twins};
 use std::collections::BTreeMap;
@@ -12,7 +15,7 @@ fn main() -> ExitCode {
     let number = |index, default| arguments.get(index).map_or(default, |text: &String| text.parse().unwrap());
     let (first, max): (u64, u64) = (number(0, 0), number(1, 100));
     let are_twins = arguments.get(2).is_some_and(|kind| kind == "twins");
-    // A panic is a violation and is told as one.
+    // A panic is reported as a violation, so the default message is not needed.
     std::panic::set_hook(Box::new(|_| {}));
     let options = Options::default();
     let next = AtomicU64::new(0);
@@ -37,7 +40,7 @@ fn main() -> ExitCode {
             scope.spawn(work);
         }
     });
-    // Seeds below the first failure are all done: the answer does not depend on how many cores there are.
+    // All seeds below the first failure have run, so the result does not depend on the number of cores.
     match failed.into_inner().unwrap().first_key_value() {
         Some((index, violation)) => {
             println!("{} {} {}", index.saturating_add(1), violation.invariant.name(), violation.detail);

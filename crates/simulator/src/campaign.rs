@@ -1,54 +1,56 @@
+//! Runs many seeds in parallel and summarises the results.
+
 use crate::checks::{Invariant, Violation};
 use crate::run::Outcome;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// One run in so many is done twice and compared.
+/// Every 16th seed is run twice, to check that it is deterministic.
 const RERUN_INTERVAL: u64 = 16;
 
-/// How many seeds to run: one at least.
+/// The limits of a campaign. The first seed runs even if the time is already up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Extent {
-    /// At most so many.
+    /// Maximum number of seeds.
     pub count: u64,
-    /// None is begun after this time.
+    /// The time after which no further seed is started.
     pub time: Duration,
 }
 
 impl Extent {
-    /// So many, however long it takes.
+    /// A fixed number of seeds with no time limit.
     pub const fn count(count: u64) -> Self {
         Self { count, time: Duration::MAX }
     }
 }
 
-/// What came of many seeds.
+/// The results of a campaign.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
-    /// How many were run.
+    /// The number of seeds run.
     pub seeds: u64,
-    /// How much happened in all of them.
+    /// The total number of events simulated.
     pub events: u64,
-    /// Those in which something did not hold, ascending.
+    /// The seeds that failed, in ascending order.
     pub failed: Vec<(u64, Violation)>,
-    /// How long it took.
+    /// The wall clock time taken.
     pub elapsed: Duration,
 }
 
 impl Summary {
-    /// Seeds a second.
+    /// The throughput in seeds.
     pub fn seeds_per_second(&self) -> f64 {
         self.seeds as f64 / self.elapsed.as_secs_f64().max(1e-9)
     }
 
-    /// Events a second.
+    /// The throughput in events.
     pub fn events_per_second(&self) -> f64 {
         self.events as f64 / self.elapsed.as_secs_f64().max(1e-9)
     }
 }
 
-/// Runs seeds from `first` on, on so many threads. After each it tells `goes_on` how far it is, and ends early where that says no.
+/// Runs consecutive seeds from `first` on `threads` threads. Calls `keep_going` after each seed and stops if it returns false.
 pub fn run_all(
     first: u64,
     extent: Extent,
@@ -72,7 +74,7 @@ pub fn run_all(
             if index.is_multiple_of(RERUN_INTERVAL) {
                 let again = run(seed);
                 if again.hash != outcome.hash && outcome.violation.is_none() {
-                    let detail = format!("trace {:016x} and then {:016x}", outcome.hash, again.hash);
+                    let detail = format!("two runs gave the trace hashes {:016x} and {:016x}", outcome.hash, again.hash);
                     outcome.violation = Some(Violation { invariant: Invariant::Deterministic, detail });
                 }
             }

@@ -1,3 +1,5 @@
+//! The keys and the genesis of a simulated cluster.
+
 use crate::plan::Plan;
 use pbft_crypto::SecretKey;
 use pbft_message::{ClientEntry, ClientId, Genesis, ReplicaEntry, ServiceParameters};
@@ -5,16 +7,16 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Those that operators authorise and revoke have numbers from here on, and so many are they.
+/// The first ID and the number of the clients that operators add and revoke.
 pub const FIRST_DYNAMIC_CLIENT: u32 = 1000;
 pub const DYNAMIC_CLIENTS: u64 = 8;
 
-/// Whom operators authorise and revoke.
+/// The clients that are not in the genesis, and that operators add and revoke during a run.
 pub fn dynamic_clients() -> impl Iterator<Item = ClientId> {
     (FIRST_DYNAMIC_CLIENT..).take(DYNAMIC_CLIENTS as usize).map(|id| ClientId(client_key(id).public()))
 }
 
-/// Keys are numbered by who has them; nobody else does.
+/// The signing key of a replica. All keys are derived from their owner's role and ID.
 pub fn replica_key(id: u32) -> SecretKey {
     key(1, id)
 }
@@ -23,14 +25,14 @@ pub fn client_key(id: u32) -> SecretKey {
     key(2, id)
 }
 
-/// A client or an operator.
+/// The genesis entry of a client or an operator.
 pub fn client_entry(id: u32) -> ClientEntry {
     ClientEntry { signing_key: ClientId(client_key(id).public()), transport_key: key(4, id).public() }
 }
 
 fn key(kind: u8, id: u32) -> SecretKey {
     thread_local! {
-        /// Each costs as much as a signature, and is the same in all runs.
+        /// Deriving a key costs as much as a signature, and all runs use the same keys.
         static KEYS: RefCell<BTreeMap<[u8; 32], SecretKey>> = RefCell::default();
     }
     let mut seed = [kind; 32];

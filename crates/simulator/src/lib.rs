@@ -1,12 +1,16 @@
-//! A deterministic simulator: the daemon's own replica, journal, execution, service and client session, in a world whose
-//! time, network, disks, crashes and lies one seed decides. See docs/testing.md.
+//! A deterministic simulator for a whole cluster. See docs/testing.md.
+//!
+//! It runs the daemon's real replica, journal, executor, service and client session. One seed determines time, network, disks,
+//! crashes and Byzantine behaviour. [`run()`] runs one seed and is the place to start reading: `plan` draws the configuration,
+//! `world` simulates the cluster, `faults` disturbs it, `checks` verifies invariants after each event, and `scenarios` tests the
+//! cluster once the faults have stopped. `twins` replaces random faults with enumerated partitions.
 
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
     clippy::arithmetic_side_effects,
-    reason = "a simulator may panic: it is a test"
+    reason = "the simulator is a test, so it may panic"
 )]
 #![allow(clippy::cast_possible_truncation)]
 

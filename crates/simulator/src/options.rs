@@ -1,65 +1,67 @@
+//! The options that restrict which cluster sizes, Byzantine strategies and faults a seed may draw.
+
 use pbft_byzantine::Lie;
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
-/// What the environment may do to a run.
+/// A kind of fault that the simulator can inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
     /// Messages are lost.
     Loss,
-    /// Messages come twice, or again much later.
+    /// Messages arrive twice, or are replayed much later.
     Duplication,
-    /// Messages take long and overtake each other.
+    /// Messages are delayed and reordered.
     Delay,
-    /// Links stand still for a while, then all comes at once.
+    /// A link stalls for a while and then delivers its backlog at once.
     Clog,
-    /// Links have a bandwidth.
+    /// Links have limited bandwidth.
     Bandwidth,
-    /// Replicas cannot reach each other: isolated, split, in a ring, over a bridge, one way.
+    /// The network is partitioned: one replica isolated, two halves, a ring, a bridge, or one-way links.
     Partition,
-    /// Replicas are killed at any boundary, with what was not synced lost, torn or kept.
+    /// Replicas crash at any step, and unsynced writes are lost, torn or kept.
     Crash,
-    /// Replicas stand still.
+    /// Replicas are paused.
     Pause,
-    /// Clocks run fast, slow, or are wrong.
+    /// Clocks run fast or slow, or are offset.
     Drift,
     /// Disks are slow.
     SlowDisk,
-    /// A write or fsync fails: the process ends, and starts from what is durable.
+    /// A write or fsync fails. The process exits and restarts from its durable data.
     DiskError,
-    /// Disks have no room for a while.
+    /// Disks are full for a while.
     FullDisk,
-    /// Bits of a faulty replica's disk flip, and sectors turn to zeros or junk.
+    /// Bits flip on a faulty replica's disk, or sectors are overwritten with zeros or random bytes.
     RottenDisk,
-    /// A write of a faulty replica's journal goes to another place.
+    /// A journal write of a faulty replica goes to the wrong location.
     MisdirectedWrite,
-    /// A write of a faulty replica's journal is acknowledged and never done.
+    /// A journal write of a faulty replica is acknowledged but never performed.
     LostWrite,
-    /// Some clients lie.
+    /// Some clients are Byzantine.
     Clients,
-    /// A replica comes back with its votes erased.
+    /// A replica restarts with an empty disk, and so forgets its votes.
     Amnesiac,
-    /// A replica comes back from an old copy of its disk.
+    /// A replica restarts from an old copy of its disk.
     Rollback,
-    /// A replica's service does what no other's does.
+    /// A replica's service diverges from those of the other replicas.
     Nondeterminism,
 }
 
-/// The name is no fault.
+/// The error for a string that is not the name of a [`Fault`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownFault(String);
 
 impl std::fmt::Display for UnknownFault {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let names: Vec<&str> = Fault::ALL.iter().map(|fault| fault.name()).collect();
-        write!(formatter, "{} is no fault: all, none, or some of {}", self.0, names.join(", "))
+        write!(formatter, "{} is not a known fault: use all, none, or a comma-separated list of {}", self.0, names.join(", "))
     }
 }
 
 impl std::error::Error for UnknownFault {}
 
 impl Fault {
-    /// All of them.
+    /// All faults.
     pub const ALL: [Self; 19] = [
         Self::Loss,
         Self::Duplication,
@@ -107,10 +109,10 @@ impl Fault {
         }
     }
 
-    /// Those that destroy what was promised: whom they befall counts as faulty.
+    /// The faults that destroy durable data. A replica that suffers one counts as faulty.
     pub const DESTRUCTIVE: [Self; 3] = [Self::RottenDisk, Self::MisdirectedWrite, Self::LostWrite];
 
-    /// Reads a list such as `loss,crash`, `all` or `none`.
+    /// Parses a list such as `loss,crash`, `all` or `none`.
     pub fn parse_list(text: &str) -> Result<BTreeSet<Self>, UnknownFault> {
         match text {
             "all" => Ok(Self::ALL.into()),
@@ -128,16 +130,16 @@ impl FromStr for Fault {
     }
 }
 
-/// What a seed may draw from. The same seed with other options is another run.
+/// The choices open to a seed. The same seed gives a different run with different options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// The size of the cluster; drawn if none.
+    /// The number of replicas, or `None` to draw it from the seed.
     pub replicas: Option<u64>,
-    /// How replicas may lie; nobody lies if empty.
+    /// The Byzantine strategies to draw from. If it is empty, no replica lies.
     pub lies: Vec<Lie>,
-    /// What the environment may do.
+    /// The faults to draw from.
     pub faults: BTreeSet<Fault>,
-    /// How many requests the clients send in total; drawn if none.
+    /// The total number of client requests, or `None` to draw it from the seed.
     pub requests: Option<u64>,
 }
 

@@ -1,3 +1,8 @@
+//! The configuration of a run, drawn from its seed: cluster size, limits, workload and faults.
+//!
+//! A change to the order or number of draws changes the run of every seed. Independent choices use their own generator, seeded with
+//! `seed ^ CONSTANT`, so that they do not shift the others.
+
 use crate::options::{Fault, Options};
 use pbft_byzantine::{Lie, Strategy};
 use pbft_message::{Parameters, SequenceNumber};
@@ -6,126 +11,130 @@ use pbft_random::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// All that a seed decides before the run begins.
+/// Everything that a seed decides before the run begins. Its `Debug` output is the first entry of the trace.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// How many replicas.
+    /// The number of replicas.
     pub replicas: u32,
     pub parameters: Parameters,
     pub limits: Limits,
     pub timing: Timing,
-    /// Bytes of journal between two snapshots.
+    /// The journal growth between two snapshots, in bytes.
     pub snapshot_bytes: u64,
-    /// Bytes of state that each replica serves a second.
+    /// The rate at which each replica serves state transfers.
     pub transfer_bytes_per_second: u64,
-    /// The length of a journal's segment, in bytes.
+    /// The size of a journal segment.
     pub segment_bytes: u64,
-    /// Who lies, and how.
+    /// The Byzantine replicas and their strategies.
     pub liars: BTreeMap<u32, Lie>,
-    /// Whose disk or service betrays it; they count with the liars.
+    /// The replicas that lose their disk or have a nondeterministic service. They count as faulty.
     pub replica_faults: BTreeMap<u32, ReplicaFault>,
-    /// Correct replicas that are dead, or cut off one way, and stay so in the liveness phase.
+    /// Correct replicas that stay down, or cut off in one direction, even after the faults stop.
     pub lost: BTreeMap<u32, Outage>,
-    /// Whose disk forgets or garbles what it holds, and how. They do not lie, but count as faulty.
+    /// The replicas whose disk is corrupted, with the kind of damage. They do not lie, but count as faulty.
     pub damaged: BTreeMap<u32, Fault>,
     pub clients: u32,
-    /// Of these, the last ones lie.
+    /// The number of Byzantine clients. They have the highest client IDs.
     pub lying_clients: u32,
-    /// Whoever authorises and revokes clients meanwhile, and sends requests of theirs.
+    /// The number of operators. An operator adds and revokes clients during the run, and sends requests in their names.
     pub operators: u32,
-    /// Requests of each client.
+    /// The number of requests per client.
     pub requests: u64,
-    /// How many a client has in flight at most.
+    /// Maximum number of requests in flight per client.
     pub in_flight: u64,
-    /// The most operations in a request.
+    /// Maximum number of operations per request.
     pub operations: u64,
-    /// The size of what clients write, in bytes; as small as can be if 0.
+    /// The size to which clients pad the values that they write, or 0 for no padding.
     pub value_bytes: usize,
-    /// Once all is answered, a client that reaches one correct replica only asks once more.
+    /// Whether the liveness phase ends with a request from a client that reaches only one correct replica.
     pub lone_client: bool,
-    /// How long messages take then, in microseconds.
+    /// The range of message delays after the faults stop, in microseconds.
     pub healed_delay: (u64, u64),
+    /// The number of distinct keys in the workload.
     pub keys: u64,
-    /// How long a client waits before the next request, in microseconds at most.
+    /// Maximum pause before a client's next request.
     pub think_micros: u64,
     pub network: NetworkConditions,
-    /// How often something happens to the environment, and how likely each thing is.
+    /// The frequency and mix of environment faults.
     pub trouble: FaultWeights,
-    /// Of each replica: the rate of its clock, in thousandths, and the error of its wall clock in microseconds.
+    /// For each replica, its clock rate in thousandths and its wall clock offset in microseconds.
     pub clocks: Vec<(u64, i64)>,
-    /// How long a sync takes, in microseconds.
+    /// The range of durations of a disk sync.
     pub sync_micros: (u64, u64),
-    /// The process whose disk takes tens of milliseconds for a sync while there is trouble.
+    /// A process whose syncs take tens of milliseconds until the faults stop.
     pub slow_disk: Option<u32>,
-    /// How long a batch's execution takes, in microseconds.
+    /// The range of execution times of a batch.
     pub execute_micros: (u64, u64),
-    /// The process that takes some milliseconds longer: checkpoints are stable before it has come to them.
+    /// A process that executes a few milliseconds slower, so that checkpoints become stable before it reaches them.
     pub slow_executor: Option<u32>,
-    /// When the faults stop, if not all requests are answered before.
+    /// The length of the fault phase. The phase ends earlier if all requests have been answered.
     pub safety: Duration,
 }
 
-/// How a correct replica is lost for good.
+/// A permanent outage of a correct replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outage {
-    /// It is down.
+    /// The replica is down.
     Dead,
-    /// It hears and is not heard.
+    /// The replica receives messages, but its own are dropped.
     ReceiveOnly,
-    /// It is heard and does not hear.
+    /// The replica sends messages, but receives none.
     SendOnly,
 }
 
-/// What befalls a replica.
+/// A fault of a replica's disk or service. The replica counts towards f (R9, R16).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicaFault {
-    /// Its disk comes back empty.
+    /// The replica restarts with an empty disk.
     Amnesiac {
-        /// It votes all the same, whatever the others tell it.
+        /// Whether it ignores recovery responses and votes anyway.
         lies: bool,
     },
-    /// Its disk comes back as it was some time ago.
+    /// The replica restarts from an old copy of its disk.
     Rollback {
-        /// It votes all the same, whatever the others tell it.
+        /// Whether it ignores recovery responses and votes anyway.
         lies: bool,
     },
-    /// Its service does, once, at this number or soon after, what no other does.
+    /// The service makes one extra write, at this sequence number or soon after.
     Nondeterminism(SequenceNumber),
 }
 
 impl ReplicaFault {
-    /// Whether the replica heeds what the others tell it of its votes, as an honest one does.
+    /// Whether the replica acts on recovery responses, as an honest replica does.
     pub const fn obeys_recovery(self) -> bool {
         !matches!(self, Self::Amnesiac { lies: true } | Self::Rollback { lies: true })
     }
 }
 
-/// How links behave while there is trouble.
+/// The behaviour of all links. Probabilities are in thousandths.
 #[derive(Clone, Debug, Default)]
 pub struct NetworkConditions {
-    /// In thousandths of the messages.
+    /// The probability that a message is dropped.
     pub loss: u64,
+    /// The probability that a message arrives twice.
     pub duplication: u64,
-    /// Again, after seconds.
+    /// The probability that a message arrives again seconds later.
     pub replay: u64,
-    /// In microseconds.
+    /// The range of delays, in microseconds.
     pub delay: (u64, u64),
-    /// How many take up to ten time-outs longer, in thousandths.
+    /// The probability that a message is delayed by up to 5 seconds, which is ten base timeouts.
     pub late: u64,
-    /// Bytes a millisecond of each link; unlimited if none.
+    /// The bandwidth of each link in bytes per millisecond, or `None` for no limit.
     pub bandwidth: Option<u64>,
 }
 
-/// Weights of what happens next to the environment; nothing happens if all are 0.
+/// The relative probability of each environment fault. If all are 0, nothing is injected.
 #[derive(Clone, Debug, Default)]
 pub struct FaultWeights {
-    /// Between two happenings, in milliseconds at most.
+    /// Maximum interval between two faults.
     pub gap_millis: u64,
     pub crash: u64,
+    /// All processes crash together.
     pub storm: u64,
     pub partition: u64,
     pub clog: u64,
     pub pause: u64,
+    /// All links are restored.
     pub calm: u64,
     pub disk_error: u64,
     pub full_disk: u64,
@@ -135,13 +144,13 @@ pub struct FaultWeights {
 impl Plan {
     pub fn draw(seed: u64, options: &Options) -> Self {
         let rng = &mut Rng::new(seed ^ 0x5EED_0F9B_F700_0001);
-        // Most bugs show in small clusters and after few requests, and more of such runs fit into the same time.
+        // Most bugs show up in small clusters after few requests, and such runs are faster.
         let replicas = options.replicas.unwrap_or_else(|| rng.pick(&[4, 4, 4, 4, 4, 4, 4, 4, 4, 5, 5, 6, 6, 7, 7, 7, 7, 10]));
         let requests = options.requests.unwrap_or_else(|| Rng::new(seed ^ 0x5EED_0F9B_F700_0008).pick(&[20, 60, 60, 200]));
         let faulty = replicas.saturating_sub(1) / 3;
-        // A third of the runs has no environment faults, so that lies are met by a cluster that is otherwise well.
+        // 30% of the runs have no environment faults, so that Byzantine replicas also meet an otherwise healthy cluster.
         let has_faults = !options.faults.is_empty() && !rng.percent(30);
-        // Each run has some of the faults: under all of them at once hardly any request would be ordered.
+        // Each run uses a subset of the faults. With all of them at once, hardly any request would be ordered.
         let faults: BTreeSet<Fault> = options.faults.iter().copied().filter(|_| rng.percent(45)).collect();
         let allowed = |fault| faults.contains(&fault);
         let lying = !options.lies.is_empty() && rng.percent(75);
@@ -191,11 +200,11 @@ impl Plan {
             parameters.max_batch_bytes = parameters.max_batch_bytes.min(16_384);
         }
         let clients = rng.between(2, 5) as u32;
-        // Who orders again has something to find with a client that signs two requests with one timestamp.
+        // The reordering strategy needs a client that signs two requests with the same timestamp.
         let reorders = options.faults.contains(&Fault::Clients) && liars.values().any(|lie| lie.strategy == Strategy::Reorderer);
         let mut membership = Rng::new(seed ^ 0x5EED_0F9B_F700_0006);
         let operators = u32::from(membership.percent(30));
-        // There is always room for those that an operator adds, or soon none.
+        // The limit on clients is either reached soon by an operator's additions, or never.
         parameters.max_clients = (clients + operators) as usize + membership.pick(&[1, 3, 64]);
         let lying_clients = if (allowed(Fault::Clients) && rng.percent(40)) || reorders { 1 } else { 0 };
         let honest = u64::from(clients.saturating_sub(lying_clients)).max(1);
@@ -206,7 +215,7 @@ impl Plan {
         let clocks = clocks.collect();
         let safety = Duration::from_millis(if has_faults { rng.pick(&[3000, 8000, 20_000]) } else { 0 });
         let requests = requests / honest;
-        // Requests are spread over the faults, or faults would meet an idle cluster.
+        // Spread the requests over the fault phase, so that faults do not hit an idle cluster.
         let busy = if liars.is_empty() && !has_faults { 0 } else { rng.pick(&[1_500_000, 3_000_000]) };
         let spread = (busy * 2_u64).checked_div(requests).unwrap_or(0);
         let slow = has_faults && allowed(Fault::SlowDisk) && rng.percent(20);
@@ -253,18 +262,18 @@ impl Plan {
         }
     }
 
-    /// Who is not correct: it lies, or its disk or service betrays it.
+    /// The replicas that count as faulty: Byzantine, with a damaged disk, or with a [`ReplicaFault`].
     pub fn faulty(&self) -> BTreeSet<u32> {
         self.liars.keys().chain(self.damaged.keys()).chain(self.replica_faults.keys()).copied().collect()
     }
 
-    /// Nothing at all goes wrong: then nothing may look as if it did.
+    /// Whether the run has no faults of any kind. Such a run must show no suspicion, view change or evidence.
     pub fn is_faultless(&self) -> bool {
         self.liars.is_empty() && self.replica_faults.is_empty() && self.lost.is_empty() && self.safety.is_zero()
     }
 }
 
-/// Of those that may still be faulty, some lapse. From a stream of its own, so that nothing else shifts.
+/// Assigns faults to some of `candidates`, the replicas that may still be faulty without exceeding f.
 fn draw_replica_faults(
     mut rng: Rng,
     has_faults: bool,
@@ -289,7 +298,7 @@ fn draw_replica_faults(
     replica_faults
 }
 
-/// In some runs the limits are so tight, and the requests so large, that they are felt.
+/// In some runs, makes the limits tight and the values large so that the limits are reached. Also returns the value size.
 fn draw_limits(rng: &mut Rng, wide: Limits) -> (Limits, usize) {
     if !rng.percent(20) {
         return (wide, 0);
@@ -298,7 +307,7 @@ fn draw_limits(rng: &mut Rng, wide: Limits) -> (Limits, usize) {
     (tight, rng.pick(&[200, 1000, 3000]))
 }
 
-/// In some runs a round trip takes longer than the first time-out, for good: time-outs must grow beyond it (R10).
+/// In some runs a round trip permanently exceeds the base timeout, so timeouts must grow beyond it (R10).
 fn draw_healed_delay(rng: &mut Rng, may_be_slow: bool) -> (u64, u64) {
     if may_be_slow && rng.percent(10) {
         rng.pick(&[(300_000, 400_000), (300_000, 750_000)])
@@ -307,7 +316,8 @@ fn draw_healed_delay(rng: &mut Rng, may_be_slow: bool) -> (u64, u64) {
     }
 }
 
-/// In most runs, a liar that must be primary to lie is it at the first chance: it may never be otherwise.
+/// In most runs, makes a liar whose strategy needs the primary role the primary of the first suitable view. It might otherwise
+/// never get the role.
 fn make_liar_primary(rng: &mut Rng, lies: &[Lie], ids: &mut [u32]) {
     let leading = lies.iter().enumerate().find_map(|(index, lie)| Some((index, lie.strategy.leads()?)));
     let Some((index, view)) = leading.filter(|_| rng.percent(60)) else { return };

@@ -1,3 +1,5 @@
+//! Runs one seed: first a phase with faults, then the liveness checks, the scripted scenarios and the audit.
+
 use crate::checks::{Invariant, Violation};
 use crate::options::Options;
 use crate::plan::Plan;
@@ -7,22 +9,22 @@ use crate::world::trace::Trace;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-/// What came of a seed.
+/// The result of one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// The seed, or the number of the scenario.
+    /// The seed, or the index of the Twins scenario.
     pub seed: u64,
-    /// Equal for equal runs.
+    /// The trace hash, which is equal for identical runs.
     pub hash: u64,
-    /// How much happened.
+    /// The number of events simulated.
     pub events: u64,
-    /// What did not hold.
+    /// The first violation of an invariant, if any.
     pub violation: Option<Violation>,
-    /// What happened, in words, if they were asked for.
+    /// The readable trace. It is empty unless the run was verbose.
     pub lines: Vec<String>,
 }
 
-/// Runs a seed to its end: faults and lies first, then liveness. With `in_words` the outcome tells what happened.
+/// Runs one seed to its end. With `verbose`, the outcome includes a readable trace.
 pub fn run(seed: u64, options: &Options, verbose: bool) -> Outcome {
     let plan = Plan::draw(seed, options);
     let ids: Vec<u32> = (0..plan.replicas).collect();
@@ -31,19 +33,20 @@ pub fn run(seed: u64, options: &Options, verbose: bool) -> Outcome {
     run_catching_panics(seed, &mut world, run_phases)
 }
 
-/// Runs a world; a panic is a violation like any other.
+/// Runs `phases` on a world and collects the outcome. A panic is reported as a violation.
 pub fn run_catching_panics(seed: u64, world: &mut World, phases: impl FnOnce(&mut World)) -> Outcome {
     let ended = catch_unwind(AssertUnwindSafe(|| phases(world)));
     if let Err(panic) = ended {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-        world.checker.fail(Invariant::NoPanic, || text.unwrap_or_else(|| "a panic without words".to_owned()));
+        world.checker.fail(Invariant::NoPanic, || text.unwrap_or_else(|| "panic without a message".to_owned()));
     }
     let violation = world.checker.violation().cloned();
     let trace = std::mem::replace(&mut world.trace, Trace::new(false));
     Outcome { seed, hash: trace.hash(), events: trace.events(), violation, lines: trace.into_lines() }
 }
 
+/// Runs all phases of a seeded run.
 pub fn run_phases(world: &mut World) {
     world.checker.check_limits();
     start_all(world);
@@ -55,7 +58,7 @@ pub fn run_phases(world: &mut World) {
     world.expect_accurate_audit();
 }
 
-/// Everybody starts.
+/// Schedules the start of all replicas, clients and faults.
 pub fn start_all(world: &mut World) {
     world.trace.note(Duration::ZERO, || format!("{:#?}", world.plan));
     world.apply_outages();
@@ -74,14 +77,14 @@ pub fn start_all(world: &mut World) {
 }
 
 impl World {
-    /// The faults go on until this time, or until all has been answered in spite of them.
+    /// Runs the fault phase until `end`, or until all requests have been answered.
     fn run_with_faults(&mut self, end: Duration) {
         while !self.are_clients_done() && self.step(end) {
             self.inspect_periodically();
         }
     }
 
-    /// A cluster that is well comes to rest, and goes through some drills.
+    /// Lets a healthy cluster go idle, checks it, and runs some scripted scenarios.
     fn run_idle_checks_and_scenarios(&mut self) {
         if self.is_healthy() {
             self.network.restore_links();

@@ -1,15 +1,17 @@
+//! The replicated service that simulated replicas run.
+
 use pbft_message::SequenceNumber;
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use pbft_services::kv::{KeyValueStore, Operation};
 use std::sync::Arc;
 
-/// Asks the service what time it is, in microseconds since 1970: a clock that is the same everywhere (R3).
+/// The operation that returns the agreed time in microseconds since 1970, which is the same on all replicas (R3).
 pub const CLOCK_OPERATION: &[u8] = b"what time is it?";
 
-/// The service, sound or not, and a clock.
+/// The key-value store, extended with a clock operation and an optional nondeterminism bug.
 pub struct TestService {
     pub inner: KeyValueStore,
-    /// Where it does what no other does.
+    /// The sequence number from which the next operation makes an extra write.
     pub diverges_at: Option<SequenceNumber>,
 }
 

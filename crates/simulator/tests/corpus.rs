@@ -1,12 +1,11 @@
-//! The seeds that once found something find nothing any more; and what makes a seed a witness: the same seed is the same
-//! run, whoever looks on.
+//! Tests of the simulator's public interface: the regression seeds pass, runs are deterministic, and the manual is complete.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use pbft_byzantine::Strategy;
 use pbft_simulator::{Extent, Fault, Options, run, run_all};
 
-/// The corpus' seeds, each with what it found.
+/// The seeds in corpus.txt, each with the failure that it once exposed.
 fn corpus() -> Vec<(u64, &'static str)> {
     let lines = include_str!("../corpus.txt").lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     lines.map(|line| line.split_once("  # ").unwrap()).map(|(seed, found)| (seed.parse().unwrap(), found)).collect()
@@ -28,7 +27,7 @@ fn every_corpus_seed_passes() {
     assert!(failed.is_empty(), "{failed:#?}");
 }
 
-/// Small, so that many can be run.
+/// Options for a short run.
 fn small(lies: bool, faults: bool) -> Options {
     let all = Options::default();
     Options {
@@ -83,14 +82,14 @@ fn fault_names_parse() {
 #[test]
 fn the_testing_page_lists_all_faults_strategies_and_invariants() {
     let page = include_str!("../../../docs/testing.md");
-    let expect_listed = |what: &str| assert!(page.contains(what), "docs/testing.md does not say {what:?}");
+    let expect_listed = |what: &str| assert!(page.contains(what), "docs/testing.md does not contain {what:?}");
     for fault in Fault::ALL {
         expect_listed(&format!("\n| `{}` | ", fault.name()));
     }
     for strategy in Strategy::ALL {
         expect_listed(&format!("\n| `{}` | {} |\n", strategy.name(), strategy.summary()));
     }
-    // Every text from here on is an invariant's name or its words.
+    // Every string literal after `impl Invariant` is a name or a description. Only descriptions contain spaces.
     let (_, texts) = include_str!("../src/checks/invariant.rs").split_once("impl Invariant").unwrap();
     let (descriptions, names): (Vec<&str>, Vec<&str>) = texts.split('"').skip(1).step_by(2).partition(|text| text.contains(' '));
     assert_eq!(descriptions.len(), names.len());

@@ -1,4 +1,4 @@
-//! Who lied before a correct replica's eyes, as the checker sees it (R17): each of its lies must be proven there.
+//! Tracks the provable lies that each correct replica has seen, and checks that it holds evidence of each (R17).
 
 use super::checker::Checker;
 use super::invariant::Invariant;
@@ -12,36 +12,36 @@ use pbft_message::{
 use pbft_protocol::agreement::{Action, Record, Replica};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// So many pieces of evidence of one kind against one replica are enough (R19).
+/// A replica keeps at most this many pieces of evidence of one kind against one peer (R19).
 const MAX_EVIDENCE_PER_KIND: usize = 4;
-/// So many votes of one replica that have no place in the log are remembered for certain.
+/// The number of recent votes per signer that a replica is certain to remember even though its log cannot hold them.
 const MAX_CACHED_VOTES: usize = 8;
 
-/// What replicas have taken in since they started, as they must still know it.
+/// The messages that each replica has handled since its last start and must still remember.
 #[derive(Default)]
 pub struct Observed {
-    /// By replica, signer, kind and number: what was signed.
+    /// The view and digest of each vote, by replica, signer, kind and sequence number.
     votes: BTreeMap<(u32, u32, VoteKind, SequenceNumber), (View, Digest)>,
-    /// By replica and signer: the last votes that it had no place for.
+    /// The latest votes that did not fit in the log, by replica and signer.
     cached_votes: BTreeMap<(u32, u32), VecDeque<Vote>>,
-    /// By replica and signer: the view-change of the highest view.
+    /// The view-change message with the highest view, by replica and signer.
     pub(super) changes: BTreeMap<(u32, u32), Signed<ViewChange>>,
-    /// The one before, if nothing else of that signer has come since that is kept in the same place.
+    /// The previous view-change message, until another message of that signer evicts it from the equivocation cache.
     replaced: BTreeMap<(u32, u32), Signed<ViewChange>>,
-    /// By replica, signer and number: the state that was signed.
+    /// The state digest of each checkpoint, by replica, signer and sequence number.
     checkpoints: BTreeMap<(u32, u32, SequenceNumber), Digest>,
-    /// Who is to be told that a signer has two states for one number.
+    /// The conflicting checkpoints for which an alarm is due, by replica, signer and sequence number.
     pending_alarms: BTreeSet<(u32, u32, SequenceNumber)>,
-    /// By replica: the new-view that it entered its view with.
+    /// The new-view message with which each replica entered its view.
     new_views: BTreeMap<u32, Signed<NewView>>,
-    /// By replica and peer: what evidence the one is to tell the other, since there is a connection.
+    /// The evidence that a replica must still send to a newly connected peer, by replica and peer.
     unsent: BTreeSet<(u32, u32, Lie)>,
-    /// Which bodies keep to R4.
+    /// Cached results of batch validation (R4).
     pub(super) valid_bodies: BTreeMap<Digest, bool>,
 }
 
 impl Observed {
-    /// A replica that starts anew knows what its journal says, and that is less.
+    /// Forgets the messages of a restarted replica, which remembers only its journal.
     pub fn forget(&mut self, id: u32) {
         self.votes.retain(|(replica, ..), _| *replica != id);
         self.cached_votes.retain(|(replica, _), _| *replica != id);
@@ -61,7 +61,7 @@ impl Observed {
 }
 
 impl Checker {
-    /// The lies that this message shows, with what the replica has taken in since it started. Before the replica handles it.
+    /// The lies that `message` proves, given the replica's earlier messages. It must be called before the replica handles it.
     pub fn contradictions(&mut self, id: u32, message: &Message, replica: &Replica) -> Vec<Lie> {
         let mut lies = self.conflicting_votes(id, message, replica);
         lies.extend(self.conflicts_with_cached(id, votes_in(message)));
@@ -96,17 +96,18 @@ impl Checker {
         lies
     }
 
-    /// What a primary proposed under its signature proves something, whatever the body is (R4): it is not refused before that is seen.
+    /// Checks that a correctly signed proposal is not refused during verification, even if its body is invalid. The replica needs
+    /// it as evidence (R4).
     pub fn refused(&mut self, sender: ReplicaId, message: &Message, invalid: &Invalid) {
         let Message::PrePrepare { header, body } = message else { return };
         let is_own = header.replica == sender && batch_digest(body) == header.digest;
         let is_signed = is_own && self.authenticator.verify_header(**header, header.signature()).is_ok();
         self.expect(!is_signed, Invariant::ContradictionsAreAccused, || {
-            format!("what replica {sender} signed as {} in view {} is refused: {invalid}", header.sequence, header.view)
+            format!("the signed proposal {} of replica {sender} in view {} was refused: {invalid}", header.sequence, header.view)
         });
     }
 
-    /// Votes for another digest than the one that is known, in the replica's view and window.
+    /// The lies proved by votes that conflict with known votes in the replica's current view and log window.
     fn conflicting_votes(&self, id: u32, message: &Message, replica: &Replica) -> Vec<Lie> {
         let mut lies = Vec::new();
         for (signer, vote) in votes_in(message).filter(|(_, vote)| self.is_kept(vote, replica)) {
@@ -121,7 +122,7 @@ impl Checker {
         lies
     }
 
-    /// Votes for another digest than one that had no place in the log.
+    /// The lies proved by votes that conflict with votes in the equivocation cache.
     fn conflicts_with_cached(&self, id: u32, votes: impl Iterator<Item = (u32, Vote)>) -> Vec<Lie> {
         let again = votes.filter(|(signer, vote)| {
             let slot = |vote: &Vote| (vote.kind, vote.view, vote.sequence);
@@ -131,7 +132,7 @@ impl Checker {
         again.map(|(signer, vote)| twice(signer, &vote)).collect()
     }
 
-    /// Commits in a certificate for another digest than those that the replica holds.
+    /// The lies proved by commits in a certificate that conflict with commits that the replica holds.
     fn conflicting_commits_in(&self, id: u32, certificate: &CommitCertificate, replica: &Replica) -> Vec<Lie> {
         let CommitCertificate { view, sequence, digest, commits } = certificate;
         let differs = |signer: &ReplicaId| {
@@ -142,7 +143,7 @@ impl Checker {
         again.map(|signer| (signer, EvidenceKind::TwoCommits, *view)).collect()
     }
 
-    /// Two states of one signer for one number are no lie, but an alarm.
+    /// Two checkpoints of one signer at one sequence number are not evidence of a lie, but must raise an alarm.
     fn compare_checkpoints(&mut self, id: u32, checkpoint: &Checkpoint, replica: &Replica) {
         let (low, parameters) = (replica.low_watermark(), &self.genesis.parameters);
         let Checkpoint { sequence, digest, replica: signer } = *checkpoint;
@@ -155,12 +156,12 @@ impl Checker {
         }
     }
 
-    /// A correct replica says that a signer has two states for one number.
+    /// Records that a correct replica raised the alarm for conflicting checkpoints.
     pub(super) fn checkpoint_alarm_raised(&mut self, id: u32, signer: u32, sequence: SequenceNumber) {
         self.observed.pending_alarms.remove(&(id, signer, sequence));
     }
 
-    /// Whether a primary's proposal and another one that a prepare carries with it now meet at a replica (R5).
+    /// Whether the replica now knows two different proposals of the primary, at least one from inside a prepare (R5).
     fn is_equivocation(&self, id: u32, message: &Message, vote: &Vote) -> bool {
         let primary = self.genesis.primary(vote.view);
         let differs = |signer: u32, kind: VoteKind| {
@@ -181,7 +182,7 @@ impl Checker {
         }
     }
 
-    /// What it reports is compared with the commits above h.
+    /// The lies in a view-change message: a second message for its view, hidden prepared batches, or conflicting votes.
     fn lies_in_change(&self, id: u32, change: &Signed<ViewChange>, replica: &Replica) -> Vec<Lie> {
         let known = self.observed.changes.get(&(id, change.replica.0));
         if known == Some(change) {
@@ -199,7 +200,7 @@ impl Checker {
         second.into_iter().chain(hidden).chain(self.conflicting_votes_in(id, change, replica)).collect()
     }
 
-    /// Its certificates are compared with what came in the view that the replica entered last, whose votes it still holds.
+    /// Compares a view-change message's certificates with the votes from the last view that the replica entered.
     fn conflicting_votes_in(&self, id: u32, change: &ViewChange, replica: &Replica) -> Vec<Lie> {
         let (entered, low) = (self.replicas[id as usize].known.entered, replica.low_watermark());
         let compared = change.prepared.iter().filter(|certificate| certificate.view == entered && certificate.sequence > low);
@@ -217,7 +218,7 @@ impl Checker {
         lies.collect()
     }
 
-    /// Whether a replica keeps a vote. Of a view that is not entered yet only a commit is kept, in the place of a lower one.
+    /// Whether the replica stores this vote in its log. For a future view it stores only commits, replacing older ones.
     fn is_kept(&self, vote: &Vote, replica: &Replica) -> bool {
         let Vote { kind, view, sequence, .. } = *vote;
         let low = replica.low_watermark();
@@ -226,12 +227,12 @@ impl Checker {
         inside && replica.is_active() && current
     }
 
-    /// The replica is about to take this in, unless it rejects it: then what is returned is to be given to [`Self::took`].
+    /// The votes that the replica will store if it accepts `message`. Pass them to [`Self::handled`] if it does.
     pub fn votes_to_keep(&self, message: &Message, replica: &Replica) -> Vec<(u32, Vote)> {
         votes_in(message).filter(|(_, vote)| self.is_kept(vote, replica)).collect()
     }
 
-    /// The replica took this in.
+    /// Records that the replica accepted a message.
     pub fn handled(&mut self, id: u32, from: ReplicaId, message: &Message, votes: Vec<(u32, Vote)>) {
         for (signer, vote) in votes {
             self.observed.votes.insert((id, signer, vote.kind, vote.sequence), (vote.view, vote.digest));
@@ -251,7 +252,7 @@ impl Checker {
         }
     }
 
-    /// The replica has no place for this, and remembers it only to compare.
+    /// Records that the replica rejected a message from its log and keeps it only in the equivocation cache.
     pub fn cached(&mut self, id: u32, message: &Message) {
         if let Message::ViewChange(_) | Message::NewView(_) = message {
             Vote::signed_in(message).iter().for_each(|(signer, _)| _ = self.observed.replaced.remove(&(id, *signer)));
@@ -268,39 +269,39 @@ impl Checker {
         }
     }
 
-    /// After the replica has handled what shows these lies.
+    /// Checks that the replica holds evidence of `lies` after it has handled the message that proves them.
     pub fn expect_accused(&mut self, id: u32, lies: &[Lie], replica: &Replica) {
         let unreported = self.observed.pending_alarms.iter().find(|(observer, ..)| *observer == id).copied();
         self.expect(unreported.is_none(), Invariant::ContradictionsAreAccused, || {
-            format!("replica {id} says nothing of the two states of a signer for one number: {unreported:?}")
+            format!("replica {id} raised no alarm for conflicting checkpoints: {unreported:?}")
         });
         for lie in lies {
             let (liar, kind, view) = *lie;
             let proofs = replica.evidence().iter().map(|evidence| evidence.lie());
             let alike: Vec<Lie> = proofs.filter(|(accused, of, _)| (*accused, *of) == (liar, kind)).collect();
-            // One message may hide much, and proves it once.
+            // One view-change message may hide batches of several views, but yields only one piece of evidence.
             let is_proof = |known: &Lie| known.2 == view || kind == EvidenceKind::HiddenPrepared;
             let proven = alike.iter().any(is_proof) || alike.len() >= MAX_EVIDENCE_PER_KIND;
             self.expect(proven, Invariant::ContradictionsAreAccused, || {
-                format!("replica {id} saw replica {liar} lie in view {view}, and holds no evidence of {}", kind.name())
+                format!("replica {id} saw replica {liar} lie in view {view}, but holds no evidence of {}", kind.name())
             });
             let awaits_it = view == replica.view() && !replica.is_active() && replica.silence().is_none();
             self.expect(kind != EvidenceKind::FalseNewView || !awaits_it, Invariant::ProvenPrimariesAreLeft, || {
-                format!("replica {id} still waits for replica {liar} to open view {view}, though that was a lie")
+                format!("replica {id} still waits for replica {liar} to open view {view} after its false new-view")
             });
         }
     }
 
-    /// What a replica holds against others is in its journal, or on its way there: restarts do not forget it.
+    /// Checks that all the replica's evidence has been passed to its journal, so that it survives a restart.
     pub(super) fn expect_evidence_recorded(&mut self, id: u32, replica: &Replica) {
         let known = &self.replicas[id as usize].known.evidence;
         let lost = replica.evidence().iter().map(|evidence| evidence.lie()).find(|lie| !known.contains(lie));
         self.expect(lost.is_none(), Invariant::DurableBeforeSaid, || {
-            format!("replica {id} holds evidence of {lost:?}, and its journal does not")
+            format!("replica {id} holds evidence of {lost:?} that is not in its journal")
         });
     }
 
-    /// New evidence is durable: these actions waited for it, and one of them tells it to all others.
+    /// Checks that the actions released by a journal write broadcast any evidence in that write.
     pub fn expect_spread(&mut self, id: u32, records: &[Record], actions: &[Action]) {
         let new = records.iter().filter_map(|record| match record {
             Record::Evidence(evidence) => Some(evidence),
@@ -310,11 +311,13 @@ impl Checker {
             actions.iter().any(|action| matches!(action, Action::Broadcast(Message::Evidence(reported)) if reported == evidence))
         };
         if let Some(evidence) = new.into_iter().find(|evidence| !is_broadcast(evidence)) {
-            self.fail(Invariant::EvidenceIsEverywhere, || format!("replica {id} does not tell the others of {:?}", evidence.lie()));
+            self.fail(Invariant::EvidenceIsEverywhere, || {
+                format!("replica {id} does not broadcast its evidence of {:?}", evidence.lie())
+            });
         }
     }
 
-    /// A correct replica has a connection to another one, who may have been away when it told of its evidence.
+    /// Records that a correct replica must send its evidence to a newly connected peer, which may have missed the broadcast.
     pub fn connected(&mut self, id: u32, peer: u32, replica: &Replica) {
         self.observed.unsent.extend(replica.evidence().iter().map(|evidence| (id, peer, evidence.lie())));
     }
@@ -323,28 +326,29 @@ impl Checker {
         self.observed.unsent.remove(&(id, peer, lie));
     }
 
-    /// Whom a replica has not told yet of what evidence.
+    /// A peer to which the replica has yet to send evidence, and the lie that it proves.
     pub fn unsent_evidence(&self, id: u32) -> Option<(u32, Lie)> {
         self.observed.unsent.iter().find(|(replica, ..)| *replica == id).map(|(_, peer, lie)| (*peer, *lie))
     }
 
-    /// Which replicas are proven liars to this one, in its journal's words.
+    /// The replicas against which this replica has recorded evidence.
     pub fn proven_to(&self, id: u32) -> impl Iterator<Item = ReplicaId> {
         self.replicas[id as usize].known.evidence.iter().map(|(liar, ..)| *liar)
     }
 }
 
-/// The votes of agreement that a message brings. A new-view's proposals come with it.
+/// The pre-prepare, prepare and commit votes in a message. The proposals in a new-view message are handled separately.
 fn votes_in(message: &Message) -> impl Iterator<Item = (u32, Vote)> {
     let votes = if matches!(message, Message::NewView(_)) { Vec::new() } else { Vote::signed_in(message) };
     votes.into_iter().filter(|(_, vote)| vote.is_agreement())
 }
 
-/// The second vote of a replica for one place.
+/// The lie that `signer` commits by casting `vote` after a conflicting one.
 const fn twice(signer: u32, vote: &Vote) -> Lie {
     (ReplicaId(signer), vote.kind.equivocation(), vote.view)
 }
 
+/// Whether a view-change message omits a batch for which its sender signed `commit`.
 fn hides(change: &ViewChange, commit: &Commit) -> bool {
     let low = change.stable.as_ref().map_or(SequenceNumber::GENESIS, |stable| stable.sequence);
     let reported = change.prepared.iter().any(|prepared| prepared.sequence == commit.sequence && prepared.view >= commit.view);

@@ -1,15 +1,15 @@
-//! Which bodies may be ordered at all (R4), read by the checker's own eyes.
+//! Validates batches independently of the replica's code, and checks the replica's validation at each limit (R4).
 
 use super::checker::Checker;
 use super::invariant::Invariant;
 use crate::genesis::client_key;
 use pbft_message::{Blob, Blobs, ClientId, Proposal, Request, Signed, Timestamp, batch_digest, codec};
 
-/// A signature with its length.
+/// The encoded size of a signature, including its length prefix.
 const SIGNATURE_BYTES: usize = 72;
 
 impl Checker {
-    /// Whether a body is a batch by its bytes alone: its size, its requests and their signatures. None is the null request.
+    /// Whether a body is a valid batch, judged by its size, requests and signatures. An empty body is the null request.
     pub(super) fn is_valid_body(&mut self, body: &Blob) -> bool {
         if body.is_empty() {
             return true;
@@ -23,7 +23,7 @@ impl Checker {
         valid
     }
 
-    /// Bodies at each limit, and just beyond it. Liars are too seldom primary to try them all.
+    /// Checks batch validation at each limit and just beyond it. Liars are primary too rarely to try all of these.
     pub fn check_limits(&mut self) {
         let (limits, key) = (&self.genesis.parameters, client_key(0));
         let signed = |operations: &[Vec<u8>]| {

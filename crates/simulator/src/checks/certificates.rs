@@ -1,3 +1,5 @@
+//! Checks the prepared, commit and stable certificates that correct replicas use.
+
 use super::checker::Checker;
 use super::invariant::Invariant;
 use super::votes::VoteKind;
@@ -7,7 +9,7 @@ use pbft_message::{
 };
 
 impl Checker {
-    /// Every signer is counted once, exists, and signed exactly this if it is correct.
+    /// Checks that the signers are at least `min` distinct cluster members, and that the correct ones signed this vote.
     fn check_signers(
         &mut self,
         kind: VoteKind,
@@ -26,7 +28,7 @@ impl Checker {
         }
     }
 
-    /// A liar's vote may have another's signature, or none: who counts it has a certificate that nobody believes.
+    /// A liar's vote may carry an invalid signature. A certificate that includes it would be rejected by every peer.
     fn check_signatures(&mut self, valid: bool, kind: &str, sequence: SequenceNumber) {
         self.expect(valid, Invariant::CertificatesAreSound, || format!("the {kind} certificate at {sequence} does not verify"));
     }
@@ -57,7 +59,7 @@ impl Checker {
         });
         let known = *self.prepared.entry((*sequence, *view)).or_insert(*digest);
         self.expect(known == *digest, Invariant::OnePreparedDigest, || {
-            format!("in view {view} at {sequence} both {} and {} prepared", known.short(), digest.short())
+            format!("both {} and {} were prepared in view {view} at {sequence}", known.short(), digest.short())
         });
     }
 
@@ -77,7 +79,7 @@ impl Checker {
         self.check_signatures(self.authenticator.verify_stable(certificate.clone()).is_ok(), "stable", *sequence);
         let known = *self.stable.entry(*sequence).or_insert(*digest);
         self.expect(known == *digest, Invariant::StableWasComputed, || {
-            format!("at {sequence} both {} and {} are stable", known.short(), digest.short())
+            format!("both {} and {} are stable at {sequence}", known.short(), digest.short())
         });
         let computed = checkpoints.iter().filter(|(signer, _)| self.is_correct(signer.0)).count();
         self.expect(computed >= self.genesis.weak_quorum(), Invariant::StableWasComputed, || {
@@ -85,7 +87,7 @@ impl Checker {
         });
     }
 
-    /// What is committed is on the disks of a weak quorum of correct replicas, until it is stable (R13).
+    /// Checks that a committed batch is on the disks of enough correct replicas until it is stable (R13).
     pub(super) fn check_holders(&mut self, id: u32, sequence: SequenceNumber, digest: Digest) {
         let settled = self.replicas.iter().any(|replica| replica.correct && replica.low >= sequence);
         if settled || digest == NULL_DIGEST {
@@ -95,7 +97,7 @@ impl Checker {
         let liars = self.replicas.iter().filter(|replica| !replica.correct).count();
         let needed = self.genesis.quorum().saturating_sub(liars);
         self.expect(holders >= needed, Invariant::BodiesAreHeld, || {
-            format!("replica {id} knows {sequence} as committed, and only {holders} correct replicas hold its body, not {needed}")
+            format!("replica {id} committed {sequence}, but only {holders} correct replicas hold its body; {needed} must")
         });
     }
 }

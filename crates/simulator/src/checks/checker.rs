@@ -1,3 +1,5 @@
+//! The checker's state, and its checks of agreement, execution and durability.
+
 use super::accusations::Observed;
 use super::invariant::{Invariant, Violation};
 use super::promises::{Promises, digest_of};
@@ -22,54 +24,56 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Watches all correct replicas and clients of a run, from outside: it sees what they say, record, execute and answer, and
-/// works out by itself what follows from it. It stops at the first violation.
+/// Observes the messages, records, executions and replies of all correct replicas and clients, and verifies them against its own
+/// independent model. It keeps only the first violation.
 pub struct Checker {
     pub(super) genesis: Arc<Genesis>,
     pub(super) replicas: Vec<ReplicaModel>,
-    /// Once only for each: who voted, in which kind, for which view and number, and for what.
+    /// The digest that each replica signed for each kind of vote, view and sequence number.
     pub(super) votes: BTreeMap<(u32, VoteKind, View, SequenceNumber), Digest>,
-    /// 1: what is committed at each number.
+    /// The digest committed at each sequence number.
     committed: BTreeMap<SequenceNumber, Digest>,
-    /// 2.
+    /// The digest prepared at each sequence number in each view.
     pub(super) prepared: BTreeMap<(SequenceNumber, View), Digest>,
-    /// 11: the lowest view in which each number is certified as committed.
+    /// The lowest view in which each sequence number has a commit certificate.
     pub(super) committed_in: BTreeMap<SequenceNumber, View>,
     pub(super) new_views: BTreeMap<View, Vec<AcceptedNewView>>,
-    /// 16.
+    /// The state digest of each stable checkpoint.
     pub(super) stable: BTreeMap<SequenceNumber, Digest>,
-    /// 15.
+    /// The state digest that correct replicas computed at each checkpoint.
     computed: BTreeMap<SequenceNumber, Digest>,
-    /// 19.
+    /// The stable states that correct replicas computed or fetched.
     states: BTreeMap<SequenceNumber, CheckpointState>,
     batches: BTreeMap<SequenceNumber, Option<Batch>>,
     pub(super) observed: Observed,
     pub(super) send_history: SendHistory,
-    /// All whose requests are known: those of the genesis, and the strangers.
+    /// The clients whose requests the checker sees: those in the genesis and the dynamic ones.
     clients: BTreeSet<ClientId>,
-    /// 18: the digests of all requests that clients signed.
+    /// The digests of all requests that clients signed.
     signed: BTreeSet<Digest>,
     pub(super) reference: ReferenceModel,
     pub(super) suspicions: Suspicions,
     pub(super) proposals: Proposals,
     pub(super) limits: Limits,
-    /// Of replicas that came back from a disk, those that lie aside.
+    /// The state of each replica since its last start, for those that obey recovery responses.
     pub(super) recoveries: BTreeMap<u32, Recovery>,
+    /// The highest votes that each replica received since its last start.
     pub(super) received: HighestVotes,
-    /// Those of them that stand in certificates which a replica had when it started again.
+    /// The votes in the certificates that each replica recovered from its journal.
     pub(super) certified: HighestVotes,
-    /// What replicas asked with that came back: each time with another number.
+    /// The nonces that each replica has used in recovery queries. Each start must use a new one.
     pub(super) recovery_nonces: BTreeSet<(u32, u64)>,
     pub(super) authenticator: Authenticator,
     pub(super) domain: Domain,
     violation: Option<Violation>,
 }
 
-/// What became durable together.
+/// The records that one journal write made durable.
 pub struct DurableGroup {
     pub records: Vec<Record>,
-    /// Behind these.
+    /// The records of a new compaction point, written after `records`.
     pub compacted: Option<Vec<Record>>,
+    /// Whether the journal now starts at the latest compaction point.
     pub adopts_compacted: bool,
 }
 
@@ -80,35 +84,37 @@ impl DurableGroup {
     }
 }
 
-/// A replica as the checker knows it.
+/// The checker's model of one replica.
 #[derive(Clone, Debug, Default)]
 pub struct ReplicaModel {
     pub correct: bool,
-    /// What its records say, those included that are on their way to the disk.
+    /// The promises in all its records, including those that are not yet durable.
     pub known: Promises,
-    /// What is on the disk for certain.
+    /// The promises in its durable records.
     pub durable: Promises,
-    /// What will be, once the journal begins with the base that was written last.
+    /// The promises that will remain once the journal starts at the latest compaction point.
     pub compacted: Option<Promises>,
-    /// All votes that ever were: of those in views that it left, a journal that begins anew keeps none.
+    /// Every vote that was ever durable. Compaction drops the votes of earlier views from the journal.
     pub voted: BTreeSet<Vote>,
     pub view: View,
     pub low: SequenceNumber,
     pub executed: SequenceNumber,
-    /// Its newest snapshot that is durable, and what it can execute up to from its disk alone.
+    /// The sequence number of the newest durable snapshot.
     pub saved: SequenceNumber,
+    /// The highest sequence number that the replica could reach by replaying its own disk.
     pub replayable: SequenceNumber,
-    /// What it had executed when it made the journal's next base.
+    /// The last executed sequence number when the latest compaction point was created.
     pub executed_at_compaction: SequenceNumber,
-    /// The next number to be handed to the executor.
+    /// The next sequence number to be passed to the executor.
     pub next: SequenceNumber,
-    /// In which views the last ones were.
+    /// The view in which each recent batch was ordered.
     pub ordered_in: BTreeMap<SequenceNumber, View>,
-    /// It came back, and no checkpoint that it had executed has become stable since: it may hold all that its journal did (R9).
+    /// The replica has restarted and no checkpoint that it executed has become stable since, so it may still hold every body in its
+    /// journal (R9).
     pub replays: bool,
 }
 
-/// Of so many numbers it is known in which view they were executed: more than may be under way.
+/// The number of recent batches whose view is remembered. It exceeds the number that can await execution.
 const TRACKED_VIEWS: usize = 64;
 
 impl Checker {
@@ -152,7 +158,7 @@ impl Checker {
         self.violation.as_ref()
     }
 
-    /// Keeps the first violation.
+    /// Records a violation, unless there already is one.
     pub fn fail(&mut self, invariant: Invariant, detail: impl FnOnce() -> String) {
         if self.violation.is_none() {
             self.violation = Some(Violation { invariant, detail: detail() });
@@ -175,18 +181,18 @@ impl Checker {
         self.replicas.get(id as usize).is_some_and(|replica| replica.correct)
     }
 
-    /// A client signed a request.
+    /// Records that a client signed a request.
     pub fn client_signed(&mut self, request: &Signed<Request>) {
         self.signed.insert(request.digest(&self.domain));
     }
 
-    /// What a correct client accepts.
+    /// Checks a result that a correct client accepted.
     pub fn client_answered(&mut self, completed: &Completed) {
         let result = self.reference.check_answer(completed);
         self.keep_violation(result);
     }
 
-    /// What a replica that has executed everything says of an executed request, if it is wrong.
+    /// Finds an executed request whose state an up-to-date replica reports wrongly.
     pub fn wrong_request_state(
         &self,
         state: impl Fn(ClientId, Timestamp) -> RequestState,
@@ -194,13 +200,13 @@ impl Checker {
         self.reference.wrong_request_state(state)
     }
 
-    /// A correct replica hands a batch to its executor.
-    /// `latest` is the latest time that a batch may have, in microseconds since 1970 (R3).
+    /// Checks a batch that a correct replica passes to its executor. `latest` is the latest allowed batch time, in microseconds
+    /// since 1970 (R3).
     pub fn ordered(&mut self, id: u32, ordered: &Ordered, latest: u64) {
         let sequence = ordered.sequence;
         let expected = self.replicas[id as usize].next;
         self.expect(sequence == expected, Invariant::ExecutedOnceInOrder, || {
-            format!("replica {id} executes {sequence} where {expected} is next")
+            format!("replica {id} executes {sequence}; expected {expected}")
         });
         let model = &mut self.replicas[id as usize];
         model.next = sequence.next();
@@ -215,16 +221,17 @@ impl Checker {
         }
         let time = ordered.body.as_ref().map_or(0, |batch| batch.time());
         self.expect(time <= latest, Invariant::TimeIsNear, || {
-            format!("replica {id} executes {sequence} of the time {time}, where {latest} is the latest")
+            format!("replica {id} executes {sequence} with time {time}; the latest allowed is {latest}")
         });
         for request in ordered.body.iter().flat_map(|batch| batch.requests()) {
             let digest = request.digest(&self.domain);
-            // The client made it, and it still has its signature. Of one that a liar made up only that is known.
+            // The client must have created the request, and the signature must be valid. For a client that a liar invented, only
+            // the signature can be checked.
             let valid = || self.authenticator.verify_requests(vec![request.clone()]).iter().all(Result::is_ok);
             let is_unknown = !self.clients.contains(&request.client);
             let signed = (is_unknown || self.signed.contains(&digest)) && valid();
             self.expect(signed, Invariant::RequestsAreSigned, || {
-                format!("at {sequence} stands a request that {} never signed", request.client)
+                format!("batch {sequence} contains a request that {} never signed", request.client)
             });
         }
         self.batches.insert(sequence, ordered.body.as_ref().map(|batch| (**batch).clone()));
@@ -233,11 +240,11 @@ impl Checker {
         }
     }
 
-    /// Everybody who says what is committed at a number says the same.
+    /// Checks that all replicas commit the same digest at a sequence number.
     pub(super) fn agreed(&mut self, id: u32, sequence: SequenceNumber, digest: Digest) {
         let agreed = *self.committed.entry(sequence).or_insert(digest);
         self.expect(agreed == digest, Invariant::Agreement, || {
-            format!("replica {id} has {} committed at {sequence}, another one {}", digest.short(), agreed.short())
+            format!("replica {id} committed {} at {sequence}, but another replica committed {}", digest.short(), agreed.short())
         });
     }
 
@@ -245,37 +252,37 @@ impl Checker {
         self.committed.get(&sequence).copied()
     }
 
-    /// The last number at which a batch with requests is committed.
+    /// The highest sequence number at which a non-null batch is committed.
     pub fn last_with_requests(&self) -> SequenceNumber {
         let last = self.committed.iter().rev().find(|(_, digest)| **digest != NULL_DIGEST);
         last.map(|(sequence, _)| *sequence).unwrap_or_default()
     }
 
-    /// A correct replica that has executed all up to a number answers a client.
+    /// Checks a reply from a correct replica that has executed all batches up to `executed`.
     pub fn replied(&mut self, id: u32, reply: &Reply, executed: SequenceNumber) {
         let model = &self.replicas[id as usize];
         let views = model.ordered_in.get(&executed).copied().unwrap_or_default()..=model.view;
         self.expect(reply.epoch == self.domain.epoch && views.contains(&reply.view), Invariant::AnswersAreRight, || {
-            format!("replica {id} answers from view {} and epoch {}; its views were {views:?}", reply.view, reply.epoch.0)
+            format!("replica {id} replies with view {} and epoch {}; expected a view in {views:?}", reply.view, reply.epoch.0)
         });
-        // A state that was fetched answers for numbers that nobody executed under the checker's eyes yet.
+        // Even a replica that fetched its state can reply only for batches that some correct replica has executed.
         if reply.sequence > self.reference.through() {
             return self
-                .fail(Invariant::AnswersAreRight, || format!("replica {id} answers from {}, which is not known", reply.sequence));
+                .fail(Invariant::AnswersAreRight, || format!("replica {id} replies for the unknown batch {}", reply.sequence));
         }
         let result = self.reference.check_reply(reply, executed);
         self.keep_violation(result);
     }
 
-    /// A correct replica's executor came to this state at a checkpoint.
+    /// Checks the state digest that a correct replica computed at a checkpoint.
     pub fn computed(&mut self, id: u32, sequence: SequenceNumber, digest: Digest) {
         let known = *self.computed.entry(sequence).or_insert(digest);
         self.expect(known == digest, Invariant::SameState, || {
-            format!("replica {id} computes {} at {sequence}, another one {}", digest.short(), known.short())
+            format!("replica {id} computed state {} at {sequence}, but another replica computed {}", digest.short(), known.short())
         });
     }
 
-    /// A stable state that a correct replica computed or fetched.
+    /// Checks a stable state that a correct replica computed or fetched.
     pub fn state(&mut self, state: &CheckpointState) {
         let before = self.states.range(..state.sequence).next_back().map(|(_, before)| before.clone());
         if let Some(before) = before {
@@ -285,18 +292,21 @@ impl Checker {
             let same =
                 (state.service_root, state.clients_root, state.time) == (before.service_root, before.clients_root, before.time);
             self.expect(!only_nulls || same, Invariant::NullChangesNothing, || {
-                format!("from {} to {} only null requests were executed, and the state changed", before.sequence, state.sequence)
+                format!(
+                    "the state changed from {} to {}, although only null requests were executed",
+                    before.sequence, state.sequence
+                )
             });
         }
         if let Some(time) = self.reference.time_at(state.sequence) {
             self.expect(state.time == time, Invariant::SameState, || {
-                format!("the state at {} has time {}, where the batches give {time}", state.sequence, state.time)
+                format!("the state at {} has time {}, but the batches give {time}", state.sequence, state.time)
             });
         }
         self.states.insert(state.sequence, state.clone());
     }
 
-    /// After every event of a correct replica.
+    /// Runs the cheap checks after every event of a correct replica.
     pub fn observe(&mut self, id: u32, replica: &Replica) {
         let model = &mut self.replicas[id as usize];
         let (view, low, executed) = (replica.view(), replica.low_watermark(), replica.executed());
@@ -305,7 +315,7 @@ impl Checker {
         let moved = low != model.low;
         (model.view, model.low, model.executed) = (view, low, executed);
         self.expect(!went_back, Invariant::NothingGoesBack, || {
-            format!("replica {id} is at view {view}, h {low}, executed {executed} after {before:?}")
+            format!("replica {id} went back from {before:?} to view {view}, h {low}, executed {executed}")
         });
         if moved {
             let proven = replica.stable_certificate().map_or(SequenceNumber::GENESIS, |stable| stable.sequence);
@@ -319,7 +329,7 @@ impl Checker {
         }
     }
 
-    /// A correct replica wants these records to be made durable. `low` is its h.
+    /// Checks the records that a correct replica asks to make durable.
     pub fn recorded(&mut self, id: u32, unpersisted: &Unpersisted, replica: &Replica) {
         for record in unpersisted.records() {
             self.record(id, record, replica);
@@ -335,17 +345,17 @@ impl Checker {
         (model.known, model.executed_at_compaction) = (promises, replica.executed());
     }
 
-    /// What a replica's journal is to begin with from now on, or would if a snapshot were begun now, is all that binds it.
+    /// If the group has a compaction point, checks that it keeps all binding promises and returns them.
     fn check_compaction(&mut self, id: u32, unpersisted: &Unpersisted) -> Option<Promises> {
         let promises = Promises::of(id, unpersisted.base()?);
         let lost = self.replicas[id as usize].known.lost_in(&promises);
         if let Some(lost) = lost {
-            self.fail(Invariant::TransferForgetsNothing, || format!("replica {id}'s journal is to begin anew, and {lost}"));
+            self.fail(Invariant::TransferForgetsNothing, || format!("after compacting the journal of replica {id}, {lost}"));
         }
         Some(promises)
     }
 
-    /// They are durable.
+    /// Updates the model after a journal write, and checks what depends on it.
     pub fn durable(&mut self, id: u32, written: &DurableGroup) {
         let records = &written.records;
         let model = &mut self.replicas[id as usize];
@@ -360,14 +370,12 @@ impl Checker {
             && let Some(compacted) = model.compacted.take()
         {
             model.durable = compacted;
-            // Of what it had not executed the base may lack certificates that others must give again.
+            // The compaction point may omit certificates of unexecuted batches, which peers can send again.
             let required = model.replayable.min(model.executed_at_compaction);
             model.replayable = model.saved;
             let reached = model.durable.replayed_from(model.saved);
             self.expect(reached >= required, Invariant::Recovers, || {
-                format!(
-                    "the journal of replica {id} begins anew with what is executed up to {reached}, and had what was up to {required}"
-                )
+                format!("the compacted journal of replica {id} replays up to {reached}; expected {required}")
             });
         }
         let model = &mut self.replicas[id as usize];
@@ -386,7 +394,7 @@ impl Checker {
         self.vote(id, vote);
     }
 
-    /// No replica votes twice.
+    /// Records a vote and checks that it contradicts no earlier vote of the replica.
     pub(super) fn vote(&mut self, id: u32, vote: Vote) {
         let known = *self.votes.entry((id, vote.kind, vote.view, vote.sequence)).or_insert(vote.digest);
         self.expect(known == vote.digest, Invariant::NoContradiction, || {
@@ -401,7 +409,7 @@ impl Checker {
         });
     }
 
-    /// A correct replica came back with these records on its disk, and these numbers.
+    /// Checks that a correct replica that restarted from `records` has lost nothing durable.
     pub fn recovered(&mut self, id: u32, records: &[Record], replica: &Replica, executed: SequenceNumber) {
         self.observed.forget(id);
         self.clock_restarted(id);
@@ -409,21 +417,21 @@ impl Checker {
         let promises = Promises::of(id, records);
         let model = &self.replicas[id as usize];
         if let Some(lost) = model.durable.lost_in(&promises) {
-            self.fail(Invariant::Recovers, || format!("replica {id} comes back, and {lost}"));
+            self.fail(Invariant::Recovers, || format!("after replica {id} restarted, {lost}"));
         }
         promises.votes.iter().for_each(|vote| self.voted(id, *vote));
         let view = replica.view();
         let promised = promises.view();
         self.expect(view >= promised, Invariant::NothingGoesBack, || {
-            format!("replica {id} comes back in view {view}, though it promised {promised}")
+            format!("replica {id} restarted in view {view}, although it had promised view {promised}")
         });
         let (low, stable) = (replica.low_watermark(), promises.stable);
         self.expect(low >= stable, Invariant::NothingGoesBack, || {
-            format!("replica {id} comes back with h {low}, though {stable} was stable")
+            format!("replica {id} restarted with h {low}, although {stable} was stable")
         });
         let (replayable, before) = (promises.replayed_from(executed), self.replicas[id as usize].replayable);
         self.expect(replayable >= before, Invariant::Recovers, || {
-            format!("replica {id} comes back with what it executes up to {replayable}, and had what it executed up to {before}")
+            format!("replica {id} can replay up to {replayable} after a restart, but could replay up to {before} before")
         });
         let model = &mut self.replicas[id as usize];
         (model.saved, model.replayable) = (executed, replayable);
@@ -435,27 +443,27 @@ impl Checker {
         model.replays = true;
     }
 
-    /// A replica at rest has executed all up to this number, and could do so again from its disk alone.
+    /// Checks that an idle replica could reach `executed` again by replaying its own disk.
     pub fn expect_replayable(&mut self, id: u32, executed: SequenceNumber) {
         let replayable = self.replicas[id as usize].replayable;
         self.expect(replayable >= executed, Invariant::Recovers, || {
-            format!("replica {id} has executed {executed}, and its disk leads no further than {replayable}")
+            format!("replica {id} has executed {executed}, but its disk replays only up to {replayable}")
         });
     }
 
-    /// A replica's snapshot is durable.
+    /// Records that a replica's snapshot is durable.
     pub fn saved(&mut self, id: u32, sequence: SequenceNumber) {
         let model = &mut self.replicas[id as usize];
         model.saved = model.saved.max(sequence);
         model.replayable = model.durable.replayed_from(model.replayable.max(sequence));
     }
 
-    /// A correct replica installed a state.
+    /// Checks that a state that a correct replica installed is ahead of its own.
     pub fn installed(&mut self, id: u32, sequence: SequenceNumber) {
         *self.suspicions.installs.entry(id).or_default() += 1;
         let next = self.replicas[id as usize].next;
         self.expect(sequence >= next, Invariant::TransferForgetsNothing, || {
-            format!("replica {id} installs the state at {sequence}, though {next} is next")
+            format!("replica {id} installs the state at {sequence}, although its next batch is {next}")
         });
         self.replicas[id as usize].next = sequence.next();
     }

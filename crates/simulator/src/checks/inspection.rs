@@ -1,4 +1,4 @@
-//! What a correct replica holds, and whom it accuses.
+//! Checks a correct replica's resource limits, alarms and accusations.
 
 use super::checker::Checker;
 use super::invariant::Invariant;
@@ -6,7 +6,7 @@ use pbft_message::View;
 use pbft_protocol::agreement::{Alarm, Replica};
 
 impl Checker {
-    /// The costlier look, from time to time.
+    /// Runs the checks that are too expensive to run after every event.
     pub fn inspect(&mut self, id: u32, replica: &Replica) {
         for evidence in replica.evidence() {
             let accused = evidence.accused().0.0;
@@ -24,13 +24,13 @@ impl Checker {
         if let Some(excess) = held.beyond(replica.bounds()) {
             self.fail(Invariant::Bounded, || format!("replica {id} holds {excess}"));
         }
-        // Half of it is for what other replicas pass on.
+        // The limit applies once to requests from clients and once to relayed requests.
         let (bytes, max) = (replica.progress().request_bytes, self.limits.pending_bytes * 2);
-        self.expect(bytes <= max, Invariant::Bounded, || format!("replica {id} holds {bytes} bytes of requests, not {max}"));
+        self.expect(bytes <= max, Invariant::Bounded, || format!("replica {id} holds {bytes} request bytes; limit {max}"));
     }
 
-    /// A correct replica is alarmed in this view. What a liar does, or the faults of others, may be told; that a
-    /// replica itself is at its end, or what a correct one is to have done, may not.
+    /// Checks an alarm that a correct replica raised in `view`. An alarm may report a faulty peer or a lack of progress, but never
+    /// a fault of the replica itself or of another correct replica.
     pub fn alarm(&mut self, id: u32, view: View, alarm: Alarm) {
         if let Alarm::TwoCheckpoints(sequence, signer) = alarm {
             self.checkpoint_alarm_raised(id, signer.0, sequence);
@@ -44,11 +44,11 @@ impl Checker {
         self.expect(is_true, Invariant::NoAlarm, || format!("replica {id}: {alarm}"));
     }
 
-    /// A correct replica says that another sent it false state.
+    /// Checks that a peer that a correct replica blames for false state is faulty.
     pub fn reported_false_state(&mut self, id: u32, peer: u32) {
         let lies = !self.is_correct(peer);
         self.expect(lies, Invariant::OnlyLiarsAreAccused, || {
-            format!("replica {id} says that the correct replica {peer} sent it false state")
+            format!("replica {id} reports false state from the correct replica {peer}")
         });
     }
 }

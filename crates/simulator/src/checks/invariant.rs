@@ -1,8 +1,10 @@
+//! The names and descriptions of all invariants.
+
 use std::fmt;
 
-/// What must hold in every run. "Correct" means: not lying.
+/// A property that must hold in every run. A correct replica is one that does not count as faulty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(missing_docs, reason = "the words say it")]
+#[allow(missing_docs, reason = "`Display` describes each variant")]
 pub enum Invariant {
     Agreement,
     OnePreparedDigest,
@@ -63,7 +65,7 @@ pub enum Invariant {
 }
 
 impl Invariant {
-    /// Its name, for programs; the words are its `Display`.
+    /// The stable name for programs. `Display` gives a description.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Agreement => "agreement",
@@ -128,82 +130,94 @@ impl Invariant {
     const fn description(self) -> &'static str {
         match self {
             Self::Agreement => {
-                "for one number, all correct replicas commit the same batch, across views; who knows it proposes and votes for no other"
+                "all correct replicas commit the same batch at a sequence number, and never vote against a known commit"
             }
-            Self::OnePreparedDigest => "no two prepared certificates for one view and number differ",
-            Self::NoContradiction => {
-                "no correct replica signs two things for one view and number, nor two checkpoints for one number"
+            Self::OnePreparedDigest => "all prepared certificates for one view and sequence number have the same digest",
+            Self::NoContradiction => "no correct replica signs two digests for one view and sequence number, or for one checkpoint",
+            Self::DurableBeforeSaid => {
+                "a message is sent, or a vote counted, only after the records that it depends on are durable"
             }
-            Self::DurableBeforeSaid => "what a sent message, a counted vote or an answer rests on is durable",
-            Self::NoVoteInALeftView => "no correct replica votes in a view below one that it wants or has entered",
-            Self::NothingGoesBack => "views and h never go back, across restarts; executed only to what replay restores",
-            Self::WatermarksFollowCertificates => "h is that of the newest stable certificate",
-            Self::VotesInsideTheWindow => "own votes are only in (h, H]",
-            Self::BodiesAreHeld => "what is prepared or committed is held durably by enough correct replicas until it is stable",
+            Self::NoVoteInALeftView => "no correct replica votes in a view below one that it has requested or entered",
+            Self::NothingGoesBack => {
+                "view and low watermark never decrease, even across restarts; execution falls back only as far as replay needs"
+            }
+            Self::WatermarksFollowCertificates => "the low watermark is the sequence number of the newest stable certificate",
+            Self::VotesInsideTheWindow => "a replica votes only for sequence numbers between its watermarks",
+            Self::BodiesAreHeld => "enough correct replicas durably hold each prepared or committed batch until it is stable",
             Self::CommitNeedsCertificate => "every commit is backed by a prepared certificate",
-            Self::CommittedIsReproposed => "what committed is in the O of every later valid new-view whose min-s is below it",
-            Self::NewViewFollows => "O follows from V, wherever it is computed, and spans at most the window",
-            Self::ViewChangeTellsAll => "a view-change holds the certificate of the highest view for each prepared number above h",
+            Self::CommittedIsReproposed => {
+                "every later new-view proposes a committed batch again, unless its checkpoint covers the batch"
+            }
+            Self::NewViewFollows => {
+                "the proposals of a new-view follow from its view-change messages and span at most the log window"
+            }
+            Self::ViewChangeTellsAll => {
+                "a view-change holds the latest prepared certificate for each sequence number above the low watermark"
+            }
             Self::ExecutedOnceInOrder => "execution has no gaps, and each request takes effect once",
-            Self::SameState => "at one number all correct replicas have the same state and client table",
-            Self::StableWasComputed => "a stable checkpoint was computed by f + 1 correct replicas, and is one for its number",
-            Self::AnswersAreRight => "what a correct replica replies is the reference model's answer",
+            Self::SameState => "all correct replicas have the same state and client table at each sequence number",
+            Self::StableWasComputed => {
+                "a stable checkpoint was computed by f + 1 correct replicas and is the only one at its sequence number"
+            }
+            Self::AnswersAreRight => "every reply of a correct replica matches the reference model",
             Self::RequestsAreSigned => "every executed request was signed by its client",
-            Self::TimeIsNear => "no batch is executed whose time is further ahead of every correct clock than the bound on drift",
+            Self::TimeIsNear => "no executed batch has a time ahead of every correct clock by more than the allowed drift",
             Self::NullChangesNothing => "a null request changes nothing",
             Self::LimitsAreExact => "a batch is valid at each limit of the genesis, and invalid just beyond it",
-            Self::Bounded => "what a replica holds stays within its bounds",
-            Self::AnswersAreRationed => "whoever asks without end is answered at a bounded rate",
-            Self::BodiesAreAskedAround => "a missing body is asked of one replica after the other",
-            Self::CertificatesAreSound => "a certificate counts no signer twice, no stranger, and nobody who did not sign",
-            Self::OnlyLiarsAreAccused => "only liars are accused, by evidence or of false state",
+            Self::Bounded => "a replica's memory, queues and files stay within their limits",
+            Self::AnswersAreRationed => "a replica answers repeated queries at a limited rate",
+            Self::BodiesAreAskedAround => "a missing batch body is requested from each peer in turn",
+            Self::CertificatesAreSound => "a certificate counts only distinct cluster members that really signed",
+            Self::OnlyLiarsAreAccused => "only faulty replicas are accused, whether by evidence or of sending false state",
             Self::AuditIsJust => {
-                "an audit of all correct replicas' journals names whoever votes twice in them, and nobody else; nor does one of everybody's in which records were altered"
+                "an audit names every double vote in correct replicas' journals; even altered records accuse no correct replica"
             }
-            Self::ContradictionsAreAccused => "whoever lied provably before a correct replica's eyes is accused of it by that one",
+            Self::ContradictionsAreAccused => "a correct replica that sees a provable lie holds evidence of it",
             Self::ProvenPrimariesAreLeft => {
-                "who holds proof that its primary lied in its view, or wants a higher one, suspects it, or waits no longer for it to open the view"
+                "a replica stops waiting for a primary that provably lied in its view or has requested a higher view"
             }
-            Self::EvidenceIsEverywhere => {
-                "once the network is whole, all correct replicas hold evidence of whom one of them can prove a liar"
-            }
-            Self::NothingForeign => "nothing from another cluster or epoch, nor in a correct replica's name, is accepted",
-            Self::TransferForgetsNothing => "neither a state transfer nor a new journal loses a promise or lowers what is executed",
+            Self::EvidenceIsEverywhere => "once the network has healed, evidence against a liar reaches all correct replicas",
+            Self::NothingForeign => "no message from another cluster or epoch, or forged in a correct replica's name, is accepted",
+            Self::TransferForgetsNothing => "neither state transfer nor journal compaction loses a promise or undoes execution",
             Self::NoPanic => "no input from a replica or client causes a panic",
             Self::Linearizable => "the clients' histories are linearizable",
-            Self::CorrectMessagesVerify => "what a correct replica says is valid everywhere",
-            Self::Recovers => "a replica comes back from every crash with all that it made durable",
-            Self::DamageIsFound => {
-                "what is damaged on disk is refused with its place, or costs no promise but a traceless last write"
-            }
-            Self::NoAlarm => "no correct replica halts or raises an alarm while at most f lie",
+            Self::CorrectMessagesVerify => "every message from a correct replica passes verification",
+            Self::Recovers => "a replica recovers all its durable data after every crash",
+            Self::DamageIsFound => "disk damage is reported with its location, or loses nothing but an undetectable last write",
+            Self::NoAlarm => "no correct replica halts or raises an alarm while at most f replicas are faulty",
             Self::WitnessesTellAll => {
-                "a replica that comes back from its disk is told the highest of its votes that another one got from it"
+                "a recovery response reports the highest votes that its sender received from the restarted replica"
             }
-            Self::WitnessesBeforeVotes => {
-                "a replica that comes back from its disk signs nothing before a quorum has told it what it signed"
-            }
-            Self::TheForgetfulHalt => "a replica that is shown a vote that its disk has lost halts, and signs nothing more",
+            Self::WitnessesBeforeVotes => "a restarted replica signs nothing until a quorum has reported its earlier votes",
+            Self::TheForgetfulHalt => "a replica that is shown a vote that its disk has lost halts and signs nothing more",
             Self::TheHaltedAreMute => {
-                "a replica whose state is not the certified one halts, and signs and executes nothing more until it is repaired"
+                "a replica whose state differs from the certified state halts, and neither signs nor executes until repaired"
             }
-            Self::LearnersAreMute => "a learner signs nothing and presses for nothing",
-            Self::QuietWithoutFaults => "without faults nobody suspects, changes the view or accuses",
-            Self::RestsWithoutWork => "correct replicas without work come to rest at a checkpoint, in their view",
+            Self::LearnersAreMute => "a learner sends no votes, suspicions or heartbeats",
+            Self::QuietWithoutFaults => "without faults there are no suspicions, view changes or accusations",
+            Self::RestsWithoutWork => "idle correct replicas stop at a checkpoint and stay in their view",
             Self::ClientsAreKnown => {
-                "agreement and connections know the clients that the state authorises, and what it has of them"
+                "agreement and connection handling use the same clients and request windows as the replicated state"
             }
-            Self::NoNeedlessViewChange => "no primary is left for what others than it make late, or fewer than f + 1 suspect",
-            Self::SilentPrimariesAreLeft => "a primary that f + 1 backups hear nothing of is left in time, also without requests",
-            Self::TimeOutsFit => "time-outs double with each view change and halve with each checkpoint without one",
-            Self::ProposalsAreFair => "a correct primary serves clients in turn, and proposes nothing twice, nor what was ordered",
-            Self::NoViewIsSkipped => "nobody correct wants a view more than one above all that correct replicas wanted before",
-            Self::ViewsMeet => "once the network is whole, the correct replicas meet in one view",
-            Self::RequestsAreAnswered => "once the network is whole, every request of a correct client is answered in time",
+            Self::NoNeedlessViewChange => {
+                "no primary is replaced for delays that others cause, or when fewer than f + 1 replicas suspect it"
+            }
+            Self::SilentPrimariesAreLeft => "a primary that f + 1 backups cannot hear is replaced in time, even without requests",
+            Self::TimeOutsFit => "timeouts double with each view change and halve with each checkpoint without one",
+            Self::ProposalsAreFair => {
+                "a correct primary serves clients in turn and proposes no request that is already proposed or ordered"
+            }
+            Self::NoViewIsSkipped => {
+                "no correct replica requests a view more than one above the highest that a correct replica requested before"
+            }
+            Self::ViewsMeet => "once the network has healed, the correct replicas converge on one view",
+            Self::RequestsAreAnswered => "once the network has healed, every request of a correct client is answered in time",
             Self::FewViewsAreNeeded => {
-                "once the network is whole, a request is answered within f + 1 views after that in which all meet"
+                "once the network has healed and the replicas are in one view, a request is answered within f + 1 views"
             }
-            Self::LaggardsCatchUp => "once the network is whole, every correct replica reaches the others' state and checkpoint",
+            Self::LaggardsCatchUp => {
+                "once the network has healed, every correct replica reaches the same state and checkpoint as its peers"
+            }
             Self::Deterministic => "the same seed gives the same run",
         }
     }
@@ -215,11 +229,11 @@ impl fmt::Display for Invariant {
     }
 }
 
-/// An invariant that did not hold, and where.
+/// A violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which.
+    /// The invariant that was violated.
     pub invariant: Invariant,
-    /// What was seen.
+    /// A description of what the checker observed.
     pub detail: String,
 }

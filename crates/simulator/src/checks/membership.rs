@@ -1,3 +1,5 @@
+//! The reference model of client membership: adding, revoking and rotating the keys of clients (R8).
+
 use pbft_crypto::PublicKey;
 use pbft_message::{
     ClientEntry, ClientId, ClientRole, Genesis, MembershipError, MembershipOperation, MembershipResult, ReplicaEntry, Standing,
@@ -5,7 +7,7 @@ use pbft_message::{
 use pbft_services::kv::{Operation, Step};
 use std::collections::BTreeMap;
 
-/// What must come of operators' operations (R8), in its simplest form.
+/// The status of every client and operator.
 pub struct Membership {
     replicas: Vec<ReplicaEntry>,
     max_clients: usize,
@@ -26,18 +28,18 @@ impl Membership {
         matches!(self.statuses.get(&client), Some(Standing::Operator { .. }))
     }
 
-    /// Whether its requests take effect.
+    /// Whether the client's requests take effect.
     pub fn is_authorised(&self, client: ClientId) -> bool {
         matches!(self.statuses.get(&client), Some(Standing::Client { .. } | Standing::Operator { .. }))
     }
 
-    /// Who may only read asks for nothing else.
+    /// Whether the client's role permits these operations. A read-only client may only read.
     pub fn is_permitted<'a>(&self, client: ClientId, operations: impl IntoIterator<Item = &'a [u8]>) -> bool {
         let reads = matches!(self.statuses.get(&client), Some(Standing::Client { role: ClientRole::Read, .. }));
         !reads || operations.into_iter().all(|operation| Operation::decode(operation).is_ok_and(|operation| only_reads(&operation)))
     }
 
-    /// For all but lists, which no operator of the simulator asks for.
+    /// Applies an operator's operation. `List` is not modelled, because simulated operators never send it.
     pub fn apply(&mut self, operation: &[u8]) -> MembershipResult {
         let done = match MembershipOperation::decode(operation) {
             Ok(MembershipOperation::Add { client, role }) => self.add(client, role),

@@ -1,4 +1,4 @@
-//! What must hold, and who watches it.
+//! The invariants, and the [`Checker`] that verifies them during a run. Each submodule adds the checks for one topic.
 
 mod accusations;
 mod batches;

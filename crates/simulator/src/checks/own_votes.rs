@@ -1,3 +1,5 @@
+//! Checks a correct replica's own votes and journal records: each must be justified, and durable before it is used.
+
 use super::checker::Checker;
 use super::invariant::Invariant;
 use super::votes::{Vote, VoteKind};
@@ -6,7 +8,7 @@ use pbft_message::{Message, NULL_DIGEST, PrePrepare, SequenceNumber, SignatureLi
 use pbft_protocol::agreement::{Record, Replica};
 
 impl Checker {
-    /// A correct replica sends a message.
+    /// Checks a message that a correct replica sends.
     pub fn sent(&mut self, id: u32, message: &Message) {
         for vote in Vote::in_message(message, id) {
             self.vote(id, vote);
@@ -43,15 +45,15 @@ impl Checker {
         }
     }
 
-    /// The primary's proposals may be on their way to the disk, but that it proposes in this view is on it (R15).
+    /// A proposal may be sent before it is durable, but the fact that the primary opened the view must be durable (R15).
     fn sent_pre_prepare(&mut self, id: u32, header: &PrePrepare) {
         let opened = self.replicas[id as usize].durable.has_opened(header.view);
         self.expect(opened, Invariant::DurableBeforeSaid, || {
-            format!("replica {id} proposes in view {}, and that it opened it is not durable", header.view)
+            format!("replica {id} proposes in view {} before its opening of the view is durable", header.view)
         });
     }
 
-    /// A message was found valid at a correct replica. What a correct replica is said to have signed, it has signed.
+    /// Checks a message that passed verification: a vote in a correct replica's name must really be that replica's.
     pub fn accepted(&mut self, id: u32, message: &Message) {
         for (signer, vote) in Vote::signed_in(message) {
             if !self.is_correct(signer) {
@@ -64,7 +66,7 @@ impl Checker {
         }
     }
 
-    /// A correct replica wants a record made durable.
+    /// Checks a record that a correct replica asks to make durable.
     pub(super) fn record(&mut self, id: u32, record: &Record, replica: &Replica) {
         let known = &self.replicas[id as usize].known;
         let (view, entered) = (known.view(), known.entered);
@@ -132,15 +134,15 @@ impl Checker {
         }
     }
 
-    /// R6: no vote for another digest than the one that it knows as committed.
+    /// Checks that a replica does not vote against a digest that it knows is committed (R6).
     fn check_matches_committed(&mut self, id: u32, sequence: SequenceNumber, digest: Digest) {
         let known = self.replicas[id as usize].known.committed.get(&sequence).copied();
         self.expect(known.is_none_or(|known| known == digest), Invariant::Agreement, || {
-            format!("replica {id} votes for {} at {sequence}, where it knows another digest as committed", digest.short())
+            format!("replica {id} votes for {} at {sequence}, although it knows that another digest is committed", digest.short())
         });
     }
 
-    /// An own vote is in the view that the replica entered last, and inside the window.
+    /// Checks that a replica votes only in the view that it last entered, and inside its log window.
     fn check_own_vote(
         &mut self,
         id: u32,
@@ -150,14 +152,14 @@ impl Checker {
         replica: &Replica,
     ) {
         self.expect(view >= current && view <= entered, Invariant::NoVoteInALeftView, || {
-            format!("replica {id} {verb} {sequence} in view {view}; it wants {current} and entered {entered}")
+            format!("replica {id} {verb} {sequence} in view {view}; it requested view {current} and entered view {entered}")
         });
         let (before, low) = (self.replicas[id as usize].low, replica.low_watermark());
         let inside = sequence > before && sequence <= low.plus(self.genesis.parameters.log_window);
         self.expect(inside, Invariant::VotesInsideTheWindow, || format!("replica {id} {verb} {sequence} with h {low}"));
     }
 
-    /// An own vote counts only once it is durable (R15).
+    /// Checks that a replica counts its own vote in a certificate only once the vote is durable (R15).
     fn check_own_vote_durable(&mut self, id: u32, kind: VoteKind, signers: &SignatureList, view: View, sequence: SequenceNumber) {
         let voted = &self.replicas[id as usize].voted;
         let lowest = Vote::new(kind, view, sequence, Digest::ZERO);

@@ -1,31 +1,34 @@
+//! Interprets journal records independently of the replica's recovery code.
+
 use super::votes::{Vote, VoteKind};
 use pbft_crypto::Digest;
 use pbft_message::{Batch, Lie, NULL_DIGEST, SequenceNumber, View, batch_digest};
 use pbft_protocol::agreement::Record;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a replica's records bind it to, read by the checker's own eyes.
+/// The commitments in a replica's journal records: the votes, certificates and views that it must not forget.
 #[derive(Clone, Debug, Default)]
 pub struct Promises {
     pub bodies: BTreeSet<Digest>,
-    /// Its own votes.
+    /// The replica's own votes.
     pub votes: BTreeSet<Vote>,
-    /// Accepted or proposed.
+    /// The pre-prepares that it accepted or proposed.
     pub accepted: BTreeSet<(View, SequenceNumber, Digest)>,
     /// All prepared certificates.
     pub prepared: BTreeSet<(SequenceNumber, View, Digest)>,
-    /// Certified as committed.
+    /// The digests that have a commit certificate.
     pub committed: BTreeMap<SequenceNumber, Digest>,
     pub opened: BTreeSet<View>,
-    /// The views that it wanted, and those that it entered.
+    /// The highest view that it requested.
     pub wanted: View,
+    /// The highest view that it entered.
     pub entered: View,
-    /// The one of them that its last record names: replay ends there.
+    /// The view of the last view-change or new-view record, in which a replay ends.
     last_view: View,
     pub stable: SequenceNumber,
     pub halted: bool,
     pub learner: bool,
-    /// Which lies of others it can prove.
+    /// The lies of other replicas that it can prove.
     pub evidence: BTreeSet<Lie>,
 }
 
@@ -90,7 +93,7 @@ impl Promises {
         }
     }
 
-    /// How far these batches and certificates let execution go on from this state.
+    /// The highest sequence number that replay can reach from `state` with these certificates and bodies.
     pub fn replayed_from(&self, state: SequenceNumber) -> SequenceNumber {
         let is_there = |digest: &Digest| *digest == NULL_DIGEST || self.bodies.contains(digest);
         let mut reached = state;
@@ -100,46 +103,46 @@ impl Promises {
         reached
     }
 
-    /// The view below which it may not vote.
+    /// The lowest view in which the replica may still vote.
     pub fn view(&self) -> View {
         self.wanted.max(self.entered)
     }
 
-    /// Whether it may have proposed in this view.
+    /// Whether the replica may have proposed in this view.
     pub fn has_opened(&self, view: View) -> bool {
         self.opened.contains(&view) || self.votes.iter().any(|vote| vote.opens(view))
     }
 
-    /// The prepared certificate of the highest view for each number above this one.
+    /// The view and digest of the latest prepared certificate for each sequence number above `above`.
     pub fn highest_prepared(&self, above: SequenceNumber) -> BTreeMap<SequenceNumber, (View, Digest)> {
         let mut highest = BTreeMap::new();
-        // Ascending by view: the last one stays.
+        // The set is sorted by view, so the last insertion wins.
         for (sequence, view, digest) in self.prepared.iter().filter(|(sequence, ..)| *sequence > above) {
             highest.insert(*sequence, (*view, *digest));
         }
         highest
     }
 
-    /// What the records of `later`, which replaced these, have lost that still binds.
+    /// Describes a promise that is still binding but missing from `later`, which replaces these records.
     pub fn lost_in(&self, later: &Self) -> Option<String> {
         if later.last_view < self.view() {
-            return Some(format!("view {} is forgotten for {}", self.view(), later.last_view));
+            return Some(format!("its view fell from {} to {}", self.view(), later.last_view));
         }
         if later.stable < self.stable {
-            return Some(format!("the stable checkpoint {} is forgotten for {}", self.stable, later.stable));
+            return Some(format!("its stable checkpoint fell from {} to {}", self.stable, later.stable));
         }
         if self.halted && !later.halted {
-            return Some("that it halted is forgotten".to_owned());
+            return Some("its halt is forgotten".to_owned());
         }
         if self.learner && !later.learner {
-            return Some("that it is a learner is forgotten".to_owned());
+            return Some("its learner role is forgotten".to_owned());
         }
         if let Some((liar, kind, _)) = self.evidence.difference(&later.evidence).next() {
             return Some(format!("the evidence of {} against {liar} is forgotten", kind.name()));
         }
         let (view, low) = (self.view(), later.stable);
         if self.has_opened(view) && !later.has_opened(view) {
-            return Some(format!("that it opened view {view} is forgotten"));
+            return Some(format!("its opening of view {view} is forgotten"));
         }
         if self.entered == view {
             let binding = |vote: &&Vote| vote.view == view && vote.sequence > low && vote.is_agreement();
@@ -149,12 +152,12 @@ impl Promises {
         }
         let is_state = |vote: &&Vote| vote.kind == VoteKind::Checkpoint && vote.sequence > low;
         if let Some(vote) = self.votes.iter().filter(is_state).find(|vote| !later.votes.contains(vote)) {
-            return Some(format!("its state at {} is forgotten", vote.sequence));
+            return Some(format!("its checkpoint at {} is forgotten", vote.sequence));
         }
         let committed = |promises: &Self| promises.committed.range(low.next()..).map(|(sequence, _)| *sequence).collect::<Vec<_>>();
         let replayed = committed(later);
         if let Some(sequence) = committed(self).into_iter().find(|sequence| !replayed.contains(sequence)) {
-            return Some(format!("that {sequence} is committed is forgotten"));
+            return Some(format!("the commit of {sequence} is forgotten"));
         }
         let (before, after) = (self.highest_prepared(low), later.highest_prepared(low));
         let kept = |sequence, view, digest: &Digest| {
@@ -164,7 +167,7 @@ impl Promises {
         before
             .iter()
             .find(|(sequence, (view, digest))| !kept(*sequence, *view, digest))
-            .map(|(sequence, (view, _))| format!("what prepared at {sequence} in view {view} is forgotten"))
+            .map(|(sequence, (view, _))| format!("the batch prepared at {sequence} in view {view} is forgotten"))
     }
 }
 

@@ -1,4 +1,5 @@
-//! What a correct primary proposes, and how far agreement and execution run ahead (R2, R12, R18, R19).
+//! Checks that a correct primary proposes fairly, within its pipeline limits, and holds the bodies that it needs (R2, R12, R18,
+//! R19).
 
 use super::checker::Checker;
 use super::invariant::Invariant;
@@ -11,18 +12,18 @@ use pbft_protocol::agreement::Replica;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// What correct primaries proposed since the run began.
+/// The proposals of the correct primaries since the run began.
 #[derive(Default)]
 pub struct Proposals {
-    /// By replica: the view and number that it proposed last.
+    /// The view and sequence number of each replica's last proposal.
     last: BTreeMap<u32, (View, SequenceNumber)>,
-    /// Where each of its requests stands, in that view.
+    /// The view and sequence number at which each replica last proposed each request.
     requests: BTreeMap<(u32, ClientId, Timestamp), (View, SequenceNumber)>,
-    /// The bodies that the new-view names with which it opened a view.
+    /// The last view that each replica opened, and the digests in its new-view message.
     opened_with: BTreeMap<u32, (View, BTreeSet<Digest>)>,
-    /// Those who have not started again since.
+    /// The replicas that have not restarted since they opened that view, and so must still hold those bodies.
     holds_bodies: BTreeSet<u32>,
-    /// By replica and client: what waits in a primary's queue.
+    /// The request waiting in a primary's queue, by replica and client.
     waiting: BTreeMap<(u32, ClientId), Waiting>,
 }
 
@@ -30,15 +31,15 @@ pub struct Proposals {
 struct Waiting {
     view: View,
     timestamp: Timestamp,
-    /// How often each other client was served since.
+    /// The number of turns that each other client has had since.
     served: BTreeMap<ClientId, u32>,
 }
 
-/// One turn may have begun before, and a batch may have had no room left.
+/// Maximum turns of another client while a request waits: one that had already begun, and one if a batch was full.
 const MAX_TURNS: u32 = 2;
 
 impl Proposals {
-    /// What a replica held in memory only is gone.
+    /// Forgets the state that a restarted replica held only in memory.
     pub fn restarted(&mut self, id: u32) {
         self.holds_bodies.remove(&id);
         self.waiting.retain(|(primary, _), _| *primary != id);
@@ -46,7 +47,7 @@ impl Proposals {
 }
 
 impl Checker {
-    /// A correct replica sends a pre-prepare of its own, perhaps again.
+    /// Checks a pre-prepare that a correct primary sends. Retransmissions are ignored.
     pub(super) fn proposed(&mut self, id: u32, header: &PrePrepare, body: &Blob) {
         let slot = (header.view, header.sequence);
         let again = self.proposals.last.get(&id).is_some_and(|last| *last >= slot);
@@ -67,7 +68,7 @@ impl Checker {
             let before = self.proposals.requests.insert((id, client, timestamp), slot);
             let twice = before.is_some_and(|before| before.0 == slot.0);
             let executed = self.reference.executed(client, timestamp).map(|executed| executed.position.0);
-            // At its own number it may be proposed once more: as it was, to who lacks it (R23).
+            // A request may be proposed again at its own sequence number, as a retransmission to a peer that lacks it (R23).
             let next = self.replicas[id as usize].next;
             let ordered = executed.is_some_and(|executed| executed < next && executed != header.sequence);
             self.expect(!twice && !ordered, Invariant::ProposalsAreFair, || {
@@ -79,7 +80,7 @@ impl Checker {
         }
     }
 
-    /// The pipeline, and the limits on batches.
+    /// Checks the limits on the pipeline, the batch size and the execution lag.
     fn check_capacity(&mut self, id: u32, sequence: SequenceNumber, batch: &Batch) {
         let model = &self.replicas[id as usize];
         let mut frontier = model.low.max(model.next.minus(1));
@@ -99,7 +100,7 @@ impl Checker {
         });
     }
 
-    /// One request of each client in turn: between two of one client stands one of each that has more.
+    /// Checks round-robin order within a batch: between two requests of one client comes one of every client that has more.
     fn check_turns(&mut self, id: u32, batch: &Batch) {
         let clients: Vec<ClientId> = batch.requests().iter().map(|request| request.client).collect();
         let unfair = (0..clients.len()).any(|index| {
@@ -109,7 +110,7 @@ impl Checker {
         self.expect(!unfair, Invariant::ProposalsAreFair, || format!("replica {id} does not serve clients in turn: {clients:?}"));
     }
 
-    /// A correct replica has put a correct client's request into its queue. Only a primary serves it from there.
+    /// Records that a correct replica queued a correct client's request. Only a primary serves this queue.
     pub fn queued(&mut self, id: u32, (client, timestamp): (ClientId, Timestamp), view: View) {
         let known = self.proposals.waiting.get(&(id, client));
         if known.is_none_or(|known| known.view != view || self.reference.executed(client, known.timestamp).is_some()) {
@@ -117,7 +118,7 @@ impl Checker {
         }
     }
 
-    /// Nor is a client passed over from batch to batch.
+    /// Checks that no client is starved across batches.
     fn check_waiting(&mut self, id: u32, view: View, batch: &Batch) {
         let served: BTreeSet<ClientId> = batch.requests().iter().map(|request| request.client).collect();
         self.proposals.waiting.retain(|(primary, client), _| *primary != id || !served.contains(client));
@@ -133,11 +134,11 @@ impl Checker {
         }
         let left_out = left_out.filter(|(client, timestamp, ..)| self.reference.executed(*client, *timestamp).is_none());
         self.expect(left_out.is_none(), Invariant::ProposalsAreFair, || {
-            format!("replica {id} lets a request wait while another client has turn after turn: {left_out:?}")
+            format!("replica {id} starves a request while it keeps serving another client: {left_out:?}")
         });
     }
 
-    /// A correct replica hands a number to its executor.
+    /// Checks the execution lag when a correct replica passes a batch to its executor.
     pub(super) fn check_lag(&mut self, id: u32, sequence: SequenceNumber) {
         let executed = self.replicas[id as usize].executed;
         self.expect(sequence.above(executed) <= self.limits.execution_lag, Invariant::Bounded, || {
@@ -145,7 +146,7 @@ impl Checker {
         });
     }
 
-    /// R12: it holds every body in O. What is stable may be gone everywhere.
+    /// Records the bodies that a new primary must hold: those in its new-view message that are not yet stable (R12).
     pub(super) fn opened(&mut self, id: u32, new_view: &NewView) {
         if new_view.replica.0 == id {
             let low = self.replicas[id as usize].low;
@@ -156,16 +157,17 @@ impl Checker {
         }
     }
 
+    /// Checks that a primary does not fetch a body that it had to hold when it opened its view.
     pub(super) fn fetched(&mut self, id: u32, digest: Digest) {
         let view = self.replicas[id as usize].view;
         let opened_with = self.proposals.opened_with.get(&id).filter(|_| self.proposals.holds_bodies.contains(&id));
         let lacks = opened_with.is_some_and(|(opened, digests)| *opened == view && digests.contains(&digest));
         self.expect(!lacks, Invariant::BodiesAreHeld, || {
-            format!("replica {id} opened view {view} with {}, and asks others for it", digest.short())
+            format!("replica {id} opened view {view} with {}, but now fetches that body", digest.short())
         });
     }
 
-    /// A correct replica says that these prepared: it serves their bodies (R13).
+    /// Checks that a correct replica serves the body of every batch that it reports as prepared (R13).
     pub(super) fn check_served(&mut self, id: u32, prepared: &[Digest], replica: &Replica) {
         let Some(peer) = (0..self.replicas.len() as u32).find(|peer| *peer != id).map(ReplicaId) else { return };
         let serves = |digest: Digest| {
@@ -176,7 +178,7 @@ impl Checker {
         let lacking = prepared.iter().copied().find(|digest| *digest != NULL_DIGEST && !serves(*digest));
         if let Some(lacking) = lacking {
             self.fail(Invariant::BodiesAreHeld, || {
-                format!("replica {id} says that {} prepared, and does not serve its body", lacking.short())
+                format!("replica {id} reports {} as prepared, but does not serve its body", lacking.short())
             });
         }
     }

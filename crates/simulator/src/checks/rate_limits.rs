@@ -1,4 +1,4 @@
-//! What a replica lets itself be asked for, and how it asks, seen from outside (R4, R19, R23).
+//! Checks that a replica limits the rate of its answers to peers and rotates its own fetches among them (R4, R19, R23).
 
 use super::checker::Checker;
 use super::invariant::Invariant;
@@ -7,27 +7,27 @@ use pbft_message::{Message, View};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Between two answers to the statuses of one replica, at least.
+/// Minimum interval between two answers to one peer's status messages.
 const MIN_STATUS_GAP: Duration = Duration::from_millis(25);
-/// So many bodies go to one replica at once, and one more after each of these.
+/// The token bucket for the bodies served to one peer: its capacity, and the time to regain one token.
 const BODY_BURST: u64 = 640;
 const BODY_INTERVAL: Duration = Duration::from_millis(5);
-/// So often in a row one replica may be asked for one body, while there are others: once more for each time that the one who
-/// asks begins anew.
+/// Maximum number of consecutive fetches of one body from the same peer. A repeat occurs when a replica restarts a fetch.
 const MAX_REPEATED_FETCHES: u32 = 3;
 
-/// What went from one replica to another since it started. Times are those of its own clock.
+/// The messages that each replica has sent to each peer since its last start. Times are on the sender's clock.
 #[derive(Default)]
 pub struct SendHistory {
+    /// The time of the last answer to a status message, by replica and peer.
     answered: BTreeMap<(u32, u32), Duration>,
-    /// The bodies that it may still send, and since when.
+    /// The tokens left for serving bodies, and the time of the last refill.
     bodies: BTreeMap<(u32, u32), (u64, Duration)>,
-    /// By replica and body: whom it asked last, in which view, and how often in a row.
+    /// By replica and body: the peer that was asked last, the view, and the number of consecutive fetches.
     fetches: BTreeMap<(u32, Digest), (u32, View, u32)>,
 }
 
 impl SendHistory {
-    /// A replica starts anew, and so does its clock.
+    /// Forgets the history of a restarted replica, whose clock restarts too.
     pub fn forget(&mut self, id: u32) {
         self.answered.retain(|(from, _), _| *from != id);
         self.bodies.retain(|(from, _), _| *from != id);
@@ -36,7 +36,7 @@ impl SendHistory {
 }
 
 impl Checker {
-    /// A correct replica sends something to one other, at this time of its clock.
+    /// Checks a message that a correct replica sends to a single peer at its local time `now`.
     pub fn sent_to(&mut self, id: u32, to: u32, message: &Message, now: Duration) {
         match message {
             Message::Evidence(evidence) => self.evidence_sent(id, to, evidence.lie()),
@@ -55,12 +55,12 @@ impl Checker {
         }
     }
 
-    /// All that goes to one replica alone answers its status. One answer has many parts.
+    /// Any such message to a single peer answers its status. Messages sent at the same instant form one answer.
     fn answered_status(&mut self, id: u32, to: u32, now: Duration) {
         let last = self.send_history.answered.insert((id, to), now);
         let in_time = last.is_none_or(|last| last == now || now.saturating_sub(last) >= MIN_STATUS_GAP);
         self.expect(in_time, Invariant::AnswersAreRationed, || {
-            format!("replica {id} answers replica {to} at {now:?}, and did at {last:?}")
+            format!("replica {id} answers replica {to} at {now:?}, too soon after {last:?}")
         });
     }
 
@@ -82,7 +82,7 @@ impl Checker {
         let times = known.map_or(1, |known| known.2 + 1);
         self.send_history.fetches.insert((id, digest), (to, view, times));
         self.expect(times <= MAX_REPEATED_FETCHES, Invariant::BodiesAreAskedAround, || {
-            format!("replica {id} asks replica {to} for the body {} again and again, and nobody else", digest.short())
+            format!("replica {id} keeps asking only replica {to} for the body {}", digest.short())
         });
     }
 }

@@ -1,4 +1,4 @@
-//! What a replica may do that came back from its disk, as the checker sees it (R16).
+//! Checks recovery after a restart (R16), and that halted replicas and learners do not vote (R9).
 
 use super::checker::Checker;
 use super::invariant::Invariant;
@@ -9,24 +9,25 @@ use pbft_message::{Message, SequenceNumber, Votes, Witness};
 use pbft_protocol::agreement::{Alarm, Record, Replica, Silence};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A replica since it came back, honest but for its disk.
+/// The state since its last start of a replica that is honest but may have lost data.
 #[derive(Clone, Debug)]
 pub struct Recovery {
-    /// What its disk said, and what it has recorded since.
+    /// The promises in its journal at the start, and those recorded since.
     promises: Promises,
-    /// What it asks with; a learner asks nothing.
+    /// The nonce of its recovery query. A learner sends none.
     asked: Option<u64>,
+    /// The peers that have answered that query.
     answered: BTreeSet<u32>,
-    /// What others showed it that its disk has lost.
+    /// A vote that a peer reported and that is missing from the replica's journal.
     lost: Option<Vote>,
-    /// The states that its executor came to since it has the one that it stands on.
+    /// The state digests that it computed since it started or last installed a state.
     computed: BTreeMap<SequenceNumber, Digest>,
 }
 
-/// The highest votes that one replica took from another since it came back.
+/// The highest vote by receiver, signer and kind.
 pub type HighestVotes = BTreeMap<(u32, u32, VoteKind), Vote>;
 
-/// The votes of `id` in what another replica holds.
+/// The votes of replica `id` in a recovery response.
 fn votes_of(id: u32, votes: &Votes) -> Vec<Vote> {
     let Votes { pre_prepare, prepare, commit, checkpoint, view_change, new_view } = votes.clone();
     let header = pre_prepare.map(|header| Message::PrePrepare { header, body: Default::default() });
@@ -42,7 +43,7 @@ fn votes_of(id: u32, votes: &Votes) -> Vec<Vote> {
 }
 
 impl Recovery {
-    /// Whether this vote would stand behind the end of its disk.
+    /// Whether this vote is newer than the journal, which proves that the disk has lost data.
     fn lacks(&self, vote: &Vote) -> bool {
         let (view, low) = (self.promises.view(), self.promises.stable);
         let is_known = || self.promises.votes.contains(vote);
@@ -57,20 +58,20 @@ impl Recovery {
 }
 
 impl Checker {
-    /// A replica came back with these records; what others heard of it before may be asked of them.
+    /// Checks that a replica that started from `records` kept its evidence and queries its peers with a new nonce.
     pub fn recovery_started(&mut self, id: u32, records: &[Record], replica: &Replica) {
         let promises = Promises::of(id, records);
         let lost = promises.evidence.iter().find(|lie| replica.evidence().iter().all(|evidence| evidence.lie() != **lie)).copied();
-        self.expect(lost.is_none(), Invariant::Recovers, || format!("replica {id} comes back without its evidence of {lost:?}"));
+        self.expect(lost.is_none(), Invariant::Recovers, || format!("replica {id} restarted without its evidence of {lost:?}"));
         let asked = replica.status().asks;
         let computed = BTreeMap::new();
         let is_learner = replica.silence() == Some(Silence::Learner);
         self.expect(asked.is_some() || is_learner, Invariant::WitnessesBeforeVotes, || {
-            format!("replica {id} comes back, and asks nobody what it signed")
+            format!("replica {id} restarted without asking its peers for its earlier votes")
         });
         let is_new = asked.is_none_or(|asked| self.recovery_nonces.insert((id, asked)));
         self.expect(is_new, Invariant::WitnessesBeforeVotes, || {
-            format!("replica {id} asks with {asked:?}, as at an earlier start: the answers to that are of no use")
+            format!("replica {id} reuses the recovery nonce {asked:?}, so old responses could be replayed")
         });
         self.recoveries.insert(id, Recovery { promises, asked, answered: BTreeSet::new(), lost: None, computed });
         self.received.retain(|(receiver, ..), _| *receiver != id);
@@ -78,7 +79,7 @@ impl Checker {
         self.send_history.forget(id);
     }
 
-    /// Of others' votes a replica knows after a restart those in the certificates that it still needs.
+    /// After a restart, a replica knows only those votes of its peers that are in certificates that it still needs.
     fn restore_certified(&mut self, id: u32, records: &[Record], replica: &Replica) {
         let mut certified = BTreeMap::new();
         for record in records {
@@ -100,14 +101,14 @@ impl Checker {
         }
     }
 
-    /// A certificate that was there after a restart, as long as it has a place in the log and no later one took that.
+    /// Whether the recovered certificate with this vote is still in the log and has not been replaced by a later one.
     fn still_holds(&self, id: u32, vote: &Vote) -> bool {
         let model = &self.replicas[id as usize];
         let mut at_sequence = model.known.prepared.range((vote.sequence, vote.view.next(), Digest::ZERO)..);
         vote.sequence > model.low && at_sequence.next().is_none_or(|later| later.0 != vote.sequence)
     }
 
-    /// A replica that takes part was sent something by another one.
+    /// Records the votes in a message that a participating replica received.
     pub fn received(&mut self, id: u32, message: &Message) {
         if matches!(message, Message::NewView(_)) {
             return;
@@ -120,7 +121,7 @@ impl Checker {
         }
     }
 
-    /// A correct replica tells another one of its votes: no less than it took from it.
+    /// Checks that a correct replica's recovery response reports votes at least as high as those that it received.
     pub fn recovery_response_sent(&mut self, id: u32, to: u32, witness: &Witness) {
         let reported = votes_of(to, &witness.votes);
         let peer_range = (id, to, VoteKind::PrePrepare)..=(id, to, VoteKind::NewView);
@@ -132,11 +133,11 @@ impl Checker {
             })
         };
         if let Some(hidden) = received.map(|(_, vote)| *vote).find(|vote| !is_reported(vote)) {
-            self.fail(Invariant::WitnessesTellAll, || format!("replica {id} does not tell replica {to} of its {hidden:?}"));
+            self.fail(Invariant::WitnessesTellAll, || format!("the response of replica {id} to replica {to} omits {hidden:?}"));
         }
     }
 
-    /// A replica that came back is told of its votes.
+    /// Records a recovery response that a restarted replica received.
     pub fn recovery_response_received(&mut self, id: u32, from: u32, witness: &Witness) {
         let Some(recovery) = self.recoveries.get_mut(&id) else { return };
         if recovery.asked == Some(witness.asked) {
@@ -147,7 +148,7 @@ impl Checker {
         }
     }
 
-    /// It wants these records to be made durable. Whether it had halted before.
+    /// Checks new records against the rules for recovering and halted replicas. Returns whether the replica was already halted.
     pub fn recorded_after_start(&mut self, id: u32, records: &[Record], replica: &Replica) -> bool {
         let quorum = self.genesis.quorum();
         let Some(recovery) = self.recoveries.get_mut(&id) else { return false };
@@ -165,60 +166,58 @@ impl Checker {
         let written = replica.halted().is_none() || recovery.promises.halted;
         let participates = replica.silence().is_none();
         self.expect((!votes && !participates) || has_quorum, Invariant::WitnessesBeforeVotes, || {
-            format!("replica {id} {} before a quorum has told it what it signed", if votes { "votes" } else { "takes part" })
+            format!("replica {id} {} before a quorum has reported its earlier votes", if votes { "votes" } else { "takes part" })
         });
-        self.expect(!votes_halted, Invariant::TheHaltedAreMute, || format!("replica {id} has halted, and signs something"));
-        self.expect(written, Invariant::TheHaltedAreMute, || {
-            format!("replica {id} has halted, and will not know it after a restart")
-        });
+        self.expect(!votes_halted, Invariant::TheHaltedAreMute, || format!("replica {id} signs a vote after halting"));
+        self.expect(written, Invariant::TheHaltedAreMute, || format!("replica {id} halted without recording it in its journal"));
         let halted = matches!(replica.halted(), Some(alarm) if lost.is_none() || !alarm.is_repairable());
         let obeys = lost.is_none() || (halted && !votes);
         self.expect(obeys, Invariant::TheForgetfulHalt, || {
-            let state = replica.halted().map_or("goes on".to_owned(), |alarm: Alarm| alarm.to_string());
+            let state = replica.halted().map_or("keeps running".to_owned(), |alarm: Alarm| alarm.to_string());
             format!("replica {id} was shown its {lost:?}, which its disk has lost, and {}", if votes { "votes" } else { &state })
         });
         self.expect_divergence_noticed(id, replica);
         had_halted
     }
 
-    /// A replica whose state is not the certified one has halted (R9).
+    /// Checks that a replica whose state differs from the certified state has halted (R9).
     fn expect_divergence_noticed(&mut self, id: u32, replica: &Replica) {
         let (Some(stable), Some(recovery)) = (replica.stable_certificate(), self.recoveries.get(&id)) else { return };
         let differs = recovery.computed.get(&stable.sequence).is_some_and(|computed| *computed != stable.digest);
         self.expect(!differs || replica.halted().is_some(), Invariant::TheHaltedAreMute, || {
-            format!("replica {id} has another state at {} than the certified one, and goes on", stable.sequence)
+            format!("replica {id} keeps running although its state at {} differs from the certified state", stable.sequence)
         });
     }
 
-    /// Its executor came to this state at a checkpoint.
+    /// Records the state digest that a faulty but honest replica computed at a checkpoint.
     pub fn computed_after_start(&mut self, id: u32, sequence: SequenceNumber, digest: Digest) {
         if let Some(recovery) = self.recoveries.get_mut(&id) {
             recovery.computed.insert(sequence, digest);
         }
     }
 
-    /// Another state took the place of its own.
+    /// Records that such a replica replaced its state with a fetched one.
     pub fn installed_after_start(&mut self, id: u32) {
         if let Some(recovery) = self.recoveries.get_mut(&id) {
             recovery.computed.clear();
         }
     }
 
-    /// A replica whose service went astray, and whose disk did not, sends a message: it too says one thing only.
+    /// Checks that a replica with a nondeterministic service, but an intact disk, never contradicts its own votes.
     pub fn nondeterministic_sent(&mut self, id: u32, message: &Message) {
         for vote in Vote::in_message(message, id) {
             self.vote(id, vote);
         }
     }
 
-    /// A replica that halted hands a batch to its executor.
+    /// Reports that a replica that halted on divergence passed a batch to its executor.
     pub fn executes_halted(&mut self, id: u32, sequence: SequenceNumber) {
         self.fail(Invariant::TheHaltedAreMute, || {
-            format!("replica {id} has halted because its state is not the certified one, and executes {sequence} on it")
+            format!("replica {id} executes {sequence} after halting because its state diverged")
         });
     }
 
-    /// A learner sends a message.
+    /// Checks that a learner sends no vote, suspicion or heartbeat.
     pub fn learner_sent(&mut self, id: u32, message: &Message) {
         let signs = !Vote::in_message(message, id).is_empty();
         let affects_view = matches!(message, Message::Suspect { .. } | Message::Heartbeat { .. });

@@ -1,3 +1,5 @@
+//! The reference model, which executes the agreed batches and checks replies against the results.
+
 use super::invariant::{Invariant, Violation};
 use super::membership::Membership;
 use crate::service::CLOCK_OPERATION;
@@ -9,7 +11,7 @@ use pbft_protocol::session::{Completed, RequestError};
 use pbft_services::kv::{Model, Operation};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What must come of the agreed order: the model of the store, and R8 in its simplest form.
+/// A model of the key-value store, with a minimal implementation of the client table (R8).
 pub struct ReferenceModel {
     domain: Domain,
     model: Model,
@@ -17,26 +19,26 @@ pub struct ReferenceModel {
     window: usize,
     clients: BTreeMap<ClientId, BTreeSet<Timestamp>>,
     executed: BTreeMap<(ClientId, Timestamp), Executed>,
-    /// Requests that were ordered and had no effect, by where.
+    /// The requests that were ordered but refused, with the sequence number and the reason.
     refused: BTreeSet<(ClientId, Timestamp, SequenceNumber, RequestRefusal)>,
-    /// All numbers up to this one are in.
+    /// The last sequence number that the model has executed.
     through: SequenceNumber,
-    /// The state's time after each number (R3).
+    /// The agreed time after each sequence number (R3).
     times: BTreeMap<SequenceNumber, u64>,
-    /// The results that are still cached, oldest first, with what they count for, and the most bytes that may be (R8).
+    /// The cached results with their accounted size, oldest first (R8).
     cached: BTreeMap<(SequenceNumber, usize), (ClientId, Timestamp, usize)>,
     max_cached_bytes: usize,
-    /// At which number a result was evicted.
+    /// The sequence number at which each result was evicted.
     evicted: BTreeMap<(ClientId, Timestamp), SequenceNumber>,
 }
 
-/// What even an empty result counts for, in bytes.
+/// The bytes that each cached result is charged in addition to its length.
 const RESULT_OVERHEAD: usize = 32;
 
 /// A request that took effect.
 pub struct Executed {
     pub request: Digest,
-    /// Its number, and its place in the batch.
+    /// The sequence number of its batch, and its index in the batch.
     pub position: (SequenceNumber, usize),
     pub results: Vec<Blob>,
 }
@@ -63,7 +65,7 @@ impl ReferenceModel {
         self.through
     }
 
-    /// Executes the next number's batch.
+    /// Executes the next batch. `None` is the null request.
     pub fn execute(&mut self, batch: Option<&Batch>) {
         let time = self.time_at(self.through).unwrap_or(0);
         self.through = self.through.next();
@@ -105,7 +107,7 @@ impl ReferenceModel {
                 Err(_) => Blob::default(),
             });
             let results: Vec<Blob> = results.collect();
-            // Whoever is revoked has no results any more.
+            // A revoked client's results are dropped.
             self.cached.retain(|_, (client, ..)| self.members.is_authorised(*client));
             let executed = Executed { request: digest, position: (self.through, index), results };
             let bytes = executed.results.iter().map(|result| result.len() + RESULT_OVERHEAD).sum();
@@ -117,7 +119,7 @@ impl ReferenceModel {
         }
     }
 
-    /// The oldest results go, until the rest is within its bound.
+    /// Evicts the oldest results until the cache is within its limit.
     fn evict(&mut self) {
         let mut bytes: usize = self.cached.values().map(|(.., bytes)| bytes).sum();
         while bytes > self.max_cached_bytes {
@@ -127,23 +129,22 @@ impl ReferenceModel {
         }
     }
 
-    /// Whether who has executed all up to this number has the result of a request no more. With the number itself it may be
-    /// told once, when it comes of it.
+    /// Whether a replica at `executed` must have evicted the result. It may still send a result that this very batch evicts.
     fn is_gone(&self, id: (ClientId, Timestamp), executed: SequenceNumber) -> bool {
         self.evicted.get(&id).is_some_and(|at| *at < executed)
     }
 
-    /// Whether the result may be gone for who has executed as much.
+    /// Whether a replica at `executed` may have evicted the result.
     pub fn may_be_gone(&self, id: (ClientId, Timestamp), executed: SequenceNumber) -> bool {
         self.evicted.get(&id).is_some_and(|at| *at <= executed)
     }
 
-    /// None where the number is not in yet.
+    /// The agreed time after `sequence`, or `None` if the model has not executed it yet.
     pub fn time_at(&self, sequence: SequenceNumber) -> Option<u64> {
         self.times.get(&sequence).copied()
     }
 
-    /// An executed request that this does not know as such, nor as too old if its client has sent so many since.
+    /// Finds an executed request that `state` misreports. Requests that have left their client's window must be too old.
     pub fn wrong_request_state(
         &self,
         state: impl Fn(ClientId, Timestamp) -> RequestState,
@@ -168,14 +169,16 @@ impl ReferenceModel {
         self.executed.get(&(client, timestamp))
     }
 
-    /// Whether a correct client may accept this. The agreed order is the witness that histories are linearizable, as a whole and for
-    /// every key: an answer is the model's at its place in it, and whatever stands before that was asked before the answer came.
+    /// Checks a result that a correct client accepted.
+    ///
+    /// The agreed order proves that the history is linearizable: each result equals the model's at its position, and every earlier
+    /// request was submitted before the reply arrived.
     pub fn check_answer(&self, completed: &Completed) -> Result<(), Violation> {
         let id = (completed.client, completed.timestamp);
         let is_right = self.executed(id.0, id.1).is_some_and(|executed| match &completed.result {
             Ok(accepted) => executed.position.0 == accepted.sequence && executed.results == accepted.results,
             Err(RequestError::ResultGone(sequence)) => executed.position.0 == *sequence && self.may_be_gone(id, self.through),
-            // A correct client's requests are in order: it never reuses a timestamp, nor overtakes its window.
+            // A correct client is never refused: it neither reuses a timestamp nor exceeds its window.
             Err(RequestError::Refused(_)) => false,
         });
         if is_right {
@@ -185,7 +188,7 @@ impl ReferenceModel {
         Err(Violation { invariant: Invariant::Linearizable, detail })
     }
 
-    /// Whether a correct replica may say this that has executed all up to a number.
+    /// Checks a reply from a correct replica that has executed all batches up to `through`.
     pub fn check_reply(&self, reply: &Reply, through: SequenceNumber) -> Result<(), Violation> {
         let wrong = |what: String| {
             let detail = format!("the reply to {} of {} at {}: {what}", reply.timestamp.0, reply.client, reply.sequence);
@@ -193,7 +196,7 @@ impl ReferenceModel {
         };
         if let Outcome::Refused(refusal) = &reply.outcome {
             let known = (reply.client, reply.timestamp, reply.sequence, refusal.clone());
-            return if self.refused.contains(&known) { Ok(()) } else { wrong(format!("{refusal}, which is not so")) };
+            return if self.refused.contains(&known) { Ok(()) } else { wrong(format!("the model did not refuse it ({refusal})")) };
         }
         let Some(executed) = self.executed(reply.client, reply.timestamp) else {
             return wrong("it was not executed".to_owned());
@@ -204,7 +207,7 @@ impl ReferenceModel {
         let id = (reply.client, reply.timestamp);
         match &reply.outcome {
             Outcome::Executed(results) if executed.results.is_empty() || results.parts() != executed.results => {
-                wrong("the results are not the model's".to_owned())
+                wrong("the results differ from the model's".to_owned())
             }
             Outcome::Executed(_) if self.is_gone(id, through) => wrong("the results were evicted".to_owned()),
             Outcome::ExecutedResultGone if !self.may_be_gone(id, through) => wrong("the results were not evicted".to_owned()),

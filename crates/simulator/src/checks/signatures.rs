@@ -1,4 +1,4 @@
-//! What a signature covers (R1).
+//! Checks that signatures are bound to their context, and that batch verification finds forgeries (R1).
 
 use super::checker::Checker;
 use super::invariant::Invariant;
@@ -11,14 +11,14 @@ use pbft_message::{
 use std::collections::BTreeSet;
 
 impl Checker {
-    /// The same bytes in another cluster or epoch, under another version or as another type, are signed otherwise. Nobody in
-    /// the run could tell: there, all compute the same.
+    /// Checks that a signature covers the protocol version, cluster, epoch and message type. A run would not reveal an omission,
+    /// because all its replicas would make the same one.
     pub(super) fn check_domain(&mut self) {
         let here = self.domain;
         let types =
             [PrePrepare::TYPE, Prepare::TYPE, Commit::TYPE, Checkpoint::TYPE, ViewChange::TYPE, NewView::TYPE, Request::TYPE];
         let distinct = BTreeSet::from(types).len() == types.len();
-        self.expect(distinct, Invariant::NothingForeign, || "a message is also one of another type".to_owned());
+        self.expect(distinct, Invariant::NothingForeign, || "two message types share a type tag".to_owned());
         let (version, epoch) = (PROTOCOL_VERSION.to_le_bytes(), here.epoch.0.to_le_bytes());
         let whole = Digest::of("pbft signature", &[&version, here.cluster.as_bytes(), &epoch, &[1], b"body"]);
         self.expect(here.digest(1, b"body") == whole, Invariant::NothingForeign, || {
@@ -27,7 +27,7 @@ impl Checker {
         self.check_bursts();
     }
 
-    /// What arrives together is judged one by one: two forged votes before a true one.
+    /// Checks that batch verification judges each message separately, using two forged votes followed by a genuine one.
     fn check_bursts(&mut self) {
         let commit = |key| {
             let vote = Commit { view: View(0), sequence: SequenceNumber(1), digest: NULL_DIGEST, replica: ReplicaId(0) };
@@ -36,7 +36,7 @@ impl Checker {
         let verdicts = self.authenticator.verify_messages([1, 2, 0].map(commit).into());
         let valid: Vec<bool> = verdicts.iter().map(Result::is_ok).collect();
         self.expect(valid == [false, false, true], Invariant::NothingForeign, || {
-            format!("two forged votes and a true one that arrive together are found valid: {valid:?}")
+            format!("verifying two forged votes and a genuine one together gave {valid:?}")
         });
     }
 }

@@ -1,3 +1,5 @@
+//! Checks view-change and new-view messages, and that committed batches survive a view change (R11, R12, R13).
+
 use super::checker::Checker;
 use super::invariant::Invariant;
 use super::votes::{Vote, VoteKind};
@@ -5,15 +7,16 @@ use pbft_crypto::Digest;
 use pbft_message::{NULL_DIGEST, NewView, Prepare, PreparedCertificate, SequenceNumber, View, ViewChange};
 use std::collections::BTreeMap;
 
-/// A new-view that a correct replica entered its view with.
+/// A new-view message with which a correct replica entered a view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcceptedNewView {
+    /// The highest low watermark in its view-change messages: min-s in the PBFT paper.
     pub min: SequenceNumber,
     pub proposals: BTreeMap<SequenceNumber, Digest>,
 }
 
 impl Checker {
-    /// R11: a correct replica's view-change tells all that ever prepared there above its h.
+    /// Checks that a correct replica's view-change message reports everything that it prepared above its low watermark (R11).
     pub(super) fn check_view_change(&mut self, id: u32, change: &ViewChange) {
         let low = change.low_watermark();
         let known = &self.replicas[id as usize].known;
@@ -25,12 +28,12 @@ impl Checker {
         self.expect(!stale, Invariant::ViewChangeTellsAll, || format!("replica {id} reports h {low}, which is not its newest"));
         if let Some(sequence) = omitted {
             self.fail(Invariant::ViewChangeTellsAll, || {
-                format!("replica {id}'s view-change for view {} does not tell what prepared at {sequence}", change.view)
+                format!("the view-change of replica {id} for view {} omits the batch prepared at {sequence}", change.view)
             });
         }
     }
 
-    /// R12, R13: recomputed apart from the replica's own code.
+    /// Checks a new-view message by recomputing it independently of the replica's code (R12, R13).
     pub(super) fn check_new_view(&mut self, id: u32, new_view: &NewView, low: SequenceNumber) {
         let (view, quorum, window) = (new_view.view, self.genesis.quorum(), self.genesis.parameters.log_window);
         let mut senders: Vec<u32> = new_view.view_changes.iter().map(|change| change.replica.0).collect();
@@ -42,7 +45,12 @@ impl Checker {
         self.expect(
             senders.len() >= quorum && right_view && own_among && new_view.replica == primary,
             Invariant::NewViewFollows,
-            || format!("replica {id} enters view {view} by {} with view-changes of {senders:?}", new_view.replica),
+            || {
+                format!(
+                    "replica {id} enters view {view} with a new-view from {} based on view-changes of {senders:?}",
+                    new_view.replica
+                )
+            },
         );
         for header in &new_view.pre_prepares {
             let valid = self.authenticator.verify_header(**header, header.signature()).is_ok();
@@ -55,7 +63,7 @@ impl Checker {
             let signed = self.votes.get(&(change.replica.0, whole.kind, whole.view, whole.sequence)) == Some(&whole.digest);
             let forged = self.is_correct(change.replica.0) && !signed;
             self.expect(!forged, Invariant::NewViewFollows, || {
-                format!("replica {id} enters view {view} by a view-change that replica {} did not sign", change.replica)
+                format!("replica {id} enters view {view} with a view-change that replica {} did not sign", change.replica)
             });
             for certificate in &change.prepared {
                 self.check_prepared(certificate);
@@ -70,11 +78,11 @@ impl Checker {
             new_view.pre_prepares.iter().map(|header| (header.sequence, header.digest)).collect();
         let whole = proposals.len() == new_view.pre_prepares.len();
         self.expect(whole && proposals == expected && max.above(min) <= window, Invariant::NewViewFollows, || {
-            format!("replica {id} enters view {view} with O {proposals:?} where {expected:?} follows from V")
+            format!("replica {id} enters view {view} with proposals {proposals:?}; the view-changes give {expected:?}")
         });
-        // Its primary enters once this is durable.
+        // The primary enters the view only once this record is durable.
         self.expect(low >= min || primary.0 == id, Invariant::NewViewFollows, || {
-            format!("replica {id} enters view {view} with h {low}, where the new-view proves {min}")
+            format!("replica {id} enters view {view} with h {low}, although the new-view proves {min}")
         });
         let accepted = AcceptedNewView { min, proposals };
         let known = self.new_views.entry(view).or_default();
@@ -90,7 +98,7 @@ impl Checker {
         }
     }
 
-    /// R13: what a view begins with binds whoever entered it, whatever its primary says beside it.
+    /// Checks that a prepare agrees with the view's new-view message, whatever else the primary has sent (R13).
     pub(super) fn check_matches_new_view(&mut self, id: u32, prepare: &Prepare) {
         let Prepare { view, sequence, digest, .. } = *prepare;
         let Some(accepted) = self.new_views.get(&view) else { return };
@@ -99,11 +107,11 @@ impl Checker {
             None => accepted.proposals.last_key_value().is_none_or(|(last, _)| sequence > *last),
         };
         self.expect(accepted.iter().any(allows), Invariant::NewViewFollows, || {
-            format!("replica {id} prepares {} at {sequence} in view {view}, which begins with something else there", digest.short())
+            format!("replica {id} prepares {} at {sequence} in view {view}, contrary to the new-view", digest.short())
         });
     }
 
-    /// 11: what committed in a view is in the O of every higher view, unless its min-s covers it.
+    /// Checks that every later new-view message proposes a committed batch again, unless its checkpoint covers the batch.
     pub(super) fn check_reproposed(&mut self, sequence: SequenceNumber, digest: Digest) {
         let Some(view) = self.committed_in.get(&sequence).copied() else { return };
         let later = self.new_views.range(view.next()..);
@@ -113,13 +121,13 @@ impl Checker {
             .map(|(view, _)| view);
         if let Some(forgetful) = forgetful {
             self.fail(Invariant::CommittedIsReproposed, || {
-                format!("{} committed at {sequence} in view {view}, and view {forgetful} does not begin with it", digest.short())
+                format!("{} was committed at {sequence} in view {view}, but view {forgetful} omits it", digest.short())
             });
         }
     }
 }
 
-/// min-s, and what O must be (R12).
+/// Computes min-s and the proposals O that a new-view message must contain, in the PBFT paper's terms (R12).
 pub(super) fn expected_proposals(new_view: &NewView) -> (SequenceNumber, BTreeMap<SequenceNumber, Digest>) {
     let min = new_view.view_changes.iter().map(|change| change.low_watermark()).max().unwrap_or_default();
     let mut best: BTreeMap<SequenceNumber, &PreparedCertificate> = BTreeMap::new();

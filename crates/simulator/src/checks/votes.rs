@@ -1,7 +1,9 @@
+//! A uniform representation of the statements that replicas sign.
+
 use pbft_crypto::Digest;
 use pbft_message::{EvidenceKind, Message, SequenceNumber, Signed, View};
 
-/// What a vote is about.
+/// The type of a signed statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum VoteKind {
     PrePrepare,
@@ -13,7 +15,7 @@ pub enum VoteKind {
 }
 
 impl VoteKind {
-    /// What it is called to vote twice for one view and number.
+    /// The kind of evidence for two different votes of this kind in one view and at one sequence number.
     pub const fn equivocation(self) -> EvidenceKind {
         match self {
             Self::PrePrepare => EvidenceKind::TwoPrePrepares,
@@ -23,15 +25,15 @@ impl VoteKind {
     }
 }
 
-/// Something that a replica signs at most once.
+/// A statement that a replica may sign with only one digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Vote {
     pub kind: VoteKind,
     /// 0 for checkpoints.
     pub view: View,
-    /// 0 for view-changes and new-views.
+    /// 0 for view-change and new-view messages.
     pub sequence: SequenceNumber,
-    /// Of the batch, the state, or the whole message.
+    /// The digest of the batch, the state or the whole message.
     pub digest: Digest,
 }
 
@@ -40,13 +42,13 @@ impl Vote {
         Self { kind, view, sequence, digest }
     }
 
-    /// A message that is signed as a whole: its signature tells it from any other one.
+    /// The vote for a message that is signed as a whole. Its signature identifies it.
     pub fn whole<T>(kind: VoteKind, view: View, message: &Signed<T>) -> Self {
         let digest = Digest::of("whole", &[message.signature().as_bytes()]);
         Self { kind, view, sequence: SequenceNumber::GENESIS, digest }
     }
 
-    /// The votes of `id` in a message that it sends.
+    /// The votes of replica `id` in a message that it sends.
     pub fn in_message(message: &Message, id: u32) -> Vec<Self> {
         match message {
             Message::PrePrepare { header, .. } if header.replica.0 == id => {
@@ -67,7 +69,7 @@ impl Vote {
         }
     }
 
-    /// Who signed a message, and what, if it is signed by a replica.
+    /// The votes in a message, each with its signer.
     pub fn signed_in(message: &Message) -> Vec<(u32, Self)> {
         let by = |id: u32| Self::in_message(message, id).into_iter().map(move |vote| (id, vote)).collect();
         match message {
@@ -81,12 +83,12 @@ impl Vote {
         }
     }
 
-    /// A vote in agreement, of a view and number.
+    /// Whether this is a pre-prepare, prepare or commit.
     pub const fn is_agreement(&self) -> bool {
         matches!(self.kind, VoteKind::PrePrepare | VoteKind::Prepare | VoteKind::Commit)
     }
 
-    /// An own new-view opens its view.
+    /// Whether this is the new-view message that opens `view`.
     pub fn opens(&self, view: View) -> bool {
         self.kind == VoteKind::NewView && self.view == view
     }

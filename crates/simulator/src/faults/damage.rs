@@ -1,4 +1,4 @@
-//! Disks that garble or forget what they hold, and what must come of it.
+//! Corrupts a replica's disk and checks that the replica detects it on restart.
 
 use crate::checks::{Invariant, Promises};
 use crate::options::Fault;
@@ -10,7 +10,7 @@ use pbft_replica::RecoveryError;
 use pbft_storage::{Journal, OpenError, SnapshotError};
 
 impl JournalBeforeDamage {
-    /// Only copies of what stands in these records is gone: a base that was begun, of which no snapshot is durable yet.
+    /// Whether only duplicates of `records` are missing. These belong to a compaction point whose snapshot is not yet durable.
     fn has_lost_only_copies(&self, id: u32, records: &[Vec<u8>]) -> bool {
         let decode = |record: &Vec<u8>| codec::decode::<Record>(record).ok();
         let promises = Promises::of(id, &records.iter().filter_map(decode).collect::<Vec<_>>());
@@ -23,11 +23,11 @@ impl JournalBeforeDamage {
 }
 
 impl World {
-    /// The process dies, and finds something else on its disk than it wrote.
+    /// Crashes a process and damages its disk.
     pub fn damage(&mut self, process: u32, fault: Fault) {
         let node = &mut self.processes[process as usize];
         let (Some(running), None) = (&mut node.running, &node.before_damage) else { return };
-        // As after an idle second, on a disk that has room.
+        // Sometimes seal the journal first, as the daemon does after an idle second. That needs free space.
         node.disk.set_free_space(None);
         let sealed = self.rng.percent(50) && running.writer.seal().is_ok();
         self.crash(process);
@@ -38,13 +38,13 @@ impl World {
         node.before_damage = Some(JournalBeforeDamage { records, frames, may_lose_last: !sealed, damage });
     }
 
-    /// It has started from a damaged disk, or not: nothing that it promised may be gone without an error that says where.
+    /// Checks a start from a damaged disk: either no promise is lost, or the start fails with an error that locates the damage.
     pub fn after_damage(&mut self, process: u32, started: &Result<(), RecoveryError>) {
         let node = &mut self.processes[process as usize];
         let Some(before) = &node.before_damage else { return };
         let problem = match started {
             Err(error) if reports_location(error) => None,
-            Err(error) => Some(format!("refused without a place: {error}")),
+            Err(error) => Some(format!("the error does not locate the damage: {error}")),
             Ok(()) => match read_journal(node) {
                 Some((records, _)) if records == before.records => None,
                 Some((records, frames))
@@ -53,8 +53,8 @@ impl World {
                     None
                 }
                 Some((records, _)) if before.has_lost_only_copies(node.id.0, &records) => None,
-                Some((records, _)) => Some(format!("{} of {} records came back", records.len(), before.records.len())),
-                None => Some("what it started from cannot be read".to_owned()),
+                Some((records, _)) => Some(format!("only {} of {} records were recovered", records.len(), before.records.len())),
+                None => Some("the replica started from an unreadable journal".to_owned()),
             },
         };
         if let Some(problem) = problem {
@@ -67,6 +67,7 @@ impl World {
     }
 }
 
+/// The records in a process's journal, and the number of frames.
 fn read_journal(process: &Process) -> Option<(Vec<Vec<u8>>, u64)> {
     let mut records = Vec::new();
     let summary = Journal::read(process.disk.copy(), |_, record| records.push(record.to_vec())).ok()?;

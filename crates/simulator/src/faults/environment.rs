@@ -1,4 +1,4 @@
-//! What befalls the environment.
+//! Injects random crashes, partitions, pauses and disk faults, and ends them when the fault phase is over.
 
 use crate::plan::{FaultWeights, NetworkConditions, Outage};
 use crate::world::World;
@@ -7,7 +7,7 @@ use crate::world::network::Endpoint;
 use std::time::Duration;
 
 impl World {
-    /// One thing happens to the environment, and the next one is planned.
+    /// Injects one random fault and schedules the next.
     pub fn inject_fault(&mut self) {
         if self.healed {
             return;
@@ -22,7 +22,7 @@ impl World {
             choice = choice.saturating_sub(weight);
             chosen
         };
-        self.trace.event(self.now, [11, u64::from(target), 0], &[], || "trouble".to_owned());
+        self.trace.event(self.now, [11, u64::from(target), 0], &[], || "a fault is injected".to_owned());
         if chooses(crash) {
             self.kill(target);
         } else if chooses(storm) {
@@ -42,19 +42,19 @@ impl World {
             let (from, to) = if self.rng.percent(50) { link } else { (link.1, link.0) };
             let until = self.now + self.rng.micros(10_000, 1_500_000);
             self.network.clog(from, to, until);
-            self.trace.note(self.now, || format!("the link from {from:?} to {to:?} stands still until {until:?}"));
+            self.trace.note(self.now, || format!("the link from {from:?} to {to:?} stalls until {until:?}"));
         } else if chooses(pause) {
             if !self.processes[target as usize].paused {
                 self.processes[target as usize].paused = true;
                 let delay = self.rng.micros(1000, 2_000_000);
-                self.trace.note(self.now, || format!("{target} stands still for {delay:?}"));
+                self.trace.note(self.now, || format!("{target} pauses for {delay:?}"));
                 self.update_timer(target);
                 self.schedule(delay, Event::Resume { process: target });
             }
         } else if chooses(calm) {
             self.network.restore_links();
             self.apply_outages();
-            self.trace.note(self.now, || "the links are whole".to_owned());
+            self.trace.note(self.now, || "all links are restored".to_owned());
         } else if chooses(disk_error) {
             let operations = self.rng.below(12);
             self.processes[target as usize].disk.fail_after(operations);
@@ -63,7 +63,7 @@ impl World {
             if self.processes[target as usize].running.is_some() {
                 let (free_bytes, delay) = (self.rng.below(8192), self.rng.micros(1000, 2_500_000));
                 self.processes[target as usize].disk.set_free_space(Some(free_bytes));
-                self.trace.note(self.now, || format!("the disk of {target} has {free_bytes} bytes left, for {delay:?}"));
+                self.trace.note(self.now, || format!("the disk of {target} has only {free_bytes} bytes free for {delay:?}"));
                 self.schedule(delay, Event::FreeDisk { process: target });
             }
         } else if chooses(damage) {
@@ -75,7 +75,7 @@ impl World {
         self.schedule(gap, Event::InjectFault);
     }
 
-    /// It dies: at once, after some steps, or in the middle of what its disk does.
+    /// Crashes a process immediately, after some steps, or during a disk operation.
     fn kill(&mut self, process: u32) {
         if self.processes[process as usize].running.is_none() {
             return;
@@ -93,7 +93,7 @@ impl World {
         }
     }
 
-    /// Those that are lost for good stay lost, whatever heals.
+    /// Cuts the links of the replicas with a permanent outage. It must be called whenever links are restored.
     pub fn apply_outages(&mut self) {
         for (lost, loss) in self.plan.lost.clone() {
             for other in (0..self.processes.len() as u32).filter(|other| *other != lost) {
@@ -106,7 +106,7 @@ impl World {
         }
     }
 
-    /// The faults stop. A correct core is whole and connected; liars go on lying, and who is lost stays lost.
+    /// Ends the fault phase: restarts and reconnects the replicas. Liars keep lying, and permanent outages remain.
     pub fn heal(&mut self) {
         self.healed = true;
         self.trace.event(self.now, [12, 0, 0], &[], || "the faults stop".to_owned());
@@ -139,12 +139,12 @@ impl World {
         }
     }
 
-    /// One client has no way but through one correct replica, which passes on what it asks (R2).
+    /// Lets client 0 reach only one correct replica, which must relay its requests (R2).
     pub fn restrict_one_client(&mut self) {
         let available = self.processes.iter().filter(|process| process.correct && !self.plan.lost.contains_key(&process.id.0));
         let available: Vec<u32> = available.map(|process| process.id.0).collect();
         let only = *self.rng.choose(&available).expect("the list is not empty");
         self.network.restrict_client(0, &[only], self.plan.replicas);
-        self.trace.note(self.now, || format!("client 0 reaches {only} only"));
+        self.trace.note(self.now, || format!("client 0 can reach only replica {only}"));
     }
 }

@@ -1,3 +1,5 @@
+//! Fault injection. The [`Plan`](crate::plan::Plan) of a run selects the faults; Byzantine strategies are in `pbft-byzantine`.
+
 mod damage;
 mod environment;
 mod replica;

@@ -1,4 +1,4 @@
-//! Replicas that forget what they signed, or whose service is not the same everywhere (R9, R16). Each counts toward f.
+//! Makes replicas lose or roll back their disk, and plays the operator who attends to a halted replica (R9, R16).
 
 use crate::plan::ReplicaFault;
 use crate::world::World;
@@ -9,7 +9,7 @@ use pbft_storage::MemoryDisk;
 use std::time::Duration;
 
 impl World {
-    /// Decides when each lapse comes.
+    /// Schedules the disk losses and rollbacks of the plan.
     pub fn schedule_replica_faults(&mut self) {
         let max = self.plan.safety.as_micros() as u64;
         for (process, fault) in self.plan.replica_faults.clone() {
@@ -24,13 +24,13 @@ impl World {
         }
     }
 
-    /// Someone copies its disk.
+    /// Copies a replica's disk for a later rollback.
     pub fn on_copy_disk(&mut self, process: u32) {
         let node = &mut self.processes[process as usize];
         node.disk_copy = (!node.is_new).then(|| node.disk.copy());
     }
 
-    /// It dies, and comes back with a disk that is empty or of the past.
+    /// Crashes a replica and replaces its disk with the earlier copy, or with an empty disk if there is none.
     pub fn on_lose_disk(&mut self, process: u32) {
         self.crash(process);
         let node = &mut self.processes[process as usize];
@@ -42,7 +42,7 @@ impl World {
         self.trace.event(self.now, [14, u64::from(process), 0], &[], || format!("the disk of {process} is {what}"));
     }
 
-    /// One that heeds nobody is told that nobody knows of any vote of its.
+    /// Gets a replica that ignores real recovery responses through recovery, by giving it an empty response from every peer.
     pub fn fake_recovery_responses(&mut self, process: u32) {
         let node = &mut self.processes[process as usize];
         let local = node.now(self.now);
@@ -50,12 +50,12 @@ impl World {
         let Some(asked) = running.replica.status().asks else { return };
         for peer in self.authenticator.genesis().replica_ids().filter(|peer| *peer != node.id) {
             let empty = Message::Witness(Box::new(Witness { asked, votes: Votes::default() }));
-            let verified = self.authenticator.verify_message(peer, empty).expect("no signature is wrong");
-            running.replica.handle_message(local, peer, verified).expect("it asked");
+            let verified = self.authenticator.verify_message(peer, empty).expect("an empty response has no signatures");
+            running.replica.handle_message(local, peer, verified).expect("the replica is waiting for responses");
         }
     }
 
-    /// An operator sees what a replica of this kind shows, and acts once.
+    /// Schedules one visit by an operator if a replica with a planned fault has halted.
     pub fn call_operator(&mut self, process: u32) {
         let node = &mut self.processes[process as usize];
         let halted = node.running.as_ref().and_then(|running| running.replica.halted());
@@ -67,17 +67,17 @@ impl World {
         self.schedule(delay, Event::Operator { process });
     }
 
-    /// `pbftd repair`, or `pbftd start --rejoin` on an empty disk.
+    /// Acts as the operator: runs `pbftd repair` or, if that fails, sometimes `pbftd start --rejoin` on an empty disk.
     pub fn on_operator(&mut self, process: u32) {
         self.crash(process);
         let rejoins = self.rng.percent(50);
         let node = &mut self.processes[process as usize];
         let (disk, identity, secret) = (node.disk.clone(), node.identity, [node.id.0 as u8; 32]);
         let outcome = match repair(disk.clone(), &identity) {
-            Ok(alarm) => format!("has it repaired: {alarm}"),
+            Ok(alarm) => format!("repairs it: {alarm}"),
             Err(_) if rejoins => {
                 disk.replace(MemoryDisk::default());
-                create_learner(disk, &identity, &secret, self.plan.segment_bytes).expect("an empty disk takes a journal");
+                create_learner(disk, &identity, &secret, self.plan.segment_bytes).expect("an empty disk accepts a journal");
                 node.is_learner = true;
                 "lets it rejoin as a learner".to_owned()
             }

@@ -1,4 +1,4 @@
-//! Replicas that are away for a while (R9, R14, R23).
+//! Scenarios in which a replica is cut off for a while and must catch up (R9, R14, R23).
 
 use crate::checks::Invariant;
 use crate::scenarios::support::{AGREEMENT_TIME, CLIENT_RETRY, RETRANSMIT_TIME, SETTLING_TIME};
@@ -19,23 +19,23 @@ impl World {
             }
         }
         self.network.restore_links();
-        self.expect_answer(client, self.now + AGREEMENT_TIME, "while one replica was away");
-        // It learns of a checkpoint before it is served what that covers.
+        self.expect_answer(client, self.now + AGREEMENT_TIME, "while one replica was cut off");
+        // The replica learns of a checkpoint before it receives the batches that the checkpoint covers.
         for _ in 0..interval {
             self.submit_one(client);
-            self.expect_answer(client, self.now + AGREEMENT_TIME, "after one replica was away");
+            self.expect_answer(client, self.now + AGREEMENT_TIME, "after one replica was cut off");
         }
-        // Large batches are let go of earlier: then it fetches a state.
+        // Peers discard large batches earlier, and then the replica must fetch a state.
         let (tight, time_limit) = if self.plan.value_bytes > 0 { (true, SETTLING_TIME * 2) } else { (false, RETRANSMIT_TIME) };
         if !self.wait_for(self.now + time_limit, Self::have_converged) {
             self.fail_stuck(Invariant::LaggardsCatchUp);
         }
         let installs = self.checker.installs() - installed;
         if installs == 0 {
-            self.expect_no_suspicion(before, "a replica was away for a moment");
+            self.expect_no_suspicion(before, "a replica was cut off briefly");
         } else if !tight {
             self.checker.fail(Invariant::LaggardsCatchUp, || {
-                "a replica fetched a state though the others serve all that it missed".to_owned()
+                "a replica fetched a state although its peers still served every batch that it missed".to_owned()
             });
         }
     }
@@ -52,10 +52,10 @@ impl World {
         self.run_until(self.now + CLIENT_RETRY);
         self.network.restore_client(client);
         for _ in 0..=window * 2 + self.plan.parameters.checkpoint_interval {
-            self.expect_answer(client, self.now + AGREEMENT_TIME * 10, "while one replica was away");
+            self.expect_answer(client, self.now + AGREEMENT_TIME * 10, "while one replica was cut off");
             self.submit_one(client);
         }
-        self.expect_answer(client, self.now + AGREEMENT_TIME * 10, "while one replica was away");
+        self.expect_answer(client, self.now + AGREEMENT_TIME * 10, "while one replica was cut off");
         self.network.restore_links();
         if !self.wait_for(self.now + SETTLING_TIME * 4, Self::have_converged) {
             self.fail_stuck(Invariant::LaggardsCatchUp);

@@ -1,4 +1,4 @@
-//! What an auditor finds who gets the journals of all correct replicas (R17).
+//! Audits the journals at the end of a run: the audit must name every replica that voted twice, and no correct one (R17).
 
 use crate::checks::{Invariant, Vote, VoteKind};
 use crate::world::World;
@@ -11,11 +11,11 @@ use pbft_replica::Audit;
 use pbft_storage::Journal;
 use std::collections::BTreeMap;
 
-/// So many of a hundred records of a journal that is not to be trusted.
+/// The share of records that are altered in a tampered journal.
 const TAMPERED_PERCENT: u64 = 5;
 
 impl World {
-    /// Reads what is on the disks of the correct replicas.
+    /// Audits the journals of the correct replicas.
     pub fn audit(&self) -> Audit {
         let mut audit = Audit::new(self.authenticator.clone());
         for process in self.processes.iter().filter(|process| process.correct) {
@@ -24,7 +24,7 @@ impl World {
         audit
     }
 
-    /// Reads the disks of all, liars included, on each of which somebody has tampered with some records.
+    /// Audits the journals of all replicas, including liars, and adds a copy of some records with one bit flipped.
     fn audit_tampered(&self, mut rng: Rng) -> Audit {
         let mut audit = Audit::new(self.authenticator.clone());
         for process in &self.processes {
@@ -42,7 +42,7 @@ impl World {
         audit
     }
 
-    /// Honest journals in half of the runs, forged ones in the other half: to read all of them takes time.
+    /// Audits either the correct replicas' journals or tampered ones. Each run does only one, because reading them is slow.
     pub fn expect_accurate_audit(&mut self) {
         let mut rng = self.rng.clone();
         if rng.percent(50) {
@@ -51,14 +51,14 @@ impl World {
             let named: Vec<Lie> = audit.lies().map(Evidence::lie).collect();
             let unnamed = self.contradictions().into_iter().find(|lie| !named.contains(lie));
             self.checker.expect(unnamed.is_none(), Invariant::AuditIsJust, || {
-                format!("the journals of the correct replicas prove {unnamed:?}, and the audit names {named:?}")
+                format!("the journals of the correct replicas prove {unnamed:?}, but the audit names only {named:?}")
             });
         } else {
-            self.expect_no_false_accusation("journals that were tampered with", &self.audit_tampered(rng));
+            self.expect_no_false_accusation("the tampered journals", &self.audit_tampered(rng));
         }
     }
 
-    /// Who voted twice for one view and number, wherever the journals of the correct replicas hold its signatures.
+    /// Finds the replicas that signed two digests for one view and sequence number in the correct replicas' journals.
     fn contradictions(&self) -> Vec<Lie> {
         let mut votes: BTreeMap<(ReplicaId, VoteKind, View, SequenceNumber), Digest> = BTreeMap::new();
         let mut lies = Vec::new();
@@ -104,7 +104,7 @@ impl World {
     }
 }
 
-/// A journal that does not read tells nothing: whether it must, is for other invariants.
+/// Reads a journal and ignores errors, which other invariants cover.
 fn read(process: &Process, mut on_record: impl FnMut(&[u8])) {
     let _ = Journal::read(process.disk.copy(), |_, bytes| on_record(bytes));
 }
@@ -123,7 +123,7 @@ mod tests {
     use crate::world::World;
     use std::collections::BTreeSet;
 
-    /// The kinds of the lies that the journals prove after this run, with liars of one strategy.
+    /// The kinds of lie that the journals prove after a run in which all liars use `strategy`.
     fn proven(strategy: &str, seed: u64) -> BTreeSet<&'static str> {
         let options = Options { lies: vec![strategy.parse().unwrap()], replicas: Some(4), ..Options::default() };
         let plan = Plan::draw(seed, &options);
@@ -154,6 +154,6 @@ mod tests {
             println!("{strategy} {kind} {found:?}");
             assert!(found.is_some(), "no run with {strategy} proves {kind}");
         }
-        assert_eq!(proven("mute-primary", 0), BTreeSet::new(), "silence is no lie");
+        assert_eq!(proven("mute-primary", 0), BTreeSet::new(), "staying silent is not a provable lie");
     }
 }

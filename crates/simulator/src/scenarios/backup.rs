@@ -1,4 +1,4 @@
-//! Backup and restore, with the disks that a run leaves.
+//! Tests of backup and restore on the disks that a simulated run leaves behind.
 
 use crate::options::Options;
 use crate::plan::Plan;
@@ -22,7 +22,7 @@ fn handles(disk: MemoryDisk) -> (SharedDisk, SharedDisk) {
     (shared.clone(), shared)
 }
 
-/// A run without faults; the disk of replica 3 as it was early on.
+/// Completes a run without faults. Also returns an early copy of replica 3's disk.
 fn finished_run() -> (World, MemoryDisk) {
     let options = Options { lies: vec![], faults: BTreeSet::new(), replicas: Some(4), requests: Some(200) };
     let plan = Plan { snapshot_bytes: 4 << 10, ..Plan::draw(1, &options) };
@@ -39,13 +39,13 @@ fn finished_run() -> (World, MemoryDisk) {
     (world, early)
 }
 
-/// The state that a backup of this disk has, and its proof.
+/// The state that a backup of this disk would hold, and its certificate.
 fn newest(world: &World, disk: MemoryDisk) -> Result<(FrozenState, StableCertificate), BackupError> {
     let service = KeyValueStore::new(&world.authenticator.genesis().service);
     newest_stable_state(handles(disk), service, &world.authenticator)
 }
 
-/// A backup of one replica's data, as a file.
+/// Writes a backup of one replica to a new disk.
 fn backup(world: &World, of: usize) -> (MemoryDisk, SequenceNumber) {
     let process = &world.processes[of];
     let (state, certificate) = newest(world, process.disk.copy()).unwrap();
@@ -171,7 +171,7 @@ fn r14_restore_is_atomic_and_the_replica_resumes_from_the_backup() {
         let again = restore(&world, &file, &whole, &identity);
         assert!(matches!(again, Err(BackupError::NotNewer { here, offered }) if here == offered));
 
-        // All operations but most of those that write the chunks, of which there are many.
+        // Fail at the first, the middle and the last operations, skipping most of the many chunk writes.
         let operations = whole.copy().operations() - before.operations();
         for fails_after in (0..8).chain([operations / 2]).chain(operations.saturating_sub(12)..operations) {
             let disk = SharedDisk::of(before.clone());

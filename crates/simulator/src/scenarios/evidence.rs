@@ -1,4 +1,4 @@
-//! Evidence reaches every correct replica (R17).
+//! Checks that evidence of misbehaviour reaches every correct replica (R17).
 
 use crate::checks::Invariant;
 use crate::plan::Outage;
@@ -7,33 +7,34 @@ use pbft_message::{Lie, ReplicaId};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// How long evidence may be under way once the network is whole.
+/// Maximum time for evidence to spread once the network has healed.
 const SPREAD_TIME: Duration = Duration::from_secs(1);
 
 impl World {
-    /// Whom one correct replica can prove a liar, all correct ones can that hear the others.
+    /// If one correct replica holds evidence against a liar, every correct replica that can receive messages must too.
     pub fn expect_evidence_everywhere(&mut self) {
         let proven_liars = self.proven_liars();
         let end = self.now + SPREAD_TIME;
         while (self.missing_evidence(&proven_liars).is_some() || self.unsent_evidence().is_some()) && self.step(end) {}
         if let Some((replica, unsent)) = self.unsent_evidence() {
             self.checker.fail(Invariant::EvidenceIsEverywhere, || {
-                format!("replica {replica} has a connection to a replica, and does not tell it of its evidence: {unsent:?}")
+                format!("replica {replica} is connected to a peer but has not sent it this evidence: {unsent:?}")
             });
         }
         if let Some((replica, liar)) = self.missing_evidence(&proven_liars) {
             self.checker.fail(Invariant::EvidenceIsEverywhere, || {
-                format!("replica {replica} holds no evidence against replica {liar}, and another correct one does")
+                format!("replica {replica} holds no evidence against replica {liar}, but another correct replica does")
             });
         }
     }
 
-    /// Who is proven a liar to some correct replica that is heard.
+    /// The replicas against which a correct replica that can send messages holds evidence.
     fn proven_liars(&self) -> BTreeSet<ReplicaId> {
         let can_send = |id: &u32| self.plan.lost.get(id).is_none_or(|loss| *loss == Outage::SendOnly);
         self.correct_ids().filter(can_send).flat_map(|id| self.checker.proven_to(id)).collect()
     }
 
+    /// A correct replica that lacks evidence against one of `proven`, and that liar.
     fn missing_evidence(&self, proven_liars: &BTreeSet<ReplicaId>) -> Option<(u32, ReplicaId)> {
         let can_receive = |id: &u32| self.plan.lost.get(id).is_none_or(|loss| *loss == Outage::ReceiveOnly);
         self.correct_ids().filter(can_receive).find_map(|id| {
@@ -42,7 +43,7 @@ impl World {
         })
     }
 
-    /// Who has not told a peer yet what it holds, and of what.
+    /// A running correct replica that has yet to send evidence to a peer, with the peer and the lie.
     fn unsent_evidence(&self) -> Option<(u32, (u32, Lie))> {
         let running = self.processes.iter().filter(|process| process.correct && process.running.is_some());
         running.map(|process| process.id.0).find_map(|id| self.checker.unsent_evidence(id).map(|unsent| (id, unsent)))

@@ -1,5 +1,5 @@
-//! What a cluster does that has nothing to do: it shows that its primary lives, fills its log to the next checkpoint once,
-//! and changes nothing else (R9, R10).
+//! Checks an idle cluster: the primary sends heartbeats and pads the log to the next checkpoint once, and nothing else changes (R9,
+//! R10).
 
 use crate::checks::Invariant;
 use crate::scenarios::support::SETTLING_TIME;
@@ -9,15 +9,15 @@ use pbft_message::{SequenceNumber, View};
 use pbft_storage::{Disk, is_snapshot};
 use std::time::Duration;
 
-/// The log is filled after half a second; a primary that shows no life is suspected after another one, or four.
+/// How long an idle cluster is observed. The log is padded after 0.5 s, and a silent primary is suspected after 0.5 to 4 s.
 const IDLE_TIME: Duration = Duration::from_millis(2000);
-/// So many snapshots a replica keeps: the newest may turn out to be damaged.
+/// The number of snapshots that a replica keeps. The second is a fallback in case the newest is damaged.
 const MAX_SNAPSHOTS: usize = 2;
-/// Requests of each client before the drills.
+/// The number of requests per client before the scripted scenarios.
 const WARM_UP_REQUESTS: u64 = 10;
 
 impl World {
-    /// All replicas are correct, take part and are in one view, and the links are as they are between machines of one site.
+    /// Whether all replicas are correct, voting and active in the same view, on a fast network.
     pub fn is_healthy(&self) -> bool {
         let participates = |process: &Process| {
             let replica = process.running.as_ref().map(|running| &running.replica);
@@ -27,36 +27,36 @@ impl World {
         all && self.processes.iter().all(|process| self.view_of(process.id.0) == self.view_of(0))
     }
 
-    /// The view that a replica is in or wants to enter.
+    /// The view that a replica is in or is changing to.
     pub fn view_of(&self, process: u32) -> View {
         self.processes[process as usize].running.as_ref().map_or(View(0), |running| running.replica.view())
     }
 
-    /// The last number that each replica executed, and its h.
+    /// The last executed sequence number and the low watermark of each running replica.
     fn positions(&self) -> Vec<(SequenceNumber, SequenceNumber)> {
         let replicas = self.processes.iter().filter_map(|process| process.running.as_ref()).map(|running| &running.replica);
         replicas.map(|replica| (replica.executed(), replica.low_watermark())).collect()
     }
 
-    /// Where the log is filled up to if nothing more is asked for.
+    /// The checkpoint to which the log will be padded if no more requests arrive.
     pub fn next_checkpoint(&self) -> SequenceNumber {
         let executed = self.positions().into_iter().map(|(executed, _)| executed).max().unwrap_or_default();
         SequenceNumber(executed.0.next_multiple_of(self.plan.parameters.checkpoint_interval))
     }
 
-    /// The log is filled once (R9), unless a message that the network kept for seconds brings a request.
+    /// Checks that the log is not padded beyond `boundary` (R9), unless a long-delayed message delivered another request.
     pub fn expect_nothing_beyond(&mut self, boundary: SequenceNumber) {
         let last = self.checker.last_with_requests();
         let boundary = boundary.max(SequenceNumber(last.0.next_multiple_of(self.plan.parameters.checkpoint_interval)));
         let positions = self.positions();
         if positions.iter().any(|(executed, _)| *executed > boundary) {
             self.checker.fail(Invariant::RestsWithoutWork, || {
-                format!("the log is filled beyond {boundary}, of which no checkpoint is stable yet: executed and h {positions:?}")
+                format!("the log is padded beyond {boundary}, which is not stable yet; (executed, h): {positions:?}")
             });
         }
     }
 
-    /// Nobody asks for anything: nobody is suspected, no view changes, and all come to rest at the next checkpoint.
+    /// Checks that without requests no replica suspects the primary or changes view, and all stop at the next checkpoint.
     pub fn expect_idle(&mut self) {
         if !self.is_healthy() {
             return;
@@ -65,22 +65,21 @@ impl World {
         let mut last = self.positions().into_iter().map(|(executed, _)| executed).max().unwrap_or_default();
         let before = self.checker.suspicion_count();
         self.run_until(self.now + IDLE_TIME);
-        // A message that the network kept for seconds may bring a request that nobody had got.
+        // A long-delayed message may deliver a request that no replica had received.
         while self.checker.last_with_requests() > last {
             last = self.checker.last_with_requests();
             self.run_until(self.now + IDLE_TIME);
         }
         let suspicions = self.checker.suspicion_count() - before;
         if suspicions > 0 {
-            self.checker.fail(Invariant::RestsWithoutWork, || {
-                format!("{suspicions} times the primary of a cluster at rest was suspected or left")
-            });
+            self.checker
+                .fail(Invariant::RestsWithoutWork, || format!("{suspicions} suspicions or view changes in an idle cluster"));
         }
         let boundary = SequenceNumber(last.0.next_multiple_of(interval));
         let positions = self.positions();
         if positions.iter().any(|position| *position != (boundary, boundary)) {
             self.checker.fail(Invariant::RestsWithoutWork, || {
-                format!("{boundary} is the next checkpoint, and replicas come to rest with executed and h {positions:?}")
+                format!("idle replicas did not stop at checkpoint {boundary}; (executed, h): {positions:?}")
             });
         }
         self.expect_clients_known();
@@ -88,20 +87,22 @@ impl World {
             let Some(running) = &process.running else { continue };
             let wanted = running.replica.held().wanted_bodies;
             self.checker.expect(wanted == 0, Invariant::RestsWithoutWork, || {
-                format!("replica {} asks for {wanted} bodies that nobody needs", process.id)
+                format!("replica {} is fetching {wanted} bodies that it does not need", process.id)
             });
         }
         for process in &self.processes {
-            // Its state may wait for room on its disk.
+            // Skip a replica whose snapshot may be waiting for free space.
             let Some(running) = process.running.as_ref().filter(|running| running.saving.is_none()) else { continue };
             self.checker.expect_replayable(process.id.0, running.replica.executed());
         }
     }
 
-    /// Before the drills: view changes without a checkpoint between them make the journal grow, and nothing newer to save. The last
-    /// checkpoint may have come while the one before was being saved: after one more nothing excuses a replica.
+    /// Checks that snapshots bound the journal and that old snapshots are deleted.
+    ///
+    /// This must precede the scripted scenarios, whose view changes grow the journal without producing a newer state to save. One
+    /// extra request forces a further checkpoint, because the last may have arrived while a snapshot was being written.
     pub fn expect_snapshots(&mut self) {
-        // After a rest and so many quick answers clients are no more patient than usual, which the drills count on (R2).
+        // Quick replies bring the clients' retry timeouts back to normal, which the scripted scenarios rely on (R2).
         for client in 0..self.clients.len() as u32 {
             let state = &mut self.clients[client as usize];
             state.remaining += if state.lies { 0 } else { WARM_UP_REQUESTS };
@@ -118,7 +119,7 @@ impl World {
             let Some(running) = process.running.as_ref().filter(|running| running.saving.is_none()) else { continue };
             let (bytes, max) = (running.writer.bytes(), self.plan.snapshot_bytes.max(running.last_snapshot_bytes) * 2);
             self.checker.expect(bytes < max, Invariant::Bounded, || {
-                format!("the journal of replica {} has {bytes} bytes, and a snapshot is long due", process.id)
+                format!("the journal of replica {} has {bytes} bytes; a snapshot is overdue", process.id)
             });
             let files = process.disk.copy().list().unwrap_or_default();
             let snapshots = files.iter().filter(|file| is_snapshot(file)).count();
@@ -128,23 +129,23 @@ impl World {
         }
     }
 
-    /// All that is ordered is executed: what agreement keeps of the clients is what the state has (R8).
+    /// Checks that agreement's client windows equal those in the state, once all ordered batches have been executed (R8).
     fn expect_clients_known(&mut self) {
         for process in &self.processes {
             let Some(running) = &process.running else { continue };
             let (known, executed) = (running.replica.windows(), running.execution.windows());
             self.checker.expect(*known == executed, Invariant::ClientsAreKnown, || {
-                format!("replica {} knows as ordered {known:?}, and its state has {executed:?}", process.id)
+                format!("replica {} has the client windows {known:?} in agreement, but {executed:?} in its state", process.id)
             });
             let mismatch = self.checker.wrong_request_state(|client, timestamp| running.execution.request_state(client, timestamp));
             self.checker.expect(mismatch.is_none(), Invariant::ClientsAreKnown, || {
-                format!("replica {} says of an executed request: {mismatch:?}", process.id)
+                format!("replica {} reports a wrong state for an executed request: {mismatch:?}", process.id)
             });
         }
     }
 
-    /// Suspicion is withdrawn and the log filled. Who comes to a checkpoint meanwhile, with no snapshot on the way, keeps
-    /// what is above h - k and nothing else (R23).
+    /// Runs until suspicions are withdrawn and the log is padded. Checks that a replica that reaches a checkpoint meanwhile, with
+    /// no snapshot in progress, retains only the last log window below its low watermark (R23).
     pub fn settle(&mut self) {
         let low = |process: &Process| {
             let running = process.running.as_ref().filter(|running| running.saving.is_none() && !running.snapshot_retry);
@@ -157,7 +158,7 @@ impl World {
             let Some(running) = &self.processes[id as usize].running else { continue };
             let (low, oldest) = (running.replica.low_watermark(), running.replica.status().oldest_served);
             if before.is_some_and(|before| low > before) && oldest.0 + window <= low.0 {
-                self.checker.fail(Invariant::Bounded, || format!("replica {id} still keeps {oldest}, with h {low}"));
+                self.checker.fail(Invariant::Bounded, || format!("replica {id} still retains {oldest} with h {low}"));
             }
         }
     }

@@ -1,3 +1,5 @@
+//! Checks that, once the faults have stopped, all requests are answered and the correct replicas converge.
+
 use crate::checks::Invariant;
 use crate::plan::Outage;
 use crate::world::World;
@@ -6,19 +8,19 @@ use pbft_message::{Timestamp, View};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Requests that every correct client sends at least once the faults have stopped.
+/// The number of new requests that each correct client sends after the faults stop.
 const MIN_FINAL_REQUESTS: u64 = 2;
-/// And at most, if faults kept it from sending more before.
+/// Maximum number of requests that a client carries over from the fault phase.
 const MAX_LEFTOVER_REQUESTS: u64 = 10;
 
-/// So soon all that are correct are in one view, where nobody lies or is lost: two time-outs at most, and what is sent again between.
+/// The time in which all replicas must reach one view if none is faulty or lost: two timeouts plus retransmissions.
 const VIEW_CONVERGENCE_TIME: Duration = Duration::from_secs(9);
 
-/// Views that it may take to meet, before a request has its f + 1.
+/// The views that replicas may need to converge, in addition to the f + 1 views that a request may take.
 const EXTRA_VIEWS: u64 = 1;
 
 impl World {
-    /// The replicas that are connected and correct, or made to follow again.
+    /// The replicas that must converge: those that are correct or repaired and have no permanent outage.
     fn available_replicas(&self) -> impl Iterator<Item = &Process> {
         self.processes
             .iter()
@@ -29,8 +31,8 @@ impl World {
         self.clients.iter().all(|client| client.lies || (client.remaining == 0 && client.session.in_flight() == 0))
     }
 
-    /// How long the cluster may take for whatever is asked once the network is whole: a faulty primary for each view of
-    /// f + 1, each with the longest time-out twice over, and a client that asks again after its longest pause.
+    /// The time in which a healed cluster must make progress. It allows for f + 1 faulty primaries in a row, each costing twice the
+    /// maximum timeout, and for a client that retries after its longest pause.
     fn time_limit(&self) -> Duration {
         let views = self.authenticator.genesis().weak_quorum() as u32 + 1;
         let timing = &self.plan.timing;
@@ -38,7 +40,7 @@ impl World {
         (timing.max_timeout * 2 + timing.resend * 2 + round_trip) * views + Duration::from_secs(8)
     }
 
-    /// With the network whole, all is answered, all meet in one view, and all have one state.
+    /// Checks that all requests are answered and that the available replicas reach the same view and state.
     pub fn check_liveness(&mut self) {
         let slow = self.network.is_slow();
         self.reset_view_counts();
@@ -72,15 +74,15 @@ impl World {
                 return self.fail_stuck(if self.views_agree() { Invariant::LaggardsCatchUp } else { Invariant::ViewsMeet });
             }
         }
-        // Where four requests fill the queue, one may be turned away for longer than its time. And who lags for long does not know that
-        // a client is revoked whose request it waits for.
+        // Two cases can cause suspicion without a fault. A queue of only four requests may refuse one for longer than the timeout.
+        // A lagging replica may wait for a request without knowing that its client has been revoked.
         let revokes_early = self.plan.operators > 0 && self.plan.slow_executor.is_some();
         if self.plan.is_faultless() && self.plan.value_bytes == 0 && !revokes_early {
             self.expect_quiet();
         }
     }
 
-    /// Until all is answered. From time to time something must be.
+    /// Runs until all requests are answered. Returns false and reports a violation if progress stalls.
     fn run_until_answered(&mut self) -> bool {
         let mut deadline = self.now + self.time_limit();
         let mut waiting = self.unanswered();
@@ -101,7 +103,7 @@ impl World {
 
     fn expect_quiet(&mut self) {
         let replicas = || self.processes.iter().filter_map(|node| node.running.as_ref()).map(|running| &running.replica);
-        // Who is so far behind that it fetches a state may be so for longer than a time-out, and suspect (R10).
+        // A replica that lags far enough to fetch a state may lag for longer than a timeout, and so suspect the primary (R10).
         let changes = self.checker.suspicion_count_without_laggards();
         let evidence: usize = replicas().map(|replica| replica.evidence().len()).sum();
         if changes > 0 || evidence > 0 {
@@ -111,7 +113,7 @@ impl World {
         }
     }
 
-    /// The highest view that a replica of the core wants or is in.
+    /// The highest view that an available replica is in or is changing to.
     pub fn highest_view(&self) -> View {
         self.available_replicas()
             .filter_map(|process| process.running.as_ref())
@@ -120,21 +122,21 @@ impl World {
             .unwrap_or(View(0))
     }
 
-    /// Views that went by so far are nobody's fault: there were faults; or, with a log that was full, a quorum needed a replica
-    /// whose state had to be fetched first.
+    /// Restarts the count of views for all unanswered requests. Views lost to faults do not count, nor do those in which the log
+    /// was full and the quorum depended on a replica that was still fetching a state.
     pub fn reset_view_counts(&mut self) {
         let view = self.checker.highest_view();
         self.submitted_in.values_mut().for_each(|submitted_in| *submitted_in = view);
     }
 
-    /// A request is answered: once the faults have stopped few views may have gone by since.
+    /// Checks that a request that was just answered took few views, if the faults have stopped.
     pub fn count_views(&mut self, client: u32, timestamp: Timestamp) {
         let Some(submitted_in) = self.submitted_in.remove(&(client, timestamp)) else { return };
         let max = self.authenticator.genesis().weak_quorum() as u64 + EXTRA_VIEWS;
         let views = self.checker.highest_view().0.saturating_sub(submitted_in.0);
         if self.healed && !self.network.is_slow() && views > max {
             self.checker.fail(Invariant::FewViewsAreNeeded, || {
-                format!("request {} of client {client} took {views} views, where {max} are enough", timestamp.0)
+                format!("request {} of client {client} took {views} views; the limit is {max}", timestamp.0)
             });
         }
     }
@@ -144,7 +146,7 @@ impl World {
         correct.map(|client| client.remaining + client.session.in_flight() as u64).sum()
     }
 
-    /// All of the core are in one view, have executed the same, and have the same stable checkpoint, the last one there is.
+    /// Whether all available replicas agree on the view, the last executed batch and the latest possible stable checkpoint.
     pub fn have_converged(&self) -> bool {
         let interval = self.plan.parameters.checkpoint_interval;
         let mut positions = self.available_replicas().map(|process| {
@@ -158,8 +160,8 @@ impl World {
         positions.all(|position| position == Some(first)) && self.views_agree()
     }
 
-    /// Who entered a view is in the same one. Fewer than a weak quorum may want a higher one: they cannot go back, and
-    /// need not be followed, or one liar could change views at will.
+    /// Whether all active replicas are in the same view. Up to f others may be changing to a higher view. They cannot return, and
+    /// the rest must not follow them, or a single liar could force view changes.
     fn views_agree(&self) -> bool {
         let replicas = || self.available_replicas().filter_map(|process| process.running.as_ref()).map(|running| &running.replica);
         let entered: BTreeSet<_> = replicas().filter(|replica| replica.is_active()).map(|replica| replica.view()).collect();
@@ -167,6 +169,7 @@ impl World {
         entered.len() == 1 && waiting < self.authenticator.genesis().weak_quorum()
     }
 
+    /// Reports a liveness violation, with the position of every replica.
     pub fn fail_stuck(&mut self, invariant: Invariant) {
         let describe = |process: &Process| match &process.running {
             None => format!("{}: down", process.id),
@@ -177,7 +180,7 @@ impl World {
                 if running.replica.is_active() { "" } else { "?" },
                 running.replica.low_watermark(),
                 running.replica.executed(),
-                if running.execution.executed() == running.replica.executed() { "" } else { ", not yet told" },
+                if running.execution.executed() == running.replica.executed() { "" } else { ", executor not in sync" },
                 running.replica.silence().map_or_else(String::new, |silence| format!(", {}", silence.name())),
             ),
         };

@@ -1,3 +1,7 @@
+//! The phases that drive a cluster after the random faults have stopped, and check its response.
+//!
+//! In order: `liveness`, `evidence`, `idle`, `scripted` (with `absence`, `primaries` and `requests`) and `audit`.
+
 mod absence;
 mod audit;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Primaries that are not heard, and what the others do (R10), or that are slow (R18).
+//! Scenarios in which the primary is silent (R10) or slow (R18) and the backups must replace it.
 
 use crate::checks::Invariant;
 use crate::scenarios::support::{AGREEMENT_TIME, CLIENT_RETRY, HEARTBEAT_INTERVAL, RETRANSMIT_TIME, SETTLING_TIME};
@@ -9,14 +9,14 @@ use pbft_byzantine::{Context, Strategy};
 use pbft_message::{Message, SequenceNumber, Status, View};
 use std::time::Duration;
 
-/// So many proposals in a row that are held are a habit, with some to spare.
+/// The number of consecutive slow proposals that is safely enough for the backups to replace the primary.
 const SLOW_PROPOSALS: u32 = 12;
 
-/// Between two requests of a client that has one after the other answered.
+/// The interval between the requests of a client that submits one at a time.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(10);
 
 impl World {
-    /// The time-out doubles with each view change, and halves with each checkpoint without one.
+    /// Checks that the timeout doubles with each view change and halves with each checkpoint without one.
     pub(super) fn lost_primaries(&mut self) {
         for _ in 0..self.rng.between(1, 4) {
             self.lost_primary();
@@ -30,10 +30,11 @@ impl World {
     fn reach_checkpoint(&mut self) {
         let client = self.honest_client();
         self.submit_one(client);
-        self.expect_answer(client, self.now + AGREEMENT_TIME, "of a cluster at rest");
+        self.expect_answer(client, self.now + AGREEMENT_TIME, "to an idle cluster");
         self.run_until(self.now + SETTLING_TIME);
     }
 
+    /// Silences the primary and checks that it is replaced neither too early nor too late.
     fn lost_primary(&mut self) {
         let (view, primary) = (self.view_of(0), self.primary());
         let backups = self.backups_of(primary);
@@ -48,7 +49,7 @@ impl World {
         let elapsed = self.now - since;
         if elapsed + HEARTBEAT_INTERVAL + AGREEMENT_TIME / 4 < min || elapsed > max + AGREEMENT_TIME / 4 {
             return self.checker.fail(Invariant::TimeOutsFit, || {
-                format!("an idle primary is left after {elapsed:?} of silence, where {min:?} to {max:?} are its time")
+                format!("an idle primary was replaced after {elapsed:?} of silence; expected {min:?} to {max:?}")
             });
         }
         if self.expect_view_change(view, primary, self.now + AGREEMENT_TIME) {
@@ -56,7 +57,7 @@ impl World {
         }
     }
 
-    /// One backup says that it is far ahead: f of them give nobody a reason to catch up first (R10).
+    /// Up to f backups that claim to be far ahead must not make the others postpone a view change to catch up (R10).
     pub(super) fn inflated_status(&mut self) {
         let liar = self.backups()[0];
         let Some(running) = &self.processes[liar as usize].running else { return };
@@ -70,7 +71,7 @@ impl World {
         self.lost_primary();
     }
 
-    /// Each view-change is lost when it is first sent, and no status asks for it.
+    /// Each view-change message is lost at first, and no status message triggers its retransmission.
     pub(super) fn lost_view_changes(&mut self) {
         let (view, primary) = (self.view_of(0), self.primary());
         let backups = self.backups_of(primary);
@@ -101,13 +102,13 @@ impl World {
         }
         if self.view_of(0) > view {
             self.checker.fail(Invariant::NoNeedlessViewChange, || {
-                format!("f replicas at a time did not hear the primary of view {view}, and it was left")
+                format!("the primary of view {view} was replaced although only f replicas at a time could not hear it")
             });
         }
     }
 
     pub(super) fn primary_restart(&mut self) {
-        // Once around, and the first one is primary again: it counts its heartbeats anew.
+        // After a full rotation the restarted replica is primary again, and its heartbeat counter starts over.
         let full_rotation = self.rng.percent(50);
         let rounds = if full_rotation { self.plan.replicas } else { 1 };
         if full_rotation {
@@ -115,7 +116,7 @@ impl World {
         }
         let (view, primary) = (self.view_of(0), self.primary());
         self.crash(primary);
-        // It says itself that it is the primary no longer: no time-out goes by.
+        // The restarted primary resigns, so the view changes without a timeout.
         self.expect_view_change(view, primary, self.now + AGREEMENT_TIME * 3);
         self.reconverge();
         for _ in 1..rounds {
@@ -126,7 +127,7 @@ impl World {
         }
     }
 
-    /// Who is told to stop goes once others do without it: nobody waits for a time-out.
+    /// A primary that shuts down first hands over, so that no backup waits for a timeout.
     pub(super) fn handover(&mut self) {
         let (view, primary) = (self.view_of(0), self.primary());
         let latest = self.now + AGREEMENT_TIME;
@@ -151,7 +152,7 @@ impl World {
         is_over
     }
 
-    /// Whoever knows what is committed at a number proposes nothing else there, also in a view that the others have left (R6).
+    /// A primary that knows a batch is committed proposes no other for that sequence number, even in an abandoned view (R6).
     pub(super) fn stale_primary(&mut self) {
         let (view, primary, client) = (self.view_of(0), self.primary(), self.honest_client());
         let max = self.timeouts(&self.backups_of(primary)).1;
@@ -165,16 +166,16 @@ impl World {
         self.drop_messages(move |to, message| to == primary && !matches!(message, Message::Committed { .. }));
         self.network.restore_links();
         self.run_until(self.now + RETRANSMIT_TIME);
-        // The client knows of the new view, and would ask its primary alone.
+        // The client knows the new view, and would otherwise send only to the new primary.
         self.submit_to_all(client);
         self.run_until(self.now + AGREEMENT_TIME / 4);
     }
 
-    /// No request is late, and yet a primary that makes a habit of it must go (R18).
+    /// A consistently slow primary must be replaced even though no single request times out (R18).
     pub(super) fn delayed_proposals(&mut self) {
         let (view, primary, client) = (self.view_of(0), self.primary(), self.honest_client());
         let backups = self.backups_of(primary);
-        // What it holds them for is a while only where time-outs are short.
+        // The strategy's delay is significant only while timeouts are short.
         if self.timeouts(&backups).1 > self.plan.timing.base_timeout * 2 {
             return;
         }
@@ -189,18 +190,18 @@ impl World {
             self.submit_to_all(client);
             self.wait_for(self.now + CLIENT_RETRY + RETRANSMIT_TIME, Self::are_clients_done);
         }
-        // So that nothing is held any more.
+        // Wait until the strategy has released all proposals.
         self.run_until(self.now + SETTLING_TIME);
         self.processes[primary as usize].outbound = None;
         self.expect_view_change(view, primary, self.now + AGREEMENT_TIME);
     }
 
-    /// A request alone may make a large batch, by its number or its bytes, and others may have come first.
+    /// Whether a single request can make a batch large, by count or by size, so that a delay may be due to a full batch.
     fn one_fills_a_batch(&self) -> bool {
         self.plan.limits.batch_requests <= 4 || self.plan.value_bytes > 0
     }
 
-    /// It gets one client's requests when backups remind it, at half of the time-out (R18).
+    /// The primary receives one client's requests only when the backups remind it, at half the timeout (R18).
     pub(super) fn unfair_primary(&mut self) {
         let (view, primary) = (self.view_of(0), self.primary());
         let backups = self.backups_of(primary);
@@ -242,7 +243,7 @@ impl World {
         if !self.expect_view_change(view, primary, self.now + max + AGREEMENT_TIME) {
             return;
         }
-        // Nobody waits for a request, and the new primary shows that it lives.
+        // No request is pending and the new primary sends heartbeats, so only the stalled batch can trigger a view change.
         let (entered, max) = (self.view_of(others[0]), self.timeouts(&others).1);
         self.expect_view_change(entered, primary, self.now + max + AGREEMENT_TIME);
     }
@@ -261,7 +262,7 @@ impl World {
         self.run_until(self.now + CLIENT_RETRY + AGREEMENT_TIME / 4);
         self.isolate(primary);
         self.wait_for(self.now + max + AGREEMENT_TIME, |world| others.iter().all(|other| world.view_of(*other) > view));
-        // The view-changes say what it has to propose again, and it asks for that.
+        // The next primary learns from the view-change messages which batch it must propose again, and fetches the body.
         self.run_until(self.now + AGREEMENT_TIME / 4);
         self.drop_filter = None;
         if self.expect_view_change(view, primary, self.now + RETRANSMIT_TIME) && self.view_of(next) != view.next() {
@@ -269,7 +270,7 @@ impl World {
         }
     }
 
-    /// In each of two views one replica alone prepares, and not the same: the next view begins with what the later prepared (R12).
+    /// In two successive views, a single replica prepares a different batch. The third view must keep the later one (R12).
     pub(super) fn two_certificates(&mut self) {
         let (view, genesis) = (self.view_of(0), self.authenticator.genesis().clone());
         let [second, third] = [View(view.0 + 1), View(view.0 + 2)].map(|view| genesis.primary(view).0);
@@ -289,7 +290,7 @@ impl World {
             return;
         }
         self.run_until(self.now + AGREEMENT_TIME / 4);
-        // They may take part, without f of the others: what both have prepared is seen.
+        // Cut off f other replicas, so that the quorum includes both replicas that hold a certificate.
         let faulty: Vec<u32> = others.into_iter().filter(|id| *id != third).take(genesis.max_faulty()).collect();
         let rest: Vec<u32> = (0..self.plan.replicas).filter(|id| !faulty.contains(id)).collect();
         self.network.restore_links();
@@ -320,13 +321,13 @@ impl World {
             let (since, min) = (self.now, self.timeouts(&others).0);
             if wanted.next() < far && self.wait_for(since + min - AGREEMENT_TIME / 4, give_up) {
                 return self.checker.fail(Invariant::TimeOutsFit, || {
-                    format!("view {wanted} is given up after less than {min:?}, the time for its new-view")
+                    format!("view {wanted} was abandoned before its new-view timeout of {min:?}")
                 });
             }
         }
-        // All know by then that all want it, and wait for its primary.
+        // By then every replica has seen all view-change messages and waits for the new primary.
         self.run_until(self.now + AGREEMENT_TIME);
-        // Of a quorum that wants the next view one is gone before its primary knows: it takes who was away.
+        // One member of the quorum is cut off before the next primary hears from it, so the absent replica must take its place.
         self.network.cut(gone, next);
         if !self.wait_for(latest, |world| want(world, far)) || next == away {
             return;

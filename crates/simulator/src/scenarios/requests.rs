@@ -1,4 +1,4 @@
-//! Requests that take a detour, or are held up on the way (R2, R3, R10, R23).
+//! Scenarios in which a request is relayed, delayed or lost on its way (R2, R3, R10, R23).
 
 use crate::checks::Invariant;
 use crate::scenarios::support::{AGREEMENT_TIME, CLIENT_RETRY, RETRANSMIT_TIME};
@@ -7,7 +7,7 @@ use pbft_message::Message;
 use std::cell::OnceCell;
 use std::time::Duration;
 
-/// Of a client that a primary neglects.
+/// The number of requests that the client submits while the primary receives none.
 const REQUESTS_IN_A_ROW: u64 = 4;
 
 impl World {
@@ -15,12 +15,12 @@ impl World {
         let (before, backup, client) = (self.checker.suspicion_count(), self.backups()[0], self.honest_client());
         self.restrict_client(client, &[backup]);
         self.submit_one(client);
-        // At half of its time the backup would remind the primary of it anyway.
+        // The reply must come before half the timeout, when the backup would remind the primary anyway.
         self.expect_answer(client, self.now + CLIENT_RETRY + Duration::from_millis(100), "that reached one backup");
-        self.expect_no_suspicion(before, "a client reached one backup only");
+        self.expect_no_suspicion(before, "a client could reach only one backup");
     }
 
-    /// The other backups learn of the second when the first is ordered, and all leave the primary (R2).
+    /// The other backups learn of the second request when the first is ordered, and all replace the primary (R2).
     pub(super) fn second_request_dropped(&mut self) {
         if self.plan.value_bytes > 0 {
             return;
@@ -34,7 +34,7 @@ impl World {
         });
         self.restrict_client(client, &backups[..1]);
         self.submit_to_all(client);
-        // Its clock makes its timestamps.
+        // Timestamps come from the clock, so it must advance between the requests.
         self.run_until(self.now + Duration::from_micros(1));
         self.submit_to_all(client);
         self.expect_view_change(view, primary, self.now + max + AGREEMENT_TIME * 2);
@@ -48,7 +48,7 @@ impl World {
         self.restrict_client(client, &backups[..1]);
         backups.iter().for_each(|backup| self.network.cut(*backup, primary));
         self.submit_one(client);
-        // At once, or once the client has asked another one in vain.
+        // The backup receives the request at once, or when the client retries.
         let latest = self.now + CLIENT_RETRY;
         let holds = |world: &Self, backup: u32| {
             world.processes[backup as usize].running.as_ref().is_some_and(|running| running.replica.held().requests > 0)
@@ -57,17 +57,17 @@ impl World {
             self.run_until(self.now + Duration::from_millis(1));
         }
         let due = self.now + half + AGREEMENT_TIME;
-        // It is passed on once more to be measured (R18), and that is lost too.
+        // The backup relays it again to measure the primary (R18), and that is lost too.
         self.run_until(self.now + min / 4);
-        // All await it, so that the primary is left if it never orders it.
+        // All backups must hold the request, so that they replace the primary if it never orders it.
         if !backups.iter().all(|backup| holds(self, *backup)) {
             return self
                 .checker
-                .fail(Invariant::RequestsAreAnswered, || "a request that one backup has is not passed on to all".into());
+                .fail(Invariant::RequestsAreAnswered, || "a backup did not relay a request to all other backups".into());
         }
         backups.iter().for_each(|backup| self.network.restore_link(*backup, primary));
-        self.expect_answer(client, due, "that a backup passed on in vain");
-        self.expect_no_suspicion(before, "a request that was passed on was lost");
+        self.expect_answer(client, due, "whose relay was lost");
+        self.expect_no_suspicion(before, "a relayed request was lost");
     }
 
     pub(super) fn relay_to_next_primary(&mut self) {
@@ -85,7 +85,7 @@ impl World {
         self.isolate(primary);
         self.backups_of(primary).into_iter().for_each(|process| self.network.restore_link(process, next));
         if self.expect_view_change(view, primary, self.now + max + AGREEMENT_TIME) {
-            // Before a backup passes it on to be measured (R18), a sixteenth of the time-out later.
+            // The reply must come before a backup relays the request to measure the primary (R18), at 1/16 of the timeout.
             let at_once = self.plan.timing.base_timeout / 20;
             self.expect_answer(client, self.now + at_once, "that the old primary did not order");
         }
@@ -95,7 +95,7 @@ impl World {
         let (view, client, primary) = (self.view_of(0), self.honest_client(), self.primary());
         let backups = self.backups_of(primary);
         let (min, max) = self.timeouts(&backups);
-        // The client has to have several in flight, and the time-outs must be known.
+        // The scenario needs several requests in flight and an exactly known timeout.
         if self.plan.in_flight < REQUESTS_IN_A_ROW || min != max {
             return;
         }
@@ -103,7 +103,7 @@ impl World {
         self.restrict_client(client, &backups);
         self.drop_messages(|_, message| matches!(message, Message::Request(_)));
         let is_left = |world: &Self| backups.iter().any(|backup| world.view_of(*backup) > view);
-        // Those that come later do not set the clock of the first anew (R10).
+        // Later requests must not restart the timer of the first (R10).
         for _ in 0..REQUESTS_IN_A_ROW {
             self.submit_one(client);
             if self.wait_for(self.now + max / 4, is_left) {
@@ -121,11 +121,11 @@ impl World {
         self.restrict_client(client, &[primary]);
         self.backups_of(primary).into_iter().filter(|id| *id != holder).for_each(|id| self.network.cut(primary, id));
         self.submit_one(client);
-        // It may take another one for the primary at first.
+        // The client may try another replica first.
         self.run_until(self.now + CLIENT_RETRY + Duration::from_millis(30));
         self.isolate(primary);
         if self.expect_view_change(view, primary, self.now + max + AGREEMENT_TIME) {
-            self.expect_answer(client, self.now + AGREEMENT_TIME, "of a proposal that the new view left out");
+            self.expect_answer(client, self.now + AGREEMENT_TIME, "whose proposal the new view omitted");
         }
     }
 
@@ -143,20 +143,20 @@ impl World {
         self.submit_one(client);
         self.run_until(self.now + Duration::from_millis(60));
         if self.are_clients_done() {
-            // Of a checkpoint: the log is filled up to it first, and no further while it is not stable.
+            // Checkpoints are being dropped: the log is padded to the next one, and no further until that is stable.
             let boundary = self.next_checkpoint();
             self.run_until(self.now + Duration::from_millis(1300));
             self.expect_nothing_beyond(boundary);
         }
         self.drop_filter = None;
-        self.expect_answer(client, self.now + RETRANSMIT_TIME, "of which one message was lost");
-        self.expect_no_suspicion(before, "one message was lost");
+        self.expect_answer(client, self.now + RETRANSMIT_TIME, "for which one type of message was lost");
+        self.expect_no_suspicion(before, "one type of message was lost");
     }
 
-    /// A power cut where the log is full, and waits for a checkpoint that all have signed (R9).
+    /// A power failure while the log is full and waits for a checkpoint that all replicas have signed (R9).
     pub(super) fn lost_checkpoints(&mut self) {
         let client = self.honest_client();
-        // Large requests fill the memory before the log, and agreement waits for a checkpoint earlier.
+        // Large requests reach the memory limit before the log is full, so agreement would stall earlier.
         if self.plan.value_bytes > 0 {
             return;
         }
@@ -175,10 +175,10 @@ impl World {
         let ahead = self.plan.timing.clock_drift.as_micros() as i64 + 100_000;
         self.processes[primary as usize].wall_error = ahead;
         self.submit_one(client);
-        self.expect_answer(client, self.now + Duration::from_millis(100) + AGREEMENT_TIME, "that waits for its time");
+        self.expect_answer(client, self.now + Duration::from_millis(100) + AGREEMENT_TIME, "proposed with a future time");
         self.processes[primary as usize].wall_error = 0;
-        self.expect_no_suspicion(before, "a primary's clock was a little ahead");
-        // From now on times may lie ahead by more than a clock does: no two drills of this kind.
+        self.expect_no_suspicion(before, "the primary's clock was slightly ahead");
+        // The agreed time is now ahead of all clocks. Let them catch up.
         self.run_until(self.now + Duration::from_millis(200));
     }
 }

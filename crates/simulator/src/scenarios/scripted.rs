@@ -1,62 +1,65 @@
-//! Drills: one thing goes wrong in a cluster that is at rest, and it must do about it exactly what it should, as soon as it
-//! should (R2, R10, R18, R23). Elsewhere another of the protocol's means would come to the same in the end.
+//! Selects and runs the scripted scenarios.
+//!
+//! Each scenario injects one fault into an idle cluster and checks the exact response and its timing (R2, R10, R18, R23). Random
+//! faults cannot test this, because another mechanism of the protocol would eventually reach the same result.
 
 use crate::world::World;
 
-/// How many one cluster goes through: they cost little beside what comes before.
+/// The number of scenarios per run. They are cheap compared with the phases before them.
 const SCENARIOS_PER_RUN: usize = 4;
 
+/// A scripted fault. The position of each variant is part of the trace hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Scenario {
-    /// A client reaches one backup only.
+    /// A client can reach only one backup.
     OneBackupReachable,
-    /// The same, and what the backup passes on is lost.
+    /// A client can reach only one backup, and the request that the backup relays is lost.
     LostRelay,
-    /// The same, and the next primary does not get it either, before it is the primary.
+    /// As `LostRelay`, and the next primary does not receive the request until it takes over.
     RelayToNextPrimary,
-    /// A client reaches one backup only, and the primary gets only the first of its two requests.
+    /// A client can reach only one backup, and the primary receives only the first of its two requests.
     SecondRequestDropped,
-    /// The primary gets no request, and a client sends one after the other.
+    /// The primary receives no requests while a client submits several in a row.
     RequestsDropped,
-    /// The primary is cut off, or goes on without being heard.
+    /// The primary is isolated, or its outgoing messages are dropped, several times in a row.
     LostPrimaries,
-    /// The primary is cut off, and a backup says that it is far ahead.
+    /// The primary is cut off, and a backup falsely reports that it is far ahead.
     InflatedStatus,
-    /// The primary is cut off, and each view-change has to be sent again.
+    /// The primary is cut off, and every view-change message must be retransmitted.
     LostViewChanges,
-    /// Just so many backups do not hear the primary that it is to be left.
+    /// Exactly f + 1 backups receive nothing from the primary, which is enough for a view change.
     WeakQuorumSuspects,
-    /// One too few.
+    /// Only f backups receive nothing from the primary, which is not enough for a view change.
     TooFewSuspect,
-    /// Only one backup, and no client, has what the primary proposed last.
+    /// The primary's last proposal reaches only one backup, and the client can reach no other replica.
     OmittedProposal,
-    /// The primary is cut off, and hears later only what was committed without it.
+    /// The primary is cut off, and later receives only the batches that were committed without it.
     StalePrimary,
-    /// The primary starts again.
+    /// The primary crashes and restarts.
     PrimaryRestart,
-    /// The primary is told to stop.
+    /// The primary is asked to shut down.
     Handover,
     /// All messages of one type are lost for a while.
     DroppedMessageType,
-    /// No checkpoint is heard of, and all start again.
+    /// All checkpoint messages are lost, and then all replicas restart.
     LostCheckpoints,
-    /// A replica is away for less than others serve.
+    /// A replica misses fewer batches than its peers retain.
     ShortAbsence,
-    /// A replica is away for more than others serve, and has a request that was ordered meanwhile.
+    /// A replica misses more batches than its peers retain, and holds a request that was ordered meanwhile.
     LongAbsence,
-    /// The primary's clock is ahead by more than it may be.
+    /// The primary's clock is ahead by more than the allowed drift.
     FastClock,
-    /// The primary holds each proposal, for less than the time-out.
+    /// The primary delays each proposal by less than the timeout.
     DelayedProposals,
-    /// The primary passes over one client's requests, for less than the time-out, and serves another.
+    /// The primary delays one client's requests by less than the timeout while it serves another client.
     UnfairPrimary,
-    /// What a new view begins with is not committed.
+    /// The batches that a new view proposes again are not committed.
     StalledNewView,
-    /// The next primary has no body of what its view begins with.
+    /// The next primary lacks the body of a batch that it must propose again.
     MissingBody,
-    /// Two replicas have each prepared something else for one number, in two views.
+    /// Two replicas have prepared different batches for one sequence number, in different views.
     TwoCertificates,
-    /// No new-view arrives, and then one of those who waited for it is gone.
+    /// No new-view message arrives, and then one of the replicas that waited for it is cut off.
     LateJoin,
 }
 
@@ -91,20 +94,20 @@ impl Scenario {
 }
 
 impl World {
-    /// A cluster at rest, all of whose replicas are correct and whose clocks run alike, goes through some drills.
+    /// Runs some randomly chosen scenarios, if the cluster is healthy and no clock drifts.
     pub fn run_scenarios(&mut self) {
         if self.plan.clocks.iter().any(|clock| *clock != (1000, 0)) {
             return;
         }
         let mut scenarios = Scenario::ALL;
         self.rng.shuffle(&mut scenarios);
-        // It is only possible while time-outs have not grown, and most of the others make them grow.
+        // This scenario needs the base timeout, and most others increase it, so it goes first.
         let first = self.rng.percent(50).then_some(Scenario::UnfairPrimary);
         for scenario in first.into_iter().chain(scenarios.into_iter().take(SCENARIOS_PER_RUN)) {
             if !self.is_healthy() || self.checker.violation().is_some() {
                 return;
             }
-            self.trace.event(self.now, [16, scenario as u64, 0], &[], || format!("a drill: {scenario:?}"));
+            self.trace.event(self.now, [16, scenario as u64, 0], &[], || format!("scenario {scenario:?}"));
             self.run_scenario(scenario);
             self.reconverge();
             self.expect_idle();

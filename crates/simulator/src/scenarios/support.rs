@@ -1,21 +1,23 @@
+//! Time limits, network controls and assertions that the scripted scenarios share.
+
 use crate::checks::Invariant;
 use crate::world::World;
 use pbft_message::{Message, View};
 use std::time::Duration;
 
-/// More than agreement takes, a view change included, where nothing is lost.
+/// An upper bound on the time for agreement, including one view change, if no message is lost.
 pub const AGREEMENT_TIME: Duration = Duration::from_millis(120);
-/// What was lost comes with the second status, in a cluster without work at the latest.
+/// The time in which a lost message is retransmitted: after two status messages at the latest, even in an idle cluster.
 pub const RETRANSMIT_TIME: Duration = Duration::from_millis(750);
-/// A client's first attempt has three quarters of this, or more, before it asks all replicas.
+/// The time after which a client has retried with all replicas. Its first attempt lasts at least three quarters of this.
 pub const CLIENT_RETRY: Duration = Duration::from_millis(300);
-/// The primary shows that it lives this often.
+/// The interval between the primary's heartbeats.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
-/// What was suspected while the faults went on may be withdrawn until then.
+/// The time that replicas need to withdraw suspicions left over from a fault.
 pub const SETTLING_TIME: Duration = Duration::from_millis(1200);
 
 impl World {
-    /// All is whole again, and soon as it was.
+    /// Restores the network and checks that the cluster soon converges.
     pub(super) fn reconverge(&mut self) {
         self.network.restore_links();
         self.drop_filter = None;
@@ -36,6 +38,7 @@ impl World {
         self.authenticator.genesis().primary(self.view_of(0)).0
     }
 
+    /// The current backups, in random order.
     pub(super) fn backups(&mut self) -> Vec<u32> {
         let primary = self.primary();
         let mut backups: Vec<u32> = (0..self.plan.replicas).filter(|id| *id != primary).collect();
@@ -43,7 +46,7 @@ impl World {
         backups
     }
 
-    /// A client sends a request.
+    /// Makes a client submit one request.
     pub(super) fn submit_one(&mut self, client: u32) {
         self.clients[client as usize].remaining += 1;
         self.submit(client);
@@ -54,38 +57,39 @@ impl World {
         self.rng.below(u64::from(honest)) as u32
     }
 
-    /// It reaches these only; all reach it.
+    /// Lets a client's requests reach only the replicas in `to`.
     pub(super) fn restrict_client(&mut self, client: u32, to: &[u32]) {
         self.network.restrict_client(client, to, self.plan.replicas);
     }
 
-    /// Those who answer say in which view they are (R2).
+    /// Checks that all requests are answered by the deadline, and that the replies told the client the current view (R2).
     pub(super) fn expect_answer(&mut self, client: u32, deadline: Duration, what: &str) {
         if !self.wait_for(deadline, Self::are_clients_done) {
-            return self.checker.fail(Invariant::RequestsAreAnswered, || format!("a request {what} is not answered in time"));
+            return self.checker.fail(Invariant::RequestsAreAnswered, || format!("a request {what} was not answered in time"));
         }
         let (believed, view) = (self.clients[client as usize].session.view(), self.highest_view());
         if believed != view {
             self.checker.fail(Invariant::AnswersAreRight, || {
-                format!("client {client} has an answer of view {view}, and believes in view {believed}")
+                format!("client {client} was answered in view {view}, but assumes view {believed}")
             });
         }
     }
 
-    /// What goes wrong is nothing that a primary must be left for.
+    /// Checks that no replica has suspected the primary since the suspicion count was `before`.
     pub(super) fn expect_no_suspicion(&mut self, before: u64, what: &str) {
         let suspicions = self.checker.suspicion_count() - before;
         if suspicions > 0 {
-            self.checker.fail(Invariant::NoNeedlessViewChange, || format!("{what}, and {suspicions} suspicions or view changes"));
+            self.checker
+                .fail(Invariant::NoNeedlessViewChange, || format!("{what}, which caused {suspicions} suspicions or view changes"));
         }
     }
 
-    /// Messages for which this is so do not reach whom they are sent to.
+    /// Drops the messages for which the predicate, given the recipient and the message, returns true.
     pub(super) fn drop_messages(&mut self, is_dropped: impl Fn(u32, &Message) -> bool + 'static) {
         self.drop_filter = Some(Box::new(is_dropped));
     }
 
-    /// Nobody hears a replica, nor it anybody.
+    /// Cuts all links between a replica and its peers.
     pub(super) fn isolate(&mut self, replica: u32) {
         let rest = (0..self.plan.replicas).filter(|other| *other != replica).collect();
         self.network.separate(&[vec![replica], rest]);
@@ -95,11 +99,11 @@ impl World {
         (0..self.plan.replicas).filter(|id| *id != primary).collect()
     }
 
-    /// How long these wait for their primary: the least and the most.
+    /// The minimum and maximum view timeout that these processes should have.
     pub fn timeouts(&self, processes: &[u32]) -> (Duration, Duration) {
         let timing = &self.plan.timing;
         let timeout = |process: &u32| {
-            // A replica that was down counts what its journal tells it; then only the bounds are known.
+            // A restarted replica derives its timeout from its journal, so only the bounds are known.
             let exact = self.processes[*process as usize].incarnation == 1;
             let doublings = self.checker.attempts(*process).saturating_sub(1);
             let timeout = (timing.base_timeout * (1 << doublings)).min(timing.max_timeout);
@@ -109,7 +113,7 @@ impl World {
         (all.iter().map(|both| both.0).min().unwrap_or_default(), all.iter().map(|both| both.1).max().unwrap_or_default())
     }
 
-    /// All but `lost` enter a higher view by then.
+    /// Checks that all replicas except `lost` enter the same view above `view` by the deadline.
     pub(super) fn expect_view_change(&mut self, view: View, lost: u32, deadline: Duration) -> bool {
         let left = self.wait_for(deadline, |world| {
             let others = world.backups_of(lost);

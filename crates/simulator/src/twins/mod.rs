@@ -1,11 +1,11 @@
-//! Twins (Bano et al., OPODIS 2021): one or two replicas run as two honest processes with one key. Nobody lies in any
-//! message, and yet the two copies contradict each other as soon as a partition tells them different things. Scenarios are
-//! enumerated, not drawn: who is a twin, and round for round how the network is split and for how long.
+//! Twins testing (Bano et al., OPODIS 2021): one or two replicas each run as two honest processes that share a key.
 //!
-//! The space has 8.7 * 10^20 scenarios (`scenario_count` says exactly how many): 4 to 7 replicas, every set of up to f of
-//! them as twins, so that the primary of view 0, 1, 2 or of none is one; 2 to 5 rounds; and for each round a partition of
-//! all processes into up to 3 groups, and 0.4, 0.8 or 1.5 seconds. Indices are dealt to its parts in turn, and within a
-//! part they stride through it, so that any run of indices is spread over all of it.
+//! No process lies, but the two copies contradict each other when a partition gives them different inputs. Scenarios are enumerated
+//! rather than drawn. Each names the twins and, for each round, a network partition and its duration.
+//!
+//! There are 8.7 * 10^20 scenarios ([`scenario_count`]): 4 to 7 replicas; every set of up to f twins, so that a twin is the primary
+//! of view 0, 1, 2 or none of them; 2 to 5 rounds; and for each round a partition of all processes into up to 3 groups that lasts
+//! 0.4, 0.8 or 1.5 seconds. Any range of consecutive indices is spread over the whole space.
 
 mod space;
 #[cfg(test)]
@@ -26,48 +26,48 @@ use std::time::Duration;
 pub use space::scenario_count;
 
 const CLIENTS: u32 = 2;
-/// Requests of each client while the network is split.
+/// The number of requests per client while the network is partitioned.
 const REQUESTS: u64 = 4;
-/// So long before the end of a round clients ask again: about as long as agreement takes, so that the next partition finds
-/// some replicas prepared and others not.
+/// How long before the end of a round clients submit again. This is about one agreement, so the next partition finds some replicas
+/// prepared and others not.
 const LATE_REQUEST_LEAD: Duration = Duration::from_millis(4);
-/// In one of four scenarios so many thousandths of the messages are lost too, until the network is whole.
+/// The message loss in a quarter of the scenarios, until the network heals.
 const LOSS_PERMILLE: u64 = 100;
-/// Within this time all replicas have heard of each other.
+/// Maximum time for all replicas to finish startup recovery.
 const STARTUP_TIME: Duration = Duration::from_secs(1);
 
-/// How long the network stays split in one way, and in which.
+/// One network partition and its duration.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Round {
-    /// The group of each process; only those of one group hear each other. Second copies follow the replicas.
+    /// The group of each process. Only members of the same group can communicate. The twins' second copies come last.
     pub groups: Vec<u8>,
-    /// How long it lasts.
+    /// The duration in milliseconds.
     pub millis: u64,
 }
 
-/// Who is a twin, and what befalls the network.
+/// A set of twins and a sequence of network partitions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TwinsScenario {
-    /// How many replicas.
+    /// The number of replicas.
     pub replicas: u32,
-    /// Which of them run twice.
+    /// The replicas that run as two processes.
     pub twins: Vec<u32>,
-    /// What happens before the network is whole.
+    /// The partitions that precede the liveness phase.
     pub rounds: Vec<Round>,
 }
 
-/// Runs the scenario with this number to its end. With `in_words` the outcome tells what happened.
+/// Runs the Twins scenario with this index. With `verbose`, the outcome includes a readable trace.
 pub fn run_twins(index: u64, verbose: bool) -> Outcome {
     TwinsScenario::number(index).run(index, verbose)
 }
 
 impl TwinsScenario {
-    /// The scenario with this number. No two numbers below `scenario_count` have the same one.
+    /// The scenario with this index. All indices below [`scenario_count`] give different scenarios.
     pub fn number(index: u64) -> Self {
         space::scenario(index)
     }
 
-    /// Splits the network round for round, then proves liveness with the twins going on. `seed` decides on delays and losses only.
+    /// Runs each round and then checks liveness with the twins still running. `seed` determines only delays and losses.
     pub fn run(&self, seed: u64, verbose: bool) -> Outcome {
         let mut plan = self.plan();
         plan.network.loss = if Rng::new(seed ^ 0x5EED_0F9B_F700_0009).percent(25) { LOSS_PERMILLE } else { 0 };
@@ -78,7 +78,7 @@ impl TwinsScenario {
         let mut ids: Vec<u32> = (0..self.replicas).collect();
         ids.extend(&self.twins);
         let mut world = World::new(seed, plan, &ids, |id| self.twins.contains(&id), verbose);
-        // Two copies that propose at the same time still propose different batches.
+        // Offset the clocks, so that two copies that propose at the same time propose different batches.
         for (error, copy) in (1..).zip(world.processes.iter_mut().skip(self.replicas as usize)) {
             copy.wall_error = error * 7;
         }
@@ -90,7 +90,8 @@ impl TwinsScenario {
         for process in 0..world.processes.len() as u32 {
             world.schedule(Duration::from_micros(u64::from(process) * 100), Event::Start { process });
         }
-        // Who begins takes in no proposal until a quorum has answered it (R16): no half of a split network would do anything.
+        // A starting replica accepts no proposal until a quorum has answered it (R16), so an early partition would stall both
+        // sides.
         world.wait_for(STARTUP_TIME, |world| world.processes.iter().all(Process::participates));
         for (number, round) in (0..).zip(&self.rounds) {
             world.trace.event(world.now, [13, number, 0], &[], || format!("round {number}: {round:?}"));
@@ -107,11 +108,11 @@ impl TwinsScenario {
         world.expect_accurate_audit();
     }
 
-    /// Each client sends requests, at the start of some rounds and shortly before the end of others.
+    /// Gives each client its share of requests for this occasion: the start of a round, or shortly before its end.
     fn submit_requests(&self, world: &mut World, occasion: u64) {
         let occasions = self.rounds.len() as u64 * 2;
         for client in 0..CLIENTS {
-            // The clients take turns with their occasions.
+            // Stagger the clients.
             let due = |occasion: u64| REQUESTS * (occasion + u64::from(client)) / occasions;
             world.clients[client as usize].remaining += due(occasion + 1) - due(occasion);
             world.schedule_submit(client);
@@ -177,7 +178,7 @@ impl Round {
         let count = self.groups.iter().max().map_or(0, |highest| highest + 1);
         let groups: Vec<Vec<u32>> = (0..count).map(|group| members(group).collect()).collect();
         network.separate(&groups);
-        // A client is in one group, in every round in another: so the copies of one replica hear of different requests.
+        // Each client joins a different group in each round, so the two copies of a replica receive different requests.
         for client in 0..CLIENTS {
             let own = (u64::from(client) + number) % groups.len() as u64;
             let foreign = (0..).zip(&groups).filter(|(group, _)| *group != own).flat_map(|(_, group)| group);

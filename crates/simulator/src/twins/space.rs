@@ -1,30 +1,32 @@
-//! The scenarios as a mixed-radix number.
+//! Maps an index to a Twins scenario by reading it as a mixed-radix number.
+//!
+//! Indices are dealt round-robin to the families and their parts, and stride through each part.
 
 use super::{Round, TwinsScenario};
 use std::sync::{Arc, LazyLock};
 
 const MAX_GROUPS: u8 = 3;
 const ROUNDS: [u32; 4] = [2, 3, 4, 5];
-/// About one view, with a base time-out of 0.5 s: too short for a view change, enough for one, and for two.
+/// Round durations. With a base timeout of 0.5 s, they allow zero, one and two view changes.
 const MILLIS: [u64; 3] = [400, 800, 1500];
-/// A prime above all factors of any part's size, so that multiplying by it permutes each of them.
+/// A prime larger than every prime factor of a part's size, so that multiplying by it permutes the part's indices.
 const STRIDE: u128 = 0x9E37_79B9_7F4A_7C55;
 
-/// The groups of each process.
+/// The group of each process.
 type Partition = Vec<u8>;
 
-/// Scenarios with the same twins and as many rounds.
+/// The scenarios with the same replicas, twins and number of rounds.
 pub struct Part {
     replicas: u32,
     twins: Vec<u32>,
     rounds: u32,
-    /// Of the first round: those that differ by more than which copy of a twin is called the second.
+    /// The partitions of the first round, without those that differ only by swapping the copies of a twin.
     first: Arc<Vec<Partition>>,
-    /// Of the others, where that is settled.
+    /// The partitions of later rounds, in which the copies are no longer interchangeable.
     later: Arc<Vec<Partition>>,
 }
 
-/// Parts of equally many replicas and twins.
+/// The parts with the same number of replicas and of twins.
 type Family = Vec<Part>;
 
 static FAMILIES: LazyLock<Vec<Family>> = LazyLock::new(|| {
@@ -34,7 +36,7 @@ static FAMILIES: LazyLock<Vec<Family>> = LazyLock::new(|| {
         .collect()
 });
 
-/// How many scenarios there are.
+/// The total number of Twins scenarios.
 pub fn scenario_count() -> u128 {
     FAMILIES.iter().flatten().map(Part::size).sum()
 }
@@ -48,14 +50,13 @@ pub fn scenario(index: u64) -> TwinsScenario {
     parts[part].scenario(rank)
 }
 
-/// Gives out indices to piles of these sizes in turn, passing over those that are full: whose turn it is, and the index
-/// within that pile.
+/// Deals indices round-robin to piles of these sizes, skipping full piles. Returns the pile of `index` and its rank there.
 fn deal(sizes: &[u128], index: u128) -> (usize, u128) {
     let mut left = index;
     let mut dealt = 0;
     loop {
         let open: Vec<usize> = (0..sizes.len()).filter(|pile| sizes[*pile] > dealt).collect();
-        // The index is below the sum of the sizes, so that some pile is open.
+        // The index is below the sum of the sizes, so at least one pile is open.
         let lowest = open.iter().map(|pile| sizes[*pile]).min().unwrap_or(dealt);
         let turns = (lowest - dealt) * open.len() as u128;
         if left < turns {
@@ -68,7 +69,7 @@ fn deal(sizes: &[u128], index: u128) -> (usize, u128) {
 }
 
 impl Part {
-    /// All scenarios with these twins.
+    /// The parts with these twins, one for each number of rounds.
     pub fn of(replicas: u32, twins: &[u32]) -> Vec<Self> {
         let later = Arc::new(partitions(replicas as usize + twins.len()));
         let first = later.iter().filter(|partition| is_canonical(partition, replicas, twins)).cloned().collect();
@@ -97,14 +98,14 @@ impl Part {
     }
 }
 
-/// All sets of so many replicas.
+/// All sets of `count` replicas.
 fn twin_sets(replicas: u32, count: u32) -> Vec<Vec<u32>> {
     let sets = 0..1_u32 << replicas;
     let members = |set: u32| (0..replicas).filter(|id| set >> id & 1 == 1).collect();
     sets.filter(|set| set.count_ones() == count).map(members).collect()
 }
 
-/// All ways to put so many into up to three groups, which are numbered in the order of their first members.
+/// All partitions of the processes into up to three groups. Groups are numbered in the order of their first members.
 fn partitions(processes: usize) -> Vec<Partition> {
     let mut all = vec![Partition::new()];
     for _ in 0..processes {
@@ -118,7 +119,7 @@ fn extended(partition: &Partition) -> impl Iterator<Item = Partition> {
     (0..=next.min(MAX_GROUPS - 1)).map(|group| partition.iter().copied().chain([group]).collect())
 }
 
-/// Whether no exchange of the copies of a twin gives a partition that comes before this one.
+/// Whether this partition is the smallest of those that differ only by swapping the copies of twins.
 fn is_canonical(partition: &Partition, replicas: u32, twins: &[u32]) -> bool {
     let exchanged = |set: u32| {
         let mut other = partition.clone();

@@ -1,3 +1,5 @@
+//! Tests of the enumeration of Twins scenarios, and that too many twins do break agreement.
+
 use super::space::{Part, scenario_count};
 use super::{Round, TwinsScenario, run_twins};
 use crate::checks::Invariant;
@@ -23,7 +25,7 @@ fn the_first_scenarios_cover_all_sizes_twins_and_round_counts() {
     let scenarios: Vec<TwinsScenario> = (0..500).map(TwinsScenario::number).collect();
     let kinds: BTreeSet<_> =
         scenarios.iter().map(|scenario| (scenario.replicas, scenario.twins.clone(), scenario.rounds.len())).collect();
-    // Each of 4 to 7 alone, and each pair of 7, with each number of rounds.
+    // Every single twin among 4 to 7 replicas and every pair among 7, with each of the 4 round counts.
     assert_eq!(kinds.len(), (4 + 5 + 6 + 7 + 21) * 4);
     for scenario in &scenarios {
         assert!(scenario.twins.len() as u32 * 3 < scenario.replicas);
@@ -43,8 +45,8 @@ fn scenarios_pass_and_are_deterministic() {
     }
 }
 
-/// With one twin more than f there must be scenarios in which two correct replicas commit different batches: the mode
-/// does reach what it is to find. Without checkpoints, as with so many twins the first of them is already a violation.
+/// With f + 1 twins, some scenarios must make two correct replicas commit different batches. This shows that Twins testing can find
+/// such bugs. Checkpoints are disabled, because the first one would already be reported as a violation.
 #[test]
 fn too_many_twins_break_agreement() {
     let broken = |scenario: TwinsScenario, seed| {
@@ -56,7 +58,7 @@ fn too_many_twins_break_agreement() {
     };
     let part = &Part::of(4, &[0, 1])[0];
     let found: BTreeSet<Invariant> = (0..150).filter_map(|rank| broken(part.scenario(rank.into()), rank)).collect();
-    // In one view, in a new one that forgets, and in both.
+    // Agreement breaks within one view, through a new view that omits a commit, and through both.
     for broken in [Invariant::OnePreparedDigest, Invariant::CommittedIsReproposed, Invariant::Agreement] {
         assert!(found.contains(&broken), "{broken:?} is not among {found:?}");
     }

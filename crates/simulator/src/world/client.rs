@@ -1,3 +1,5 @@
+//! Simulated clients and the random workload that they generate.
+
 use crate::genesis::{DYNAMIC_CLIENTS, FIRST_DYNAMIC_CLIENT, client_entry, client_key};
 use crate::plan::Plan;
 use crate::service::CLOCK_OPERATION;
@@ -11,16 +13,16 @@ use pbft_random::Rng;
 use pbft_services::kv::{Compare, Expected, Operation, RangeEnd, Relation, Step, Target};
 use std::time::Duration;
 
-/// A client with its real session, or a liar with a real key.
+/// A correct client that uses the real session, or a Byzantine client with a valid key.
 pub struct Client {
     pub id: u32,
     pub name: ClientId,
     pub session: Session,
     pub lies: bool,
     is_operator: bool,
-    /// How many requests it still wants to send.
+    /// The number of requests still to submit.
     pub remaining: u64,
-    /// It waits before it sends the next one.
+    /// Whether the next submission is already in the event queue.
     pub submit_scheduled: bool,
     rng: Rng,
     operations: u64,
@@ -50,7 +52,7 @@ impl Client {
         }
     }
 
-    /// The operations of the next request.
+    /// Draws the operations of the next request.
     pub fn next_operations(&mut self) -> Vec<Blob> {
         let count = self.rng.between(1, self.operations);
         let encoded = |client: &mut Self| match client.is_operator {
@@ -61,7 +63,7 @@ impl Client {
         (0..count).map(|_| encoded(self).into()).collect()
     }
 
-    /// What an operator orders, whether or not it makes sense.
+    /// Draws an operator's operation, which may well be invalid.
     fn membership_operation(&mut self) -> MembershipOperation {
         let mut dynamic_client = || client_entry(FIRST_DYNAMIC_CLIENT + self.rng.below(DYNAMIC_CLIENTS) as u32);
         let (client, other) = (dynamic_client(), dynamic_client());
@@ -73,7 +75,7 @@ impl Client {
         }
     }
 
-    /// A request of one of those whom an operator authorises and revokes, who may not be authorised, or only to read.
+    /// For an operator, draws a request from a dynamic client. That client may be unauthorised or read-only.
     pub fn dynamic_client_request(&mut self, authenticator: &Authenticator, timestamp: Timestamp) -> Option<Signed<Request>> {
         if !self.is_operator {
             return None;
@@ -101,7 +103,7 @@ impl Client {
             },
             8 => {
                 let expected = match self.rng.below(3) {
-                    // Two long values would be too much for a request.
+                    // Two long values would exceed the request size limit.
                     0 if self.value_bytes <= 1000 => Expected::Value(before.into_bytes().into()),
                     0 | 1 => Expected::Absent,
                     _ => Expected::ModRevision(self.rng.between(1, 60)),
@@ -109,7 +111,7 @@ impl Client {
                 Operation::compare_and_swap(key, expected, value)
             }
             _ => {
-                // Several times the long value would be too much for a request.
+                // Several long values would exceed the request size limit.
                 let short = format!("{}-{}", self.id, self.written);
                 let compare = vec![self.comparison(&short)];
                 Operation::Transaction { compare, success: self.steps(&short), failure: self.steps(&short) }
@@ -128,7 +130,7 @@ impl Client {
         Compare::new(self.key(), relation, target)
     }
 
-    /// One after the other, each sees what those before it did.
+    /// Draws the steps of a transaction. Each step sees the effects of those before it.
     fn steps(&mut self, value: &str) -> Vec<Step> {
         let step = |client: &mut Self| match client.rng.below(4) {
             0 => Step::put(client.key(), value),
@@ -143,12 +145,12 @@ impl Client {
         format!("k{}", self.rng.below(self.keys))
     }
 
-    /// Another process goes on with this client's key, and knows nothing of what it asked.
+    /// Replaces the session, as if a new process had taken over the client's key without knowing its earlier requests.
     pub fn restart(&mut self, authenticator: &Authenticator) {
         self.session = Session::new(authenticator.clone(), client_key(self.id));
     }
 
-    /// What a lying client sends next: to whom, and what. All of it is signed with its own key, more or less.
+    /// Draws a Byzantine client's next messages and their recipients. All are signed with the client's own key.
     pub fn lie(&mut self, authenticator: &Authenticator, now: Duration) -> Vec<(ReplicaId, ClientMessage)> {
         let replicas: Vec<ReplicaId> = authenticator.genesis().replica_ids().collect();
         let timestamp = WALL_AT_START + now.as_micros() as u64 + self.written;
@@ -158,7 +160,7 @@ impl Client {
             1 => self.written,
             _ => timestamp,
         };
-        // Or it asks for nothing, which no request may.
+        // A request without operations is invalid.
         let operations = if tactic == 6 { Vec::new() } else { self.next_operations() };
         let first = self.signed(authenticator, timestamp, &operations);
         let operations = self.next_operations();
@@ -166,11 +168,11 @@ impl Client {
         let mut sends = Vec::new();
         for replica in &replicas {
             let request = match tactic {
-                // Different bodies for one timestamp.
+                // Two different requests with the same timestamp.
                 2 | 3 if replica.0 % 2 == 1 => &second,
                 _ => &first,
             };
-            // Some replicas only.
+            // Skip some replicas.
             if tactic == 4 && self.rng.percent(60) {
                 continue;
             }
@@ -187,7 +189,7 @@ impl Client {
         authenticator.sign_request(request, &client_key(self.id))
     }
 
-    /// In the name of another client.
+    /// A request in the name of client 0, signed with the wrong key.
     fn forged(&mut self, authenticator: &Authenticator, timestamp: u64) -> Signed<Request> {
         let victim = ClientId(client_key(0).public());
         let operations = Blobs::new(&[Operation::put("stolen", "goods").encode()]);

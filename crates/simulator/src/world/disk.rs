@@ -1,3 +1,5 @@
+//! A simulated disk that can fail, fill up, lose unsynced writes and corrupt its files.
+
 use crate::options::Fault;
 use pbft_random::Rng;
 use pbft_storage::{Disk, DiskError, MemoryDisk, Unsynced};
@@ -7,14 +9,14 @@ use std::io::ErrorKind;
 use std::rc::Rc;
 
 const SECTOR: usize = 512;
-/// So many writes are remembered.
+/// The number of recent journal writes that a fault may lose or misdirect.
 const RECENT_WRITES: usize = 4;
 
-/// One process's disk, of which its journal and its snapshots have a handle each.
+/// A handle on one process's disk and its recent writes. The journal and the snapshot store each hold a clone.
 #[derive(Clone, Debug, Default)]
 pub struct SharedDisk(Rc<RefCell<MemoryDisk>>, Rc<RefCell<VecDeque<Write>>>);
 
-/// A frame that was written into the journal.
+/// A frame written to the journal.
 #[derive(Clone, Debug)]
 struct Write {
     file: String,
@@ -28,68 +30,66 @@ impl Write {
     }
 }
 
-/// Whether a disk says so because it was made to fail. Of itself it fails only if it is asked for what is not there, and that
-/// nobody may do.
+/// Whether the simulator injected this error. The only other error is access to a missing file, which is always a bug.
 pub fn is_injected(error: &DiskError) -> bool {
     error.source.kind() != ErrorKind::NotFound
 }
 
 impl SharedDisk {
-    /// A handle on this disk.
     #[cfg(test)]
     pub fn of(disk: MemoryDisk) -> Self {
         Self(Rc::new(RefCell::new(disk)), Rc::default())
     }
 
-    /// A copy that goes its own way.
+    /// An independent copy of the disk.
     pub fn copy(&self) -> MemoryDisk {
         let mut copy = self.0.borrow().clone();
-        // All of it survives, and nothing of it is going to fail.
+        // Keep all unsynced writes and clear any scheduled failure.
         copy.crash(|_| true);
         copy
     }
 
-    /// Another disk takes its place.
+    /// Replaces the contents of the disk for all handles.
     pub fn replace(&self, other: MemoryDisk) {
         *self.0.borrow_mut() = other;
     }
 
-    /// Makes the operation fail that comes after so many others.
+    /// Lets `operations` more operations succeed and fails the next one.
     pub fn fail_after(&self, operations: u64) {
         let mut disk = self.0.borrow_mut();
         let at = disk.operations() + operations;
         disk.fail_at(at);
     }
 
-    /// No operation is to fail any more.
+    /// Cancels a scheduled failure.
     pub fn clear_failure(&self) {
         self.fail_after(u64::MAX / 2);
     }
 
-    /// So many operations there were.
+    /// The number of operations so far.
     pub fn operations(&self) -> u64 {
         self.0.borrow().operations()
     }
 
-    /// Only so many bytes more fit; any number with `None`.
+    /// Limits the free space to `bytes`, or lifts the limit with `None`.
     pub fn set_free_space(&self, bytes: Option<u64>) {
         let mut disk = self.0.borrow_mut();
         let used = disk.used();
         disk.set_capacity(bytes.map(|bytes| used + bytes));
     }
 
-    /// What is on it is garbled, or was never written, while the process is down. Says in words what was done.
+    /// Applies a destructive fault while the process is down, and returns a description of the damage.
     pub fn damage(&self, fault: Fault, rng: &mut Rng) -> Option<String> {
         match fault {
             Fault::MisdirectedWrite | Fault::LostWrite => {
                 let recent = self.1.borrow();
                 let Write { file, offset, bytes } = recent.get(rng.below(recent.len() as u64) as usize)?;
-                let mut description = format!("{} bytes at {offset} of {file} were never written", bytes.len());
+                let mut description = format!("{} bytes at offset {offset} of {file} were never written", bytes.len());
                 self.overwrite(file, *offset, &vec![0; bytes.len()]);
                 if fault == Fault::MisdirectedWrite {
                     let (other, at) = self.random_sector(rng)?;
                     self.overwrite(&other, at, bytes);
-                    description.push_str(&format!(", but at {at} of {other}"));
+                    description.push_str(&format!("; they went to offset {at} of {other}"));
                 }
                 Some(description)
             }
@@ -101,23 +101,23 @@ impl SharedDisk {
                         self.0
                             .borrow_mut()
                             .damage(&file, |content| content.iter_mut().skip(at).take(1).for_each(|byte| *byte ^= 4));
-                        Some(format!("a bit flips at {at} of {file}"))
+                        Some(format!("a bit flips at offset {at} of {file}"))
                     }
                     1 => {
                         self.overwrite(&file, at, &[0; SECTOR]);
-                        Some(format!("the sector at {at} of {file} turns to zeros"))
+                        Some(format!("the sector at offset {at} of {file} is zeroed"))
                     }
                     _ => {
                         let junk: Vec<u8> = (0..SECTOR).map(|_| rng.next_u64() as u8).collect();
                         self.overwrite(&file, at, &junk);
-                        Some(format!("the sector at {at} of {file} turns to junk"))
+                        Some(format!("the sector at offset {at} of {file} is filled with random bytes"))
                     }
                 }
             }
         }
     }
 
-    /// A sector of some file.
+    /// The name of a random file and the offset of a random sector in it.
     fn random_sector(&self, rng: &mut Rng) -> Option<(String, usize)> {
         let mut disk = self.0.borrow_mut();
         let files = disk.list().ok()?;
@@ -126,7 +126,7 @@ impl SharedDisk {
         Some((file, rng.below(sectors) as usize * SECTOR))
     }
 
-    /// Changes what is there; no file grows.
+    /// Overwrites existing bytes without extending the file.
     fn overwrite(&self, file: &str, offset: usize, bytes: &[u8]) {
         let change = |content: &mut Vec<u8>| {
             content.iter_mut().skip(offset).zip(bytes).for_each(|(byte, new)| *byte = *new);
@@ -134,7 +134,7 @@ impl SharedDisk {
         self.0.borrow_mut().damage(file, change);
     }
 
-    /// The process ends; `keep` says what of the unsynced survives.
+    /// Simulates a power failure. `keep` selects the unsynced changes that survive.
     pub fn crash(&self, keep: impl FnMut(Unsynced<'_>) -> bool) {
         self.0.borrow_mut().crash(keep);
     }
@@ -158,8 +158,8 @@ impl Disk for SharedDisk {
     }
 
     fn write_at(&mut self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        // Nothing is left of earlier writes to the same place. The zeros over a torn tail are none that may be lost: later
-        // frames stand where they went.
+        // A write that has been overwritten can no longer be lost. Nor can the zeros that erase a torn tail, because later frames
+        // are written over them.
         let mut recent = self.1.borrow_mut();
         recent.retain(|earlier| !earlier.overlaps(file, offset as usize, bytes.len()));
         if file.ends_with(".log") && bytes.iter().any(|byte| *byte != 0) {

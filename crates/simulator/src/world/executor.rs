@@ -1,3 +1,5 @@
+//! Simulates the daemon's executor and snapshot threads step by step.
+
 use crate::checks::Invariant;
 use crate::plan::ReplicaFault;
 use crate::world::World;
@@ -8,10 +10,11 @@ use pbft_replica::{ExecutionEffect, ExecutionError, FromExecutor, Order, Snapsho
 use pbft_storage::SnapshotError;
 use std::time::Duration;
 
-/// After a snapshot that found no room the state is saved again after this, or a newer one in its place, as in the daemon.
+/// Delay before a snapshot is retried on a full disk, as in the daemon. A newer state may replace it meanwhile.
 const SNAPSHOT_RETRY: Duration = Duration::from_secs(5);
 
 impl World {
+    /// Queues a command for the executor.
     pub fn queue_command(&mut self, process: u32, command: Order) {
         let node = &mut self.processes[process as usize];
         let Some(running) = &mut node.running else { return };
@@ -24,7 +27,8 @@ impl World {
         }
     }
 
-    /// Some of those whose state will differ are slow: the others' checkpoint is stable before theirs (R9).
+    /// Draws the duration of one executor step. Some nondeterministic replicas are slowed down, so that their peers' checkpoint
+    /// becomes stable before they reach it (R9).
     fn execution_time(&mut self, process: u32) -> Duration {
         let (low, high) = self.plan.execute_micros;
         let is_slow = matches!(self.plan.replica_faults.get(&process), Some(ReplicaFault::Nondeterminism(at)) if at.0 % 2 == 1);
@@ -67,7 +71,7 @@ impl World {
 
     pub fn execution_failed(&mut self, process: u32, error: &ExecutionError) {
         match error {
-            // The disk failed under what is fetched: the process ends.
+            // An injected disk error during state transfer ends the process.
             ExecutionError::Disk(error) if is_injected(error) => self.crash(process),
             error => {
                 let node = &self.processes[process as usize];
@@ -94,7 +98,7 @@ impl World {
                     }
                 }
             }
-            // The simulated network lets all connect; whom it would, is looked at.
+            // The simulated network admits every client. The list is kept only so that it can be checked.
             ExecutionEffect::Authorise(clients) => {
                 if let Some(running) = &mut node.running {
                     running.authorised = clients;
@@ -116,7 +120,7 @@ impl World {
                     }
                     _ => {}
                 }
-                self.trace.note(self.now, || format!("      {process} has {}", describe(&notice)));
+                self.trace.note(self.now, || format!("      {process}: {}", describe(&notice)));
                 if let Some(running) = &mut self.processes[process as usize].running {
                     notice.tell(&mut running.replica, local);
                 }
@@ -139,7 +143,7 @@ impl World {
                     return;
                 }
                 let sequence = certificate.sequence;
-                // A fetched state takes the place of what is being saved: replay cannot reach it.
+                // A fetched state replaces the one that is being saved, because replaying the journal cannot reach it.
                 let is_scheduled = running.saving.replace((state, certificate)).is_some();
                 FromExecutor::SnapshotStarted(sequence).tell(&mut running.replica, local);
                 if !is_scheduled {
@@ -148,11 +152,11 @@ impl World {
                 }
             }
             ExecutionEffect::Diverged { state, certificate } => {
-                // A disk that does not take it loses nothing that was promised.
+                // A failure is harmless here: the protocol does not depend on this copy.
                 let _ = keep_for_forensics(&mut node.disk, &node.identity, &state, &certificate);
             }
             ExecutionEffect::Poisoned { peer, what } => {
-                self.trace.note(self.now, || format!("      {process} was sent false state by {peer}: {what}"));
+                self.trace.note(self.now, || format!("      {process} received false state from {peer}: {what}"));
                 if correct {
                     self.checker.reported_false_state(id.0, peer.0);
                 }
@@ -160,6 +164,7 @@ impl World {
         }
     }
 
+    /// Writes the pending snapshot, or retries one that failed on a full disk.
     pub fn on_save(&mut self, process: u32, incarnation: u64) {
         if !self.is_current(process, incarnation) || self.defer_if_paused(process, || Event::SaveSnapshot { process, incarnation })
         {
@@ -188,7 +193,7 @@ impl World {
             }
             Err(SnapshotError::Disk(error)) if is_injected(&error) => return self.crash(process),
             Err(error) => {
-                return self.checker.fail(Invariant::Recovers, || format!("process {process} saves no snapshot: {error}"));
+                return self.checker.fail(Invariant::Recovers, || format!("process {process} cannot save a snapshot: {error}"));
             }
         }
         FromExecutor::Snapshot(certificate.sequence).tell(&mut running.replica, local);
@@ -198,18 +203,19 @@ impl World {
     }
 }
 
+/// Formats a notice from the executor for the trace.
 fn describe(notice: &FromExecutor) -> String {
     match notice {
-        FromExecutor::Diverged(sequence) => format!("has another state at {sequence} than the certified one"),
+        FromExecutor::Diverged(sequence) => format!("the state at {sequence} differs from the certified state"),
         FromExecutor::Executed { sequence, checkpoint } => {
             format!("executed {sequence}{}", checkpoint.map_or_else(String::new, |digest| format!(", state {}", digest.short())))
         }
-        FromExecutor::Clients { sequence, .. } => format!("the clients that {sequence} authorised"),
+        FromExecutor::Clients { sequence, .. } => format!("the authorised clients changed at {sequence}"),
         FromExecutor::Installed { sequence, .. } => format!("installed the state at {sequence}"),
-        FromExecutor::TransferFailed => "a fetched state that is of no use".to_owned(),
-        FromExecutor::TransferStalled => "nobody who serves the state".to_owned(),
-        FromExecutor::SnapshotStarted(sequence) => format!("begun a snapshot of {sequence}"),
-        FromExecutor::Snapshot(sequence) => format!("a snapshot of {sequence}"),
+        FromExecutor::TransferFailed => "the fetched state is unusable".to_owned(),
+        FromExecutor::TransferStalled => "no peer serves the state".to_owned(),
+        FromExecutor::SnapshotStarted(sequence) => format!("started a snapshot of {sequence}"),
+        FromExecutor::Snapshot(sequence) => format!("saved a snapshot of {sequence}"),
     }
 }
 
@@ -221,7 +227,7 @@ mod tests {
     use crate::world::disk::SharedDisk;
     use pbft_storage::{Disk, DiskError};
 
-    /// What becomes of a replica whose executor's disk fails so.
+    /// The invariant that is violated when a replica's executor gets this disk error.
     fn violation_after(error: DiskError) -> Option<Invariant> {
         let options = Options { lies: vec![], faults: [].into(), replicas: Some(4), requests: Some(1) };
         let mut world = World::new(1, Plan::draw(1, &options), &[0, 1, 2, 3], |_| false, false);

@@ -1,8 +1,10 @@
+//! An encoded message in transit between replicas.
+
 use pbft_message::{Authenticator, Invalid, Message, ReplicaId, VerifiedMessage, codec};
 use std::cell::OnceCell;
 use std::rc::Rc;
 
-/// A replica's message on its way, to many perhaps. What all of them make of it alike is worked out once.
+/// An encoded message. All recipients of a broadcast share one frame, so it is decoded and verified only once.
 pub struct Frame {
     pub bytes: Vec<u8>,
     decoded: OnceCell<Result<Message, codec::DecodeError>>,
@@ -14,12 +16,12 @@ impl Frame {
         Rc::new(Self { bytes: codec::encode(message), decoded: OnceCell::new(), verified: OnceCell::new() })
     }
 
-    /// What its bytes say.
+    /// The decoded message.
     pub fn message(&self) -> &Result<Message, codec::DecodeError> {
         self.decoded.get_or_init(|| codec::decode(&self.bytes))
     }
 
-    /// The message that it holds, verified as its sender's.
+    /// The result of verifying the decoded `message` as sent by `sender`.
     pub fn verified(
         &self,
         sender: ReplicaId,

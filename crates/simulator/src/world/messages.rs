@@ -1,3 +1,5 @@
+//! Sends messages between replicas and delivers them, passing those of a Byzantine replica through its strategy.
+
 use crate::checks::Invariant;
 use crate::world::World;
 use crate::world::event::Event;
@@ -24,7 +26,7 @@ impl World {
         self.transmit(process, to, &Frame::of(&message));
     }
 
-    /// Lets the liar see what passes, and sends what it wants instead.
+    /// Passes traffic to a Byzantine replica's strategy and sends whatever the strategy returns.
     pub fn intercept(&mut self, process: u32, traffic: Traffic<'_>) {
         let now = self.processes[process as usize].now(self.now);
         let Some(outbound) = &mut self.processes[process as usize].outbound else { return };
@@ -66,7 +68,7 @@ impl World {
         });
         let sender_is_correct = self.processes[from as usize].correct;
         let Ok(message) = decoded else {
-            return self.expect_valid(sender_is_correct, from, || "a message does not decode".to_owned());
+            return self.expect_valid(sender_is_correct, from, || "a message cannot be decoded".to_owned());
         };
         let now = self.now;
         let node = &mut self.processes[to as usize];
@@ -123,19 +125,20 @@ impl World {
         }
     }
 
-    /// The latest time of a batch that some correct replica may have accepted by now.
+    /// The latest batch time that any correct replica may have accepted by now.
     pub fn max_proposal_time(&self) -> u64 {
         let correct = self.processes.iter().filter(|process| process.correct);
         correct.map(|process| process.max_proposal_time(self.now)).max().unwrap_or(0)
     }
 
+    /// Reports a violation if an invalid message came from a correct replica.
     fn expect_valid(&mut self, sender_is_correct: bool, from: u32, detail: impl FnOnce() -> String) {
         if sender_is_correct {
             self.checker.fail(Invariant::CorrectMessagesVerify, || format!("process {from}: {}", detail()));
         }
     }
 
-    /// What its core made of it.
+    /// Routes a verified message to the executor or the consensus core, and returns the core's verdict.
     fn deliver(&mut self, to: u32, from: ReplicaId, message: VerifiedMessage) -> Result<(), Rejection> {
         match message {
             VerifiedMessage::FetchState(question) => self.queue_command(to, Order::Fetch { from, question }),
@@ -155,20 +158,26 @@ impl World {
     }
 }
 
-/// A message in words.
+/// Formats a message for the trace.
 pub fn describe(message: &Message) -> String {
     let name = message.name();
     match message {
         Message::PrePrepare { header, .. } => {
-            format!("{name} view {} number {} digest {} by {}", header.view, header.sequence, header.digest.short(), header.replica)
+            format!(
+                "{name} view {} sequence {} digest {} by {}",
+                header.view,
+                header.sequence,
+                header.digest.short(),
+                header.replica
+            )
         }
         Message::Prepare { prepare, .. } => {
-            format!("{name} view {} number {} digest {}", prepare.view, prepare.sequence, prepare.digest.short())
+            format!("{name} view {} sequence {} digest {}", prepare.view, prepare.sequence, prepare.digest.short())
         }
         Message::Commit(commit) => {
-            format!("{name} view {} number {} digest {}", commit.view, commit.sequence, commit.digest.short())
+            format!("{name} view {} sequence {} digest {}", commit.view, commit.sequence, commit.digest.short())
         }
-        Message::Checkpoint(checkpoint) => format!("{name} number {} digest {}", checkpoint.sequence, checkpoint.digest.short()),
+        Message::Checkpoint(checkpoint) => format!("{name} sequence {} digest {}", checkpoint.sequence, checkpoint.digest.short()),
         Message::ViewChange(change) => {
             let prepared: Vec<String> = change
                 .prepared
@@ -184,18 +193,18 @@ pub fn describe(message: &Message) -> String {
             format!("{name} {} by {} from {senders:?}: [{}]", new_view.view, new_view.replica, proposals.join(", "))
         }
         Message::Suspect { view } => format!("{name} view {view}"),
-        Message::Heartbeat { view, counter } => format!("{name} view {view} number {counter}"),
+        Message::Heartbeat { view, counter } => format!("{name} view {view} counter {counter}"),
         Message::Status(status) => format!(
             "{name} view {}{} h {} executed {}",
             status.view,
-            if status.active { "" } else { " wanted" },
+            if status.active { "" } else { " (changing)" },
             status.low_watermark,
             status.executed
         ),
         Message::Committed { certificate, .. } => {
-            format!("{name} number {} in view {} digest {}", certificate.sequence, certificate.view, certificate.digest.short())
+            format!("{name} sequence {} in view {} digest {}", certificate.sequence, certificate.view, certificate.digest.short())
         }
-        Message::Stable(certificate) => format!("{name} number {}", certificate.sequence),
+        Message::Stable(certificate) => format!("{name} sequence {}", certificate.sequence),
         Message::FetchState(question) => format!("{name} {question:?}"),
         Message::State(StateReply::Outline { state, .. }) => format!("{name}: outline of {}", state.sequence),
         Message::State(StateReply::Chunks { sequence, pieces, .. }) => format!("{name}: {} pieces of {sequence}", pieces.len()),

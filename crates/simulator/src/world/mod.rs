@@ -1,3 +1,5 @@
+//! The simulated cluster: replica processes, clients, network and disks, driven by one event loop on simulated time.
+
 pub mod client;
 pub mod disk;
 pub mod event;
@@ -23,15 +25,15 @@ use pbft_random::Rng;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// So many timers of one process may fire without time going on.
+/// Maximum number of timers that may fire without time advancing. More indicate a livelock.
 const MAX_TIMEOUTS_PER_INSTANT: u32 = 1000;
-/// Between two looks at what is costly to look at, in events.
+/// The number of events between two runs of the expensive checks.
 const INSPECTION_INTERVAL: u64 = 64;
 
-/// Whether a message to this replica is lost.
+/// Returns true for a message that must be dropped on its way to the given replica.
 pub type DropFilter = Box<dyn Fn(u32, &Message) -> bool>;
 
-/// A cluster, its clients and its surroundings, all in one thread and one time.
+/// A cluster with its clients, network and disks, simulated on one thread.
 pub struct World {
     pub plan: Plan,
     pub authenticator: Authenticator,
@@ -44,19 +46,20 @@ pub struct World {
     pub rng: Rng,
     queue: BTreeMap<(Duration, u64), Event>,
     serial: u64,
+    /// The next timeout of each process.
     timers: Vec<Option<Duration>>,
     client_timers: Vec<Option<Duration>>,
     timeouts_this_instant: u32,
-    /// The faults have stopped.
+    /// True once the faults have stopped.
     pub healed: bool,
-    /// The highest view of a correct replica when each request was sent that is not answered, or when the faults stopped.
+    /// For each unanswered request, the highest view of a correct replica when it was submitted or the faults stopped.
     pub submitted_in: BTreeMap<(u32, Timestamp), View>,
-    /// What of correct replicas' messages is lost.
+    /// The filter with which a scripted scenario drops messages.
     pub drop_filter: Option<DropFilter>,
 }
 
 impl World {
-    /// `ids` are the replicas of the processes; `lies` says who is no correct replica.
+    /// Creates one process for each replica ID in `ids`. With `verbose`, the trace keeps a readable log.
     pub fn new(seed: u64, plan: Plan, ids: &[u32], is_faulty: impl Fn(u32) -> bool, verbose: bool) -> Self {
         let mut rng = Rng::new(seed);
         let authenticator = Authenticator::with_memory(genesis(&plan), 1 << 16);
@@ -102,7 +105,7 @@ impl World {
         self.queue.insert((at, self.serial), event);
     }
 
-    /// Does what comes next, if it comes by `end`. False if nothing does, or if an invariant is broken.
+    /// Handles the next timer or event that is due by `end`. Returns false if there is none or an invariant was violated.
     pub fn step(&mut self, end: Duration) -> bool {
         if self.checker.violation().is_some() {
             return false;
@@ -134,7 +137,7 @@ impl World {
         self.now = self.now.max(end);
     }
 
-    /// Goes on until then, or until this is so. Tells which.
+    /// Runs until `condition` holds or time reaches `end`. Returns false on timeout, but true after a violation.
     pub fn wait_for(&mut self, end: Duration, condition: impl Fn(&Self) -> bool) -> bool {
         loop {
             if condition(self) {
@@ -148,6 +151,7 @@ impl World {
         }
     }
 
+    /// Runs the expensive checks on all correct replicas, once every `INSPECTION_INTERVAL` events.
     pub fn inspect_periodically(&mut self) {
         if !self.trace.events().is_multiple_of(INSPECTION_INTERVAL) {
             return;
@@ -157,12 +161,12 @@ impl World {
                 self.checker.inspect(process.id.0, &running.replica);
                 let (admitted, authorised) = (&running.authorised, running.execution.authorised());
                 self.checker.expect(*admitted == authorised, Invariant::ClientsAreKnown, || {
-                    format!("replica {} lets {admitted:?} connect, and its state authorises {authorised:?}", process.id)
+                    format!("replica {} admits the clients {admitted:?}, but its state authorises {authorised:?}", process.id)
                 });
                 let (min, max) = self.timeouts(&[process.id.0]);
                 let timeout = running.replica.progress().timeout;
                 self.checker.expect((min..=max).contains(&timeout), Invariant::TimeOutsFit, || {
-                    format!("replica {} gives its primary {timeout:?}, where {min:?} to {max:?} are its time", process.id)
+                    format!("replica {} has a view timeout of {timeout:?}; expected {min:?} to {max:?}", process.id)
                 });
             }
         }
@@ -171,7 +175,9 @@ impl World {
     fn wake(&mut self, process: u32) {
         self.timeouts_this_instant += 1;
         if self.timeouts_this_instant > MAX_TIMEOUTS_PER_INSTANT {
-            return self.checker.fail(Invariant::RequestsAreAnswered, || format!("a timer of process {process} fires for ever"));
+            return self
+                .checker
+                .fail(Invariant::RequestsAreAnswered, || format!("a timer of process {process} fires in an endless loop"));
         }
         let now = self.now;
         self.trace.event(now, [1, u64::from(process), 0], &[], || format!("{process} wakes"));
@@ -225,7 +231,7 @@ impl World {
         }
     }
 
-    /// A process that stands still takes what has come when it goes on.
+    /// Reschedules the event if the process is paused, and returns whether it is.
     pub fn defer_if_paused(&mut self, process: u32, event: impl FnOnce() -> Event) -> bool {
         let paused = self.processes[process as usize].paused;
         if paused {
@@ -234,12 +240,13 @@ impl World {
         paused
     }
 
+    /// The processes that run this replica: two for a twin, otherwise one.
     pub fn processes_of(&self, replica: ReplicaId) -> Vec<u32> {
         let found = (0..).zip(&self.processes).filter(|(_, process)| process.id == replica);
         found.map(|(index, _)| index).collect()
     }
 
-    /// A process's timers may have changed.
+    /// Recomputes the next timeout of a process.
     pub fn update_timer(&mut self, process: u32) {
         self.timers[process as usize] = self.processes[process as usize].next_timeout();
     }

@@ -1,25 +1,27 @@
+//! A simulated network that delays, drops and duplicates messages and can be partitioned.
+
 use crate::plan::NetworkConditions;
 use pbft_random::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// An end of a link: a process of a replica, or a client.
+/// One end of a link: a replica process or a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Endpoint {
     Process(u32),
     Client(u32),
 }
 
-/// Decides when, how often, and whether at all a message arrives.
+/// Decides whether, when and how often each message arrives.
 #[derive(Debug)]
 pub struct Network {
     pub conditions: NetworkConditions,
     rng: Rng,
-    /// Directed links that carry nothing.
+    /// Directed links that drop everything.
     cut: BTreeSet<(Endpoint, Endpoint)>,
-    /// Directed links that stand still until then.
+    /// Directed links that hold back their messages until the given time.
     clogged: BTreeMap<(Endpoint, Endpoint), Duration>,
-    /// When a link has sent all that was handed to it.
+    /// The time at which each link will have sent its backlog, if bandwidth is limited.
     busy: BTreeMap<(Endpoint, Endpoint), Duration>,
 }
 
@@ -28,7 +30,7 @@ impl Network {
         Self { conditions, rng, cut: BTreeSet::new(), clogged: BTreeMap::new(), busy: BTreeMap::new() }
     }
 
-    /// The times at which a message arrives: none, one or several.
+    /// The arrival times of a message: none if it is lost, several if it is duplicated.
     pub fn arrivals(&mut self, now: Duration, from: Endpoint, to: Endpoint, bytes: usize) -> Vec<Duration> {
         if self.cut.contains(&(from, to)) || self.rng.permille(self.conditions.loss) {
             return Vec::new();
@@ -63,7 +65,7 @@ impl Network {
         *busy
     }
 
-    /// Nothing is cut or clogged any more, and messages arrive soon.
+    /// Restores all links and ends loss, duplication and long delays.
     pub fn heal(&mut self) {
         self.conditions = NetworkConditions::calm();
         self.busy.clear();
@@ -85,12 +87,12 @@ impl Network {
         self.cut.insert((Endpoint::Process(process), Endpoint::Client(client)));
     }
 
-    /// A client's requests do not reach a process; its answers reach the client.
+    /// Drops a client's requests to a process. Replies still reach the client.
     pub fn cut_from_client(&mut self, client: u32, process: u32) {
         self.cut.insert((Endpoint::Client(client), Endpoint::Process(process)));
     }
 
-    /// A client's links are whole again.
+    /// Restores all links of a client.
     pub fn restore_client(&mut self, client: u32) {
         let own = Endpoint::Client(client);
         self.cut.retain(|(from, to)| *from != own && *to != own);
@@ -100,7 +102,7 @@ impl Network {
         self.cut.remove(&(Endpoint::Process(from), Endpoint::Process(to)));
     }
 
-    /// Messages take longer than between machines of one site.
+    /// Whether messages take longer than on a local network.
     pub const fn is_slow(&self) -> bool {
         self.conditions.delay.1 > 1000
     }
@@ -125,12 +127,12 @@ impl Network {
         }
     }
 
-    /// Leaves a client the way to one process, or to some, and from all.
+    /// Lets a client's requests reach only the processes in `to`. Replies from all processes still reach it.
     pub fn restrict_client(&mut self, client: u32, to: &[u32], processes: u32) {
         (0..processes).filter(|process| !to.contains(process)).for_each(|process| self.cut_from_client(client, process));
     }
 
-    /// Cuts clients' links: some reach a few processes, or are reached by a few.
+    /// Cuts random links between clients and processes, in one direction or both.
     pub fn partition_clients(&mut self, clients: u32, processes: u32) {
         for client in 0..clients {
             let mut all: Vec<u32> = (0..processes).collect();
@@ -145,7 +147,7 @@ impl Network {
         }
     }
 
-    /// Cuts links after one of the shapes. Returns the shape's name.
+    /// Partitions the processes in a randomly chosen shape, and returns a description for the trace.
     pub fn partition(&mut self, processes: u32) -> &'static str {
         let mut all: Vec<u32> = (0..processes).collect();
         self.rng.shuffle(&mut all);
@@ -153,13 +155,13 @@ impl Network {
             0 => {
                 let rest = all.split_off(1);
                 self.separate(&[all, rest]);
-                "isolates one"
+                "isolates one process"
             }
             1 => {
                 let at = self.rng.between(1, u64::from(processes) - 1) as usize;
                 let rest = all.split_off(at);
                 self.separate(&[all, rest]);
-                "splits"
+                "splits the cluster in two"
             }
             2 => {
                 let count = all.len();
@@ -177,7 +179,7 @@ impl Network {
                 let rest = all.split_off(1);
                 let (left, right) = rest.split_at(rest.len() / 2);
                 self.separate(&[left.to_vec(), right.to_vec()]);
-                "leaves a bridge"
+                "leaves one process as a bridge"
             }
             _ => {
                 let at = self.rng.between(1, u64::from(processes) - 1) as usize;
@@ -185,7 +187,7 @@ impl Network {
                 for from in senders {
                     others.iter().for_each(|to| self.cut(*from, *to));
                 }
-                "cuts one way"
+                "cuts links in one direction"
             }
         }
     }

@@ -1,3 +1,5 @@
+//! The state of one simulated replica process: its disk, its clock and, while it runs, the daemon's real components.
+
 use crate::genesis::replica_key;
 use crate::plan::{Plan, ReplicaFault};
 use crate::service::TestService;
@@ -15,10 +17,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Microseconds since 1970 when a run begins.
+/// The wall clock time at the start of a run, in microseconds since 1970.
 pub const WALL_AT_START: u64 = 1_700_000_000_000_000;
 
-/// One process of a replica, running or not. Two of them may share an id: twins.
+/// One process of a replica, running or not. Twins are two processes with the same ID.
 pub struct Process {
     pub id: ReplicaId,
     pub correct: bool,
@@ -27,42 +29,44 @@ pub struct Process {
     pub identity: Identity,
     pub disk: SharedDisk,
     pub running: Option<Box<Running>>,
-    /// Grows with each start; what was under way before a crash is of an older one.
+    /// Incremented at each start, so that events scheduled before a crash can be ignored.
     pub incarnation: u64,
+    /// The Byzantine strategy that rewrites the process's traffic.
     pub outbound: Option<Outbound>,
-    /// It stands still.
     pub paused: bool,
-    /// It dies after so many more steps.
+    /// The number of steps left before a scheduled crash.
     pub steps_until_crash: Option<u64>,
-    /// Of its clock: thousandths of the true rate, and the wall clock's error in microseconds.
+    /// The speed of the monotonic clock, in thousandths of real time.
     pub clock_rate: u64,
+    /// The offset of the wall clock, in microseconds.
     pub wall_error: i64,
     pub started_at: Duration,
-    /// The journal that it began with is not there yet.
+    /// True until the initial journal has been created.
     pub is_new: bool,
-    /// Its disk was damaged since it ran.
+    /// Set if the disk was damaged since the last successful start.
     pub before_damage: Option<JournalBeforeDamage>,
-    /// It heeds what the others tell it of its votes: no liar does.
+    /// Whether the replica acts on recovery responses (R16). Byzantine replicas ignore them.
     pub obeys_recovery: bool,
-    /// Of its disk, some time ago.
+    /// An earlier copy of the disk, for a rollback.
     pub disk_copy: Option<MemoryDisk>,
-    /// Where its service does what no other does.
+    /// The sequence number at which the service will diverge from those of the other replicas.
     pub diverges_at: Option<SequenceNumber>,
-    /// An operator has seen that it halted, and brought it back so that it follows again.
+    /// An operator has been called because the replica halted.
     pub operator_called: bool,
+    /// The operator has repaired the replica or made it a learner, so it follows the cluster again.
     pub is_repaired: bool,
     pub is_learner: bool,
 }
 
-/// A running replica: the daemon's own parts, and what its threads have under way.
+/// A running replica: the daemon's real components and the work that its threads have in progress.
 pub struct Running {
     pub replica: Replica,
     pub writer: JournalWriter<SharedDisk>,
-    /// What the disk is at: what comes meanwhile waits for its next sync.
+    /// The group of records that is being written. Later records wait for the next sync.
     pub syncing: Option<Unpersisted>,
-    /// The journal finds no room: the core is held up.
+    /// The disk is full, so the consensus core is suspended.
     pub blocked_on_disk: bool,
-    /// Evidence that came meanwhile, with its sender: it is sent only once (R17).
+    /// Evidence that arrived while the core was suspended, with its sender. It is kept because it is sent only once (R17).
     pub deferred: Vec<(u32, Rc<Frame>)>,
     pub execution: Execution<TestService, SharedDisk>,
     /// The clients that may connect.
@@ -72,19 +76,19 @@ pub struct Running {
     pub snapshots: Snapshots<SharedDisk>,
     pub saving: Option<(FrozenState, StableCertificate)>,
     pub last_snapshot_bytes: u64,
-    /// The last snapshot found no room: the state in `saving` waits for another try.
+    /// The last snapshot failed on a full disk, and the state in `saving` awaits a retry.
     pub snapshot_retry: bool,
     pub throttle: Throttle,
 }
 
-/// What a journal held before its disk was damaged.
+/// The contents of a journal before its disk was damaged.
 #[derive(Debug)]
 pub struct JournalBeforeDamage {
     pub records: Vec<Vec<u8>>,
     pub frames: u64,
-    /// Nobody can tell that the last frame was written: all its sectors may be zeros now, and no other one was written since.
+    /// The journal was not sealed, so the loss of its last frame is undetectable: zeroed sectors look as if never written.
     pub may_lose_last: bool,
-    /// In words.
+    /// A description of the damage.
     pub damage: String,
 }
 
@@ -123,7 +127,7 @@ impl Process {
         }
     }
 
-    /// Its own clock, at this time of the simulation.
+    /// The reading of the process's clocks at simulated time `at`.
     pub fn now(&self, at: Duration) -> Now {
         let elapsed = at.saturating_sub(self.started_at).as_micros() as u64;
         let wall = WALL_AT_START + at.as_micros() as u64;
@@ -133,23 +137,23 @@ impl Process {
         }
     }
 
-    /// The latest time that it may accept a proposal of now, in microseconds since 1970 (R3).
+    /// The latest proposal time that the process accepts at `at`, in microseconds since 1970 (R3).
     pub fn max_proposal_time(&self, at: Duration) -> u64 {
         self.now(at).wall + self.config.timing.clock_drift.as_micros() as u64
     }
 
-    /// When its clock will show this; it shows whole microseconds.
+    /// The simulated time at which the monotonic clock reads `local`, rounded up to whole microseconds.
     pub fn simulated_time(&self, local: Duration) -> Duration {
         let micros = (local.as_nanos() as u64).div_ceil(1000);
         self.started_at + Duration::from_micros((micros * 1000).div_ceil(self.clock_rate))
     }
 
-    /// Starts it from its disk, as the daemon does.
+    /// Recovers the replica from its disk, as the daemon does.
     pub fn start(&mut self, at: Duration, plan: &Plan) -> Result<(), RecoveryError> {
         self.started_at = at;
         self.incarnation += 1;
         if self.is_new {
-            // What the key generation does, before the daemon first runs.
+            // Key generation creates the journal before the daemon first runs.
             let secret = [self.id.0 as u8; 32];
             if Journal::create(self.disk.clone(), &self.identity, &secret, plan.segment_bytes).is_ok() {
                 self.is_new = false;
@@ -183,12 +187,12 @@ impl Process {
         Ok(())
     }
 
-    /// Whether what it is sent reaches its core.
+    /// Whether the process is running and has finished recovery, so that its core handles messages.
     pub fn participates(&self) -> bool {
         self.running.as_ref().is_some_and(|running| running.replica.silence() != Some(Silence::Recovering))
     }
 
-    /// When something in it wants to be woken, in the simulation's time.
+    /// The simulated time of the next timeout of the core or the executor.
     pub fn next_timeout(&self) -> Option<Duration> {
         let running = self.running.as_ref().filter(|_| !self.paused)?;
         let core = running.replica.poll_timeout().filter(|_| !running.blocked_on_disk);

@@ -1,4 +1,4 @@
-//! What processes do: the daemon's threads, as steps.
+//! Starts and crashes replica processes, and simulates the daemon's consensus and journal threads step by step.
 
 use crate::checks::{DurableGroup, Invariant};
 use crate::plan::ReplicaFault;
@@ -13,18 +13,18 @@ use pbft_replica::{Order, RecoveryError, order_of};
 use pbft_storage::{Journal, JournalError, OpenError, SnapshotError};
 use std::time::Duration;
 
-/// Between two tries on a full disk.
+/// Delay before a journal write is retried on a full disk.
 const FULL_DISK_RETRY: Duration = Duration::from_secs(1);
 
 impl World {
-    /// Starts a process, unless it runs.
+    /// Starts a process unless it is already running.
     pub fn start(&mut self, process: u32) {
         let node = &mut self.processes[process as usize];
         if node.running.is_some() {
             return;
         }
         let (now, plan) = (self.now, &self.plan);
-        // Now and then it dies again while it comes back.
+        // Sometimes the process crashes again during recovery.
         let operations =
             (!self.healed && !node.is_new && self.plan.trouble.crash > 0 && self.rng.percent(15)).then(|| self.rng.below(6));
         if let Some(operations) = operations {
@@ -77,7 +77,7 @@ impl World {
         }
     }
 
-    /// A connection comes up, at both of its ends.
+    /// Schedules the notification of a new connection at both of its ends.
     fn connect(&mut self, process: u32, peer: ReplicaId) {
         let own = self.processes[process as usize].id;
         let delay = self.rng.micros(500, 20_000);
@@ -87,20 +87,23 @@ impl World {
         }
     }
 
-    /// R15: after a failed write or sync the journal leaves the disk alone, whatever it is asked.
+    /// Checks that the journal does not touch the disk again after a failed write or sync (R15).
     fn expect_no_disk_retry(&mut self, process: u32) {
         let node = &mut self.processes[process as usize];
         let Some(running) = &mut node.running else { return };
         let before = node.disk.operations();
-        // Whether it refuses, or had nothing to do.
+        // The result does not matter: the journal either refuses or has nothing to do.
         let _ = running.writer.seal();
         if node.disk.operations() != before {
-            self.checker.fail(Invariant::DurableBeforeSaid, || format!("the journal of {process} goes on after its disk failed"));
+            self.checker
+                .fail(Invariant::DurableBeforeSaid, || format!("the journal of process {process} uses its disk after an error"));
         }
     }
 
-    /// A process dies; what was not synced is lost, kept or torn. Or the process alone dies, and what it wrote can still be
-    /// read: that is durable only when somebody syncs it.
+    /// Crashes a process and schedules its restart.
+    ///
+    /// Unsynced writes are lost, kept or torn, as in a power failure. Alternatively only the process dies: its writes stay
+    /// readable, but are not durable until they are synced.
     pub fn crash(&mut self, process: u32) {
         let shape = self.rng.below(5);
         let mut rng = self.rng.fork();
@@ -116,14 +119,14 @@ impl World {
         self.trace.event(self.now, [6, u64::from(process), shape], &[], || format!("{process} crashes"));
         self.update_timer(process);
         if !self.plan.lost.contains_key(&process) || !self.healed {
-            // Some stay away until the others have let go of what they missed.
+            // Some processes stay down until their peers have discarded the messages that they missed.
             let longest = if self.rng.percent(25) { 8_000_000 } else { 1_500_000 };
             let down = if self.healed { Duration::from_millis(50) } else { self.rng.micros(1000, longest) };
             self.schedule(down, Event::Start { process });
         }
     }
 
-    /// One more step of a process. False if it was its last.
+    /// Counts one step towards a scheduled crash. Returns false if the process is down afterwards.
     pub(super) fn survives_step(&mut self, process: u32) -> bool {
         let node = &mut self.processes[process as usize];
         if node.running.is_none() {
@@ -142,7 +145,7 @@ impl World {
         }
     }
 
-    /// Carries out what a process's core wants, as its core thread does.
+    /// Carries out the pending effects of the consensus core, as the daemon's consensus thread does.
     pub fn drain_effects(&mut self, process: u32) {
         loop {
             let node = &mut self.processes[process as usize];
@@ -201,7 +204,7 @@ impl World {
         self.update_timer(process);
     }
 
-    /// Lets the disk take up what waits, unless it is at something already, or was full and is tried again later.
+    /// Starts writing the next group of records, unless a write is in progress or awaits a retry on a full disk.
     fn begin_sync(&mut self, process: u32) {
         let Some(running) = &mut self.processes[process as usize].running else { return };
         if running.syncing.is_some() || running.blocked_on_disk {
@@ -221,6 +224,7 @@ impl World {
         self.schedule(delay, Event::Journal { process, incarnation });
     }
 
+    /// Performs an action that is not meant for the executor.
     fn perform(&mut self, process: u32, action: Action) {
         let node = &self.processes[process as usize];
         let (id, correct) = (node.id, node.correct);
@@ -264,7 +268,7 @@ impl World {
                 self.send(process, to, message);
             }
             Action::Tell(event) => {
-                self.trace.note(self.now, || format!("      {process} tells {event:?}"));
+                self.trace.note(self.now, || format!("      {process} reports {event:?}"));
                 let Some(running) = self.processes[process as usize].running.as_ref().filter(|_| correct) else { return };
                 match event {
                     agreement::Event::Alarm(alarm) => self.checker.alarm(id.0, running.replica.view(), alarm),
@@ -278,12 +282,13 @@ impl World {
         }
     }
 
-    /// Whether this is still under way: the process has not died since.
+    /// Whether the process has run without a crash since an event was scheduled in `incarnation`.
     pub(super) fn is_current(&self, process: u32, incarnation: u64) -> bool {
         let node = &self.processes[process as usize];
         node.running.is_some() && node.incarnation == incarnation
     }
 
+    /// Completes a journal write and performs the actions that waited for it.
     pub fn on_journal(&mut self, process: u32, incarnation: u64) {
         if !self.is_current(process, incarnation) || self.defer_if_paused(process, || Event::Journal { process, incarnation }) {
             return;
@@ -291,7 +296,7 @@ impl World {
         let node = &mut self.processes[process as usize];
         let (id, correct) = (node.id, node.correct);
         let Some(running) = &mut node.running else { return };
-        // After a disk that was full none is taken up yet.
+        // No group is in progress when a write is retried after a full disk.
         let Some(group) = running.syncing.take().or_else(|| running.writer.next_group()) else { return };
         let written = DurableGroup::of(&group);
         let (actions, position) = match running.writer.write(group) {
@@ -300,7 +305,7 @@ impl World {
                 running.blocked_on_disk = true;
                 let incarnation = node.incarnation;
                 self.update_timer(process);
-                self.trace.note(self.now, || format!("{process} waits for room on its disk"));
+                self.trace.note(self.now, || format!("{process} waits for free disk space"));
                 return self.schedule(FULL_DISK_RETRY, Event::Journal { process, incarnation });
             }
             Err(_) => {
@@ -314,9 +319,9 @@ impl World {
         }
         self.trace.event(self.now, [7, u64::from(process), position.0], &[], || {
             format!(
-                "{process} has {} records durable{}",
+                "{process} has synced {} records{}",
                 written.records.len(),
-                if written.adopts_compacted { ", and its journal begins with its base" } else { "" }
+                if written.adopts_compacted { ", and compacted its journal" } else { "" }
             )
         });
         for action in actions {
@@ -343,7 +348,7 @@ impl World {
 
     pub fn resume(&mut self, process: u32) {
         self.processes[process as usize].paused = false;
-        self.trace.event(self.now, [10, u64::from(process), 0], &[], || format!("{process} goes on"));
+        self.trace.event(self.now, [10, u64::from(process), 0], &[], || format!("{process} resumes"));
         self.update_timer(process);
     }
 }

@@ -1,3 +1,5 @@
+//! Client traffic: submits requests, delivers them to replicas and delivers the replies.
+
 use crate::checks::Invariant;
 use crate::world::World;
 use crate::world::event::Event;
@@ -42,14 +44,15 @@ impl World {
     }
 
     pub(super) fn on_reply(&mut self, from: ReplicaId, client: u32, bytes: &[u8]) {
-        self.trace.event(self.now, [4, u64::from(from.0), u64::from(client)], bytes, || format!("{from} answers client {client}"));
+        self.trace
+            .event(self.now, [4, u64::from(from.0), u64::from(client)], bytes, || format!("{from} replies to client {client}"));
         let Ok(message) = codec::decode::<ReplicaMessage>(bytes) else { return };
         self.clients[client as usize].session.handle_message(self.now, from, message);
         self.drain_client(client);
         self.check_session(client);
     }
 
-    /// Sends the client's next request, if it has one.
+    /// Submits the client's next request, if it has one and its window allows it.
     pub fn submit(&mut self, id: u32) {
         let now = self.now;
         let client = &mut self.clients[id as usize];
@@ -75,7 +78,7 @@ impl World {
         let Ok(timestamp) = client.session.submit(now, wall, operations) else { return };
         self.submitted(id, timestamp);
         let Some(request) = self.clients[id as usize].dynamic_client_request(&self.authenticator, timestamp) else { return };
-        self.trace.note(now, || format!("stranger {} asks {}", request.client, timestamp.0));
+        self.trace.note(now, || format!("dynamic client {} submits request {}", request.client, timestamp.0));
         self.checker.client_signed(&request);
         let message = ClientMessage::Request(request);
         for replica in self.authenticator.genesis().clone().replica_ids() {
@@ -83,7 +86,7 @@ impl World {
         }
     }
 
-    /// A client sends its next request to all replicas at once.
+    /// Sends the client's next request to all replicas at once.
     pub fn submit_to_all(&mut self, id: u32) {
         let (now, client) = (self.now, &mut self.clients[id as usize]);
         let timestamp = Timestamp(WALL_AT_START + now.as_micros() as u64);
@@ -97,17 +100,18 @@ impl World {
     fn submitted(&mut self, id: u32, timestamp: Timestamp) {
         let now = self.now;
         self.submitted_in.insert((id, timestamp), self.checker.highest_view());
-        self.trace.note(now, || format!("client {id} asks {}", timestamp.0));
+        self.trace.note(now, || format!("client {id} submits request {}", timestamp.0));
         self.drain_client(id);
     }
 
-    /// Only what bears the client's own name counts as signed by it.
+    /// Records that the client signed a request. A request forged in another client's name does not count.
     fn client_signed(&mut self, id: u32, request: &Signed<Request>) {
         if request.client == self.clients[id as usize].name {
             self.checker.client_signed(request);
         }
     }
 
+    /// Sends the session's pending messages, checks its completed requests and updates its timer.
     pub(super) fn drain_client(&mut self, id: u32) {
         while let Some((replica, message)) = self.clients[id as usize].session.poll_transmit() {
             if let ClientMessage::Request(request) = &message {
@@ -117,7 +121,7 @@ impl World {
         }
         while let Some(completed) = self.clients[id as usize].session.poll_completed() {
             let now = self.now;
-            self.trace.note(now, || format!("client {id} has its answer to {}", completed.timestamp.0));
+            self.trace.note(now, || format!("client {id} completes request {}", completed.timestamp.0));
             self.checker.client_answered(&completed);
             self.count_views(id, completed.timestamp);
         }
@@ -125,21 +129,21 @@ impl World {
         self.schedule_submit(id);
     }
 
-    /// It believes in no view that nobody correct is in, and asks again in time (R2).
+    /// Checks that the session assumes no view above those of the correct replicas, and that it will retry in time (R2).
     fn check_session(&mut self, client: u32) {
         let session = &self.clients[client as usize].session;
         let highest = self.checker.highest_view();
         let (view, timeout) = (session.view(), session.poll_timeout());
         if view > highest {
-            self.checker.fail(Invariant::AnswersAreRight, || format!("client {client} believes in view {view}"));
+            self.checker.fail(Invariant::AnswersAreRight, || format!("client {client} assumes view {view}, which is too high"));
         }
         let latest = self.now + pbft_protocol::session::RETRY_MAX;
         if session.in_flight() > 0 && timeout.is_none_or(|timeout| timeout > latest) {
-            self.checker.fail(Invariant::RequestsAreAnswered, || format!("client {client} does not ask again before {timeout:?}"));
+            self.checker.fail(Invariant::RequestsAreAnswered, || format!("client {client} does not retry before {timeout:?}"));
         }
     }
 
-    /// Lets the client send again soon.
+    /// Schedules the client's next request after a random think time.
     pub fn schedule_submit(&mut self, id: u32) {
         let client = &mut self.clients[id as usize];
         if client.remaining == 0 || client.submit_scheduled {

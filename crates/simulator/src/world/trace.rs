@@ -1,6 +1,8 @@
+//! The record of a run: a hash of all events and, on request, a readable log.
+
 use std::time::Duration;
 
-/// What happened, as a hash that two runs of one seed must share, and in words if somebody wants to read it.
+/// Two runs of the same seed must have the same hash.
 #[derive(Debug)]
 pub struct Trace {
     hash: u64,
@@ -13,7 +15,7 @@ impl Trace {
         Self { hash: 0xCBF2_9CE4_8422_2325, events: 0, lines: verbose.then(Vec::new) }
     }
 
-    /// An event, told apart from others by these numbers and bytes.
+    /// Records an event. The time, `numbers` and `bytes` are hashed; `line` is only logged.
     pub fn event(&mut self, now: Duration, numbers: [u64; 3], bytes: &[u8], line: impl FnOnce() -> String) {
         self.events += 1;
         for number in [now.as_micros() as u64, bytes.len() as u64].into_iter().chain(numbers) {
@@ -28,7 +30,7 @@ impl Trace {
         self.note(now, line);
     }
 
-    /// A remark that is part of no hash.
+    /// Adds a line to the log without changing the hash.
     pub fn note(&mut self, now: Duration, line: impl FnOnce() -> String) {
         if let Some(lines) = &mut self.lines {
             lines.push(format!("{:>10.3} ms  {}", now.as_secs_f64() * 1000.0, line()));
