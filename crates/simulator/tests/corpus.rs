@@ -89,8 +89,8 @@ fn the_testing_page_lists_all_faults_strategies_and_invariants() {
     for strategy in Strategy::ALL {
         expect_listed(&format!("\n| `{}` | {} |\n", strategy.name(), strategy.summary()));
     }
-    // Every string literal after `impl Invariant` is a name or a description. Only descriptions contain spaces.
-    let (_, texts) = include_str!("../src/checks/invariant.rs").split_once("impl Invariant").unwrap();
+    // Every string literal in the table is a name or a description. Only descriptions contain spaces.
+    let (_, texts) = include_str!("../src/checks/invariant.rs").split_once("\ninvariants! {").unwrap();
     let (descriptions, names): (Vec<&str>, Vec<&str>) = texts.split('"').skip(1).step_by(2).partition(|text| text.contains(' '));
     assert_eq!(descriptions.len(), names.len());
     descriptions.iter().for_each(|text| expect_listed(&format!("` | {text} |\n")));
