@@ -1,4 +1,5 @@
-//! What a correct primary proposes, and how far agreement and execution run ahead (R2, R12, R18, R19).
+//! Checks that a correct primary proposes fairly, within its pipeline limits, and holds the bodies that it needs (R2, R12, R18,
+//! R19).
 
 use super::checker::Checker;
 use super::invariant::Invariant;
@@ -11,18 +12,18 @@ use pbft_protocol::agreement::Replica;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// What correct primaries proposed since the run began.
+/// The proposals of the correct primaries since the run began.
 #[derive(Default)]
 pub struct Proposals {
-    /// By replica: the view and number that it proposed last.
+    /// The view and sequence number of each replica's last proposal.
     last: BTreeMap<u32, (View, SequenceNumber)>,
-    /// Where each of its requests stands, in that view.
+    /// The view and sequence number at which each replica last proposed each request.
     requests: BTreeMap<(u32, ClientId, Timestamp), (View, SequenceNumber)>,
-    /// The bodies that the new-view names with which it opened a view.
+    /// The last view that each replica opened, and the digests in its new-view message.
     opened_with: BTreeMap<u32, (View, BTreeSet<Digest>)>,
-    /// Those who have not started again since.
-    hold_them: BTreeSet<u32>,
-    /// By replica and client: what waits in a primary's queue.
+    /// The replicas that have not restarted since they opened that view, and so must still hold those bodies.
+    holds_bodies: BTreeSet<u32>,
+    /// The request waiting in a primary's queue, by replica and client.
     waiting: BTreeMap<(u32, ClientId), Waiting>,
 }
 
@@ -30,86 +31,86 @@ pub struct Proposals {
 struct Waiting {
     view: View,
     timestamp: Timestamp,
-    /// How often each other client was served since.
+    /// The number of turns that each other client has had since.
     served: BTreeMap<ClientId, u32>,
 }
 
-/// One turn may have begun before, and a batch may have had no room left.
-const MOST_TURNS: u32 = 2;
+/// Maximum turns of another client while a request waits: one that had already begun, and one if a batch was full.
+const MAX_TURNS: u32 = 2;
 
 impl Proposals {
-    /// What a replica held in memory only is gone.
+    /// Forgets the state that a restarted replica held only in memory.
     pub fn restarted(&mut self, id: u32) {
-        self.hold_them.remove(&id);
+        self.holds_bodies.remove(&id);
         self.waiting.retain(|(primary, _), _| *primary != id);
     }
 }
 
 impl Checker {
-    /// A correct replica sends a pre-prepare of its own, perhaps again.
+    /// Checks a pre-prepare that a correct primary sends. Retransmissions are ignored.
     pub(super) fn proposed(&mut self, id: u32, header: &PrePrepare, body: &Blob) {
-        let place = (header.view, header.sequence);
-        let again = self.proposals.last.get(&id).is_some_and(|last| *last >= place);
+        let slot = (header.view, header.sequence);
+        let again = self.proposals.last.get(&id).is_some_and(|last| *last >= slot);
         let opened_with = self.proposals.opened_with.get(&id);
-        let of_the_new_view = opened_with.is_some_and(|(view, names)| *view == header.view && names.contains(&header.digest));
+        let of_the_new_view = opened_with.is_some_and(|(view, digests)| *view == header.view && digests.contains(&header.digest));
         if header.digest == NULL_DIGEST || again || of_the_new_view {
             return;
         }
-        self.proposals.last.insert(id, place);
+        self.proposals.last.insert(id, slot);
         let Proposal::Valid(batch) = self.authenticator.verify_body(body.clone()) else {
-            return self.fail(Invariant::ProposalsAreFair, || format!("replica {id} proposes an invalid batch at {}", place.1));
+            return self.fail(Invariant::ProposalsAreFair, || format!("replica {id} proposes an invalid batch at {}", slot.1));
         };
-        self.check_room(id, header.sequence, &batch);
+        self.check_capacity(id, header.sequence, &batch);
         self.check_turns(id, &batch);
         self.check_waiting(id, header.view, &batch);
         for request in batch.requests() {
             let (client, timestamp) = (request.client, request.timestamp);
-            let before = self.proposals.requests.insert((id, client, timestamp), place);
-            let twice = before.is_some_and(|before| before.0 == place.0);
+            let before = self.proposals.requests.insert((id, client, timestamp), slot);
+            let twice = before.is_some_and(|before| before.0 == slot.0);
             let executed = self.reference.executed(client, timestamp).map(|executed| executed.position.0);
-            // At its own number it may be proposed once more: as it was, to who lacks it (R23).
+            // A request may be proposed again at its own sequence number, as a retransmission to a peer that lacks it (R23).
             let next = self.replicas[id as usize].next;
             let ordered = executed.is_some_and(|executed| executed < next && executed != header.sequence);
             self.expect(!twice && !ordered, Invariant::ProposalsAreFair, || {
                 format!(
                     "replica {id} proposes {} of {client} at {}, ordered {executed:?}, proposed {before:?}",
-                    timestamp.0, place.1
+                    timestamp.0, slot.1
                 )
             });
         }
     }
 
-    /// The pipeline, and the limits on batches.
-    fn check_room(&mut self, id: u32, sequence: SequenceNumber, batch: &Batch) {
-        let watched = &self.replicas[id as usize];
-        let mut frontier = watched.low.max(watched.next.minus(1));
-        while watched.known.committed.contains_key(&frontier.next()) {
+    /// Checks the limits on the pipeline, the batch size and the execution lag.
+    fn check_capacity(&mut self, id: u32, sequence: SequenceNumber, batch: &Batch) {
+        let model = &self.replicas[id as usize];
+        let mut frontier = model.low.max(model.next.minus(1));
+        while model.known.committed.contains_key(&frontier.next()) {
             frontier = frontier.next();
         }
         let limits = &self.limits;
-        let most_bytes = self.genesis.parameters.max_batch_bytes;
+        let max_bytes = self.genesis.parameters.max_batch_bytes;
         let (in_flight, count, bytes) = (sequence.above(frontier), batch.requests().len(), batch.bytes().len());
-        let lag = watched.next.minus(1).above(watched.executed);
-        let fits = in_flight <= limits.pipeline && count <= limits.batch_requests && bytes <= most_bytes;
+        let lag = model.next.minus(1).above(model.executed);
+        let fits = in_flight <= limits.pipeline && count <= limits.batch_requests && bytes <= max_bytes;
         self.expect(fits && lag < limits.execution_lag, Invariant::Bounded, || {
             format!(
-                "replica {id} proposes {sequence} with {count} requests and {bytes} bytes, where {frontier} is committed, and {lag} \
-                 batches wait for execution"
+                "replica {id} proposes {sequence} with {count} requests and {bytes} bytes, while {frontier} is committed \
+                 and {lag} batches wait for execution"
             )
         });
     }
 
-    /// One request of each client in turn: between two of one client stands one of each that has more.
+    /// Checks round-robin order within a batch: between two requests of one client comes one of every client that has more.
     fn check_turns(&mut self, id: u32, batch: &Batch) {
         let clients: Vec<ClientId> = batch.requests().iter().map(|request| request.client).collect();
-        let unfair = (0..clients.len()).any(|place| {
-            let again = (place + 1..clients.len()).find(|later| clients[*later] == clients[place]);
-            again.is_some_and(|again| clients[again..].iter().any(|other| !clients[place..again].contains(other)))
+        let unfair = (0..clients.len()).any(|index| {
+            let again = (index + 1..clients.len()).find(|later| clients[*later] == clients[index]);
+            again.is_some_and(|again| clients[again..].iter().any(|other| !clients[index..again].contains(other)))
         });
         self.expect(!unfair, Invariant::ProposalsAreFair, || format!("replica {id} does not serve clients in turn: {clients:?}"));
     }
 
-    /// A correct replica has put a correct client's request into its queue. Only a primary serves it from there.
+    /// Records that a correct replica queued a correct client's request. Only a primary serves this queue.
     pub fn queued(&mut self, id: u32, (client, timestamp): (ClientId, Timestamp), view: View) {
         let known = self.proposals.waiting.get(&(id, client));
         if known.is_none_or(|known| known.view != view || self.reference.executed(client, known.timestamp).is_some()) {
@@ -117,7 +118,7 @@ impl Checker {
         }
     }
 
-    /// Nor is a client passed over from batch to batch.
+    /// Checks that no client is starved across batches.
     fn check_waiting(&mut self, id: u32, view: View, batch: &Batch) {
         let served: BTreeSet<ClientId> = batch.requests().iter().map(|request| request.client).collect();
         self.proposals.waiting.retain(|(primary, client), _| *primary != id || !served.contains(client));
@@ -126,18 +127,18 @@ impl Checker {
             for other in &served {
                 let turns = waiting.served.entry(*other).or_default();
                 *turns += 1;
-                if *turns > MOST_TURNS && waiting.view == view {
+                if *turns > MAX_TURNS && waiting.view == view {
                     left_out = Some((*client, waiting.timestamp, *other, *turns));
                 }
             }
         }
         let left_out = left_out.filter(|(client, timestamp, ..)| self.reference.executed(*client, *timestamp).is_none());
         self.expect(left_out.is_none(), Invariant::ProposalsAreFair, || {
-            format!("replica {id} lets a request wait while another client has turn after turn: {left_out:?}")
+            format!("replica {id} starves a request while it keeps serving another client: {left_out:?}")
         });
     }
 
-    /// A correct replica hands a number to its executor.
+    /// Checks the execution lag when a correct replica passes a batch to its executor.
     pub(super) fn check_lag(&mut self, id: u32, sequence: SequenceNumber) {
         let executed = self.replicas[id as usize].executed;
         self.expect(sequence.above(executed) <= self.limits.execution_lag, Invariant::Bounded, || {
@@ -145,27 +146,28 @@ impl Checker {
         });
     }
 
-    /// R12: it holds every body in O. What is stable may be gone everywhere.
+    /// Records the bodies that a new primary must hold: those in its new-view message that are not yet stable (R12).
     pub(super) fn opened(&mut self, id: u32, new_view: &NewView) {
         if new_view.replica.0 == id {
             let low = self.replicas[id as usize].low;
             let unsettled = new_view.pre_prepares.iter().filter(|header| header.sequence > low);
             let digests = unsettled.map(|header| header.digest).collect();
             self.proposals.opened_with.insert(id, (new_view.view, digests));
-            self.proposals.hold_them.insert(id);
+            self.proposals.holds_bodies.insert(id);
         }
     }
 
+    /// Checks that a primary does not fetch a body that it had to hold when it opened its view.
     pub(super) fn fetched(&mut self, id: u32, digest: Digest) {
         let view = self.replicas[id as usize].view;
-        let opened_with = self.proposals.opened_with.get(&id).filter(|_| self.proposals.hold_them.contains(&id));
-        let lacks = opened_with.is_some_and(|(opened, names)| *opened == view && names.contains(&digest));
+        let opened_with = self.proposals.opened_with.get(&id).filter(|_| self.proposals.holds_bodies.contains(&id));
+        let lacks = opened_with.is_some_and(|(opened, digests)| *opened == view && digests.contains(&digest));
         self.expect(!lacks, Invariant::BodiesAreHeld, || {
-            format!("replica {id} opened view {view} with {}, and asks others for it", digest.short())
+            format!("replica {id} opened view {view} with {}, but now fetches that body", digest.short())
         });
     }
 
-    /// A correct replica says that these prepared: it serves their bodies (R13).
+    /// Checks that a correct replica serves the body of every batch that it reports as prepared (R13).
     pub(super) fn check_served(&mut self, id: u32, prepared: &[Digest], replica: &Replica) {
         let Some(peer) = (0..self.replicas.len() as u32).find(|peer| *peer != id).map(ReplicaId) else { return };
         let serves = |digest: Digest| {
@@ -176,7 +178,7 @@ impl Checker {
         let lacking = prepared.iter().copied().find(|digest| *digest != NULL_DIGEST && !serves(*digest));
         if let Some(lacking) = lacking {
             self.fail(Invariant::BodiesAreHeld, || {
-                format!("replica {id} says that {} prepared, and does not serve its body", lacking.short())
+                format!("replica {id} reports {} as prepared, but does not serve its body", lacking.short())
             });
         }
     }

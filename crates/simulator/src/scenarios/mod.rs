@@ -1,0 +1,15 @@
+//! The phases that drive a cluster after the random faults have stopped, and check its response.
+//!
+//! In order: `liveness`, `evidence`, `idle`, `scripted` (with `absence`, `primaries` and `requests`) and `audit`.
+
+mod absence;
+mod audit;
+#[cfg(test)]
+mod backup;
+mod evidence;
+mod idle;
+mod liveness;
+mod primaries;
+mod requests;
+mod scripted;
+mod support;
