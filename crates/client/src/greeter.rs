@@ -1,7 +1,7 @@
 use bytes::Bytes;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{Hello, HelloRefused, ReplicaId, Role, codec};
-use pbft_network::{Class, Greeter};
+use pbft_network::{Class, Handshake};
 use std::collections::BTreeMap;
 
 /// Says what we are, and checks that the other side is the replica whose key it has.
@@ -10,7 +10,7 @@ pub(crate) struct ClientGreeter {
     pub replicas: BTreeMap<PublicKey, ReplicaId>,
 }
 
-impl Greeter for ClientGreeter {
+impl Handshake for ClientGreeter {
     fn greeting(&self, _class: Class) -> Bytes {
         codec::encode(&Hello::new(self.cluster, Role::Client)).into()
     }

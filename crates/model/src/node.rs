@@ -207,7 +207,7 @@ impl Node {
         // No disk here is ever rolled back: the others have nothing to say against this one (R16).
         if let Some(asked) = replica.status().asks {
             for peer in (0..REPLICAS).filter(|peer| *peer != self.id).map(ReplicaId) {
-                let nothing = Message::Witness(Box::new(Witness { asked, votes: Votes::default() }));
+                let nothing = Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() }));
                 let verified = world.config.authenticator.verify_message(peer, nothing).unwrap();
                 replica.handle_message(now, peer, verified).unwrap();
             }

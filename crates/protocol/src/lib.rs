@@ -16,5 +16,5 @@ pub mod service;
 pub mod session;
 
 pub use now::Now;
-pub(crate) use now::time_for;
+pub(crate) use now::transmission_time;
 pub use outbound::{Outbound, Outgoing, Traffic};

@@ -6,7 +6,7 @@ use std::time::Duration;
 const BYTES_PER_SECOND: u32 = 2 << 20;
 
 /// The time that `bytes` take to transmit at the assumed minimum bandwidth.
-pub(crate) fn time_for(bytes: usize) -> Duration {
+pub(crate) fn transmission_time(bytes: usize) -> Duration {
     let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
     Duration::from_secs(1).saturating_mul(bytes).checked_div(BYTES_PER_SECOND).unwrap_or_default()
 }

@@ -13,7 +13,7 @@
 #[cfg(test)]
 mod tests;
 
-use crate::time_for;
+use crate::transmission_time;
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{
     Authenticator, Blob, Blobs, ClientId, ClientMessage, Genesis, Outcome, Parameters, ReplicaId, ReplicaMessage, Reply, Request,
@@ -356,7 +356,7 @@ impl Session {
         let Some(outstanding) = self.outstanding.get_mut(&id) else { return };
         if let RequestRefusal::Busy { retry_after_ms } = refusal {
             // Do not retransmit a large request while the previous copy may be in transit.
-            let min_pause = BUSY_MIN.max(time_for(outstanding.request.size()));
+            let min_pause = BUSY_MIN.max(transmission_time(outstanding.request.size()));
             let pause = Duration::from_millis(retry_after_ms).min(RETRY_MAX).max(min_pause);
             outstanding.busy.insert(from, now.saturating_add(pause));
             return self.wake_by(now.saturating_add(pause));
@@ -388,7 +388,7 @@ impl Session {
         RETRY_INITIAL
             .max(self.average_latency.saturating_mul(3))
             .min(MAX_ADAPTIVE_DELAY)
-            .saturating_add(time_for(self.bytes_in_flight))
+            .saturating_add(transmission_time(self.bytes_in_flight))
     }
 
     fn remove(&mut self, id: RequestId) {

@@ -1,7 +1,7 @@
 //! Offline audit that compares journals to find Byzantine replicas (R17).
 
 use pbft_message::{
-    Authenticator, Evidence, Invalid, Lie, Place, ReplicaId, SequenceNumber, Statement, StatementKind, Verified, View,
+    Authenticator, Evidence, Invalid, Lie, ReplicaId, SequenceNumber, Statement, StatementKey, StatementKind, Verified, View,
 };
 use pbft_protocol::agreement::Record;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Audit {
     authenticator: Authenticator,
     /// The first statement seen for each key. Its signature is verified only when a different statement has the same key.
-    statements: BTreeMap<Place, Statement>,
+    statements: BTreeMap<StatementKey, Statement>,
     lies: BTreeMap<Lie, Verified<Evidence>>,
     diverged: BTreeSet<(ReplicaId, SequenceNumber)>,
 }
@@ -72,17 +72,17 @@ impl Audit {
     }
 
     fn compare(&mut self, statement: Statement) {
-        let place = statement.place();
-        if self.authenticator.genesis().replica(place.signer).is_none() {
+        let key = statement.key();
+        if self.authenticator.genesis().replica(key.signer).is_none() {
             return;
         }
-        if let Some(known) = self.statements.get(&place)
+        if let Some(known) = self.statements.get(&key)
             && (*known == statement || !self.replaces(&known.clone(), &statement))
         {
             return;
         }
         self.find_hidden_prepared(&statement);
-        self.statements.insert(place, statement);
+        self.statements.insert(key, statement);
     }
 
     /// Whether `statement` should replace `known`, which is the case if `known` is forged. If both are authentic and conflict,
@@ -92,10 +92,10 @@ impl Audit {
             return true;
         }
         if known.contradicts(statement) && self.check(statement).is_ok() {
-            let place = known.place();
+            let key = known.key();
             match Evidence::between(known, statement) {
                 Some(evidence) => self.accuse(evidence),
-                None => drop(self.diverged.insert((place.signer, place.sequence))),
+                None => drop(self.diverged.insert((key.signer, key.sequence))),
             }
         }
         false
@@ -124,8 +124,8 @@ impl Audit {
 
     /// The statements of one signer and kind in the views `from..=to`.
     fn statements_by(&self, signer: ReplicaId, kind: StatementKind, from: View, to: View) -> impl Iterator<Item = &Statement> {
-        let place = |view, sequence| Place { signer, kind, view, sequence };
-        let range = place(from, SequenceNumber::GENESIS)..=place(to.max(from), SequenceNumber(u64::MAX));
+        let key = |view, sequence| StatementKey { signer, kind, view, sequence };
+        let range = key(from, SequenceNumber::GENESIS)..=key(to.max(from), SequenceNumber(u64::MAX));
         self.statements.range(range).map(|(_, statement)| statement)
     }
 

@@ -8,7 +8,7 @@ use pbft_message::{
 };
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_protocol::execution::{
-    Executor, FrozenState, InstallError, InstalledState, Ordered, OutOfOrder, SavedCheck, SavedStateError,
+    Executor, FrozenState, InstallError, InstalledState, Ordered, OutOfOrder, SavedStateError, SnapshotVerifier,
 };
 use pbft_protocol::service::Service;
 use pbft_storage::{Disk, Identity, Journal, JournalError, OpenError, SnapshotError, SnapshotReader, Snapshots};
@@ -157,7 +157,7 @@ fn check_chunks<D: Disk>(
     if snapshot.identity().cluster != authenticator.genesis().cluster_id() {
         return Err(snapshot.foreign().into());
     }
-    let mut check = SavedCheck::begin(snapshot.header(), authenticator)?;
+    let mut check = SnapshotVerifier::begin(snapshot.header(), authenticator)?;
     while let Some(chunk) = snapshot.next_chunk()? {
         each(check.add(&chunk)?, chunk);
     }

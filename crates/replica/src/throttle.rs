@@ -77,7 +77,7 @@ mod tests {
             (Message::Evidence(Evidence::Commits(commit.clone(), commit.clone())), 10),
             (Message::ViewChange(change), 10),
             (Message::NewView(new_view), 10),
-            (Message::Witness(Box::new(Witness { asked: 0, votes: Votes::default() })), 1),
+            (Message::Witness(Box::new(RecoveryResponse { asked: 0, votes: Votes::default() })), 1),
             (Message::FetchBody { digest }, 1),
             (Message::Body(Blob::default()), 1),
             (Message::FetchState(FetchState::Outline { sequence }), 1),

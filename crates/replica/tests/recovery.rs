@@ -198,7 +198,7 @@ fn r15_a_record_that_does_not_decode_or_verify_is_named_by_file_and_offset() {
 #[test]
 fn r16_a_first_start_asks_peers_because_an_empty_journal_may_be_a_stale_copy() {
     let mut replica = start(&journal(&[])).unwrap();
-    assert_eq!(replica.silence(), Some(Silence::Recovering));
+    assert_eq!(replica.non_voting_reason(), Some(NonVotingReason::Recovering));
     assert!(replica.status().asks.is_some());
     let (_, rest) = replica.poll_effects().split();
     assert!(rest.records().is_empty(), "the primary has not opened view 0");
@@ -208,7 +208,7 @@ fn r16_a_first_start_asks_peers_because_an_empty_journal_may_be_a_stale_copy() {
 fn r16_a_learner_starts_as_a_learner_and_asks_no_peer() {
     let disk = create_learner(MemoryDisk::default(), &identity(), &[1; 32], SEGMENT).unwrap().into_disk();
     let replica = start(&disk).unwrap();
-    assert_eq!((replica.silence(), replica.status().asks), (Some(Silence::Learner), None));
+    assert_eq!((replica.non_voting_reason(), replica.status().asks), (Some(NonVotingReason::Learner), None));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The programs of the last release together with this build. `.ci/deep upgrade` builds them and sets `PBFT_RELEASED`.
 
 use crate::{OBSERVER, all_is_well};
-use pbft_tests::{Load, Network, Plan};
+use pbft_tests::{Load, Network, Plan, eventually};
 use std::path::Path;
 use std::process::Command;
 
@@ -38,6 +38,7 @@ async fn the_released_tool_and_example_work_with_this_daemon() {
 
     let id = network.ids()[3];
     stdout(released("pbft").args(["drain", "--home"]).arg(network.home(id)));
+    eventually("the drained replica exits", async || (!network.is_running(id)).then_some(())).await;
     assert_eq!(network.exit_code(id), Some(0));
 }
 

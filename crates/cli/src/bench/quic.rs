@@ -1,7 +1,7 @@
 use super::machine::Speed;
 use crate::failure::Failure;
 use pbft_crypto::{PublicKey, SecretKey};
-use pbft_network::{Channels, Class, Directory, Endpoint, Greeter, Inbound, Lane, SendError, Settings};
+use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Inbound, Lane, SendError, Settings};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -66,7 +66,7 @@ async fn receive(arriving: &mut mpsc::Receiver<Inbound>, bytes: usize, time: Dur
 /// Speaks to anyone whom the directory names.
 struct Friend;
 
-impl Greeter for Friend {
+impl Handshake for Friend {
     fn greeting(&self, _class: Class) -> bytes::Bytes {
         HELLO.into()
     }

@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::output::{print_table, print_text};
 use clap::{Subcommand, ValueEnum};
 use pbft_crypto::PublicKey;
-use pbft_message::{ClientEntry, ClientId, ClientRole, MembershipError, MembershipOperation, MembershipResult, Standing};
+use pbft_message::{ClientEntry, ClientId, ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
 use pbft_node::ExitCode;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -171,7 +171,7 @@ impl List {
                 return Err(unexpected());
             };
             after = clients.last().map(|(client, _)| *client);
-            rows.extend(clients.into_iter().map(|(client, standing)| Row::new(client, standing)));
+            rows.extend(clients.into_iter().map(|(client, status)| Row::new(client, status)));
             if !more || after.is_none() {
                 return Ok((Listed { ok: true, clients: rows }, ExitCode::Yes));
             }
@@ -180,14 +180,14 @@ impl List {
 }
 
 impl Row {
-    const fn new(client: ClientId, standing: Standing) -> Self {
-        let role = match standing {
-            Standing::Client { role: ClientRole::Read, .. } => "read",
-            Standing::Client { role: ClientRole::Write, .. } => "write",
-            Standing::Operator { .. } => "operator",
-            Standing::Revoked => "revoked",
+    const fn new(client: ClientId, status: ClientStatus) -> Self {
+        let role = match status {
+            ClientStatus::Client { role: ClientRole::Read, .. } => "read",
+            ClientStatus::Client { role: ClientRole::Write, .. } => "write",
+            ClientStatus::Operator { .. } => "operator",
+            ClientStatus::Revoked => "revoked",
         };
-        Self { client, role, transport_key: standing.transport_key() }
+        Self { client, role, transport_key: status.transport_key() }
     }
 }
 

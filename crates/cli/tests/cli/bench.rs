@@ -109,7 +109,7 @@ fn invalid_arguments_are_rejected() {
     for (arguments, hint) in [
         (&["--ops-per-request", "0"][..], "neither a number from 1 on nor auto"),
         (&["--byzantine", "4=mute"], "there are 4 replicas"),
-        (&["--byzantine", "0=fib"], "fib is no strategy"),
+        (&["--byzantine", "0=fib"], "fib is not a strategy"),
         (&["--rate", "0"], "greater than 0"),
         (&["--plot", "x.svg"], "--sweep"),
         (&["--home", "x", "--clients", "2"], "cannot be used with"),

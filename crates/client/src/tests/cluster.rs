@@ -6,7 +6,7 @@ use pbft_message::{
     Blobs, ClientEntry, ClientId, ClientMessage, Domain, Epoch, Genesis, Hello, Outcome, Parameters, ReplicaEntry, ReplicaId,
     ReplicaMessage, Reply, Request, RequestRefusal, Role, SequenceNumber, ServiceParameters, Signed, View, codec,
 };
-use pbft_network::{Channels, Class, Directory, Endpoint, Greeter, Inbound, Lane, Settings};
+use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
@@ -46,7 +46,7 @@ fn transport(id: u8) -> SecretKey {
 
 struct FakeGreeter(Hello);
 
-impl Greeter for FakeGreeter {
+impl Handshake for FakeGreeter {
     fn greeting(&self, _: Class) -> bytes::Bytes {
         codec::encode(&self.0).into()
     }

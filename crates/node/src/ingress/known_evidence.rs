@@ -1,7 +1,7 @@
 //! Remembers verified evidence so that duplicates are not verified again.
 
 use pbft_message::{EvidenceKind, Lie, ReplicaId, View};
-use pbft_protocol::agreement::MOST_OF_A_KIND;
+use pbft_protocol::agreement::MAX_EVIDENCE_PER_KIND;
 use std::collections::BTreeMap;
 
 /// The misbehaviour that is already proven. Further evidence of it is skipped (R19): one piece may hold tens of thousands of
@@ -14,13 +14,13 @@ impl KnownEvidence {
     /// against the primary of the current view (R10).
     pub fn is_new(&self, (accused, kind, view): Lie, ends_view: bool) -> bool {
         let views = self.0.get(&(accused, kind)).map_or(&[][..], Vec::as_slice);
-        !views.contains(&view) && (views.len() < MOST_OF_A_KIND || ends_view)
+        !views.contains(&view) && (views.len() < MAX_EVIDENCE_PER_KIND || ends_view)
     }
 
     /// Records verified evidence.
     pub fn add(&mut self, (accused, kind, view): Lie) {
         let views = self.0.entry((accused, kind)).or_default();
-        if views.len() >= MOST_OF_A_KIND {
+        if views.len() >= MAX_EVIDENCE_PER_KIND {
             views.pop();
         }
         views.push(view);

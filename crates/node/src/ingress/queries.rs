@@ -6,7 +6,7 @@ use crate::telemetry::inspector::Inspector;
 use pbft_crypto::Digest;
 use pbft_message::{Genesis, ReplicaId, ReplicaMessage, ReplicaReport};
 use pbft_network::{Class, ConnectionId};
-use pbft_protocol::agreement::Silence;
+use pbft_protocol::agreement::NonVotingReason;
 use std::sync::Arc;
 
 /// Answers queries from the shared state, without involving the core.
@@ -35,7 +35,7 @@ impl Queries {
             version: crate::VERSION.to_owned(),
             view: status.view,
             active: status.active,
-            learner: status.non_voting == Some(Silence::Learner),
+            learner: status.non_voting == Some(NonVotingReason::Learner),
             alarm: status.alarm(),
             executed: status.executed,
             stable_checkpoint: status.stable_checkpoint,

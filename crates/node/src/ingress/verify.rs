@@ -18,7 +18,7 @@ use pbft_message::{
     Signed, Timestamp, Verified, VerifiedMessage, WIRE_VERSIONS, codec,
 };
 use pbft_network::{ConnectionId, Inbound};
-use pbft_replica::{Order, Throttle};
+use pbft_replica::{ExecutorCommand, Throttle};
 use rayon::ThreadPool;
 use rayon::prelude::*;
 use std::collections::BTreeMap;
@@ -226,10 +226,10 @@ impl Ingress {
     fn forward_to_executor(&self, from: ReplicaId, message: VerifiedMessage) {
         let _ = match message {
             VerifiedMessage::FetchState(question) => {
-                self.executor.try_send(ExecutorMessage::Command(Order::Fetch { from, question }))
+                self.executor.try_send(ExecutorMessage::Command(ExecutorCommand::Fetch { from, question }))
             }
             VerifiedMessage::State(reply) => {
-                self.executor.try_send(ExecutorMessage::Command(Order::State { from, reply: Box::new(reply) }))
+                self.executor.try_send(ExecutorMessage::Command(ExecutorCommand::State { from, reply: Box::new(reply) }))
             }
             _ => Ok(()),
         };

@@ -6,7 +6,7 @@ use pbft_crypto::PublicKey;
 use pbft_message::{ClientId, ReplicaId, Request, Signed, Timestamp, Verified, VerifiedMessage};
 use pbft_network::ConnectionId;
 use pbft_protocol::agreement::JournalPosition;
-use pbft_replica::Order;
+use pbft_replica::ExecutorCommand;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -26,7 +26,7 @@ pub enum CoreMessage {
 /// A message to the executor thread.
 pub enum ExecutorMessage {
     /// A command for the execution state machine.
-    Command(Order),
+    Command(ExecutorCommand),
     /// A client's query for the status of a request.
     RequestStatus { connection: ConnectionId, query: u64, client: ClientId, timestamp: Timestamp },
     /// Stops the thread, even if queries are still queued.

@@ -16,7 +16,7 @@ use pbft_network::ConnectionId;
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Action, Effects, Replica, Unpersisted};
 use pbft_protocol::execution::Ordered;
-use pbft_replica::{FromExecutor, Order, order_of};
+use pbft_replica::{ExecutorCommand, FromExecutor, executor_command};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -205,7 +205,7 @@ impl CoreThread {
     fn dispatch(&mut self, effects: Effects) -> bool {
         let (immediate, unpersisted) = effects.split();
         for action in immediate {
-            let sent = match order_of(&action, self.replica.view()) {
+            let sent = match executor_command(&action, self.replica.view()) {
                 Some(command) => self.send_to_executor(command),
                 None => {
                     self.perform(action);
@@ -244,15 +244,17 @@ impl CoreThread {
     }
 
     /// Sends a command to the executor. Returns `false` if the executor has exited.
-    fn send_to_executor(&self, command: Order) -> bool {
-        if let Order::Execute(Ordered { body: Some(batch), .. }) = &command {
+    fn send_to_executor(&self, command: ExecutorCommand) -> bool {
+        if let ExecutorCommand::Execute(Ordered { body: Some(batch), .. }) = &command {
             let ahead = i128::from(batch.time()).saturating_sub(i128::from(self.clock.now().wall));
             self.shared.meters.proposed_time_ahead.store(i64::try_from(ahead).unwrap_or(i64::MAX), Ordering::Relaxed);
         }
         match command {
             // Dropped if the queue is full: the next stable checkpoint supersedes it.
-            Order::Stable(_) => !is_disconnected(&self.executor.try_send(ExecutorMessage::Command(command))),
-            Order::Answer { .. } => !is_disconnected(&send_client_query(&self.queries, ExecutorMessage::Command(command))),
+            ExecutorCommand::Stable(_) => !is_disconnected(&self.executor.try_send(ExecutorMessage::Command(command))),
+            ExecutorCommand::Answer { .. } => {
+                !is_disconnected(&send_client_query(&self.queries, ExecutorMessage::Command(command)))
+            }
             command => self.executor.send(ExecutorMessage::Command(command)).is_ok(),
         }
     }
@@ -282,7 +284,7 @@ impl CoreThread {
         *status = ReplicaStatus {
             view: self.replica.view(),
             active: self.replica.is_active(),
-            non_voting: self.replica.silence(),
+            non_voting: self.replica.non_voting_reason(),
             halted: self.replica.halted(),
             executed: self.replica.executed(),
             stable_checkpoint: self.replica.low_watermark(),

@@ -14,7 +14,7 @@ use crossbeam_channel::{RecvTimeoutError, Sender};
 use pbft_message::{ReplicaMessage, StableCertificate};
 use pbft_protocol::execution::{FrozenState, Ordered};
 use pbft_protocol::service::Service;
-use pbft_replica::{Execution, ExecutionEffect, ExecutionError, FromExecutor, Order, keep_for_forensics};
+use pbft_replica::{Execution, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, keep_for_forensics};
 use pbft_storage::{FileDisk, Identity, fail_point};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -61,7 +61,7 @@ impl<S: Service> ExecutorThread<S> {
 
     /// Publishes whether state transfer is waiting for free space, and logs when that changes.
     fn report_disk_space(&self) {
-        let waits = self.execution.waits_for_room();
+        let waits = self.execution.waits_for_space();
         match (self.shared.transfer_full.swap(waits, Ordering::Relaxed), waits) {
             (false, true) => tracing::error!(
                 event = "disk_full",
@@ -72,9 +72,9 @@ impl<S: Service> ExecutorThread<S> {
         }
     }
 
-    fn handle_command(&mut self, command: Order, cpu: &mut CpuClock) -> Result<(), ExecutionError> {
+    fn handle_command(&mut self, command: ExecutorCommand, cpu: &mut CpuClock) -> Result<(), ExecutionError> {
         let now = self.clock.now().monotonic;
-        if let Order::Transfer(target) = &command {
+        if let ExecutorCommand::Transfer(target) = &command {
             self.shared.meters.transfers.inc();
             tracing::info!(event = "state_transfer", sequence = target.sequence.0, "fetching the state of a stable checkpoint");
         }
@@ -95,8 +95,8 @@ impl<S: Service> ExecutorThread<S> {
     }
 
     /// Updates the execution counters. Returns `true` if the command executes a batch or a null request.
-    fn count(&self, command: &Order) -> bool {
-        let Order::Execute(Ordered { view, sequence, body }) = command else { return false };
+    fn count(&self, command: &ExecutorCommand) -> bool {
+        let ExecutorCommand::Execute(Ordered { view, sequence, body }) = command else { return false };
         let meters = &self.shared.meters;
         let Some(batch) = body else {
             meters.null_requests_executed.inc();

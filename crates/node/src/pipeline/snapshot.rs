@@ -8,7 +8,7 @@ use crate::telemetry::cpu::CpuClock;
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use pbft_message::StableCertificate;
 use pbft_protocol::execution::FrozenState;
-use pbft_replica::{FromExecutor, Order, SnapshotPolicy, save_snapshot};
+use pbft_replica::{ExecutorCommand, FromExecutor, SnapshotPolicy, save_snapshot};
 use pbft_storage::{FileDisk, SnapshotError, Snapshots};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -163,7 +163,7 @@ impl SnapshotThread {
         }
         let _ = self.core.send(FromExecutor::Snapshot(sequence));
         // Dropped if the executor's queue is full. That is harmless: the next transfer skips the leftover chunks.
-        let _ = self.executor.try_send(ExecutorMessage::Command(Order::Saved(sequence)));
+        let _ = self.executor.try_send(ExecutorMessage::Command(ExecutorCommand::Saved(sequence)));
         Ok(true)
     }
 }

@@ -11,7 +11,7 @@ use crate::shared::refusals::Refusals;
 use crate::shared::requested_bodies::RequestedBodies;
 use pbft_crypto::Digest;
 use pbft_message::{Evidence, ReplicaId, SequenceNumber, Status, View};
-use pbft_protocol::agreement::{Alarm, Held, PeerProgress, Progress, RequestDelays, Silence, Timer};
+use pbft_protocol::agreement::{Alarm, Held, NonVotingReason, PeerProgress, Progress, RequestDelays, Timer};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -50,7 +50,7 @@ pub struct Shared {
 pub struct ReplicaStatus {
     pub view: View,
     pub active: bool,
-    pub non_voting: Option<Silence>,
+    pub non_voting: Option<NonVotingReason>,
     /// The alarm that stopped the replica from voting.
     pub halted: Option<Alarm>,
     pub executed: SequenceNumber,
@@ -62,7 +62,7 @@ pub struct ReplicaStatus {
 impl ReplicaStatus {
     /// Describes the alarm that stopped the replica from voting, and whether a repair is under way.
     pub fn alarm(&self) -> Option<String> {
-        let under_repair = if let Some(Silence::Repairing(_)) = self.non_voting { "under repair: " } else { "" };
+        let under_repair = if let Some(NonVotingReason::Repairing(_)) = self.non_voting { "under repair: " } else { "" };
         self.halted.map(|alarm| format!("{under_repair}{alarm}"))
     }
 }

@@ -8,7 +8,7 @@ use crate::telemetry::readiness::{PEER_TIMEOUT, ReadinessInputs, Unready};
 use pbft_crypto::PublicKey;
 use pbft_message::{Genesis, ReplicaId};
 use pbft_network::{Class, Endpoint, Usage};
-use pbft_protocol::agreement::Silence;
+use pbft_protocol::agreement::NonVotingReason;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
@@ -109,7 +109,7 @@ impl Inspector {
         let votes = |peer| reported(peer).is_none_or(|status| status.votes || status.asks.is_some());
         let heard = |peer| self.silent_for(peer).is_some_and(|silent| silent < PEER_TIMEOUT);
         let others = self.peers().filter(|(peer, _)| heard(*peer) && votes(*peer)).count();
-        let own = usize::from(matches!(status.non_voting, None | Some(Silence::Recovering)));
+        let own = usize::from(matches!(status.non_voting, None | Some(NonVotingReason::Recovering)));
         let inputs = ReadinessInputs {
             now: self.clock.now().monotonic,
             status: &status,

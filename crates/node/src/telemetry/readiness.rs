@@ -1,7 +1,7 @@
 //! Decides whether a replica is ready, as reported by `/readyz`.
 
 use crate::shared::{ReplicaStatus, StatusDetails};
-use pbft_protocol::agreement::{Alarm, Silence};
+use pbft_protocol::agreement::{Alarm, NonVotingReason};
 use std::time::Duration;
 
 /// A peer that sends nothing for this long counts as unreachable. By default, replicas send their status twice a second.
@@ -81,15 +81,15 @@ impl ReadinessInputs<'_> {
         let Some(StatusDetails { at, executed_at, progress, .. }) = self.details else { return Some(Unready::Starting) };
         let stalled = self.now.saturating_sub(*at);
         match self.status.non_voting {
-            Some(Silence::Halted(alarm)) => return Some(Unready::Halted(alarm)),
-            Some(Silence::Repairing(alarm)) => return Some(Unready::Repairing(alarm)),
+            Some(NonVotingReason::Halted(alarm)) => return Some(Unready::Halted(alarm)),
+            Some(NonVotingReason::Repairing(alarm)) => return Some(Unready::Repairing(alarm)),
             _ if self.disk_full => return Some(Unready::DiskFull),
             _ if stalled > STALL_TIMEOUT => return Some(Unready::Stalled(stalled)),
             _ if self.present < self.quorum => {
                 return Some(Unready::NoQuorum { present: self.present, quorum: self.quorum });
             }
-            Some(Silence::Recovering) => return Some(Unready::Recovering),
-            Some(Silence::Learner) | None => {}
+            Some(NonVotingReason::Recovering) => return Some(Unready::Recovering),
+            Some(NonVotingReason::Learner) | None => {}
         }
         if !self.status.active {
             return Some(Unready::ViewChange { view: progress.view.0, primary: progress.primary.0 });
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn healthy_replica_and_up_to_date_learner_are_ready() {
         assert_eq!(with(|_, _, _| {}), None);
-        assert_eq!(with(|status, _, _| status.non_voting = Some(Silence::Learner)), None);
+        assert_eq!(with(|status, _, _| status.non_voting = Some(NonVotingReason::Learner)), None);
     }
 
     #[test]
@@ -191,9 +191,9 @@ mod tests {
     fn non_voting_replica_reports_the_reason() {
         let alarm = Alarm::Diverged(SequenceNumber(4));
         let non_voting = |reason| with(move |status, _, _| status.non_voting = Some(reason));
-        assert_eq!(non_voting(Silence::Halted(alarm)), Some(Unready::Halted(alarm)));
-        assert_eq!(non_voting(Silence::Repairing(alarm)), Some(Unready::Repairing(alarm)));
-        assert_eq!(non_voting(Silence::Recovering), Some(Unready::Recovering));
+        assert_eq!(non_voting(NonVotingReason::Halted(alarm)), Some(Unready::Halted(alarm)));
+        assert_eq!(non_voting(NonVotingReason::Repairing(alarm)), Some(Unready::Repairing(alarm)));
+        assert_eq!(non_voting(NonVotingReason::Recovering), Some(Unready::Recovering));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use crate::shared::{ReplicaStatus, StatusDetails, millis};
 use crate::telemetry::inspector::Inspector;
 use crate::telemetry::process::disk_space;
 use pbft_message::ReplicaId;
-use pbft_protocol::agreement::{PeerProgress, Silence};
+use pbft_protocol::agreement::{NonVotingReason, PeerProgress};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -168,7 +168,7 @@ fn status(inspector: &Inspector) -> StatusPage {
 fn role(inspector: &Inspector, status: &ReplicaStatus, details: Option<&StatusDetails>) -> &'static str {
     match details {
         None => "starting",
-        Some(_) if status.non_voting == Some(Silence::Learner) => "learner",
+        Some(_) if status.non_voting == Some(NonVotingReason::Learner) => "learner",
         Some(details) if details.progress.primary == inspector.replica => "primary",
         Some(_) => "backup",
     }

@@ -6,7 +6,8 @@ use super::window::{RequestWindow, is_too_old};
 use crate::service::Snapshot;
 use pbft_crypto::Digest;
 use pbft_message::{
-    Blobs, ClientEntry, ClientId, ClientRole, Genesis, Outcome, RequestRefusal, RequestState, SequenceNumber, Standing, Timestamp,
+    Blobs, ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, Outcome, RequestRefusal, RequestState, SequenceNumber,
+    Timestamp,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +28,7 @@ type Buckets = BTreeMap<u32, Arc<Bucket>>;
 /// A client's status and its recent requests.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
-    pub standing: Standing,
+    pub status: ClientStatus,
     pub requests: Arc<Requests>,
 }
 
@@ -106,7 +107,7 @@ impl Remembered {
 
 impl Entry {
     const fn is_authorised(&self) -> bool {
-        !matches!(self.standing, Standing::Revoked)
+        !matches!(self.status, ClientStatus::Revoked)
     }
 }
 
@@ -115,10 +116,10 @@ impl ClientTable {
     pub fn new(genesis: &Genesis) -> Self {
         let mut table = Self::from_buckets(genesis, Vec::new());
         for ClientEntry { signing_key, transport_key } in &genesis.clients {
-            table.put(*signing_key, Standing::Client { transport_key: *transport_key, role: ClientRole::Write });
+            table.put(*signing_key, ClientStatus::Client { transport_key: *transport_key, role: ClientRole::Write });
         }
         for ClientEntry { signing_key, transport_key } in &genesis.operators {
-            table.put(*signing_key, Standing::Operator { transport_key: *transport_key });
+            table.put(*signing_key, ClientStatus::Operator { transport_key: *transport_key });
         }
         table.changed.clear();
         table
@@ -249,8 +250,8 @@ impl ClientTable {
     }
 
     /// The status of a client, or `None` if it was never added.
-    pub(super) fn standing(&self, client: ClientId) -> Option<Standing> {
-        self.entry(client).map(|entry| entry.standing)
+    pub(super) fn status(&self, client: ClientId) -> Option<ClientStatus> {
+        self.entry(client).map(|entry| entry.status)
     }
 
     /// All entries, bucket by bucket.
@@ -266,17 +267,17 @@ impl ClientTable {
     }
 
     /// Inserts or replaces a client's entry, with no executed requests.
-    pub(super) fn put(&mut self, client: ClientId, standing: Standing) {
+    pub(super) fn put(&mut self, client: ClientId, status: ClientStatus) {
         let bucket = self.buckets.entry(bucket_of(client)).or_default();
-        Arc::make_mut(bucket).insert(client, Entry { standing, requests: Arc::default() });
+        Arc::make_mut(bucket).insert(client, Entry { status, requests: Arc::default() });
         self.changed.insert(bucket_of(client));
     }
 
     /// Changes the status of an existing client and keeps its requests.
-    pub(super) fn set_standing(&mut self, client: ClientId, standing: Standing) {
+    pub(super) fn set_status(&mut self, client: ClientId, status: ClientStatus) {
         let bucket = self.buckets.get_mut(&bucket_of(client));
         if let Some(entry) = bucket.and_then(|bucket| Arc::make_mut(bucket).get_mut(&client)) {
-            entry.standing = standing;
+            entry.status = status;
             self.changed.insert(bucket_of(client));
         }
     }
@@ -287,7 +288,7 @@ impl ClientTable {
         for cached in positions.into_iter().filter_map(|position| self.cached.remove(&position)).collect::<Vec<_>>() {
             self.cached_bytes = self.cached_bytes.saturating_sub(cached.bytes);
         }
-        self.put(client, Standing::Revoked);
+        self.put(client, ClientStatus::Revoked);
     }
 
     fn entry(&self, client: ClientId) -> Option<&Entry> {

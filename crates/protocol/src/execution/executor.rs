@@ -12,8 +12,8 @@ use super::window::RequestWindow;
 use crate::service::{Context, RestoreError, Service, Snapshot};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
-    Batch, Blobs, CheckpointState, ClientId, ClientRole, Domain, Epoch, FetchState, Genesis, MembershipResult, Outcome, Reply,
-    Request, RequestState, SequenceNumber, Signed, StableCertificate, Standing, StateReply, Timestamp, Verified, View,
+    Batch, Blobs, CheckpointState, ClientId, ClientRole, ClientStatus, Domain, Epoch, FetchState, Genesis, MembershipResult,
+    Outcome, Reply, Request, RequestState, SequenceNumber, Signed, StableCertificate, StateReply, Timestamp, Verified, View,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -219,14 +219,14 @@ impl<S: Service> Executor<S> {
 
     /// Whether the client's role allows all operations of a request (R8).
     fn may_run(&self, request: &Request) -> bool {
-        let reads = matches!(self.clients.standing(request.client), Some(Standing::Client { role: ClientRole::Read, .. }));
+        let reads = matches!(self.clients.status(request.client), Some(ClientStatus::Client { role: ClientRole::Read, .. }));
         !reads || request.operations.each().all(|operation| self.service.is_read(operation))
     }
 
     /// Runs a request's operations, whose results share the service's size limit. An operator's operations manage clients and do
     /// not reach the service.
     fn run(&mut self, sequence: SequenceNumber, request: &Request) -> Blobs {
-        let is_operator = matches!(self.clients.standing(request.client), Some(Standing::Operator { .. }));
+        let is_operator = matches!(self.clients.status(request.client), Some(ClientStatus::Operator { .. }));
         let mut budget = self.genesis.service.max_result_bytes;
         let mut results = Vec::with_capacity(request.operations.len());
         for operation in request.operations.each() {
@@ -330,7 +330,7 @@ impl<S: Service> Executor<S> {
 
     /// The authorised clients, each with the transport key that authenticates its connections.
     pub fn authorised(&self) -> BTreeMap<ClientId, PublicKey> {
-        self.clients.entries().filter_map(|(client, entry)| Some((*client, entry.standing.transport_key()?))).collect()
+        self.clients.entries().filter_map(|(client, entry)| Some((*client, entry.status.transport_key()?))).collect()
     }
 
     /// The cached reply to an executed request (R2).

@@ -2,7 +2,9 @@
 
 use super::client_table::ClientTable;
 use pbft_crypto::PublicKey;
-use pbft_message::{ClientEntry, ClientId, ClientRole, Genesis, MembershipError, MembershipOperation, MembershipResult, Standing};
+use pbft_message::{
+    ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, MembershipError, MembershipOperation, MembershipResult,
+};
 
 /// The maximum number of clients in one page of a listing.
 const MAX_LISTED: usize = 100;
@@ -30,11 +32,11 @@ pub fn run(table: &mut ClientTable, genesis: &Genesis, operation: &[u8], budget:
 
 fn add(table: &mut ClientTable, genesis: &Genesis, client: &ClientEntry, role: ClientRole) -> Result<(), MembershipError> {
     let ClientEntry { signing_key, transport_key } = *client;
-    match table.standing(signing_key) {
+    match table.status(signing_key) {
         None => {}
-        Some(Standing::Revoked) => return Err(MembershipError::Revoked(signing_key)),
-        Some(Standing::Client { .. }) => return Err(MembershipError::AlreadyAuthorised(signing_key)),
-        Some(Standing::Operator { .. }) => return Err(MembershipError::IsOperator(signing_key)),
+        Some(ClientStatus::Revoked) => return Err(MembershipError::Revoked(signing_key)),
+        Some(ClientStatus::Client { .. }) => return Err(MembershipError::AlreadyAuthorised(signing_key)),
+        Some(ClientStatus::Operator { .. }) => return Err(MembershipError::IsOperator(signing_key)),
     }
     for key in [signing_key.0, transport_key] {
         key.check().map_err(|_| MembershipError::BadKey(key))?;
@@ -49,33 +51,33 @@ fn add(table: &mut ClientTable, genesis: &Genesis, client: &ClientEntry, role: C
     if table.entries().count() >= maximum {
         return Err(MembershipError::TooManyClients { maximum: maximum as u64 });
     }
-    table.put(signing_key, Standing::Client { transport_key, role });
+    table.put(signing_key, ClientStatus::Client { transport_key, role });
     Ok(())
 }
 
 /// Replaces a transport key. The old key need not be remembered: it authenticated only connections, which cannot be replayed.
 fn rotate(table: &mut ClientTable, genesis: &Genesis, client: &ClientEntry) -> Result<(), MembershipError> {
     let ClientEntry { signing_key, transport_key } = *client;
-    let standing = match table.standing(signing_key) {
+    let status = match table.status(signing_key) {
         None => return Err(MembershipError::Unknown(signing_key)),
-        Some(Standing::Revoked) => return Err(MembershipError::Revoked(signing_key)),
-        Some(Standing::Client { role, .. }) => Standing::Client { transport_key, role },
-        Some(Standing::Operator { .. }) => Standing::Operator { transport_key },
+        Some(ClientStatus::Revoked) => return Err(MembershipError::Revoked(signing_key)),
+        Some(ClientStatus::Client { role, .. }) => ClientStatus::Client { transport_key, role },
+        Some(ClientStatus::Operator { .. }) => ClientStatus::Operator { transport_key },
     };
     transport_key.check().map_err(|_| MembershipError::BadKey(transport_key))?;
     if is_used(table, genesis, transport_key) {
         return Err(MembershipError::KeyInUse(transport_key));
     }
-    table.set_standing(signing_key, standing);
+    table.set_status(signing_key, status);
     Ok(())
 }
 
 fn revoke(table: &mut ClientTable, client: ClientId) -> Result<(), MembershipError> {
-    match table.standing(client) {
+    match table.status(client) {
         None => Err(MembershipError::Unknown(client)),
-        Some(Standing::Revoked) => Err(MembershipError::Revoked(client)),
-        Some(Standing::Operator { .. }) => Err(MembershipError::IsOperator(client)),
-        Some(Standing::Client { .. }) => {
+        Some(ClientStatus::Revoked) => Err(MembershipError::Revoked(client)),
+        Some(ClientStatus::Operator { .. }) => Err(MembershipError::IsOperator(client)),
+        Some(ClientStatus::Client { .. }) => {
             table.revoke(client);
             Ok(())
         }
@@ -85,7 +87,7 @@ fn revoke(table: &mut ClientTable, client: ClientId) -> Result<(), MembershipErr
 fn list(table: &ClientTable, after: Option<ClientId>, budget: usize) -> MembershipResult {
     let limit = budget.checked_div(LIST_ENTRY_BYTES).unwrap_or(0).min(MAX_LISTED);
     let mut clients: Vec<_> =
-        table.entries_after(after).take(limit.saturating_add(1)).map(|(client, entry)| (*client, entry.standing)).collect();
+        table.entries_after(after).take(limit.saturating_add(1)).map(|(client, entry)| (*client, entry.status)).collect();
     let more = clients.len() > limit;
     clients.truncate(limit);
     MembershipResult::Clients { clients, more }
@@ -94,6 +96,6 @@ fn list(table: &ClientTable, after: Option<ClientId>, budget: usize) -> Membersh
 /// Whether a replica, client or operator already uses this key. All signing and transport keys must be distinct.
 fn is_used(table: &ClientTable, genesis: &Genesis, key: PublicKey) -> bool {
     let replicas = genesis.replicas.iter().flat_map(|entry| [entry.signing_key, entry.transport_key]);
-    let clients = table.entries().flat_map(|(client, entry)| [Some(client.0), entry.standing.transport_key()]);
+    let clients = table.entries().flat_map(|(client, entry)| [Some(client.0), entry.status.transport_key()]);
     replicas.chain(clients.flatten()).any(|other| other == key)
 }

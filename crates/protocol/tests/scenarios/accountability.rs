@@ -44,7 +44,7 @@ fn restart_alone(cluster: &mut Cluster) {
     cluster.restart(OBSERVER);
     let asked = cluster.replica(OBSERVER).status().asks.unwrap();
     for from in [0, 1] {
-        deliver(cluster, from, Message::Witness(Box::new(Witness { asked, votes: Votes::default() })));
+        deliver(cluster, from, Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() })));
     }
 }
 

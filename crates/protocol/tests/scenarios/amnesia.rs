@@ -168,7 +168,7 @@ fn r16_a_replica_that_only_restarted_never_halts_and_votes_again() {
         }
         cluster.crash(victim);
         cluster.restart(victim);
-        cluster.run_until(5_000, |cluster| cluster.replica(victim).silence().is_none());
+        cluster.run_until(5_000, |cluster| cluster.replica(victim).non_voting_reason().is_none());
         cluster.submit_to_all("more");
         cluster.run_until(5_000, |cluster| cluster.all_executed(4));
         assert_eq!(cluster.replica(victim).halted(), None);
@@ -180,7 +180,7 @@ fn restart_with_reported_votes(cluster: &mut Cluster, votes: &Votes) {
     let votes = votes.clone();
     cluster.crash(2);
     cluster.filter = Box::new(move |_, _, message| match message {
-        Message::Witness(witness) => vec![Message::Witness(Box::new(Witness { votes: votes.clone(), ..*witness }))],
+        Message::Witness(witness) => vec![Message::Witness(Box::new(RecoveryResponse { votes: votes.clone(), ..*witness }))],
         _ => vec![message],
     });
     cluster.restart(2);
@@ -214,7 +214,7 @@ fn r16_votes_signed_by_other_replicas_cause_no_halt() {
     for votes in only {
         restart_with_reported_votes(&mut cluster, &votes);
         assert_eq!(cluster.replica(2).halted(), None, "{votes:?}");
-        assert_eq!(cluster.replica(2).silence(), None, "the responses complete recovery: {votes:?}");
+        assert_eq!(cluster.replica(2).non_voting_reason(), None, "the responses complete recovery: {votes:?}");
     }
 }
 
@@ -236,9 +236,9 @@ fn r16_own_votes_at_or_below_the_low_watermark_cause_no_halt() {
     assert!(votes.prepare.is_some() && votes.commit.is_some() && votes.checkpoint.is_some());
     restart_with_reported_votes(&mut cluster, &votes);
     // Show the votes again, now that the checkpoint is stable at replica 2.
-    cluster.inject(1, 2, Message::Witness(Box::new(Witness { asked: 0, votes })));
+    cluster.inject(1, 2, Message::Witness(Box::new(RecoveryResponse { asked: 0, votes })));
     cluster.run(5);
-    assert_eq!((cluster.replica(2).low_watermark(), cluster.replica(2).silence()), (stable, None));
+    assert_eq!((cluster.replica(2).low_watermark(), cluster.replica(2).non_voting_reason()), (stable, None));
     assert_eq!(cluster.rejections.last(), Some(&(2, Rejection::Stale)), "the response arrived and is stale");
 }
 
@@ -262,7 +262,7 @@ fn r16_an_own_checkpoint_that_is_in_the_journal_causes_no_halt() {
     cluster.run(300);
     let has_checkpoint = |message: &Message| matches!(message, Message::Witness(witness) if witness.votes.checkpoint.is_some());
     assert!(cluster.sent.iter().any(|(_, to, message)| *to == 2 && has_checkpoint(message)));
-    assert_eq!((cluster.replica(2).low_watermark(), cluster.replica(2).silence()), (SequenceNumber(0), None));
+    assert_eq!((cluster.replica(2).low_watermark(), cluster.replica(2).non_voting_reason()), (SequenceNumber(0), None));
 }
 
 #[test]
@@ -277,10 +277,10 @@ fn r16_nothing_is_signed_before_a_quorum_has_answered() {
     cluster.restart(2);
     cluster.submit_to_all("second");
     cluster.run(5_000);
-    assert_eq!(cluster.replica(2).silence(), Some(Silence::Recovering));
+    assert_eq!(cluster.replica(2).non_voting_reason(), Some(NonVotingReason::Recovering));
     assert_eq!(cluster.nodes[2].journal.len(), records, "it journals no new vote");
     cluster.cut.clear();
-    cluster.run_until(1_000, |cluster| cluster.replica(2).silence().is_none());
+    cluster.run_until(1_000, |cluster| cluster.replica(2).non_voting_reason().is_none());
 }
 
 #[test]
@@ -295,10 +295,10 @@ fn r16_a_recovery_response_for_an_earlier_start_is_ignored() {
     cluster.restart(2);
     assert_ne!(cluster.replica(2).status().asks, Some(asked));
     for from in [0, 1, 3] {
-        cluster.inject(from, 2, Message::Witness(Box::new(Witness { asked, votes: Votes::default() })));
+        cluster.inject(from, 2, Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() })));
     }
     cluster.run(50);
-    assert_eq!(cluster.replica(2).silence(), Some(Silence::Recovering));
+    assert_eq!(cluster.replica(2).non_voting_reason(), Some(NonVotingReason::Recovering));
 }
 
 #[test]
@@ -316,7 +316,7 @@ fn r17_evidence_is_accepted_during_recovery() {
     cluster.inject(0, 2, Message::Evidence(evidence));
     cluster.run(50);
     assert_eq!(cluster.evidence(2), [(3, EvidenceKind::TwoPrepares)]);
-    assert_eq!(cluster.replica(2).silence(), Some(Silence::Recovering));
+    assert_eq!(cluster.replica(2).non_voting_reason(), Some(NonVotingReason::Recovering));
 }
 
 #[test]
@@ -365,7 +365,7 @@ fn r16_a_learner_follows_and_never_votes_even_as_the_next_primary() {
     cluster.restart(0);
     cluster.run_until(20_000, |cluster| cluster.all_executed(4));
     assert!(cluster.replica(1).view() >= View(2), "{}", cluster.describe());
-    assert_eq!((cluster.replica(1).silence(), votes_sent_by(&cluster, 1)), (Some(Silence::Learner), 0));
+    assert_eq!((cluster.replica(1).non_voting_reason(), votes_sent_by(&cluster, 1)), (Some(NonVotingReason::Learner), 0));
     // It remains a learner across journal compaction and a restart.
     cluster.with_replica(1, |replica, now| save_snapshot(replica, now, SequenceNumber(0)));
     cluster.run(50);
@@ -373,7 +373,7 @@ fn r16_a_learner_follows_and_never_votes_even_as_the_next_primary() {
     cluster.restart(1);
     cluster.submit_to_all("more");
     cluster.run_until(20_000, |cluster| cluster.all_executed(5));
-    assert_eq!((cluster.replica(1).silence(), votes_sent_by(&cluster, 1)), (Some(Silence::Learner), 0));
+    assert_eq!((cluster.replica(1).non_voting_reason(), votes_sent_by(&cluster, 1)), (Some(NonVotingReason::Learner), 0));
 }
 
 #[test]
@@ -389,9 +389,9 @@ fn r16_a_repair_does_not_clear_a_rollback() {
     cluster.with_replica(3, |replica, now| save_snapshot(replica, now, SequenceNumber(4)));
     cluster.run(500);
     assert!(
-        matches!(cluster.replica(3).silence(), Some(Silence::Halted(Alarm::RolledBack(_)))),
+        matches!(cluster.replica(3).non_voting_reason(), Some(NonVotingReason::Halted(Alarm::RolledBack(_)))),
         "{:?}",
-        cluster.replica(3).silence()
+        cluster.replica(3).non_voting_reason()
     );
 }
 
@@ -432,7 +432,7 @@ fn r16_a_peer_that_connects_after_recovery_is_asked_too() {
     cluster.crash(2);
     cluster.isolate(3, true);
     cluster.restart(2);
-    cluster.run_until(300, |cluster| cluster.replica(2).silence().is_none());
+    cluster.run_until(300, |cluster| cluster.replica(2).non_voting_reason().is_none());
     cluster.cut.clear();
     cluster.sent.clear();
     cluster.with_replica(2, |replica, now| replica.handle_peer_up(now, ReplicaId(3)));

@@ -19,7 +19,7 @@ fn with_little_memory(replicas: &[u32]) -> Cluster {
         cluster.crash(*id);
         cluster.restart(*id);
     }
-    cluster.run_until(2_000, |cluster| (0..4).all(|id| cluster.replica(id).silence().is_none()));
+    cluster.run_until(2_000, |cluster| (0..4).all(|id| cluster.replica(id).non_voting_reason().is_none()));
     cluster
 }
 

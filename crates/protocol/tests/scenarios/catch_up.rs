@@ -374,7 +374,7 @@ fn r19_a_replica_without_bodies_keeps_certificates_for_one_window_only() {
         _ => vec![message],
     });
     cluster.restart(3);
-    cluster.run_until(300, |cluster| cluster.replica(3).silence().is_none());
+    cluster.run_until(300, |cluster| cluster.replica(3).non_voting_reason().is_none());
     cluster.submit_batches(80);
     assert_eq!((cluster.replica(3).low_watermark(), cluster.requests_executed(3)), (SequenceNumber(80), 0));
     // It requests one body for each certificate that it keeps, which is one log window.

@@ -12,7 +12,7 @@ pub fn diverged() -> Cluster {
     cluster.nodes[3].executor.state = Digest::of("corrupt", &[]);
     cluster.submit_batches(4);
     cluster.run(50);
-    assert_eq!(cluster.replica(3).silence(), Some(Silence::Halted(Alarm::Diverged(SequenceNumber(4)))));
+    assert_eq!(cluster.replica(3).non_voting_reason(), Some(NonVotingReason::Halted(Alarm::Diverged(SequenceNumber(4)))));
     cluster
 }
 
@@ -44,11 +44,14 @@ fn r09_a_repaired_replica_votes_again_once_a_certified_state_is_durable() {
     cluster.sent.clear();
     cluster.restart(3);
     cluster.run_until(2_000, |cluster| cluster.replica(3).executed() == SequenceNumber(4));
-    assert_eq!(cluster.replica(3).silence(), Some(Silence::Repairing(Alarm::Diverged(SequenceNumber(4)))));
+    assert_eq!(cluster.replica(3).non_voting_reason(), Some(NonVotingReason::Repairing(Alarm::Diverged(SequenceNumber(4)))));
     assert_eq!(votes_sent_by(&cluster, 3), 0, "the state is not durable yet");
     cluster.with_replica(3, |replica, now| save_snapshot(replica, now, SequenceNumber(4)));
     cluster.run(50);
-    assert_eq!((cluster.replica(3).silence(), cluster.count_events(3, |event| matches!(event, Event::Repaired { .. }))), (None, 1));
+    assert_eq!(
+        (cluster.replica(3).non_voting_reason(), cluster.count_events(3, |event| matches!(event, Event::Repaired { .. }))),
+        (None, 1)
+    );
     assert!(!cluster.nodes[3].journal.iter().any(|record| matches!(record, Record::Halted(_) | Record::Repair)));
     // Its vote is needed now.
     cluster.crash(2);
@@ -67,7 +70,7 @@ fn r09_a_repair_that_is_interrupted_goes_on_after_a_restart() {
     cluster.restart(3);
     assert_eq!(cluster.replica(3).executed(), SequenceNumber(0), "nothing is replayed onto the old state");
     cluster.run_until(2_000, |cluster| cluster.replica(3).executed() == SequenceNumber(4));
-    assert_eq!(cluster.replica(3).silence(), Some(Silence::Repairing(Alarm::Diverged(SequenceNumber(4)))));
+    assert_eq!(cluster.replica(3).non_voting_reason(), Some(NonVotingReason::Repairing(Alarm::Diverged(SequenceNumber(4)))));
 }
 
 #[test]
@@ -77,7 +80,7 @@ fn r09_a_repair_is_complete_if_its_certified_snapshot_was_durable_before_a_crash
     cluster.nodes[3].journal.push(Record::Repair);
     let certified = cluster.nodes[0].executor.clone();
     cluster.restart_from(3, certified);
-    cluster.run_until(1_000, |cluster| cluster.replica(3).silence().is_none());
+    cluster.run_until(1_000, |cluster| cluster.replica(3).non_voting_reason().is_none());
     assert_eq!(cluster.count_events(3, |event| matches!(event, Event::Repaired { .. })), 1);
     assert!(cluster.nodes[3].journal.contains(&Record::Repaired));
 }
@@ -92,7 +95,7 @@ fn r09_a_divergence_during_a_repair_halts_again() {
     cluster.with_replica(3, |replica, now| replica.handle_diverged(now, SequenceNumber(8)));
     cluster.with_replica(3, |replica, now| save_snapshot(replica, now, SequenceNumber(4)));
     cluster.run(50);
-    assert_eq!(cluster.replica(3).silence(), Some(Silence::Halted(Alarm::Diverged(SequenceNumber(8)))));
+    assert_eq!(cluster.replica(3).non_voting_reason(), Some(NonVotingReason::Halted(Alarm::Diverged(SequenceNumber(8)))));
 }
 
 /// A cluster in which replica 3 has installed the certified state but not yet saved it.

@@ -510,7 +510,7 @@ fn r19_a_backup_rejects_bodies_beyond_its_limit() {
     cluster.config.limits.body_bytes = 40 << 10;
     cluster.crash(3);
     cluster.restart(3);
-    cluster.run_until(500, |cluster| cluster.replica(3).silence().is_none());
+    cluster.run_until(500, |cluster| cluster.replica(3).non_voting_reason().is_none());
     // Replica 3 receives only proposals, so it commits nothing and frees no body.
     cluster.filter = Box::new(|_, to, message| match message.name() {
         "prepare" | "commit" | "committed" | "body" if to == 3 => vec![],

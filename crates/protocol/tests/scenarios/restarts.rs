@@ -261,7 +261,7 @@ fn r09_a_compacted_journal_restores_the_same_replica() {
     assert!(cluster.nodes[2].journal.len() < long);
     cluster.crash(2);
     cluster.restart(2);
-    cluster.run_until(1_000, |cluster| cluster.requests_executed(2) == 7 && cluster.replica(2).silence().is_none());
+    cluster.run_until(1_000, |cluster| cluster.requests_executed(2) == 7 && cluster.replica(2).non_voting_reason().is_none());
     cluster.crash(3);
     cluster.submit(0, "needs its vote").unwrap();
     cluster.run(50);
@@ -439,6 +439,6 @@ fn r15_committed_reproposals_start_no_timer_after_a_restart() {
     assert_eq!((cluster.views(), cluster.replica(3).low_watermark()), (vec![1; 4], SequenceNumber(0)));
     cluster.crash(3);
     cluster.restart(3);
-    cluster.run_until(1_000, |cluster| cluster.replica(3).silence().is_none());
+    cluster.run_until(1_000, |cluster| cluster.replica(3).non_voting_reason().is_none());
     assert!(cluster.replica(3).timers().all(|(timer, _)| timer != Timer::Reproposed));
 }

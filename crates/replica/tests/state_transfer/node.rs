@@ -77,7 +77,7 @@ impl Node {
     fn receive_recovery_responses(&mut self, source: &Source) {
         let asked = self.replica.status().asks.unwrap();
         for from in 0..3 {
-            self.receive(source, from, Message::Witness(Box::new(Witness { asked, votes: Votes::default() })));
+            self.receive(source, from, Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() })));
         }
     }
 

@@ -285,7 +285,7 @@ impl Checker {
             self.expect(proven, Invariant::ContradictionsAreAccused, || {
                 format!("replica {id} saw replica {liar} lie in view {view}, but holds no evidence of {}", kind.name())
             });
-            let awaits_it = view == replica.view() && !replica.is_active() && replica.silence().is_none();
+            let awaits_it = view == replica.view() && !replica.is_active() && replica.non_voting_reason().is_none();
             self.expect(kind != EvidenceKind::FalseNewView || !awaits_it, Invariant::ProvenPrimariesAreLeft, || {
                 format!("replica {id} still waits for replica {liar} to open view {view} after its false new-view")
             });

@@ -2,7 +2,7 @@
 
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    ClientEntry, ClientId, ClientRole, Genesis, MembershipError, MembershipOperation, MembershipResult, ReplicaEntry, Standing,
+    ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, MembershipError, MembershipOperation, MembershipResult, ReplicaEntry,
 };
 use pbft_services::kv::{Operation, Step};
 use std::collections::BTreeMap;
@@ -11,31 +11,31 @@ use std::collections::BTreeMap;
 pub struct Membership {
     replicas: Vec<ReplicaEntry>,
     max_clients: usize,
-    statuses: BTreeMap<ClientId, Standing>,
+    statuses: BTreeMap<ClientId, ClientStatus>,
 }
 
 impl Membership {
     pub fn new(genesis: &Genesis) -> Self {
         let client = |entry: &ClientEntry| {
-            (entry.signing_key, Standing::Client { transport_key: entry.transport_key, role: ClientRole::Write })
+            (entry.signing_key, ClientStatus::Client { transport_key: entry.transport_key, role: ClientRole::Write })
         };
-        let operator = |entry: &ClientEntry| (entry.signing_key, Standing::Operator { transport_key: entry.transport_key });
+        let operator = |entry: &ClientEntry| (entry.signing_key, ClientStatus::Operator { transport_key: entry.transport_key });
         let statuses = genesis.clients.iter().map(client).chain(genesis.operators.iter().map(operator)).collect();
         Self { replicas: genesis.replicas.clone(), max_clients: genesis.parameters.max_clients, statuses }
     }
 
     pub fn is_operator(&self, client: ClientId) -> bool {
-        matches!(self.statuses.get(&client), Some(Standing::Operator { .. }))
+        matches!(self.statuses.get(&client), Some(ClientStatus::Operator { .. }))
     }
 
     /// Whether the client's requests take effect.
     pub fn is_authorised(&self, client: ClientId) -> bool {
-        matches!(self.statuses.get(&client), Some(Standing::Client { .. } | Standing::Operator { .. }))
+        matches!(self.statuses.get(&client), Some(ClientStatus::Client { .. } | ClientStatus::Operator { .. }))
     }
 
     /// Whether the client's role permits these operations. A read-only client may only read.
     pub fn is_permitted<'a>(&self, client: ClientId, operations: impl IntoIterator<Item = &'a [u8]>) -> bool {
-        let reads = matches!(self.statuses.get(&client), Some(Standing::Client { role: ClientRole::Read, .. }));
+        let reads = matches!(self.statuses.get(&client), Some(ClientStatus::Client { role: ClientRole::Read, .. }));
         !reads || operations.into_iter().all(|operation| Operation::decode(operation).is_ok_and(|operation| only_reads(&operation)))
     }
 
@@ -54,12 +54,12 @@ impl Membership {
         })
     }
 
-    fn add(&self, client: ClientEntry, role: ClientRole) -> Result<(ClientId, Standing), MembershipError> {
+    fn add(&self, client: ClientEntry, role: ClientRole) -> Result<(ClientId, ClientStatus), MembershipError> {
         let ClientEntry { signing_key, transport_key } = client;
         match self.statuses.get(&signing_key) {
-            Some(Standing::Client { .. }) => return Err(MembershipError::AlreadyAuthorised(signing_key)),
-            Some(Standing::Operator { .. }) => return Err(MembershipError::IsOperator(signing_key)),
-            Some(Standing::Revoked) => return Err(MembershipError::Revoked(signing_key)),
+            Some(ClientStatus::Client { .. }) => return Err(MembershipError::AlreadyAuthorised(signing_key)),
+            Some(ClientStatus::Operator { .. }) => return Err(MembershipError::IsOperator(signing_key)),
+            Some(ClientStatus::Revoked) => return Err(MembershipError::Revoked(signing_key)),
             None => {}
         }
         self.check_unused(signing_key.0)?;
@@ -67,24 +67,24 @@ impl Membership {
         if self.statuses.len() >= self.max_clients {
             return Err(MembershipError::TooManyClients { maximum: self.max_clients as u64 });
         }
-        Ok((signing_key, Standing::Client { transport_key, role }))
+        Ok((signing_key, ClientStatus::Client { transport_key, role }))
     }
 
-    fn revoke(&self, client: ClientId) -> Result<(ClientId, Standing), MembershipError> {
+    fn revoke(&self, client: ClientId) -> Result<(ClientId, ClientStatus), MembershipError> {
         match self.statuses.get(&client) {
-            Some(Standing::Client { .. }) => Ok((client, Standing::Revoked)),
-            Some(Standing::Operator { .. }) => Err(MembershipError::IsOperator(client)),
-            Some(Standing::Revoked) => Err(MembershipError::Revoked(client)),
+            Some(ClientStatus::Client { .. }) => Ok((client, ClientStatus::Revoked)),
+            Some(ClientStatus::Operator { .. }) => Err(MembershipError::IsOperator(client)),
+            Some(ClientStatus::Revoked) => Err(MembershipError::Revoked(client)),
             None => Err(MembershipError::Unknown(client)),
         }
     }
 
-    fn rotate(&self, client: ClientEntry) -> Result<(ClientId, Standing), MembershipError> {
+    fn rotate(&self, client: ClientEntry) -> Result<(ClientId, ClientStatus), MembershipError> {
         let ClientEntry { signing_key, transport_key } = client;
         let status = match self.statuses.get(&signing_key) {
-            Some(Standing::Client { role, .. }) => Standing::Client { transport_key, role: *role },
-            Some(Standing::Operator { .. }) => Standing::Operator { transport_key },
-            Some(Standing::Revoked) => return Err(MembershipError::Revoked(signing_key)),
+            Some(ClientStatus::Client { role, .. }) => ClientStatus::Client { transport_key, role: *role },
+            Some(ClientStatus::Operator { .. }) => ClientStatus::Operator { transport_key },
+            Some(ClientStatus::Revoked) => return Err(MembershipError::Revoked(signing_key)),
             None => return Err(MembershipError::Unknown(signing_key)),
         };
         self.check_unused(transport_key)?;

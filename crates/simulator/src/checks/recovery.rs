@@ -5,8 +5,8 @@ use super::invariant::Invariant;
 use super::promises::Promises;
 use super::votes::{Vote, VoteKind};
 use pbft_crypto::Digest;
-use pbft_message::{Message, SequenceNumber, Votes, Witness};
-use pbft_protocol::agreement::{Alarm, Record, Replica, Silence};
+use pbft_message::{Message, RecoveryResponse, SequenceNumber, Votes};
+use pbft_protocol::agreement::{Alarm, NonVotingReason, Record, Replica};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state since its last start of a replica that is honest but may have lost data.
@@ -65,7 +65,7 @@ impl Checker {
         self.expect(lost.is_none(), Invariant::Recovers, || format!("replica {id} restarted without its evidence of {lost:?}"));
         let asked = replica.status().asks;
         let computed = BTreeMap::new();
-        let is_learner = replica.silence() == Some(Silence::Learner);
+        let is_learner = replica.non_voting_reason() == Some(NonVotingReason::Learner);
         self.expect(asked.is_some() || is_learner, Invariant::WitnessesBeforeVotes, || {
             format!("replica {id} restarted without asking its peers for its earlier votes")
         });
@@ -122,8 +122,8 @@ impl Checker {
     }
 
     /// Checks that a correct replica's recovery response reports votes at least as high as those that it received.
-    pub fn recovery_response_sent(&mut self, id: u32, to: u32, witness: &Witness) {
-        let reported = votes_of(to, &witness.votes);
+    pub fn recovery_response_sent(&mut self, id: u32, to: u32, response: &RecoveryResponse) {
+        let reported = votes_of(to, &response.votes);
         let peer_range = (id, to, VoteKind::PrePrepare)..=(id, to, VoteKind::NewView);
         let certified = self.certified.range(peer_range.clone()).filter(|(_, vote)| self.still_holds(id, vote));
         let received = self.received.range(peer_range).chain(certified);
@@ -138,13 +138,13 @@ impl Checker {
     }
 
     /// Records a recovery response that a restarted replica received.
-    pub fn recovery_response_received(&mut self, id: u32, from: u32, witness: &Witness) {
+    pub fn recovery_response_received(&mut self, id: u32, from: u32, response: &RecoveryResponse) {
         let Some(recovery) = self.recoveries.get_mut(&id) else { return };
-        if recovery.asked == Some(witness.asked) {
+        if recovery.asked == Some(response.asked) {
             recovery.answered.insert(from);
         }
         if recovery.asked.is_some() && recovery.lost.is_none() {
-            recovery.lost = votes_of(id, &witness.votes).into_iter().find(|vote| recovery.lacks(vote));
+            recovery.lost = votes_of(id, &response.votes).into_iter().find(|vote| recovery.lacks(vote));
         }
     }
 
@@ -164,7 +164,7 @@ impl Checker {
             votes_halted |= binds && halted;
         }
         let written = replica.halted().is_none() || recovery.promises.halted;
-        let participates = replica.silence().is_none();
+        let participates = replica.non_voting_reason().is_none();
         self.expect((!votes && !participates) || has_quorum, Invariant::WitnessesBeforeVotes, || {
             format!("replica {id} {} before a quorum has reported its earlier votes", if votes { "votes" } else { "takes part" })
         });

@@ -106,7 +106,7 @@ impl Checker {
     pub(super) fn check_timers(&mut self, id: u32, replica: &Replica) {
         let (view, progress) = (replica.view(), replica.progress());
         let until = |timer| replica.timers().find(|(running, _)| *running == timer).map(|(_, until)| until);
-        let follows = progress.active && progress.primary.0 != id && replica.silence().is_none();
+        let follows = progress.active && progress.primary.0 != id && replica.non_voting_reason().is_none();
         let watches = !follows || progress.suspicion.is_some() || until(Timer::PrimaryAlive).is_some();
         self.expect(watches, Invariant::SilentPrimariesAreLeft, || {
             format!("replica {id} has no heartbeat timer for the primary of view {view}")
@@ -125,7 +125,7 @@ impl Checker {
     /// Checks that a voting backup immediately suspects a primary that provably lied in this view or has left it (R10).
     pub(super) fn expect_faulty_primary_suspected(&mut self, id: u32, replica: &Replica) {
         let (view, primary) = (replica.view(), self.genesis.primary(replica.view()));
-        let follows = primary.0 != id && replica.is_active() && replica.silence().is_none();
+        let follows = primary.0 != id && replica.is_active() && replica.non_voting_reason().is_none();
         let mut lies = replica.evidence().iter().map(|evidence| evidence.lie());
         let has_left = self.observed.changes.get(&(id, primary.0)).is_some_and(|change| change.view > view);
         let is_proven = follows && (has_left || lies.any(|(liar, _, in_view)| (liar, in_view) == (primary, view)));

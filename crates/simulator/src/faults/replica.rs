@@ -3,7 +3,7 @@
 use crate::plan::ReplicaFault;
 use crate::world::World;
 use crate::world::event::Event;
-use pbft_message::{Message, Votes, Witness};
+use pbft_message::{Message, RecoveryResponse, Votes};
 use pbft_replica::{create_learner, repair};
 use pbft_storage::MemoryDisk;
 use std::time::Duration;
@@ -49,7 +49,7 @@ impl World {
         let Some(running) = &mut node.running else { return };
         let Some(asked) = running.replica.status().asks else { return };
         for peer in self.authenticator.genesis().replica_ids().filter(|peer| *peer != node.id) {
-            let empty = Message::Witness(Box::new(Witness { asked, votes: Votes::default() }));
+            let empty = Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() }));
             let verified = self.authenticator.verify_message(peer, empty).expect("an empty response has no signatures");
             running.replica.handle_message(local, peer, verified).expect("the replica is waiting for responses");
         }

@@ -21,7 +21,7 @@ impl World {
     pub fn is_healthy(&self) -> bool {
         let participates = |process: &Process| {
             let replica = process.running.as_ref().map(|running| &running.replica);
-            process.correct && replica.is_some_and(|replica| replica.is_active() && replica.silence().is_none())
+            process.correct && replica.is_some_and(|replica| replica.is_active() && replica.non_voting_reason().is_none())
         };
         let all = self.plan.lost.is_empty() && !self.network.is_slow() && self.processes.iter().all(participates);
         all && self.processes.iter().all(|process| self.view_of(process.id.0) == self.view_of(0))

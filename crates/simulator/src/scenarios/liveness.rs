@@ -153,7 +153,7 @@ impl World {
             let replica = &process.running.as_ref()?.replica;
             let executed = process.running.as_ref()?.execution.executed();
             let (low, settled) = (replica.low_watermark(), executed == replica.executed());
-            let silent = !process.is_learner && replica.silence().is_some();
+            let silent = !process.is_learner && replica.non_voting_reason().is_some();
             (settled && !silent && executed >= low && executed.above(low) < interval).then_some((executed, low))
         });
         let Some(Some(first)) = positions.next() else { return false };
@@ -181,7 +181,7 @@ impl World {
                 running.replica.low_watermark(),
                 running.replica.executed(),
                 if running.execution.executed() == running.replica.executed() { "" } else { ", executor not in sync" },
-                running.replica.silence().map_or_else(String::new, |silence| format!(", {}", silence.name())),
+                running.replica.non_voting_reason().map_or_else(String::new, |reason| format!(", {}", reason.name())),
             ),
         };
         let all: Vec<String> = self.processes.iter().map(describe).collect();

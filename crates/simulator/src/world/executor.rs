@@ -6,7 +6,9 @@ use crate::world::World;
 use crate::world::disk::is_injected;
 use crate::world::event::Event;
 use pbft_message::ReplicaMessage;
-use pbft_replica::{ExecutionEffect, ExecutionError, FromExecutor, Order, SnapshotPolicy, keep_for_forensics, save_snapshot};
+use pbft_replica::{
+    ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, SnapshotPolicy, keep_for_forensics, save_snapshot,
+};
 use pbft_storage::SnapshotError;
 use std::time::Duration;
 
@@ -15,7 +17,7 @@ const SNAPSHOT_RETRY: Duration = Duration::from_secs(5);
 
 impl World {
     /// Queues a command for the executor.
-    pub fn queue_command(&mut self, process: u32, command: Order) {
+    pub fn queue_command(&mut self, process: u32, command: ExecutorCommand) {
         let node = &mut self.processes[process as usize];
         let Some(running) = &mut node.running else { return };
         running.commands.push_back(command);
@@ -198,7 +200,7 @@ impl World {
         }
         FromExecutor::Snapshot(certificate.sequence).tell(&mut running.replica, local);
         self.checker.saved(self.processes[process as usize].id.0, certificate.sequence);
-        self.queue_command(process, Order::Saved(certificate.sequence));
+        self.queue_command(process, ExecutorCommand::Saved(certificate.sequence));
         self.drain_effects(process);
     }
 }

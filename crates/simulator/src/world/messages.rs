@@ -8,7 +8,7 @@ use crate::world::network::Endpoint;
 use pbft_message::{Message, ReplicaId, ReplicaMessage, StateReply, VerifiedMessage};
 use pbft_protocol::agreement::Rejection;
 use pbft_protocol::{Outgoing, Traffic};
-use pbft_replica::Order;
+use pbft_replica::ExecutorCommand;
 use std::rc::Rc;
 
 impl World {
@@ -141,8 +141,8 @@ impl World {
     /// Routes a verified message to the executor or the consensus core, and returns the core's verdict.
     fn deliver(&mut self, to: u32, from: ReplicaId, message: VerifiedMessage) -> Result<(), Rejection> {
         match message {
-            VerifiedMessage::FetchState(question) => self.queue_command(to, Order::Fetch { from, question }),
-            VerifiedMessage::State(reply) => self.queue_command(to, Order::State { from, reply: Box::new(reply) }),
+            VerifiedMessage::FetchState(question) => self.queue_command(to, ExecutorCommand::Fetch { from, question }),
+            VerifiedMessage::State(reply) => self.queue_command(to, ExecutorCommand::State { from, reply: Box::new(reply) }),
             message => {
                 let local = self.processes[to as usize].now(self.now);
                 let Some(running) = &mut self.processes[to as usize].running else { return Err(Rejection::NotForAgreement) };

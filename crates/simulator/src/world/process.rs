@@ -7,10 +7,10 @@ use crate::world::disk::SharedDisk;
 use crate::world::frame::Frame;
 use pbft_crypto::PublicKey;
 use pbft_message::{Authenticator, ClientId, ReplicaId, SequenceNumber, Signer, StableCertificate};
-use pbft_protocol::agreement::{Config, Replica, Silence, Unpersisted, verify_records};
+use pbft_protocol::agreement::{Config, NonVotingReason, Replica, Unpersisted, verify_records};
 use pbft_protocol::execution::FrozenState;
 use pbft_protocol::{Now, Outbound};
-use pbft_replica::{Execution, JournalWriter, Order, Recovered, RecoveryError, Throttle, recover};
+use pbft_replica::{Execution, ExecutorCommand, JournalWriter, Recovered, RecoveryError, Throttle, recover};
 use pbft_services::kv::KeyValueStore;
 use pbft_storage::{Identity, Journal, MemoryDisk, Snapshots};
 use std::collections::{BTreeMap, VecDeque};
@@ -71,7 +71,7 @@ pub struct Running {
     pub execution: Execution<TestService, SharedDisk>,
     /// The clients that may connect.
     pub authorised: BTreeMap<ClientId, PublicKey>,
-    pub commands: VecDeque<Order>,
+    pub commands: VecDeque<ExecutorCommand>,
     pub executing: bool,
     pub snapshots: Snapshots<SharedDisk>,
     pub saving: Option<(FrozenState, StableCertificate)>,
@@ -189,7 +189,7 @@ impl Process {
 
     /// Whether the process is running and has finished recovery, so that its core handles messages.
     pub fn participates(&self) -> bool {
-        self.running.as_ref().is_some_and(|running| running.replica.silence() != Some(Silence::Recovering))
+        self.running.as_ref().is_some_and(|running| running.replica.non_voting_reason() != Some(NonVotingReason::Recovering))
     }
 
     /// The simulated time of the next timeout of the core or the executor.

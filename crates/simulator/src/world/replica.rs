@@ -9,7 +9,7 @@ use crate::world::frame::Frame;
 use pbft_message::{Message, ReplicaId, View, codec};
 use pbft_protocol::Traffic;
 use pbft_protocol::agreement::{self, Action, Alarm, Reason, Record};
-use pbft_replica::{Order, RecoveryError, order_of};
+use pbft_replica::{ExecutorCommand, RecoveryError, executor_command};
 use pbft_storage::{Journal, JournalError, OpenError, SnapshotError};
 use std::time::Duration;
 
@@ -172,16 +172,16 @@ impl World {
                 if !self.survives_step(process) {
                     return;
                 }
-                match order_of(&action, view) {
+                match executor_command(&action, view) {
                     Some(command) => {
-                        if let Order::Execute(ordered) = &command
+                        if let ExecutorCommand::Execute(ordered) = &command
                             && self.processes[process as usize].correct
                         {
                             let id = self.processes[process as usize].id.0;
                             let latest = self.max_proposal_time();
                             self.checker.ordered(id, ordered, latest);
                         }
-                        if let (true, Order::Execute(ordered)) = (must_not_execute, &command) {
+                        if let (true, ExecutorCommand::Execute(ordered)) = (must_not_execute, &command) {
                             let id = self.processes[process as usize].id.0;
                             self.checker.executes_halted(id, ordered.sequence);
                         }

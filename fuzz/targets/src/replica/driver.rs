@@ -304,7 +304,7 @@ impl Driver {
         let asked = self.replica.status().asks.expect("it asks for witnesses");
         let own = self.id;
         for peer in (0..4).map(ReplicaId).filter(|peer| *peer != own) {
-            self.hear(peer, Message::Witness(Box::new(Witness { asked, votes: Votes::default() })));
+            self.hear(peer, Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() })));
         }
     }
 

@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use pbft_message::codec;
 use pbft_node::ExitCode;
 use pbft_protocol::agreement::Record;
-use pbft_storage::{Journal, OpenError, Place, Summary};
+use pbft_storage::{Journal, Location, OpenError, Summary};
 use serde::Serialize;
 use std::path::Path;
 
@@ -59,13 +59,13 @@ struct Damage {
 }
 
 /// Calls `on_record` for each record of a journal. The inner result is the journal's summary, or the first damage found.
-fn read(directory: &Path, mut on_record: impl FnMut(Place<'_>, &Record)) -> Result<Result<Summary, Damage>, Failure> {
+fn read(directory: &Path, mut on_record: impl FnMut(Location<'_>, &Record)) -> Result<Result<Summary, Damage>, Failure> {
     let mut undecodable = None;
-    let read = Journal::read(open_to_read(directory)?, |place, bytes| match codec::decode::<Record>(bytes) {
-        Ok(record) if undecodable.is_none() => on_record(place, &record),
+    let read = Journal::read(open_to_read(directory)?, |location, bytes| match codec::decode::<Record>(bytes) {
+        Ok(record) if undecodable.is_none() => on_record(location, &record),
         Ok(_) => {}
         Err(error) => {
-            let (file, offset) = (place.file, place.offset);
+            let (file, offset) = (location.file, location.offset);
             let reason = format!("{file}, offset {offset}: the record was written by another version, or altered: {error}");
             undecodable.get_or_insert(Damage { file: file.to_owned(), offset: Some(offset), reason });
         }

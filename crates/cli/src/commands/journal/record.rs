@@ -3,7 +3,7 @@
 use pbft_crypto::Digest;
 use pbft_message::{SequenceNumber, SignatureList, View, batch_digest};
 use pbft_protocol::agreement::Record;
-use pbft_storage::Place;
+use pbft_storage::Location;
 use serde_json::{Map, Value, json};
 
 /// The view that a record refers to, if any.
@@ -23,11 +23,11 @@ pub fn view(record: &Record) -> Option<View> {
 }
 
 /// A record as one JSON object with its location, kind and fields.
-pub fn line(place: Place<'_>, record: &Record) -> Value {
+pub fn line(location: Location<'_>, record: &Record) -> Value {
     let (kind, fields) = fields(record);
     let mut line = Map::from_iter([
-        ("segment".to_owned(), json!(place.file)),
-        ("offset".to_owned(), json!(place.offset)),
+        ("segment".to_owned(), json!(location.file)),
+        ("offset".to_owned(), json!(location.offset)),
         ("kind".to_owned(), json!(kind)),
     ]);
     if let Value::Object(fields) = fields {

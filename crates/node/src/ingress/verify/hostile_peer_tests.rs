@@ -306,7 +306,11 @@ async fn r19_client_queries_leave_queue_capacity_for_replicas() {
     let client = ClientId(secret(100).public());
     fixture.client_sends(101, &ClientMessage::RequestStatus { query: 1, client, timestamp: Timestamp(1) }, 100);
     fixture.replica_sends(1, &Message::FetchState(FetchState::Outline { sequence: SequenceNumber(64) }), 1);
-    let asked = fixture.executor.try_iter().filter(|asked| matches!(asked, ExecutorMessage::Command(Order::Fetch { .. }))).count();
+    let asked = fixture
+        .executor
+        .try_iter()
+        .filter(|asked| matches!(asked, ExecutorMessage::Command(ExecutorCommand::Fetch { .. })))
+        .count();
     assert_eq!(asked, 1);
 }
 

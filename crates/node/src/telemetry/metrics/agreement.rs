@@ -4,7 +4,7 @@ use crate::shared::{ReplicaStatus, StatusDetails};
 use crate::telemetry::inspector::Inspector;
 use crate::telemetry::metrics::writer::Writer;
 use crate::telemetry::readiness::{REASONS, Unready};
-use pbft_protocol::agreement::{Reason, Silence, Timer};
+use pbft_protocol::agreement::{NonVotingReason, Reason, Timer};
 use std::collections::BTreeMap;
 use std::fmt::Result;
 use std::sync::atomic::Ordering;
@@ -31,8 +31,8 @@ fn readiness(inspector: &Inspector, writer: &mut Writer<'_>, status: &ReplicaSta
     writer.flag("pbft_ready", "Whether the replica is ready, as reported by /readyz.", unready.is_none())?;
     let reasons = REASONS.map(|name| (vec![("reason", name)], u32::from(unready == Some(name))));
     writer.gauges("pbft_unready", "1 for the reason why the replica is not ready.", reasons)?;
-    let non_voting = status.non_voting.map(Silence::name);
-    let non_voting_reasons = Silence::NAMES.map(|name| (vec![("reason", name)], u32::from(non_voting == Some(name))));
+    let non_voting = status.non_voting.map(NonVotingReason::name);
+    let non_voting_reasons = NonVotingReason::NAMES.map(|name| (vec![("reason", name)], u32::from(non_voting == Some(name))));
     writer.gauges("pbft_silent", "1 for the reason why the replica does not vote.", non_voting_reasons)
 }
 

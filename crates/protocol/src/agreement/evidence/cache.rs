@@ -19,7 +19,7 @@ pub(crate) struct EquivocationCache(BTreeMap<ReplicaId, VecDeque<Statement>>);
 impl EquivocationCache {
     /// Caches a statement, unless it is already cached.
     pub fn insert(&mut self, statement: Statement) {
-        let known = self.0.entry(statement.place().signer).or_default();
+        let known = self.0.entry(statement.key().signer).or_default();
         if known.contains(&statement) {
             return;
         }

@@ -120,7 +120,7 @@ impl Replica {
             Statement::NewView(new_view) => self.other_new_views(new_view),
             Statement::Checkpoint(_) => vec![],
         };
-        let cached = self.equivocation_cache.by_signer(statement.place().signer);
+        let cached = self.equivocation_cache.by_signer(statement.key().signer);
         held.iter().chain(cached).filter_map(|other| Evidence::between(other, statement)).collect()
     }
 

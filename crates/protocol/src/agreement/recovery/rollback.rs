@@ -13,7 +13,7 @@ use crate::agreement::ordering::log::Slot;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
-use pbft_message::{Commit, Prepare, ReplicaId, SequenceNumber, Signed, Verified, VerifiedMessage, View, Votes, Witness};
+use pbft_message::{Commit, Prepare, RecoveryResponse, ReplicaId, SequenceNumber, Signed, Verified, VerifiedMessage, View, Votes};
 
 impl Replica {
     /// Whether fewer than a quorum, counting this replica, have reported its earlier votes.
@@ -64,7 +64,7 @@ impl Replica {
         votes
     }
 
-    pub(crate) fn on_recovery_response(&mut self, from: ReplicaId, response: &Witness) -> Result<(), Rejection> {
+    pub(crate) fn on_recovery_response(&mut self, from: ReplicaId, response: &RecoveryResponse) -> Result<(), Rejection> {
         let waited = self.is_recovering();
         let Some(recovery) = &mut self.voting.recovery else { return Err(Rejection::Unsolicited) };
         let is_answer = response.asked == recovery.asked;

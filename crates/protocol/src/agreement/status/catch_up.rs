@@ -9,8 +9,8 @@ use crate::agreement::recovery::state::Repair;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
-use crate::time_for;
-use pbft_message::{Blob, Message, NULL_DIGEST, PrePrepare, ReplicaId, SequenceNumber, Status, Witness};
+use crate::transmission_time;
+use pbft_message::{Blob, Message, NULL_DIGEST, PrePrepare, RecoveryResponse, ReplicaId, SequenceNumber, Status};
 use std::time::Duration;
 
 /// Limits on one answer to a status: sequence numbers, and bytes of bodies.
@@ -187,7 +187,7 @@ impl Replica {
     /// Sends a restarted replica its earlier votes (R16).
     fn answer_recovery(&mut self, from: ReplicaId, status: &Status) {
         if let Some(asked) = status.asks {
-            let response = Witness { asked, votes: self.votes_of(from) };
+            let response = RecoveryResponse { asked, votes: self.votes_of(from) };
             self.output.at_once(Action::Send(from, Message::Witness(Box::new(response))));
         }
     }
@@ -219,7 +219,7 @@ impl Replica {
     /// period, and at most half the timeout. Earlier copies of view-changes and new-views would congest a large cluster so much
     /// that it never enters a view (R23).
     pub(crate) fn retransmit_pause(&self, bytes: usize) -> Duration {
-        let time = time_for(bytes.saturating_mul(self.peers.len())).saturating_sub(self.config.timing.status);
+        let time = transmission_time(bytes.saturating_mul(self.peers.len())).saturating_sub(self.config.timing.status);
         time.min(self.timeout().checked_div(2).unwrap_or_default())
     }
 
@@ -248,7 +248,7 @@ impl Replica {
                 continue;
             }
             // The proposal may still be in flight, and later batches are useless without it.
-            if committed.at.saturating_add(time_for(self.bodies.size(&committed.certificate.digest))) > cutoff {
+            if committed.at.saturating_add(transmission_time(self.bodies.size(&committed.certificate.digest))) > cutoff {
                 break;
             }
             let certificate = (*committed.certificate).clone();
@@ -264,13 +264,13 @@ impl Replica {
             served = sequence;
         }
         if let (false, Some(peer)) = (answers.is_empty(), self.peers.get_mut(&from)) {
-            peer.served = (served, self.now.monotonic.saturating_add(time_for(sent)));
+            peer.served = (served, self.now.monotonic.saturating_add(transmission_time(sent)));
         }
         if answers.is_empty() && status.view == self.view && status.active && self.active {
             answers = self.own_messages_for(from, status, cutoff);
             let proposed =
                 answers.iter().map(|message| if let Message::PrePrepare { body, .. } = message { body.len() } else { 0 });
-            let time = time_for(proposed.sum());
+            let time = transmission_time(proposed.sum());
             if let (false, Some(peer)) = (time.is_zero(), self.peers.get_mut(&from)) {
                 peer.proposals_until = self.now.monotonic.saturating_add(time);
             }
@@ -307,7 +307,8 @@ impl Replica {
         let slots = self.log.slots().filter(|(sequence, slot)| lacking(sequence) && slot.sent_at <= cutoff);
         for (sequence, slot) in slots.take(MAX_ANSWER_SLOTS) {
             if !has_bit(&status.prepared, sequence, status.low_watermark) {
-                let arrives = |header: &PrePrepare| slot.sent_at.saturating_add(time_for(self.bodies.size(&header.digest)));
+                let arrives =
+                    |header: &PrePrepare| slot.sent_at.saturating_add(transmission_time(self.bodies.size(&header.digest)));
                 let proposed = slot.accepted().filter(|header| header.replica == id && proposes && arrives(header) <= cutoff);
                 // A peer that has sent its prepare has the proposal.
                 if let Some(header) = proposed.filter(|_| !slot.prepares.contains_key(&peer)) {

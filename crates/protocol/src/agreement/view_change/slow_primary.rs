@@ -15,7 +15,7 @@ use crate::agreement::ordering::log::Slot;
 use crate::agreement::ordering::state::LARGE_BATCH_DIVISOR;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
-use crate::time_for;
+use crate::transmission_time;
 use pbft_message::{ClientId, Message, SequenceNumber};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -69,7 +69,7 @@ impl Replica {
         let Some((request, _)) = self.requests.longest_unproposed() else { return };
         let (client, timestamp, since) = (request.client, request.timestamp, self.now.monotonic);
         self.monitor.probe =
-            Some(Probe { client, timestamp, since, repeated: since, transit: time_for(request.size()), others: 0 });
+            Some(Probe { client, timestamp, since, repeated: since, transit: transmission_time(request.size()), others: 0 });
         self.relay_probe();
     }
 
@@ -137,7 +137,7 @@ impl Replica {
         let bytes = batch.map_or(0, |batch| batch.bytes().len());
         let large = self.is_large(requests.len(), bytes);
         let (now, tolerance) = (self.now.monotonic, self.tolerance());
-        let was_delayed = self.monitor.idle_for(now) > tolerance.saturating_add(time_for(bytes));
+        let was_delayed = self.monitor.idle_for(now) > tolerance.saturating_add(transmission_time(bytes));
         let backlog = self.genesis().parameters.requests_in_flight.div_ceil(BACKLOG_DIVISOR);
         let passed_over = self.monitor.probe.as_mut().is_some_and(|probe| {
             let others = requests.iter().filter(|other| other.client == probe.client).count();

@@ -255,11 +255,11 @@ fn r08_rotating_a_transport_key_keeps_the_role_and_executed_requests() {
     let frozen = fixture.executor.local();
     order(&mut fixture, &rotate(0, key(6003).public()));
     let chunks = |frozen: &FrozenState| (0..CLIENT_CHUNKS).map(|index| frozen.clients.chunk(index)).collect::<Vec<_>>();
-    let before = ClientTable::restore(&fixture.genesis, &chunks(&frozen)).unwrap().standing(client(0));
-    assert_eq!(before.and_then(|standing| standing.transport_key()), Some(key(5000).public()));
+    let before = ClientTable::restore(&fixture.genesis, &chunks(&frozen)).unwrap().status(client(0));
+    assert_eq!(before.and_then(|status| status.transport_key()), Some(key(5000).public()));
     fixture.reach_checkpoint();
-    let after = ClientTable::restore(&fixture.genesis, &chunks(&fixture.executor.local())).unwrap().standing(client(0));
-    assert_eq!(after.and_then(|standing| standing.transport_key()), Some(key(6003).public()));
+    let after = ClientTable::restore(&fixture.genesis, &chunks(&fixture.executor.local())).unwrap().status(client(0));
+    assert_eq!(after.and_then(|status| status.transport_key()), Some(key(6003).public()));
 }
 
 #[test]
@@ -278,15 +278,18 @@ fn r08_the_listing_is_complete_for_any_page_size() {
             assert_eq!((clients.len(), more), (*length, page + 1 < lengths.len()), "page {page} of {limit}");
             listed.extend(clients);
         }
-        assert_standings(&listed);
+        assert_statuses(&listed);
     }
 }
 
-fn assert_standings(listed: &[(ClientId, Standing)]) {
-    let standing = |number| listed.iter().find(|(id, _)| *id == client(number)).map(|(_, standing)| *standing);
-    assert_eq!(standing(1), Some(Standing::Revoked));
-    assert_eq!(standing(NEWCOMER), Some(Standing::Client { transport_key: entry(NEWCOMER).transport_key, role: ClientRole::Read }));
-    assert_eq!(standing(OPERATOR), Some(Standing::Operator { transport_key: entry(OPERATOR).transport_key }));
+fn assert_statuses(listed: &[(ClientId, ClientStatus)]) {
+    let status = |number| listed.iter().find(|(id, _)| *id == client(number)).map(|(_, status)| *status);
+    assert_eq!(status(1), Some(ClientStatus::Revoked));
+    assert_eq!(
+        status(NEWCOMER),
+        Some(ClientStatus::Client { transport_key: entry(NEWCOMER).transport_key, role: ClientRole::Read })
+    );
+    assert_eq!(status(OPERATOR), Some(ClientStatus::Operator { transport_key: entry(OPERATOR).transport_key }));
 }
 
 #[test]
@@ -299,8 +302,8 @@ fn r08_the_authorised_clients_are_part_of_the_state() {
     assert_ne!(certificate.digest, unchanged);
     let chunks: Vec<_> = (0..CLIENT_CHUNKS).map(|index| fixture.executor.local().clients.chunk(index)).collect();
     let restored = ClientTable::restore(&fixture.genesis, &chunks).unwrap();
-    assert_eq!(restored.standing(client(0)), Some(Standing::Revoked));
-    let reader = Standing::Client { transport_key: entry(NEWCOMER).transport_key, role: ClientRole::Read };
-    assert_eq!(restored.standing(client(NEWCOMER)), Some(reader));
+    assert_eq!(restored.status(client(0)), Some(ClientStatus::Revoked));
+    let reader = ClientStatus::Client { transport_key: entry(NEWCOMER).transport_key, role: ClientRole::Read };
+    assert_eq!(restored.status(client(NEWCOMER)), Some(reader));
     assert_eq!(restored.windows(), fixture.executor.windows());
 }
