@@ -1,4 +1,4 @@
-//! What must be true of the source itself.
+//! Checks on the source tree: dependency rules, module headers, and the coverage of rules and error codes.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -65,21 +65,18 @@ fn the_pure_crates_reach_no_runtime_and_no_sockets() {
 
 #[test]
 fn every_rule_has_a_test_that_is_named_after_it() {
-    let mut tests = String::new();
-    for folder in ["crates", "tests"] {
-        collect(&root().join(folder), &mut tests);
-    }
-    let rules = (1..=13).chain([14, 15, 17, 19, 20, 23]);
+    let tests: String = sources(&["crates", "tests"]).into_values().collect();
+    // R21 and R22 are not implemented.
+    let rules = (1..=20).chain([23]);
     let untested: Vec<String> =
         rules.map(|rule| format!("r{rule:02}_")).filter(|prefix| !tests.contains(&format!("fn {prefix}"))).collect();
     assert!(untested.is_empty(), "rules without a test: {untested:?}");
 }
 
-/// What programs rely on: codes of errors and of doctor's findings.
+/// Programs rely on the codes of errors and of doctor's findings.
 #[test]
 fn every_code_is_in_the_reference() {
-    let mut source = String::new();
-    collect(&root().join("crates/cli/src"), &mut source);
+    let source: String = sources(&["crates/cli/src"]).into_values().collect();
     let of = |call: &str| -> BTreeSet<String> {
         let calls = source.split(call).skip(1).filter_map(|rest| rest.split_once('"').filter(|(before, _)| before.len() < 60));
         let codes = calls.filter_map(|(_, rest)| rest.split('"').next());
@@ -96,13 +93,23 @@ fn every_code_is_in_the_reference() {
     assert!(missing.is_empty(), "docs/errors.md lacks {missing:?}");
 }
 
-fn collect(folder: &Path, text: &mut String) {
-    for entry in std::fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
+#[test]
+fn every_module_opens_with_a_doc_comment() {
+    let sources = sources(&["crates", "tests", "fuzz/targets"]);
+    let undocumented: Vec<&PathBuf> = sources.iter().filter(|(_, text)| !text.starts_with("//! ")).map(|(path, _)| path).collect();
+    assert!(sources.len() > 400 && undocumented.is_empty(), "{undocumented:?}");
+}
+
+/// The Rust files below `folders`, with their text.
+fn sources(folders: &[&str]) -> BTreeMap<PathBuf, String> {
+    let mut todo: Vec<PathBuf> = folders.iter().map(|folder| root().join(folder)).collect();
+    let mut sources = BTreeMap::new();
+    while let Some(path) = todo.pop() {
         if path.is_dir() {
-            collect(&path, text);
+            todo.extend(std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
         } else if path.extension().is_some_and(|extension| extension == "rs") {
-            text.push_str(&std::fs::read_to_string(path).unwrap());
+            sources.insert(path.clone(), std::fs::read_to_string(path).unwrap());
         }
     }
+    sources
 }

@@ -13,8 +13,8 @@ struct Stored(TempDir);
 impl Stored {
     fn unpack() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/a0b3830.tar.gz");
-        assert!(Command::new("tar").args(["-xzpf", archive]).current_dir(&folder).status().unwrap().success());
+        let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/a0b3830.tar.xz");
+        assert!(Command::new("tar").args(["-xJpf", archive]).current_dir(&folder).status().unwrap().success());
         Self(folder)
     }
 
