@@ -1,6 +1,8 @@
-use crate::driver::{Command, Driver, Order, Waiting};
-use crate::greeter::ClientGreeter;
-use crate::joining::Operation;
+//! [`Client`], the public handle. It sends commands to the driver task and applies timeouts to the results.
+
+use crate::coalesce::Operation;
+use crate::driver::{Command, Driver, QueuedRequest, Submission};
+use crate::handshake::ClientHandshake;
 use crate::{Accepted, ClientConfig, ClientError};
 use pbft_message::{
     Authenticator, Blob, ClientId, ClientMessage, Evidence, Genesis, ReplicaId, ReplicaMessage, ReplicaReport, Request,
@@ -16,31 +18,34 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-/// Commands that may wait for the driver, which never waits itself.
-const CHANNEL: usize = 1024;
-/// Frames that may wait for it while it works off as many. A liar's are large, and those of others wait behind them (R19).
-pub(crate) const INBOUND: usize = 32;
-/// Refusals count once they last for so long: of a client that was added just now some replicas learn a moment later.
-/// And one that starts again learns it from its journal.
-const REFUSALS_LAST: Duration = Duration::from_secs(2);
-/// A question that replicas have not answered for so long is asked again.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
+/// Capacity of the command channel. The driver never blocks, so the channel drains quickly.
+const COMMAND_CAPACITY: usize = 1024;
+/// Capacity of the inbound frame channel; the driver holds as many again while it processes them. It is small because
+/// a Byzantine replica can fill it with maximum-size frames, which use memory and delay the other replicas' frames (R19).
+pub(crate) const INBOUND_CAPACITY: usize = 32;
+/// Time before refused connections count as a failure. A replica may learn of a newly added client slightly late,
+/// and a restarting replica must first replay its journal.
+const REFUSAL_GRACE: Duration = Duration::from_secs(2);
+/// Initial timeout before an unanswered status query is sent again.
+const QUERY_RETRY: Duration = Duration::from_secs(1);
+/// Time that a query waits for unconnected replicas to connect.
+const CONNECT_GRACE: Duration = Duration::from_secs(1);
 
-/// The end of one operation that may have shared its request with others.
+/// The result of one operation, which may have shared its request with others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Executed {
     /// The request's timestamp.
     pub timestamp: Timestamp,
-    /// Where it was ordered.
+    /// The sequence number at which the request was ordered.
     pub sequence: SequenceNumber,
-    /// What the service answered.
+    /// The service's result.
     pub result: Blob,
 }
 
 /// A client of a cluster. Clones are the same client; the connections are closed when the last one is dropped.
 ///
-/// Any number of requests may be under way at once. As many as the cluster allows are in flight, the others wait.
-/// Dropping a request's future gives the request up; it may take effect all the same.
+/// Any number of requests may be submitted concurrently. Those beyond the cluster's `requests_in_flight` limit are queued.
+/// Dropping a request's future cancels the request, but it may still take effect.
 #[derive(Clone)]
 pub struct Client {
     id: ClientId,
@@ -53,22 +58,22 @@ pub struct Client {
 }
 
 impl Client {
-    /// Opens a socket and starts to connect to all replicas; connections that are lost are made again. It does not wait
-    /// for them, and neither does the caller have to: what is requested meanwhile is sent as soon as they are up.
+    /// Opens a socket and connects to all replicas in the background, reconnecting when a connection is lost.
+    /// Returns immediately; requests submitted in the meantime are sent as soon as the connections are up.
     /// Must be called within a tokio runtime.
     pub fn connect(config: ClientConfig) -> Result<Self, ClientError> {
         config.check()?;
         let replicas = config.replicas();
         let directory = Directory::new(replicas.keys().map(|key| (*key, Class::Replica)));
-        let greeter = ClientGreeter { cluster: config.genesis.cluster_id(), replicas: replicas.clone() };
-        let (inbound_sender, inbound) = mpsc::channel(INBOUND);
+        let handshake = ClientHandshake { cluster: config.genesis.cluster_id(), replicas: replicas.clone() };
+        let (inbound_sender, inbound) = mpsc::channel(INBOUND_CAPACITY);
         let channels = Channels { replicas: inbound_sender.clone(), clients: inbound_sender };
-        let endpoint = Endpoint::bind(config.network(), directory, Arc::new(greeter), channels)?;
+        let endpoint = Endpoint::bind(config.network(), directory, Arc::new(handshake), channels)?;
         let addresses = config.genesis.replicas.iter().zip(&config.addresses);
         let dials = addresses.map(|(entry, address)| endpoint.dial(entry.transport_key, address)).collect::<Result<_, _>>()?;
 
         let session = Session::new(Authenticator::new(config.genesis.clone()), config.signing_key);
-        let (commands, commands_receiver) = mpsc::channel(CHANNEL);
+        let (commands, commands_receiver) = mpsc::channel(COMMAND_CAPACITY);
         let (connected_sender, connected) = watch::channel(BTreeSet::new());
         let id = session.client();
         let driver = Driver::new(session, endpoint.clone(), dials, replicas, connected_sender);
@@ -77,23 +82,23 @@ impl Client {
         Ok(Self { id, genesis, timeout: config.timeout, endpoint, commands, connected, last_query })
     }
 
-    /// The client's name: its signing key.
+    /// The client's ID: its public signing key.
     pub const fn id(&self) -> ClientId {
         self.id
     }
 
-    /// The replicas with a connection that is up.
+    /// The replicas that are currently connected.
     pub fn connected(&self) -> BTreeSet<ReplicaId> {
         self.connected.borrow().clone()
     }
 
-    /// How the last attempt to connect to a replica failed, of those that are not connected and were tried.
+    /// The last connection error for each replica that has been dialled and is not connected.
     pub fn dial_problems(&self) -> BTreeMap<ReplicaId, DialProblem> {
         let replicas = self.genesis.transport_keys();
         replicas.filter_map(|(replica, key)| Some((replica, self.endpoint.dial_problem(&key)?))).collect()
     }
 
-    /// Waits until a quorum of replicas is connected. Fails with [`ClientError::NoQuorum`] when the time is over, or at once if a
+    /// Waits until a quorum of replicas is connected. Fails with [`ClientError::NoQuorum`] after `time`, or earlier if a
     /// quorum refuses this client.
     pub async fn wait_for_quorum(&self, time: Duration) -> Result<(), ClientError> {
         let quorum = self.genesis.quorum();
@@ -106,43 +111,45 @@ impl Client {
         }
     }
 
-    /// Has operations ordered and executed, one after the other with no others in between, and returns their results.
-    /// Waits as long as the configuration says.
+    /// Submits `operations` as one request and returns their results. They are executed in order, with no other operation
+    /// in between. Waits for at most [`ClientConfig::timeout`].
     pub async fn request(&self, operations: Vec<Vec<u8>>) -> Result<Accepted, ClientError> {
         self.request_with_timeout(operations, self.timeout).await
     }
 
-    /// Like [`request`](Self::request), with a time of its own. When it is over, [`ClientError::OutcomeUnknown`] or
-    /// [`ClientError::NoQuorum`] names the timestamp to [retry](Self::retry) or to [ask about](Self::request_state).
+    /// Like [`request`](Self::request), with an explicit timeout. On timeout, [`ClientError::OutcomeUnknown`] or
+    /// [`ClientError::NoQuorum`] holds the timestamp to [retry](Self::retry) or [query](Self::request_state).
     pub async fn request_with_timeout(&self, operations: Vec<Vec<u8>>, time: Duration) -> Result<Accepted, ClientError> {
-        self.order(Order::New(blobs(operations)), time).await
+        self.submit(Submission::New(blobs(operations)), time).await
     }
 
-    /// Has one operation ordered and executed. A lone operation goes at once; those that are submitted while one is under
-    /// way share the next request and its signature, as far as they fit, in the order in which they came. So many
-    /// callers get many operations a signature, and none of them waits for others to come. Their results share the room of one
-    /// request's (`max_result_bytes`): who expects large ones uses [`request`](Self::request).
+    /// Submits one operation and returns its result. The operation is executed at most once.
     ///
-    /// It runs once at most. [`ClientError::OutcomeUnknown`] names a request that cannot be [retried](Self::retry), since its
-    /// other operations are not known here: ask what became of it, or use [`request`](Self::request).
+    /// If no other operation is in flight, it is sent immediately. Otherwise it is coalesced with other waiting operations,
+    /// in submission order and up to the request size limits, so that they share one request and one signature. They also
+    /// share that request's `max_result_bytes`; use [`request`](Self::request) for large results.
+    ///
+    /// The request in a [`ClientError::OutcomeUnknown`] cannot be [retried](Self::retry), because the caller does not know its
+    /// other operations. Query it with [`request_state`](Self::request_state), or use [`request`](Self::request) instead.
     pub async fn operation(&self, operation: impl Into<Blob>) -> Result<Executed, ClientError> {
         let bytes = operation.into();
         let (submitted, timestamp) = oneshot::channel();
         let (done, result) = oneshot::channel();
         let command = Command::Operation(Operation { bytes: bytes.clone(), submitted, done });
         self.commands.send(command).await.map_err(|_| ClientError::Closed)?;
-        if let Some(executed) = self.answer(timestamp, result, self.timeout).await? {
+        if let Some(executed) = self.await_result(timestamp, result, self.timeout).await? {
             return Ok(executed);
         }
-        let Accepted { timestamp, sequence, results } = self.order(Order::New(vec![bytes]), self.timeout).await?;
+        // The coalesced request was refused, possibly because of another operation: send this one alone.
+        let Accepted { timestamp, sequence, results } = self.submit(Submission::New(vec![bytes]), self.timeout).await?;
         Ok(Executed { timestamp, sequence, result: results.into_iter().next().unwrap_or_default() })
     }
 
-    /// Sends a request of this client once more, with the timestamp it had. It takes effect once at most, however
-    /// often it is sent; the operations must be the same as before, or it is refused with `TimestampReused`.
+    /// Resends an earlier request of this client with its original timestamp. It takes effect at most once, however often
+    /// it is sent. The operations must be unchanged, or it is refused with `TimestampReused`.
     pub async fn retry(&self, timestamp: Timestamp, operations: Vec<Vec<u8>>) -> Result<Accepted, ClientError> {
-        let answer = self.order(Order::Again(timestamp, blobs(operations)), self.timeout).await;
-        // What was not sent now may have been before.
+        let answer = self.submit(Submission::Retry(timestamp, blobs(operations)), self.timeout).await;
+        // Even if this attempt was not sent, an earlier one may have been.
         answer.map_err(|error| match error {
             ClientError::NotSent => ClientError::OutcomeUnknown { timestamp },
             ClientError::NoQuorum { connected, quorum, refused, .. } => {
@@ -152,22 +159,22 @@ impl Client {
         })
     }
 
-    /// Sends a request as it is, to all replicas: a replay, or whatever a test wants refused. It may be of any client.
+    /// Sends an already signed request of any client to all replicas, unchanged. Useful for testing replays and refusals.
     pub async fn resend_raw(&self, request: Signed<Request>) -> Result<Accepted, ClientError> {
-        self.order(Order::Raw(request), self.timeout).await
+        self.submit(Submission::Raw(request), self.timeout).await
     }
 
-    /// What became of a request, as soon as weak_quorum replicas say the same. [`RequestState::NotExecuted`] is no
-    /// promise: replicas that lag behind say it, and the request may still be executed.
+    /// Returns the state of a request once f + 1 replicas agree on it. [`RequestState::NotExecuted`] is not final:
+    /// lagging replicas report it too, and the request may still be executed later.
     pub async fn request_state(&self, client: ClientId, timestamp: Timestamp, time: Duration) -> Result<RequestState, ClientError> {
-        // Busy replicas lose questions: what is not answered is asked again, later each time, as the way may be long.
+        // Busy replicas drop queries, so retry. The timeout doubles to allow for slow links.
         let agreed = async {
-            let mut patience = ASK_AGAIN;
+            let mut limit = QUERY_RETRY;
             loop {
-                if let Ok(state) = timeout(patience, self.agreed_state(client, timestamp)).await {
+                if let Ok(state) = timeout(limit, self.agreed_state(client, timestamp)).await {
                     return state;
                 }
-                patience = patience.saturating_mul(2);
+                limit = limit.saturating_mul(2);
             }
         };
         if let Some(Some(state)) = self.wait(time, agreed).await {
@@ -179,9 +186,9 @@ impl Client {
         Err(if self.has_quorum() { ClientError::NoAgreement } else { self.no_quorum(None) })
     }
 
-    /// What weak_quorum replicas say of a request; none if all have answered, and not so many say the same.
+    /// The state that f + 1 replicas report, or `None` if all have answered without such a match.
     async fn agreed_state(&self, client: ClientId, timestamp: Timestamp) -> Option<RequestState> {
-        let mut answers = self.ask(|query| ClientMessage::RequestStatus { query, client, timestamp }).await;
+        let mut answers = self.query_all(|query| ClientMessage::RequestStatus { query, client, timestamp }).await;
         let mut states = Vec::new();
         while let Some((_, message)) = answers.recv().await {
             let ReplicaMessage::RequestStatus { state, .. } = message else { continue };
@@ -193,29 +200,29 @@ impl Client {
         None
     }
 
-    /// Each replica's own word on where it stands; `None` for those that did not answer in time.
+    /// Each replica's unverified status report, or `None` if it did not answer in time.
     pub async fn reports(&self, time: Duration) -> Vec<(ReplicaId, Option<ReplicaReport>)> {
-        let take = |message| match message {
+        let extract = |message| match message {
             ReplicaMessage::Report { report, .. } => Some(*report),
             _ => None,
         };
-        let mut reports = self.gather(|query| ClientMessage::Report { query }, take, time).await;
-        // Who speaks, the connection says: a liar would speak in another's name.
+        let mut reports = self.gather(|query| ClientMessage::Report { query }, extract, time).await;
+        // Take the replica ID from the connection, because a Byzantine replica could claim another's.
         let mut named = |replica| reports.remove(&replica).map(|report| ReplicaReport { replica, ..report });
         self.genesis.replica_ids().map(|replica| (replica, named(replica))).collect()
     }
 
-    /// The evidence that each replica holds, of those that answered in time. It is not checked:
-    /// [`Authenticator::verify_evidence`] does that.
+    /// The evidence held by each replica that answered in time. It is unverified: check it with
+    /// [`Authenticator::verify_evidence`].
     pub async fn evidence(&self, time: Duration) -> Vec<(ReplicaId, Vec<Evidence>)> {
-        let take = |message| match message {
+        let extract = |message| match message {
             ReplicaMessage::Evidence { evidence, .. } => Some(evidence),
             _ => None,
         };
-        self.gather(|query| ClientMessage::Evidence { query }, take, time).await.into_iter().collect()
+        self.gather(|query| ClientMessage::Evidence { query }, extract, time).await.into_iter().collect()
     }
 
-    /// Closes the connections and tells the replicas. What is under way ends with an error, in every clone.
+    /// Closes the connections gracefully. Pending calls on every clone fail.
     pub async fn close(self) {
         let (closed, done) = oneshot::channel();
         if self.commands.send(Command::Close(closed)).await.is_ok() {
@@ -223,16 +230,16 @@ impl Client {
         }
     }
 
-    async fn order(&self, order: Order, time: Duration) -> Result<Accepted, ClientError> {
+    async fn submit(&self, submission: Submission, time: Duration) -> Result<Accepted, ClientError> {
         let (submitted, timestamp) = oneshot::channel();
         let (done, result) = oneshot::channel();
-        let command = Command::Order(Waiting { order, submitted, done });
+        let command = Command::Request(QueuedRequest { submission, submitted, done });
         self.commands.send(command).await.map_err(|_| ClientError::Closed)?;
-        self.answer(timestamp, result, time).await
+        self.await_result(timestamp, result, time).await
     }
 
-    /// Waits for the end of something submitted, of which the driver tells the timestamp before it sends it.
-    async fn answer<T>(
+    /// Waits for the result of a submission. The driver reports the timestamp before it sends the request.
+    async fn await_result<T>(
         &self,
         mut timestamp: oneshot::Receiver<Timestamp>,
         result: oneshot::Receiver<Result<T, ClientError>>,
@@ -242,7 +249,7 @@ impl Client {
         if let Some(Ok(result)) = ended {
             return result;
         }
-        // Once closed, either the timestamp is there or the request will never be sent.
+        // After `close`, either the timestamp has arrived or the request will never be sent.
         timestamp.close();
         match timestamp.try_recv() {
             Ok(timestamp) if self.has_quorum() => Err(ClientError::OutcomeUnknown { timestamp }),
@@ -253,57 +260,58 @@ impl Client {
         }
     }
 
-    /// Waits no longer than this, nor for replicas that will not speak to this client: then there is no output.
+    /// Awaits `output`. Returns `None` after `time`, or earlier if a quorum refuses this client.
     async fn wait<T>(&self, time: Duration, output: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
             output = timeout(time, output) => output.ok(),
-            () = self.is_refused() => None,
+            () = self.refused_by_quorum() => None,
         }
     }
 
-    /// Ends if a quorum refuses this client and no replica ever took it: the others are too few for an answer.
-    async fn is_refused(&self) {
-        let was_taken = || self.connected.borrow().has_changed();
-        while !was_taken() {
-            sleep(REFUSALS_LAST).await;
-            if self.refusing() >= self.genesis.quorum() && !was_taken() {
+    /// Completes if a quorum refuses this client and no replica has ever accepted it. The rest are too few to give a result.
+    async fn refused_by_quorum(&self) {
+        let was_accepted = || self.connected.borrow().has_changed();
+        while !was_accepted() {
+            sleep(REFUSAL_GRACE).await;
+            if self.refusal_count() >= self.genesis.quorum() && !was_accepted() {
                 return;
             }
         }
         pending().await
     }
 
-    /// How many replicas do not want this client, or belong to another cluster.
-    fn refusing(&self) -> usize {
+    /// Number of replicas that refuse this client or belong to another cluster.
+    fn refusal_count(&self) -> usize {
         let refuses = |problem: &&DialProblem| matches!(problem, DialProblem::Refused | DialProblem::Hello);
         self.dial_problems().values().filter(refuses).count()
     }
 
-    /// Asks all replicas. The answers come one a replica at most; the channel ends when all have answered.
-    async fn ask(&self, message: impl FnOnce(u64) -> ClientMessage) -> mpsc::Receiver<(ReplicaId, ReplicaMessage)> {
+    /// Sends a query to all replicas. The channel yields at most one answer per replica and closes when all have answered.
+    async fn query_all(&self, message: impl FnOnce(u64) -> ClientMessage) -> mpsc::Receiver<(ReplicaId, ReplicaMessage)> {
         let query = self.last_query.fetch_add(1, Ordering::Relaxed);
         let (sender, answers) = mpsc::channel(self.genesis.replica_count().max(1));
-        // A closed client gives no answers: the channel ends at once.
-        let _ = self.commands.send(Command::Ask { query, message: message(query), answers: sender }).await;
+        // If the client is closed, the sender is dropped and the channel closes immediately.
+        let _ = self.commands.send(Command::Query { query, message: message(query), answers: sender }).await;
         answers
     }
 
+    /// Sends a query to all replicas and collects the answers that arrive within `time`.
     async fn gather<T>(
         &self,
-        question: impl FnOnce(u64) -> ClientMessage,
-        take: impl Fn(ReplicaMessage) -> Option<T>,
+        make_query: impl FnOnce(u64) -> ClientMessage,
+        extract: impl Fn(ReplicaMessage) -> Option<T>,
         time: Duration,
     ) -> BTreeMap<ReplicaId, T> {
         let began = Instant::now();
-        let mut answers = self.ask(question).await;
-        let mut taken = BTreeMap::new();
+        let mut answers = self.query_all(make_query).await;
+        let mut collected = BTreeMap::new();
         loop {
-            // Others may still connect, but not for long.
-            let all_have_answered = self.connected.borrow().iter().all(|replica| taken.contains_key(replica));
-            let patience = if all_have_answered { CONNECTING.min(time) } else { time };
-            let Some((replica, message)) = next(&mut answers, began.checked_add(patience)).await else { return taken };
-            taken.extend(take(message).map(|answer| (replica, answer)));
+            // Once all connected replicas have answered, wait only briefly for others to connect.
+            let all_have_answered = self.connected.borrow().iter().all(|replica| collected.contains_key(replica));
+            let limit = if all_have_answered { CONNECT_GRACE.min(time) } else { time };
+            let Some((replica, message)) = next_answer(&mut answers, began.checked_add(limit)).await else { return collected };
+            collected.extend(extract(message).map(|answer| (replica, answer)));
         }
     }
 
@@ -312,9 +320,9 @@ impl Client {
     }
 
     fn no_quorum(&self, timestamp: Option<Timestamp>) -> ClientError {
-        let refused = self.refusing();
+        let refused = self.refusal_count();
         let connected = self.connected.borrow();
-        // It changes when the first connection is up. What was given up before never leaves (`Driver::on_up`).
+        // The value first changes when a connection comes up. Requests cancelled before that are never sent (`Driver::on_up`).
         let timestamp = timestamp.filter(|_| connected.has_changed());
         ClientError::NoQuorum { timestamp, connected: connected.len(), quorum: self.genesis.quorum(), refused }
     }
@@ -324,11 +332,8 @@ fn blobs(operations: Vec<Vec<u8>>) -> Vec<Blob> {
     operations.into_iter().map(Blob::from).collect()
 }
 
-/// A replica that is there is connected after so long.
-const CONNECTING: Duration = Duration::from_secs(1);
-
-/// The next answer; `None` when there are no more, or the time is over.
-async fn next<T>(answers: &mut mpsc::Receiver<T>, deadline: Option<Instant>) -> Option<T> {
+/// The next answer, or `None` if the channel is closed or the deadline has passed.
+async fn next_answer<T>(answers: &mut mpsc::Receiver<T>, deadline: Option<Instant>) -> Option<T> {
     match deadline {
         Some(deadline) => timeout_at(deadline, answers.recv()).await.ok().flatten(),
         None => answers.recv().await,

@@ -1,3 +1,5 @@
+//! The client's configuration and the network settings derived from it.
+
 use crate::ClientError;
 use pbft_crypto::{PublicKey, SecretKey};
 use pbft_message::{Genesis, Parameters, ReplicaId};
@@ -6,18 +8,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What a client must know to speak to a cluster.
+/// The keys and addresses that a client needs to connect to a cluster.
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
-    /// The cluster.
+    /// The cluster's genesis.
     pub genesis: Arc<Genesis>,
-    /// Signs requests; it is the client's name.
+    /// The key that signs requests. Its public key is the client's ID.
     pub signing_key: SecretKey,
-    /// Authenticates connections; another than the signing key.
+    /// The key that authenticates connections. It must differ from the signing key.
     pub transport_key: SecretKey,
-    /// Where the replicas listen (UDP), `host:port`, in the order of their numbers. Names are looked up at each attempt to connect.
+    /// The replicas' UDP addresses as `host:port`, in replica ID order. Host names are resolved on every connection attempt.
     pub addresses: Vec<String>,
-    /// How long [`Client::request`](crate::Client::request) waits.
+    /// The timeout of [`Client::request`](crate::Client::request).
     pub timeout: Duration,
 }
 
@@ -44,12 +46,12 @@ impl ClientConfig {
         self.genesis.transport_keys().map(|(replica, key)| (key, replica)).collect()
     }
 
-    /// Network settings of a party that dials only, with room for the largest answer.
+    /// Network settings for a dial-only endpoint whose frame limit fits the largest reply.
     pub(crate) fn network(&self) -> Settings {
         let mut settings = Settings::new(self.transport_key.clone(), pbft_message::alpn());
         let largest = self.genesis.max_message_bytes().saturating_add(self.genesis.service.max_result_bytes);
         settings.replicas.max_frame = u32::try_from(largest).unwrap_or(u32::MAX);
-        // All that may be in flight can wait for a slow link.
+        // The send queue must hold all in-flight requests, in case the link is slow.
         let Parameters { requests_in_flight, max_request_bytes, .. } = self.genesis.parameters;
         let in_flight = requests_in_flight.saturating_mul(max_request_bytes);
         settings.replicas.queue_bytes = settings.replicas.queue_bytes.max(in_flight);

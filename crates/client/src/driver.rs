@@ -1,6 +1,6 @@
-//! The one task that owns the session, and carries its messages and the answers to questions.
+//! The background task that owns the session and moves requests, queries and replies between handles and the network.
 
-use crate::joining::{Done, Joining, Operation, settle};
+use crate::coalesce::{Coalescer, Operation, ResultSender, send_results};
 use crate::{Accepted, ClientError};
 use pbft_crypto::PublicKey;
 use pbft_message::{Blob, ClientId, ClientMessage, ReplicaId, ReplicaMessage, Request, Signed, Timestamp, codec};
@@ -12,34 +12,34 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
-/// How much is taken in before what follows from it is sent.
-const BURST: usize = 256;
+/// Maximum number of commands or inbound events received before the driver transmits.
+const MAX_BURST: usize = 256;
 
-/// From a handle to the driver.
+/// A command from a [`Client`](crate::Client) handle to the driver.
 pub(crate) enum Command {
-    Order(Waiting),
+    Request(QueuedRequest),
     Operation(Operation),
-    Ask { query: u64, message: ClientMessage, answers: mpsc::Sender<(ReplicaId, ReplicaMessage)> },
+    Query { query: u64, message: ClientMessage, answers: mpsc::Sender<(ReplicaId, ReplicaMessage)> },
     Close(oneshot::Sender<()>),
 }
 
-/// A request that is not signed or sent yet.
-pub(crate) struct Waiting {
-    pub order: Order,
-    /// Told the timestamp before anything is sent. If nobody listens any more, nothing is.
+/// A request that has not been passed to the session yet.
+pub(crate) struct QueuedRequest {
+    pub submission: Submission,
+    /// Receives the timestamp before the request is sent. If the receiver is gone, the request is not sent.
     pub submitted: oneshot::Sender<Timestamp>,
     pub done: oneshot::Sender<Result<Accepted, ClientError>>,
 }
 
-/// What to send.
-pub(crate) enum Order {
+/// The content of a request: new operations, a retry, or an already signed request.
+pub(crate) enum Submission {
     New(Vec<Blob>),
-    Again(Timestamp, Vec<Blob>),
+    Retry(Timestamp, Vec<Blob>),
     Raw(Signed<Request>),
 }
 
-/// A question to all replicas that somebody waits for.
-struct Question {
+/// A query to all replicas that is awaiting answers.
+struct PendingQuery {
     message: ClientMessage,
     answered: BTreeSet<ReplicaId>,
     answers: mpsc::Sender<(ReplicaId, ReplicaMessage)>,
@@ -55,16 +55,16 @@ pub(crate) struct Driver {
     /// The connections that are up.
     connections: BTreeMap<ReplicaId, ConnectionId>,
     connected: watch::Sender<BTreeSet<ReplicaId>>,
-    /// Requests that wait for room in the session. Each belongs to a future that somebody holds.
-    queued: VecDeque<Waiting>,
-    joining: Joining,
-    /// Whether the last request was of joined operations.
-    joined_last: bool,
-    /// Who waits for which request.
+    /// Requests waiting for the session's in-flight limit. Each belongs to a caller's future.
+    queued: VecDeque<QueuedRequest>,
+    coalescer: Coalescer,
+    /// Whether the last request consisted of coalesced operations.
+    last_was_coalesced: bool,
+    /// The result channel of each in-flight request.
     in_flight: BTreeMap<(ClientId, Timestamp), oneshot::Sender<Result<Accepted, ClientError>>>,
-    /// The same of joined operations.
-    joined: BTreeMap<(ClientId, Timestamp), Vec<Done>>,
-    questions: BTreeMap<u64, Question>,
+    /// The result channels of each in-flight coalesced request, one per operation.
+    coalesced: BTreeMap<(ClientId, Timestamp), Vec<ResultSender>>,
+    queries: BTreeMap<u64, PendingQuery>,
 }
 
 impl Driver {
@@ -85,58 +85,59 @@ impl Driver {
             connections: BTreeMap::new(),
             connected,
             queued: VecDeque::new(),
-            joining: Joining::default(),
-            joined_last: false,
+            coalescer: Coalescer::default(),
+            last_was_coalesced: false,
             in_flight: BTreeMap::new(),
-            joined: BTreeMap::new(),
-            questions: BTreeMap::new(),
+            coalesced: BTreeMap::new(),
+            queries: BTreeMap::new(),
         }
     }
 
     /// Runs until the last handle is gone or one of them closes the client.
     pub async fn run(mut self, mut commands: mpsc::Receiver<Command>, mut inbound: mpsc::Receiver<Inbound>) {
-        let (mut ordered, mut arrived) = (Vec::new(), Vec::new());
+        let (mut new_commands, mut new_inbound) = (Vec::new(), Vec::new());
         let closed = loop {
-            self.submit_waiting();
+            self.submit_queued();
             self.transmit();
             if self.report_completed() {
-                continue; // there is room for others
+                continue; // queued requests may fit now
             }
             let timer = self.session.poll_timeout().and_then(|due| self.started.checked_add(due));
             tokio::select! {
-                count = commands.recv_many(&mut ordered, BURST) => if count == 0 { break None },
-                _ = inbound.recv_many(&mut arrived, BURST), if !inbound.is_closed() => {}
+                count = commands.recv_many(&mut new_commands, MAX_BURST) => if count == 0 { break None },
+                _ = inbound.recv_many(&mut new_inbound, MAX_BURST), if !inbound.is_closed() => {}
                 () = sleep(timer) => self.on_timeout(),
             }
-            // Who was answered together asks again together: one turn and few packets for all of them. A lone request goes at once.
-            if !ordered.is_empty() && self.session.in_flight() > 0 {
+            // Callers that got their results together tend to submit together. Yield once, so that their requests share
+            // packets. A request is not delayed if nothing is in flight.
+            if !new_commands.is_empty() && self.session.in_flight() > 0 {
                 tokio::task::yield_now().await;
-                while ordered.len() < BURST
+                while new_commands.len() < MAX_BURST
                     && let Ok(command) = commands.try_recv()
                 {
-                    ordered.push(command);
+                    new_commands.push(command);
                 }
             }
-            arrived.drain(..).for_each(|inbound| self.on_inbound(inbound));
-            if let Some(closed) = ordered.drain(..).find_map(|command| self.on_command(command)) {
+            new_inbound.drain(..).for_each(|inbound| self.on_inbound(inbound));
+            if let Some(closed) = new_commands.drain(..).find_map(|command| self.on_command(command)) {
                 break Some(closed);
             }
         };
         self.connected.send_if_modified(|connected| !std::mem::take(connected).is_empty());
         let endpoint = self.endpoint.clone();
-        drop((self, commands, inbound)); // nobody waits for us in vain
+        drop((self, commands, inbound)); // fail pending calls now, not after the shutdown
         endpoint.shutdown().await;
         if let Some(closed) = closed {
             let _ = closed.send(());
         }
     }
 
-    /// Returns whom to tell that all is closed, when that is asked for.
+    /// Handles a command. For `Close`, returns the channel to notify after the shutdown.
     fn on_command(&mut self, command: Command) -> Option<oneshot::Sender<()>> {
         match command {
-            Command::Order(waiting) => self.queued.push_back(waiting),
-            Command::Operation(operation) => self.joining.push(operation),
-            Command::Ask { query, message, answers } => self.on_question(query, message, answers),
+            Command::Request(waiting) => self.queued.push_back(waiting),
+            Command::Operation(operation) => self.coalescer.push(operation),
+            Command::Query { query, message, answers } => self.on_query(query, message, answers),
             Command::Close(closed) => return Some(closed),
         }
         None
@@ -146,15 +147,15 @@ impl Driver {
         self.started.elapsed()
     }
 
-    /// Requests and joined operations take turns: neither can take all the room.
-    fn submit_waiting(&mut self) {
+    /// Fills the session, alternating between plain and coalesced requests so that neither kind starves.
+    fn submit_queued(&mut self) {
         if !self.session.has_room() {
-            self.abandon_unwanted();
+            self.drop_cancelled();
         }
         while self.session.has_room() {
-            let joined = if self.joined_last && !self.queued.is_empty() { None } else { self.next_joined() };
-            self.joined_last = joined.is_some();
-            if let Some(operations) = joined {
+            let coalesced = if self.last_was_coalesced && !self.queued.is_empty() { None } else { self.next_coalesced() };
+            self.last_was_coalesced = coalesced.is_some();
+            if let Some(operations) = coalesced {
                 self.submit_operations(operations);
             } else if let Some(waiting) = self.queued.pop_front() {
                 self.submit(waiting);
@@ -164,11 +165,11 @@ impl Driver {
         }
     }
 
-    fn submit(&mut self, Waiting { order, submitted, done }: Waiting) {
+    fn submit(&mut self, QueuedRequest { submission, submitted, done }: QueuedRequest) {
         if done.is_closed() {
             return;
         }
-        let (client, timestamp) = match self.give_to_session(order) {
+        let (client, timestamp) = match self.submit_to_session(submission) {
             Ok(id) => id,
             Err(error) => {
                 let _ = done.send(Err(error.into()));
@@ -182,23 +183,23 @@ impl Driver {
         self.in_flight.insert((client, timestamp), done);
     }
 
-    /// The operations that may go now, as one request. Without a connection none do: who gives up before there is one is told that
-    /// nothing was sent, and others of the same request may still wait.
-    fn next_joined(&mut self) -> Option<Vec<Operation>> {
+    /// The operations of the next coalesced request, if one is due. None is formed while disconnected: a caller that times
+    /// out then is told that nothing was sent, which would be false if other callers kept its request alive.
+    fn next_coalesced(&mut self) -> Option<Vec<Operation>> {
         if self.connections.is_empty() {
-            self.joining.abandon_unwanted();
+            self.coalescer.drop_cancelled();
             return None;
         }
-        let is_under_way = self.joined.values().flatten().any(|done| !done.is_closed());
-        self.joining.next_request(is_under_way, self.session.parameters())
+        let is_in_flight = self.coalesced.values().flatten().any(|done| !done.is_closed());
+        self.coalescer.next_request(is_in_flight, self.session.parameters())
     }
 
-    /// The timestamp is told before the request is made: whoever has given up by then is left out.
+    /// Reports the timestamp before building the request, so that operations cancelled by then can be omitted.
     fn submit_operations(&mut self, operations: Vec<Operation>) {
         let wall = wall_micros();
         let Some(timestamp) = self.session.next_timestamp(wall) else {
-            let told = |Operation { done, .. }| drop(done.send(Err(ClientError::NoTimestampLeft)));
-            return operations.into_iter().for_each(told);
+            let fail = |Operation { done, .. }| drop(done.send(Err(ClientError::NoTimestampLeft)));
+            return operations.into_iter().for_each(fail);
         };
         let (mut bytes, mut waiting) = (Vec::new(), Vec::new());
         for operation in operations {
@@ -211,25 +212,25 @@ impl Driver {
             return;
         }
         match self.session.submit(self.now(), wall, bytes) {
-            Ok(timestamp) => _ = self.joined.insert((self.session.client(), timestamp), waiting),
-            Err(SubmitError::Refused(refusal)) => settle(waiting, Err(RequestError::Refused(refusal))),
-            // Neither can be: there was room, and a timestamp.
+            Ok(timestamp) => _ = self.coalesced.insert((self.session.client(), timestamp), waiting),
+            Err(SubmitError::Refused(refusal)) => send_results(waiting, Err(RequestError::Refused(refusal))),
+            // Unreachable: the session has capacity and a timestamp is available.
             Err(_) => drop(waiting),
         }
     }
 
-    fn give_to_session(&mut self, order: Order) -> Result<(ClientId, Timestamp), SubmitError> {
+    fn submit_to_session(&mut self, submission: Submission) -> Result<(ClientId, Timestamp), SubmitError> {
         let now = self.now();
-        let request = match order {
-            Order::New(operations) => {
+        let request = match submission {
+            Submission::New(operations) => {
                 let timestamp = self.session.submit(now, wall_micros(), operations)?;
                 return Ok((self.session.client(), timestamp));
             }
-            Order::Again(timestamp, operations) => self.session.sign(timestamp, operations)?,
-            Order::Raw(request) => request,
+            Submission::Retry(timestamp, operations) => self.session.sign(timestamp, operations)?,
+            Submission::Raw(request) => request,
         };
         let id = (request.client, request.timestamp);
-        self.abandon_unwanted(); // a request that timed out just now may be sent again
+        self.drop_cancelled(); // a request that timed out just now may be sent again
         self.session.resubmit(now, request)?;
         Ok(id)
     }
@@ -240,8 +241,8 @@ impl Driver {
         }
     }
 
-    /// What cannot be sent now is sent when the replica is connected, or by the session's next attempt. Nothing leaves before
-    /// `connected` tells of the connection.
+    /// Sends a message if the replica is connected; otherwise it is resent on connection or by the session's next retry.
+    /// Nothing is sent before `connected` has published the connection.
     fn send(&self, replica: ReplicaId, message: &ClientMessage) {
         let Some(key) = self.keys.get(&replica).filter(|_| self.connections.contains_key(&replica)) else { return };
         if let Err(error) = self.endpoint.send(key, Lane::Votes, codec::encode(message).into()) {
@@ -249,14 +250,14 @@ impl Driver {
         }
     }
 
-    /// Whether there was anything to report.
+    /// Passes the results of completed requests to their callers. Returns whether there were any.
     fn report_completed(&mut self) -> bool {
         let mut any = false;
         while let Some(completed) = self.session.poll_completed() {
             any = true;
             let id = (completed.client, completed.timestamp);
-            if let Some(operations) = self.joined.remove(&id) {
-                settle(operations, completed.result);
+            if let Some(operations) = self.coalesced.remove(&id) {
+                send_results(operations, completed.result);
             } else if let Some(done) = self.in_flight.remove(&id) {
                 let _ = done.send(completed.result.map_err(ClientError::from));
             }
@@ -265,25 +266,26 @@ impl Driver {
     }
 
     fn on_timeout(&mut self) {
-        self.abandon_unwanted();
+        self.drop_cancelled();
         self.session.handle_timeout(self.now());
     }
 
-    /// Gives up the requests whose futures were dropped.
-    fn abandon_unwanted(&mut self) {
+    /// Abandons the requests whose futures were dropped.
+    fn drop_cancelled(&mut self) {
         let requests = self.in_flight.extract_if(.., |_, done| done.is_closed()).map(|(id, _)| id);
-        let joined = self.joined.extract_if(.., |_, operations| operations.iter().all(Done::is_closed)).map(|(id, _)| id);
-        for (client, timestamp) in requests.chain(joined) {
+        let coalesced =
+            self.coalesced.extract_if(.., |_, operations| operations.iter().all(ResultSender::is_closed)).map(|(id, _)| id);
+        for (client, timestamp) in requests.chain(coalesced) {
             self.session.abandon(client, timestamp);
         }
     }
 
-    fn on_question(&mut self, query: u64, message: ClientMessage, answers: mpsc::Sender<(ReplicaId, ReplicaMessage)>) {
-        self.questions.retain(|_, question| !question.answers.is_closed());
+    fn on_query(&mut self, query: u64, message: ClientMessage, answers: mpsc::Sender<(ReplicaId, ReplicaMessage)>) {
+        self.queries.retain(|_, pending_query| !pending_query.answers.is_closed());
         for replica in self.connections.keys() {
             self.send(*replica, &message);
         }
-        self.questions.insert(query, Question { message, answered: BTreeSet::new(), answers });
+        self.queries.insert(query, PendingQuery { message, answered: BTreeSet::new(), answers });
     }
 
     fn on_inbound(&mut self, inbound: Inbound) {
@@ -297,7 +299,7 @@ impl Driver {
                 tracing::debug!(%replica, reason, "connection down");
                 if self.connections.get(&replica) == Some(&connection) {
                     self.connections.remove(&replica);
-                    self.tell_connected();
+                    self.publish_connected();
                 }
             }
             Inbound::Frame { peer, connection, bytes, .. } => {
@@ -312,15 +314,15 @@ impl Driver {
 
     fn on_up(&mut self, replica: ReplicaId, connection: ConnectionId) {
         self.connections.insert(replica, connection);
-        self.tell_connected();
-        self.abandon_unwanted(); // who gave up before was told that nothing had left
+        self.publish_connected();
+        self.drop_cancelled(); // their callers may have been told that nothing was sent
         self.session.handle_connected(replica);
-        for question in self.questions.values().filter(|question| !question.answered.contains(&replica)) {
-            self.send(replica, &question.message);
+        for pending_query in self.queries.values().filter(|pending_query| !pending_query.answered.contains(&replica)) {
+            self.send(replica, &pending_query.message);
         }
     }
 
-    fn tell_connected(&self) {
+    fn publish_connected(&self) {
         self.connected.send_replace(self.connections.keys().copied().collect());
     }
 
@@ -335,15 +337,15 @@ impl Driver {
         }
     }
 
-    /// A replica's first answer to a question counts.
+    /// Forwards a replica's first answer to a query and ignores any others.
     fn on_answer(&mut self, query: u64, replica: ReplicaId, message: ReplicaMessage) {
-        let Some(question) = self.questions.get_mut(&query) else { return };
-        if !question.answered.insert(replica) {
+        let Some(pending_query) = self.queries.get_mut(&query) else { return };
+        if !pending_query.answered.insert(replica) {
             return;
         }
-        let _ = question.answers.try_send((replica, message)); // has room for one of each replica
-        if question.answered.len() >= self.keys.len() {
-            self.questions.remove(&query);
+        let _ = pending_query.answers.try_send((replica, message)); // the channel holds one answer per replica
+        if pending_query.answered.len() >= self.keys.len() {
+            self.queries.remove(&query);
         }
     }
 }

@@ -1,62 +1,65 @@
+//! The client's error type.
+
 use pbft_message::{GenesisError, RequestRefusal, SequenceNumber, Timestamp};
 use pbft_network::BindError;
 use pbft_protocol::session::{RequestError, SubmitError};
 
-/// Why a request or question has no answer.
+/// An error from connecting, from a request or from a query.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// The genesis describes no cluster.
+    /// The genesis is invalid.
     #[error(transparent)]
     Genesis(#[from] GenesisError),
-    /// The configuration does not say where each replica is.
-    #[error("{found} replica addresses are configured for {expected} replicas: give one for each, in the order of their numbers")]
+    /// The number of addresses differs from the number of replicas.
+    #[error("{found} replica addresses are configured for {expected} replicas: give one for each, in replica ID order")]
     AddressCount {
-        /// How many are configured.
+        /// Number of configured addresses.
         found: usize,
-        /// How many replicas there are.
+        /// Number of replicas.
         expected: usize,
     },
     /// No socket could be opened.
     #[error(transparent)]
     Network(#[from] BindError),
-    /// The request has no effect. After `TooOld` it may have had one when it was sent before.
+    /// The request was refused and has no effect. With `TooOld`, an earlier attempt may have taken effect.
     #[error("{0}")]
     Refused(RequestRefusal),
     /// The request took effect once, but its results are no longer kept (R8).
     #[error("the request took effect at sequence number {0}, but its results are no longer kept")]
     ResultGone(SequenceNumber),
-    /// The same request is waited for already.
+    /// The same request is already in flight.
     #[error("the request with timestamp {0} is in flight already")]
     AlreadyInFlight(Timestamp),
     /// No higher timestamp exists.
-    #[error("the client has used the highest timestamp there is: use another client key")]
+    #[error("the client has used the highest possible timestamp: use another client key")]
     NoTimestampLeft,
-    /// The time was over before the request could be sent: as many as allowed were in flight. It has no effect.
+    /// The request timed out while queued behind the in-flight limit. It has no effect.
     #[error("the request was not sent: too many others are in flight")]
     NotSent,
-    /// The time was over before weak_quorum replicas agreed. The request may have taken effect, or still do so.
+    /// The request timed out before f + 1 replicas agreed. It may have taken effect, or may still do so.
     #[error("no answer in time: the outcome of request {timestamp} is unknown; ask for its status")]
     OutcomeUnknown {
-        /// The timestamp to ask about, or to retry unless the request was of joined operations.
+        /// The timestamp to query, or to retry unless it comes from [`Client::operation`](crate::Client::operation).
         timestamp: Timestamp,
     },
-    /// Too few replicas are connected to expect an answer, and the time was over, or a quorum refuses this client.
+    /// The call timed out with less than a quorum connected, or a quorum refuses this client.
     #[error(
         "no quorum: {connected} replicas are connected, {quorum} are needed{}{}",
         if *.refused > 0 { " (replicas refuse this client's transport key or cluster)" } else { "" },
-        .timestamp.map(|timestamp| format!("; the outcome of request {timestamp} is unknown; ask for its status")).unwrap_or_default()
+        .timestamp.map(|timestamp| format!("; the outcome of request {timestamp} is unknown; ask for its status"))
+            .unwrap_or_default()
     )]
     NoQuorum {
-        /// The timestamp to ask about or to retry, as with `OutcomeUnknown`; none if no request can have left.
+        /// The timestamp to query or retry, as in `OutcomeUnknown`. `None` if no request can have been sent.
         timestamp: Option<Timestamp>,
-        /// How many replicas are connected.
+        /// Number of connected replicas.
         connected: usize,
-        /// How many make a quorum.
+        /// The quorum size.
         quorum: usize,
-        /// How many replicas refuse this client.
+        /// Number of replicas that refuse this client.
         refused: usize,
     },
-    /// The time was over before weak_quorum replicas gave the same answer to a question.
+    /// No f + 1 replicas gave the same answer to a query in time.
     #[error("the replicas did not agree on an answer in time")]
     NoAgreement,
     /// The client was closed.
@@ -65,7 +68,7 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// The error's name, for programs.
+    /// The error's machine-readable name.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Genesis(_) => "Genesis",

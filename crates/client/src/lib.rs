@@ -1,11 +1,11 @@
-//! The client library: signs requests, sends them over QUIC, and accepts what weak_quorum replicas agree on (R2).
+//! The client library: signs requests, sends them over QUIC, and accepts a result once f + 1 replicas agree on it (R2).
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! use pbft_client::{Client, ClientConfig};
 //! use std::sync::Arc;
 //!
-//! // What `pbft testnet` or the key ceremony put into the client's folder.
+//! // Load the files that `pbft testnet` or the key ceremony wrote to the client's folder.
 //! let genesis = Arc::new(toml::from_str(&std::fs::read_to_string("net/client-0/genesis.toml")?)?);
 //! let [signing, transport] = ["signing", "transport"].map(|name| format!("net/client-0/keys/{name}.key"));
 //! let (signing, transport) = (pbft_crypto::read_secret_key(signing.as_ref())?, pbft_crypto::read_secret_key(transport.as_ref())?);
@@ -21,21 +21,21 @@
 //! # }
 //! ```
 //!
-//! `crates/cli/examples/put.rs` is a whole program that runs.
+//! `crates/cli/examples/put.rs` is a complete program.
 //!
 //! ```text
 //! Client (handle, cloneable) ── Command ──> Driver (one task) ── frames ──> pbft_network::Endpoint
 //!     <── results, one by one ──────────────   owns the Session  <── Inbound ──
 //! ```
 //!
-//! What is sent to whom and what is accepted is decided in [`pbft_protocol::session`], which the simulator runs too.
+//! The retransmission and acceptance logic is in [`pbft_protocol::session`], which the simulator also runs.
 
 mod client;
+mod coalesce;
 mod config;
 mod driver;
 mod error;
-mod greeter;
-mod joining;
+mod handshake;
 #[cfg(test)]
 mod tests;
 

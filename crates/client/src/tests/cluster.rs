@@ -1,4 +1,4 @@
-//! A cluster of replicas that only do what the test says: the test hears every message and says every answer.
+//! A cluster of mock replicas. The test receives every message from the client and sends every reply itself.
 
 use crate::{Client, ClientConfig};
 use pbft_crypto::SecretKey;
@@ -14,11 +14,21 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 pub const N: u32 = 4;
-/// Longer than anything here takes, unless it hangs.
+/// A deadline that only a hanging test reaches.
 pub const LONG: Duration = Duration::from_secs(30);
 
 pub fn secret(number: u8) -> SecretKey {
     SecretKey::from_seed(&[number; 32])
+}
+
+/// Waits until `condition` holds. Panics after [`LONG`].
+pub async fn wait_until(description: &str, condition: impl Fn() -> bool) {
+    let holds = async {
+        while !condition() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    tokio::time::timeout(LONG, holds).await.expect(description);
 }
 
 /// The client's signing and transport keys.
@@ -44,9 +54,9 @@ fn transport(id: u8) -> SecretKey {
     secret(2 * id + 2)
 }
 
-struct FakeGreeter(Hello);
+struct MockHandshake(Hello);
 
-impl Greeter for FakeGreeter {
+impl Greeter for MockHandshake {
     fn greeting(&self, _: Class) -> bytes::Bytes {
         codec::encode(&self.0).into()
     }
@@ -58,23 +68,23 @@ impl Greeter for FakeGreeter {
     }
 }
 
-/// The replicas that are alive, and everything that the client sent to them.
+/// The running mock replicas and the events that they have received from the client.
 pub struct Cluster {
     pub genesis: Arc<Genesis>,
     pub addresses: Vec<SocketAddr>,
     replicas: BTreeMap<u32, Endpoint>,
     sender: mpsc::Sender<(u32, Inbound)>,
-    heard: mpsc::Receiver<(u32, Inbound)>,
-    /// Keep the ports of dead replicas from others.
+    events: mpsc::Receiver<(u32, Inbound)>,
+    /// Sockets that reserve the ports of the dead replicas.
     dead: BTreeMap<u32, UdpSocket>,
 }
 
 impl Cluster {
-    /// Replicas of which only these are alive.
-    pub fn of(genesis: Arc<Genesis>, alive: &[u32]) -> Self {
-        let (sender, heard) = mpsc::channel(10_000);
+    /// A cluster in which only the replicas in `alive` are running.
+    pub fn new(genesis: Arc<Genesis>, alive: &[u32]) -> Self {
+        let (sender, events) = mpsc::channel(10_000);
         let (replicas, dead) = (BTreeMap::new(), BTreeMap::new());
-        let mut cluster = Self { genesis, addresses: vec![], replicas, sender, heard, dead };
+        let mut cluster = Self { genesis, addresses: vec![], replicas, sender, events, dead };
         for id in 0..N {
             if alive.contains(&id) {
                 let endpoint = cluster.replica(id, 0);
@@ -89,7 +99,7 @@ impl Cluster {
         cluster
     }
 
-    /// Brings the dead replicas to life, where they were expected.
+    /// Starts the dead replicas on their reserved ports.
     pub fn revive(&mut self) {
         for (id, dead) in std::mem::take(&mut self.dead) {
             let port = dead.local_addr().unwrap().port();
@@ -103,21 +113,15 @@ impl Cluster {
         Self::start_with_timeout(alive, requests_in_flight, LONG).await
     }
 
-    /// The same, with a client that waits so long for answers.
+    /// Like [`start`](Self::start), with the given request timeout.
     pub async fn start_with_timeout(alive: &[u32], requests_in_flight: usize, timeout: Duration) -> (Self, Client) {
-        let mut cluster = Self::of(genesis(requests_in_flight), alive);
+        let mut cluster = Self::new(genesis(requests_in_flight), alive);
         let [signing, transport] = client_keys();
         let client = cluster.client(signing, transport, timeout);
         for _ in alive {
-            assert!(matches!(cluster.heard().await, (_, Inbound::Up { .. })));
+            assert!(matches!(cluster.next_event().await, (_, Inbound::Up { .. })));
         }
-        tokio::time::timeout(LONG, async {
-            while client.connected().len() < alive.len() {
-                tokio::task::yield_now().await;
-            }
-        })
-        .await
-        .expect("the client is connected");
+        wait_until("the client connects", || client.connected().len() == alive.len()).await;
         (cluster, client)
     }
 
@@ -131,7 +135,7 @@ impl Cluster {
         let settings = Settings { listen, ..Settings::new(transport(id as u8), pbft_message::alpn()) };
         let directory = Directory::new([(client_keys()[1].public(), Class::Client)]);
         let role = Role::Replica { replica: ReplicaId(id), status: None };
-        let greeter = FakeGreeter(Hello::new(self.genesis.cluster_id(), role));
+        let handshake = MockHandshake(Hello::new(self.genesis.cluster_id(), role));
         let (inbound_sender, mut inbound) = mpsc::channel(1_000);
         let channels = Channels { replicas: inbound_sender.clone(), clients: inbound_sender };
         let sender = self.sender.clone();
@@ -140,30 +144,30 @@ impl Cluster {
                 let _ = sender.send((id, inbound)).await;
             }
         });
-        Endpoint::bind(settings, directory, Arc::new(greeter), channels).unwrap()
+        Endpoint::bind(settings, directory, Arc::new(handshake), channels).unwrap()
     }
 
-    /// Stops all replicas as they are stopped in order: each says so, and refuses who comes then.
+    /// Shuts all replicas down gracefully: each closes its connections and rejects new ones.
     pub async fn stop(&mut self) {
         for replica in std::mem::take(&mut self.replicas).into_values() {
             replica.shutdown().await;
         }
     }
 
-    /// The next thing that a replica hears of the client.
-    pub async fn heard(&mut self) -> (u32, Inbound) {
-        tokio::time::timeout(LONG, self.heard.recv()).await.expect("something is heard").unwrap()
+    /// The next network event, and the replica that received it.
+    pub async fn next_event(&mut self) -> (u32, Inbound) {
+        tokio::time::timeout(LONG, self.events.recv()).await.expect("a replica receives an event").unwrap()
     }
 
-    /// The next message of the client, and the replica that got it.
+    /// The next message from the client, and the replica that received it.
     pub async fn message(&mut self) -> (u32, ClientMessage) {
-        match self.heard().await {
+        match self.next_event().await {
             (at, Inbound::Frame { bytes, .. }) => (at, codec::decode(&bytes).unwrap()),
-            (at, other) => panic!("replica {at} heard {other:?}"),
+            (at, other) => panic!("replica {at} received {other:?}"),
         }
     }
 
-    /// The next request, which must be one.
+    /// The next message, which must be a request.
     pub async fn request(&mut self) -> (u32, Signed<Request>) {
         match self.message().await {
             (at, ClientMessage::Request(request)) => (at, request),
@@ -171,33 +175,33 @@ impl Cluster {
         }
     }
 
-    /// The replicas that are the next to get this request.
-    pub async fn receivers(&mut self, request: &Signed<Request>, count: usize) -> Vec<u32> {
-        let mut receivers = Vec::new();
-        while receivers.len() < count {
-            let (at, received) = self.request().await;
-            assert_eq!(&received, request);
-            receivers.push(at);
-        }
-        receivers.sort_unstable();
-        receivers
+    /// Waits until each replica has received `request` as often as `counts` specifies. Extra retransmissions are ignored.
+    pub async fn expect_copies(&mut self, request: &Signed<Request>, mut counts: [usize; N as usize]) {
+        let all_received = async {
+            while counts != [0; N as usize] {
+                let (at, received) = self.request().await;
+                assert_eq!(&received, request);
+                counts[at as usize] = counts[at as usize].saturating_sub(1);
+            }
+        };
+        tokio::time::timeout(LONG, all_received).await.expect("every replica receives the request");
     }
 
-    /// Has a replica say something to the client.
-    pub fn say(&self, replica: u32, message: &ReplicaMessage) {
-        self.say_bytes(replica, codec::encode(message));
+    /// Sends a message from `replica` to the client.
+    pub fn send(&self, replica: u32, message: &ReplicaMessage) {
+        self.send_bytes(replica, codec::encode(message));
     }
 
-    pub fn say_bytes(&self, replica: u32, bytes: Vec<u8>) {
+    pub fn send_bytes(&self, replica: u32, bytes: Vec<u8>) {
         self.replicas[&replica].send(&client_keys()[1].public(), Lane::Bodies, bytes.into()).unwrap();
     }
 
-    /// Has a replica reply to a request.
+    /// Replies to a request with one operation.
     pub fn reply(&self, replica: u32, request: &Signed<Request>, result: &[u8]) {
         self.reply_each(replica, request, &[result]);
     }
 
-    /// Has a replica reply to a request of several operations.
+    /// Replies to a request with one result per operation.
     pub fn reply_each(&self, replica: u32, request: &Signed<Request>, results: &[&[u8]]) {
         let domain = Domain { cluster: self.genesis.cluster_id(), epoch: Epoch(0) };
         let reply = Reply {
@@ -209,11 +213,11 @@ impl Cluster {
             sequence: SequenceNumber(7),
             outcome: Outcome::Executed(Blobs::new(results)),
         };
-        self.say(replica, &ReplicaMessage::Replies(vec![reply]));
+        self.send(replica, &ReplicaMessage::Replies(vec![reply]));
     }
 
     pub fn refuse(&self, replica: u32, request: &Signed<Request>, refusal: RequestRefusal) {
         let (client, timestamp) = (request.client, request.timestamp);
-        self.say(replica, &ReplicaMessage::Refused { client, timestamp, view: View(0), refusal });
+        self.send(replica, &ReplicaMessage::Refused { client, timestamp, view: View(0), refusal });
     }
 }

@@ -1,6 +1,8 @@
+//! Tests of the client against mock replicas, over real QUIC connections on localhost.
+
 #![allow(clippy::arithmetic_side_effects)]
 
 mod cluster;
 mod operations;
-mod questions;
+mod queries;
 mod requests;

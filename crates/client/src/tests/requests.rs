@@ -1,12 +1,14 @@
-//! Requests: what is accepted, what is refused, and what is said when the time is over.
+//! Requests: accepted results, refusals and timeouts.
 
-use super::cluster::{Cluster, LONG, client_keys, genesis, secret};
-use crate::client::INBOUND;
+use super::cluster::{Cluster, LONG, client_keys, genesis, secret, wait_until};
+use crate::client::INBOUND_CAPACITY;
 use crate::{Accepted, Client, ClientConfig, ClientError};
 use pbft_message::{
     Blob, Blobs, ClientId, Domain, Epoch, Request, RequestRefusal, SequenceNumber, Signed, Timestamp, sign_request,
 };
 use pbft_network::Inbound;
+use std::future::ready;
+use std::pin::pin;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
@@ -23,14 +25,9 @@ fn request(client: &Client) -> Pending {
     tokio::spawn(async move { client.request(put()).await })
 }
 
-/// Who gets the first request of a client, which goes to all, and then once more; `one` has it already.
-const TWICE: [u32; 8] = [0, 0, 1, 1, 2, 2, 3, 3];
-
-async fn receivers(cluster: &mut Cluster, one: u32, request: &Signed<Request>) -> Vec<u32> {
-    let mut receivers = cluster.receivers(request, TWICE.len() - 1).await;
-    receivers.push(one);
-    receivers.sort_unstable();
-    receivers
+/// Waits until every replica has received `request` twice. Replica `first` has already received it once.
+async fn expect_sent_twice(cluster: &mut Cluster, first: u32, request: &Signed<Request>) {
+    cluster.expect_copies(request, [0, 1, 2, 3].map(|replica| if replica == first { 1 } else { 2 })).await;
 }
 
 async fn result(pending: Pending) -> Vec<u8> {
@@ -60,7 +57,7 @@ async fn r02_a_lying_primary_is_outvoted() {
     for _ in 0..3 {
         cluster.reply(0, &request, b"lie");
     }
-    assert_eq!(receivers(&mut cluster, one, &request).await, TWICE, "without an answer it goes to all again");
+    expect_sent_twice(&mut cluster, one, &request).await; // without a result, the client retransmits to all replicas
     cluster.reply(3, &request, b"truth");
     cluster.reply(1, &request, b"truth");
     assert_eq!(result(pending).await, b"truth");
@@ -90,7 +87,7 @@ async fn r02_a_timeout_names_the_timestamp_and_a_retry_sends_the_same_request() 
         let client = client.clone();
         async move { client.retry(timestamp, put()).await }
     });
-    assert_eq!(receivers(&mut cluster, one, &request).await, TWICE, "to all at once, byte for byte");
+    expect_sent_twice(&mut cluster, one, &request).await; // the retry is identical and goes to all replicas
     cluster.reply(2, &request, b"done");
     cluster.reply(0, &request, b"done");
     assert_eq!(result(retry).await, b"done");
@@ -107,7 +104,7 @@ async fn r02_a_hundred_requests_are_in_flight_at_once_and_complete_in_any_order(
         .collect();
     let mut requests = std::collections::BTreeMap::new();
     while requests.len() < 100 {
-        let (_, request) = cluster.request().await; // retries to all may come between
+        let (_, request) = cluster.request().await; // may be a retransmission
         requests.insert(request.timestamp, request);
     }
     for request in requests.values().rev() {
@@ -116,7 +113,7 @@ async fn r02_a_hundred_requests_are_in_flight_at_once_and_complete_in_any_order(
     }
     for pending in pending {
         let (number, accepted) = pending.await.unwrap();
-        assert_eq!(accepted.unwrap().results, [Blob::from(&number.to_le_bytes()[..])], "each gets the answer to its own");
+        assert_eq!(accepted.unwrap().results, [Blob::from(&number.to_le_bytes()[..])], "each request gets its own result");
     }
 }
 
@@ -130,13 +127,13 @@ async fn r02_a_retry_that_is_not_sent_leaves_the_outcome_unknown() {
     };
     assert!(matches!(error, ClientError::OutcomeUnknown { timestamp: Timestamp(5) }), "{error:?}");
 
-    let (_nowhere, client) = Cluster::start_with_timeout(&[], 256, SHORT).await;
+    let (_cluster, client) = Cluster::start_with_timeout(&[], 256, SHORT).await;
     let error = client.retry(Timestamp(5), put()).await.unwrap_err();
     assert!(matches!(error, ClientError::NoQuorum { timestamp: Some(Timestamp(5)), connected: 0, .. }), "{error:?}");
 }
 
 #[tokio::test]
-async fn r08_a_request_beyond_w_waits_for_room_or_is_never_sent() {
+async fn r08_a_request_beyond_the_in_flight_limit_waits_or_is_never_sent() {
     let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 1).await;
     let first = request(&client);
     let (_, first_request) = cluster.request().await;
@@ -159,7 +156,7 @@ async fn r08_a_request_beyond_w_waits_for_room_or_is_never_sent() {
 }
 
 #[tokio::test]
-async fn r08_a_request_that_timed_out_makes_room() {
+async fn r08_a_request_that_timed_out_frees_its_slot() {
     let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 1).await;
     let first = client.request_with_timeout(put(), SHORT).await;
     let Err(ClientError::OutcomeUnknown { timestamp }) = first else { panic!("{first:?}") };
@@ -186,7 +183,7 @@ async fn r02_a_refusal_by_weak_quorum_is_a_typed_error() {
         let (client, request) = (client.clone(), request.clone());
         async move { client.resend_raw(request).await }
     });
-    assert_eq!(cluster.receivers(&request, 4).await, [0, 1, 2, 3]);
+    cluster.expect_copies(&request, [1; 4]).await;
     cluster.refuse(0, &request, RequestRefusal::UnknownClient);
     cluster.refuse(3, &request, RequestRefusal::UnknownClient);
     let error = pending.await.unwrap().unwrap_err();
@@ -214,11 +211,11 @@ async fn too_few_connections_are_named_in_the_error() {
 }
 
 #[tokio::test]
-async fn a_transport_key_that_is_not_pinned_is_refused_and_the_error_says_so() {
-    let cluster = Cluster::of(genesis(256), &[0, 1, 2, 3]);
+async fn an_unknown_transport_key_is_refused_and_named_in_the_error() {
+    let cluster = Cluster::new(genesis(256), &[0, 1, 2, 3]);
     let [signing, _] = client_keys();
     let client = cluster.client(signing, secret(101), LONG);
-    // Each attempt ends with a refusal; a time-out that comes before the first one proves nothing yet.
+    // The wait may time out before the first refusal arrives, so repeat it.
     let refused = async {
         loop {
             let error = client.wait_for_quorum(SHORT).await.unwrap_err();
@@ -232,56 +229,67 @@ async fn a_transport_key_that_is_not_pinned_is_refused_and_the_error_says_so() {
 }
 
 #[tokio::test]
-async fn a_client_that_a_quorum_refuses_hears_of_it_before_its_time_is_over() {
-    let cluster = Cluster::of(genesis(256), &[0, 1, 3]);
+async fn a_client_refused_by_a_quorum_fails_before_its_timeout() {
+    let cluster = Cluster::new(genesis(256), &[0, 1, 3]);
     let [signing, _] = client_keys();
     let client = cluster.client(signing, secret(101), LONG);
-    let (id, ages) = (client.id(), LONG * 100);
-    let told = async {
-        let ordered = client.request_with_timeout(put(), ages).await.unwrap_err();
-        [ordered, client.request_state(id, Timestamp(5), ages).await.unwrap_err(), client.wait_for_quorum(ages).await.unwrap_err()]
+    let (id, very_long) = (client.id(), LONG * 100);
+    let errors = async {
+        let ordered = client.request_with_timeout(put(), very_long).await.unwrap_err();
+        [
+            ordered,
+            client.request_state(id, Timestamp(5), very_long).await.unwrap_err(),
+            client.wait_for_quorum(very_long).await.unwrap_err(),
+        ]
     };
-    for error in tokio::time::timeout(LONG, told).await.expect("nobody waits for ages") {
+    for error in tokio::time::timeout(LONG, errors).await.expect("the calls fail early") {
         assert!(matches!(error, ClientError::NoQuorum { timestamp: None, connected: 0, quorum: 3, refused: 3 }), "{error:?}");
     }
 }
 
 #[tokio::test]
-async fn only_a_request_that_can_have_left_has_a_timestamp_to_ask_about() {
-    let (_nowhere, client) = Cluster::start(&[], 256).await;
+async fn only_a_request_that_may_have_been_sent_has_a_timestamp_in_its_error() {
+    let (_cluster, client) = Cluster::start(&[], 256).await;
     let error = client.request_with_timeout(put(), SHORT).await.unwrap_err();
     assert!(matches!(error, ClientError::NoQuorum { timestamp: None, connected: 0, .. }), "{error:?}");
 
     let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
-    let pending = tokio::spawn(async move { client.request_with_timeout(put(), SHORT * 10).await });
+    // Poll once to submit the request. Its timeout then cannot be observed before the replicas are gone.
+    let mut pending = pin!(client.request_with_timeout(put(), SHORT * 10));
+    tokio::select! {
+        biased;
+        result = &mut pending => panic!("{result:?}"),
+        () = ready(()) => {}
+    }
     let (_, request) = cluster.request().await;
     cluster.stop().await;
-    let error = pending.await.unwrap().unwrap_err();
+    wait_until("the client disconnects", || client.connected().is_empty()).await;
+    let error = pending.await.unwrap_err();
     let ClientError::NoQuorum { timestamp, connected: 0, refused: 0, .. } = error else { panic!("{error:?}") };
     assert_eq!(timestamp, Some(request.timestamp));
 }
 
 #[tokio::test]
-async fn r20_a_frame_that_is_no_message_closes_that_connection_alone() {
+async fn r20_a_malformed_frame_closes_only_its_connection() {
     let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
     let pending = request(&client);
     let (_, request) = cluster.request().await;
-    cluster.say_bytes(3, vec![0xff; 40]);
+    cluster.send_bytes(3, vec![0xff; 40]);
     loop {
-        match cluster.heard().await {
+        match cluster.next_event().await {
             (3, Inbound::Down { reason, .. }) => break assert!(reason.contains("malformed encoding"), "{reason}"),
             (_, Inbound::Frame { .. }) => {} // a retry
-            (at, other) => panic!("replica {at} heard {other:?}"),
+            (at, other) => panic!("replica {at} received {other:?}"),
         }
     }
     cluster.reply(1, &request, b"done");
     cluster.reply(2, &request, b"done");
     assert_eq!(result(pending).await, b"done");
-    while !matches!(cluster.heard().await, (3, Inbound::Up { .. })) {}
+    while !matches!(cluster.next_event().await, (3, Inbound::Up { .. })) {}
 }
 
 #[tokio::test]
-async fn a_closed_client_says_so() {
+async fn a_closed_client_returns_closed() {
     let (_cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
     let other = client.clone();
     client.close().await;
@@ -292,10 +300,10 @@ async fn a_closed_client_says_so() {
 }
 
 #[test]
-fn r19_what_a_liar_makes_wait_for_a_client_is_less_than_a_gib() {
+fn r19_frames_queued_by_a_byzantine_replica_take_less_than_a_gib() {
     let [signing, transport] = client_keys();
     let largest = ClientConfig::new(genesis(256), signing, transport, [""; 0]).network().replicas.max_frame;
-    let waiting = 2 * INBOUND as u64; // as many are taken out at once, and as many may come meanwhile
+    let waiting = 2 * INBOUND_CAPACITY as u64; // the driver holds one channel's worth while the channel refills
     assert!(waiting * u64::from(largest) < 1 << 30);
 }
 

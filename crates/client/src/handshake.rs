@@ -1,16 +1,18 @@
+//! The client's side of the connection handshake.
+
 use bytes::Bytes;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{Hello, HelloRefused, ReplicaId, Role, codec};
 use pbft_network::{Class, Greeter};
 use std::collections::BTreeMap;
 
-/// Says what we are, and checks that the other side is the replica whose key it has.
-pub(crate) struct ClientGreeter {
+/// Sends the client's `Hello`, and checks that the peer's `Hello` names the replica that owns its transport key.
+pub(crate) struct ClientHandshake {
     pub cluster: Digest,
     pub replicas: BTreeMap<PublicKey, ReplicaId>,
 }
 
-impl Greeter for ClientGreeter {
+impl Greeter for ClientHandshake {
     fn greeting(&self, _class: Class) -> Bytes {
         codec::encode(&Hello::new(self.cluster, Role::Client)).into()
     }
@@ -20,7 +22,7 @@ impl Greeter for ClientGreeter {
     }
 }
 
-impl ClientGreeter {
+impl ClientHandshake {
     fn accept(&self, peer: &PublicKey, hello: &[u8]) -> Result<(), HelloRefused> {
         let hello: Hello = codec::decode(hello).map_err(|_| HelloRefused::Malformed)?;
         hello.check(self.cluster)?;

@@ -1,0 +1,132 @@
+//! Queries, which are not ordered: each replica answers from its own state.
+
+use super::cluster::{Cluster, LONG};
+use crate::ClientError;
+use pbft_crypto::Digest;
+use pbft_message::{
+    Blobs, ClientMessage, Condition, Outcome, ReplicaId, ReplicaMessage, ReplicaReport, RequestState, SequenceNumber, Timestamp,
+    View,
+};
+use std::cell::OnceCell;
+use std::pin::pin;
+use std::time::Duration;
+use tokio::time::timeout;
+
+fn executed(result: &[u8]) -> RequestState {
+    RequestState::Executed {
+        sequence: SequenceNumber(7),
+        request: Digest::from_bytes([1; 32]),
+        outcome: Outcome::Executed(Blobs::new(&[result])),
+    }
+}
+
+fn report(replica: u32) -> ReplicaReport {
+    ReplicaReport {
+        replica: ReplicaId(replica),
+        pid: 1,
+        version: "test".into(),
+        view: View(2),
+        active: true,
+        learner: false,
+        alarm: None,
+        executed: SequenceNumber(7),
+        stable_checkpoint: SequenceNumber(0),
+        state_root: Digest::from_bytes([0; 32]),
+        peers_up: vec![],
+        view_changes: 2,
+        requests_executed: 7,
+        evidence: 0,
+        disk_full: false,
+        refused: vec![],
+        condition: Condition::default(),
+    }
+}
+
+/// Calls `request_state` while `respond(cluster, replica, query)` handles each query that arrives, including retries.
+async fn request_state(respond: impl Fn(&Cluster, u32, u64)) -> Result<RequestState, ClientError> {
+    let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
+    let mut state = pin!(timeout(LONG, client.request_state(client.id(), Timestamp(5), LONG * 100)));
+    loop {
+        let (at, message) = tokio::select! {
+            state = &mut state => return state.expect("the query ends before its timeout"),
+            received = cluster.message() => received,
+        };
+        let ClientMessage::RequestStatus { query, timestamp: Timestamp(5), .. } = message else { panic!("{message:?}") };
+        respond(&cluster, at, query);
+    }
+}
+
+#[tokio::test]
+async fn the_state_of_a_request_needs_a_weak_quorum_of_matching_answers() {
+    let state = request_state(|cluster, at, query| {
+        let states = match at {
+            0 => vec![executed(b"lie"); 3],
+            1 => vec![RequestState::NotExecuted],
+            _ => vec![executed(b"truth")],
+        };
+        states.into_iter().for_each(|state| cluster.send(at, &ReplicaMessage::RequestStatus { query, state }));
+    });
+    assert_eq!(state.await.unwrap(), executed(b"truth"));
+}
+
+#[tokio::test]
+async fn a_dropped_query_is_retried_and_late_answers_to_it_are_ignored() {
+    let first_query = OnceCell::new();
+    let state = request_state(|cluster, at, query| {
+        let dropped = *first_query.get_or_init(|| query);
+        if query != dropped {
+            cluster.send(at, &ReplicaMessage::RequestStatus { query: dropped, state: RequestState::NotExecuted });
+            cluster.send(at, &ReplicaMessage::RequestStatus { query, state: executed(b"found") });
+        }
+    });
+    assert_eq!(state.await.unwrap(), executed(b"found"));
+}
+
+#[tokio::test]
+async fn replicas_that_all_disagree_give_no_state() {
+    let states = [executed(b"lie"), executed(b"truth"), RequestState::NotExecuted, RequestState::TooOld];
+    let state = request_state(|cluster, at, query| {
+        cluster.send(at, &ReplicaMessage::RequestStatus { query, state: states[at as usize].clone() });
+    });
+    assert!(matches!(state.await, Err(ClientError::NoAgreement)));
+}
+
+#[tokio::test]
+async fn reports_are_attributed_by_connection_and_silent_replicas_have_none() {
+    let (mut cluster, client) = Cluster::start(&[0, 1, 3], 256).await;
+    // Replica 1 is silent, so each call lasts its full timeout. Double the timeout until the other two answer within it.
+    let mut time = Duration::from_millis(500);
+    let reports = loop {
+        let respond = async {
+            for _ in 0..3 {
+                let (at, message) = cluster.message().await;
+                let ClientMessage::Report { query } = message else { panic!("{message:?}") };
+                if at != 1 {
+                    cluster.send(at, &ReplicaMessage::Report { query: query + 100, report: Box::new(report(9)) });
+                    // Replica 3 claims to be replica 0.
+                    cluster.send(at, &ReplicaMessage::Report { query, report: Box::new(report(0)) });
+                }
+            }
+        };
+        let (reports, ()) = tokio::join!(client.reports(time), respond);
+        if reports.iter().filter(|(_, report)| report.is_some()).count() >= 2 || time > LONG {
+            break reports;
+        }
+        time *= 2;
+    };
+    let expected = [(0, Some(report(0))), (1, None), (2, None), (3, Some(report(3)))];
+    assert_eq!(reports, expected.map(|(replica, report)| (ReplicaId(replica), report)));
+}
+
+#[tokio::test]
+async fn evidence_is_collected_from_all_replicas() {
+    let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
+    let pending = tokio::spawn(async move { client.evidence(LONG).await });
+    for _ in 0..4 {
+        let (at, message) = cluster.message().await;
+        let ClientMessage::Evidence { query } = message else { panic!("{message:?}") };
+        cluster.send(at, &ReplicaMessage::Evidence { query, evidence: vec![] });
+    }
+    let expected: Vec<_> = (0..4).map(|replica| (ReplicaId(replica), vec![])).collect();
+    assert_eq!(pending.await.unwrap(), expected);
+}
