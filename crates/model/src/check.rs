@@ -1,4 +1,4 @@
-//! Running a model, and saying what came of it.
+//! Runs the model checker and reports its results.
 
 use crate::model::{PbftModel, Step};
 use crate::properties;
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// What must never be discovered.
+/// The properties that must hold in every state.
 const SAFETY: [&str; 6] = [
     properties::AGREEMENT,
     properties::ONE_PROMISE,
@@ -17,29 +17,29 @@ const SAFETY: [&str; 6] = [
     properties::NOBODY_HALTS,
 ];
 
-/// What exploring a model found.
+/// The result of exploring a model.
 pub struct Outcome {
-    /// Different states that were examined.
+    /// Number of distinct states examined.
     pub states: usize,
-    /// The longest shortest path to any of them.
+    /// Length of the longest shortest path to an examined state.
     pub depth: usize,
-    /// Different states of single replicas.
+    /// Number of distinct single-replica states.
     pub local_states: u32,
     /// Wall-clock time.
     pub took: Duration,
-    /// For each property that was broken, or reached: the steps to there.
+    /// The steps that lead to each violated safety property and each satisfied reachability property.
     pub found: BTreeMap<&'static str, Vec<Step>>,
     words: BTreeMap<&'static str, Vec<String>>,
 }
 
 impl PbftModel {
-    /// Visits every state within so many steps of the initial one, breadth first on one thread: the counts are the same
-    /// each time. No limit: every state that there is.
+    /// Visits every state within `depth` steps of the initial state, or all states if `depth` is `None`.
+    /// The search is breadth-first on one thread, so the counts are reproducible.
     pub fn explore(self, depth: Option<usize>) -> Outcome {
         self.run(depth, HasDiscoveries::All)
     }
 
-    /// Explores until the property is broken.
+    /// Explores until the property `broken` is violated.
     pub fn explore_until(self, broken: &'static str) -> Outcome {
         self.run(None, HasDiscoveries::AllOf([broken].into()))
     }
@@ -48,7 +48,7 @@ impl PbftModel {
         let started = Instant::now();
         let mut builder = self.checker().finish_when(finish);
         if let Some(depth) = depth {
-            // The checker counts states on a path, and does not look at those of the last depth.
+            // Stateright's depth counts states, not steps, and it does not examine the states at the last depth.
             builder = builder.target_max_depth(depth + 2);
         }
         let checker = builder.spawn_bfs().join();
@@ -69,12 +69,12 @@ impl PbftModel {
 }
 
 impl Outcome {
-    /// The steps to a state where the property is broken, or reached.
+    /// The steps to a state that violates a safety property or satisfies a reachability property.
     pub fn path(&self, property: &str) -> Option<&[Step]> {
         self.found.get(property).map(Vec::as_slice)
     }
 
-    /// One line, and the steps to what was found.
+    /// A summary line, followed by the path length for each property in [`found`](Self::found).
     pub fn report(&self, name: &str) -> String {
         let Self { states, depth, local_states, took, .. } = self;
         let mut report = format!("{name}: {states} states, depth {depth}, {local_states} local states, {took:.1?}\n");
@@ -84,7 +84,7 @@ impl Outcome {
         report
     }
 
-    /// Panics with the steps to it if any safety property is broken, or if one of `reached` was not reached.
+    /// Panics if a safety property is violated, printing the counterexample, or if a property in `reached` was not reached.
     pub fn assert_safe(&self, reached: &[&str]) {
         for property in SAFETY {
             assert!(!self.words.contains_key(property), "{property} is broken:\n{}", self.words[property].join("\n"));
@@ -94,7 +94,7 @@ impl Outcome {
         }
     }
 
-    /// The steps in words to a state where the property is broken, or reached.
+    /// Like [`path`](Self::path), with each step as readable text. Empty if there is no such path.
     pub fn words(&self, property: &str) -> &[String] {
         self.words.get(property).map_or(&[], Vec::as_slice)
     }

@@ -1,42 +1,52 @@
-//! Model checking of the real core with stateright: everything that may happen to a few replicas, within bounds, and
-//! not only what a seed draws. Nothing but tests; no program contains it.
+//! Bounded model checking of the real consensus core with stateright. Where the simulator samples executions from a
+//! seed, this crate explores all executions of a small cluster. Only tests use it.
 //!
-//! **Modelled.** Four replicas; those that do not lie run [`Replica`](pbft_protocol::agreement::Replica) itself behind
-//! real signatures and real verification. A step hands one of them one message, lets its timers expire, makes its next
-//! records durable, crashes it or recovers it. What may wait for what is decided by the core's own effects (R15).
-//! - *Network*: whatever left once may reach anyone, at any time, any number of times, or never. So loss, reordering,
-//!   duplication, replay and sending again are all there, and the network needs no place in a state.
-//! - *Liars*: not a program but a vocabulary ([`Lies`]): both values, votes for both, view-changes with and without each
-//!   certificate that can be put together from what was heard, new-views from each quorum, honest or null over what
-//!   prepared. They hear every message at once. A test may narrow the vocabulary after its prefix.
-//! - *Disk*: of a replica that may crash, groups of records become durable step by step; a crash finds any prefix of
-//!   those that wait on disk, so a vote is lost, or durable and never sent. Where no crash is to come, records are durable
-//!   at once.
-//! - *Time*: a replica's clock stands still until its timers expire, and then jumps by one time-out.
+//! # The model
 //!
-//! **Bounds.** One number (two in one test), two values, views 0 to 2, one crash, one or two expiries a replica. Most
-//! tests start from a scripted prefix and go a stated number of steps from there; one visits every state there is. Each
-//! asserts how many states it examined: a change of that number is a question to be answered, not a number to be
-//! adjusted. The checker remembers 64-bit fingerprints: two states could share one, though at these sizes hardly do.
+//! There are four replicas. The correct ones run [`Replica`](pbft_protocol::agreement::Replica) with real signatures and
+//! verification. A step applies one [`Event`] to one replica: a message, a timeout, a disk sync, a crash or a restart.
+//! The core's own effects decide which actions wait for the disk (R15).
 //!
-//! **Left out.** Heartbeats, statuses, relayed requests, fetches and the timers that only repeat or pad: they bring what
-//! this network brings anyway, and would make the states endless. In their place anyone who asks for a body may get it,
-//! and a replica that recovers answers one status, so that durable votes that never left do leave. Checkpoints, state
-//! transfer and journals that begin anew: no checkpoint is reached in two numbers. Symmetry is not used: replicas differ
-//! by the views they are primary of. Suspicion and evidence travel only where a test says so. Liveness: only
-//! safety is checked, and that what makes it interesting is reachable.
+//! - *Network*: a message that was sent once may be delivered to any replica, at any time, any number of times, or never.
+//!   This covers loss, reordering, duplication, replay and retransmission, so the network needs no state of its own.
+//! - *Byzantine replicas*: they see every message immediately and may send any message that [`Lies`] enables: proposals
+//!   and votes for both values, view changes with and without each certificate they can assemble, and new views from each
+//!   quorum, either correct or with prepared values replaced by null. A test may narrow this set after its scripted prefix.
+//! - *Disk*: on a replica that may crash, record groups become durable one step at a time. A crash keeps any prefix of the
+//!   pending records, so a vote may be lost, or durable but never sent. On other replicas records are durable immediately.
+//! - *Time*: a replica's clock stands still until its timers expire, and then advances by one timeout.
 //!
-//! **Negative controls** (`tests/controls.rs`): a driver that sends before it persists, a crash that loses votes, and more
-//! than f liars must each break the property named there.
+//! # Bounds
 //!
-//! Equal single-replica states are held once, and the core runs once for each such state and happening: this is what
-//! makes hundreds of thousands of states a matter of seconds. Deeper, by minutes:
-//! `cargo test --release -p pbft-model --test deep -- --ignored --nocapture --test-threads 1`
+//! One sequence number (two in one test), two values, views 0 to 2, one crash, and one or two timeouts per replica. Most
+//! tests start from a scripted prefix and explore a fixed number of steps; one is exhaustive. The tests assert how many
+//! states they examined: if a count changes, find out why before updating it. The checker stores 64-bit fingerprints, so
+//! a collision could hide a state, although that is unlikely at these sizes.
+//!
+//! # Not modelled
+//!
+//! - Heartbeats, status messages, relayed requests, fetches, and timers that only retransmit or pad. This network already
+//!   delivers what they would, and they would make the state space infinite. Instead, batch bodies are always available,
+//!   and a restarted replica answers one status message, so that it sends its durable but unsent votes.
+//! - Checkpoints, state transfer and journal compaction: two sequence numbers reach no checkpoint.
+//! - Symmetry reduction: replicas differ in the views they lead.
+//! - Delivery of SUSPECT messages and evidence between correct replicas, unless the [`Scenario`] enables it.
+//! - Liveness. The tests check safety, and that the states which put it at risk are reachable.
+//!
+//! # Running
+//!
+//! `tests/model/mutants.rs` tests the checker itself: it must catch a driver that sends before it persists, a crash that
+//! loses votes, and more than f Byzantine replicas.
+//!
+//! Replica states are interned and the core runs once per state and event, so hundreds of thousands of states take
+//! seconds. The deeper searches take minutes:
+//! `cargo test --release -p pbft-model -- --ignored --nocapture --test-threads 1`
 
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod adversary;
 mod check;
+mod compat;
 mod model;
 mod node;
 pub mod properties;
@@ -46,6 +56,8 @@ mod table;
 mod world;
 
 pub use check::Outcome;
+#[allow(deprecated)]
+pub use compat::*;
 pub use model::{PbftModel, Step};
-pub use node::Happening;
+pub use node::Event;
 pub use scenario::{Driver, Lies, Scenario};

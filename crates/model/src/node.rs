@@ -1,72 +1,75 @@
-//! One correct replica with its driver: the real core, a journal, and what the checker remembers of its past.
+//! One correct replica in the model: the real core, its journal, and the history that the properties inspect.
 
 use crate::scenario::{Driver, Scenario};
 use crate::table::{MessageId, Table};
 use crate::world::{REPLICAS, World};
 use pbft_crypto::Digest;
-use pbft_message::*;
+use pbft_message::{
+    Message, NULL_DIGEST, ReplicaId, SequenceNumber, Status, VerifiedMessage, View, Votes, Witness, batch_digest, codec,
+};
 use pbft_protocol::agreement::{Action, Alarm, JournalPosition, Persist, Record, Replica, Unpersisted, verify_records};
 use pbft_protocol::execution::Ordered;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What may happen to one replica.
+/// An event at one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Happening {
-    /// The network brings a message.
+pub enum Event {
+    /// The network delivers a message.
     Deliver(MessageId),
-    /// A client asks for a value.
+    /// A client requests the value with this index.
     Request(usize),
     /// The next group of records becomes durable.
     Durable,
-    /// The timers that wait for the primary expire.
+    /// The view change timers expire.
     Timeout,
-    /// kill -9, when so many of the records that wait are on disk already.
+    /// The replica crashes. This many of its pending records have reached the disk.
     Crash(usize),
-    /// It starts again from its journal.
+    /// The replica restarts from its journal.
     Recover,
 }
 
-/// A rule that one replica broke all by itself.
+/// A safety violation that is visible in the history of a single replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Broken {
-    /// It executed another batch than before the restart, or left out what its journal has as committed.
+pub enum Violation {
+    /// After a restart it executed a different batch, or omitted one that its journal records as committed.
     ReplayDiffers,
-    /// It came back in a lower view than one that it had durably left.
+    /// It restarted in a view that it had durably left.
     ViewWentBack,
     /// It voted in a view that it had left.
     VotedInLeftView,
 }
 
-/// What a message promises: its type, view and number.
+/// The message type, view and sequence number for which a replica may sign only one digest.
 pub type Promise = (&'static str, View, SequenceNumber);
 
 /// One replica's part of a state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
     pub id: u32,
-    /// None between a crash and the restart.
+    /// `None` between a crash and the restart.
     pub replica: Option<Replica>,
-    pub expired: u8,
+    /// Number of timeouts so far.
+    pub timeouts: u8,
     pub may_crash: bool,
-    /// Groups of records that are not durable, with what waits for them.
+    /// Record groups that are not durable yet.
     pub unpersisted: Vec<Group>,
-    /// What a restart would find; not kept once no crash is to come.
+    /// The durable records. Empty once the replica can no longer crash, so that more states are equal.
     pub journal: Vec<Record>,
-    /// All that ever left: the network may bring it to anyone, any number of times.
+    /// Every message sent so far. The network may deliver each any number of times.
     pub sent: BTreeSet<MessageId>,
-    /// What it ever let leave or made durable, over all restarts.
+    /// Every digest sent or persisted so far, across restarts.
     pub promises: BTreeMap<Promise, BTreeSet<Digest>>,
-    /// What ever prepared here.
+    /// Every digest prepared so far.
     pub prepared: BTreeMap<(View, SequenceNumber), BTreeSet<Digest>>,
-    /// What it ever executed, and the view that it was in then.
+    /// Every batch executed so far, with the view of its first execution.
     pub executed: BTreeMap<SequenceNumber, (Digest, View)>,
-    /// The highest view that it said it wants to enter.
-    pub wanted: View,
+    /// The highest view for which the replica has sent a VIEW-CHANGE.
+    pub target_view: View,
     pub crashed: bool,
-    pub broken: BTreeSet<Broken>,
+    pub violations: BTreeSet<Violation>,
 }
 
-/// Records that become durable together.
+/// Records that become durable together, and the actions that wait for them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
     pub records: Vec<Record>,
@@ -74,11 +77,11 @@ pub struct Group {
     position: JournalPosition,
 }
 
-/// Takes records down without making them durable: the model decides when they are.
+/// Collects records without making them durable; the model decides when that happens.
 #[derive(Default)]
-struct Waiting(Vec<Record>);
+struct RecordBuffer(Vec<Record>);
 
-impl Persist for Waiting {
+impl Persist for RecordBuffer {
     type Error = std::convert::Infallible;
 
     fn append(&mut self, records: &[Record]) -> Result<usize, Self::Error> {
@@ -87,93 +90,93 @@ impl Persist for Waiting {
     }
 
     fn begin_base(&mut self, _: &[Record]) -> Result<(), Self::Error> {
-        panic!("the model reaches no checkpoint, so no journal begins anew")
+        panic!("the model reaches no checkpoint, so the journal is never compacted")
     }
 
     fn adopt_base(&mut self) -> Result<(), Self::Error> {
-        panic!("the model reaches no checkpoint, so no journal begins anew")
+        panic!("the model reaches no checkpoint, so the journal is never compacted")
     }
 }
 
-/// What a node needs to take a step.
-pub struct Surroundings<'a> {
+/// The shared data that a node needs to take a step.
+pub struct Context<'a> {
     pub world: &'a World,
     pub scenario: &'a Scenario,
     pub table: &'a mut Table,
 }
 
 impl Node {
-    pub fn new(id: u32, around: &mut Surroundings<'_>) -> Self {
-        let replica = Replica::new(around.world.config.clone(), around.world.signer(id), World::now(0));
+    pub fn new(id: u32, context: &mut Context<'_>) -> Self {
+        let replica = Replica::new(context.world.config.clone(), context.world.signer(id), World::now(0));
         let mut node = Self {
             id,
             replica: Some(replica),
-            expired: 0,
-            may_crash: around.scenario.crashes.contains(&id),
+            timeouts: 0,
+            may_crash: context.scenario.crashes.contains(&id),
             unpersisted: Vec::new(),
             journal: Vec::new(),
             sent: BTreeSet::new(),
             promises: BTreeMap::new(),
             prepared: BTreeMap::new(),
             executed: BTreeMap::new(),
-            wanted: View(0),
+            target_view: View(0),
             crashed: false,
-            broken: BTreeSet::new(),
+            violations: BTreeSet::new(),
         };
-        node.settle(around);
+        node.settle(context);
         while !node.unpersisted.is_empty() {
-            node.persist(around);
+            node.persist(context);
         }
         node
     }
 
-    /// The state after the happening; none if it cannot happen.
-    pub fn step(&self, happening: Happening, around: &mut Surroundings<'_>) -> Option<Self> {
+    /// The state after `event`, or `None` if the event is impossible.
+    pub fn step(&self, event: Event, context: &mut Context<'_>) -> Option<Self> {
         let mut next = self.clone();
-        let now = World::now(self.expired);
-        match happening {
-            Happening::Deliver(id) => {
-                let entry = around.table.get(id);
-                // What the core rejects, the driver counts and drops.
+        let now = World::now(self.timeouts);
+        match event {
+            Event::Deliver(id) => {
+                let entry = context.table.get(id);
+                // The real driver also drops messages that the core rejects.
                 let _ = next.replica.as_mut()?.handle_message(now, ReplicaId(entry.from), entry.verified.clone());
             }
-            Happening::Request(index) => {
-                next.replica.as_mut()?.handle_request(now, around.world.requests[index].clone()).ok()?;
+            Event::Request(index) => {
+                next.replica.as_mut()?.handle_request(now, context.world.requests[index].clone()).ok()?;
             }
-            Happening::Durable => {
+            Event::Durable => {
                 if self.unpersisted.is_empty() || self.replica.is_none() {
                     return None;
                 }
-                next.persist(around);
+                next.persist(context);
             }
-            Happening::Timeout => next.expire(around)?,
-            Happening::Crash(durable) => next.crash(durable, around)?,
-            Happening::Recover => next.recover(around)?,
+            Event::Timeout => next.expire(context)?,
+            Event::Crash(durable) => next.crash(durable, context)?,
+            Event::Recover => next.recover(context)?,
         }
-        next.settle(around);
+        next.settle(context);
         if !next.may_crash {
             next.journal.clear();
         }
         Some(next)
     }
 
-    /// How many records a crash could find on disk that nobody was told of.
-    pub fn records_waiting(&self) -> usize {
+    /// Number of records that are written but not yet acknowledged as durable.
+    pub fn pending_records(&self) -> usize {
         self.unpersisted.iter().map(|group| group.records.len()).sum()
     }
 
-    fn expire(&mut self, around: &Surroundings<'_>) -> Option<()> {
-        let later = World::now(self.expired + 1);
+    fn expire(&mut self, context: &Context<'_>) -> Option<()> {
+        let later = World::now(self.timeouts + 1);
         let replica = self.replica.as_mut()?;
-        if self.expired >= around.scenario.timeouts || replica.poll_timeout()? > later.monotonic {
+        if self.timeouts >= context.scenario.timeouts || replica.poll_timeout()? > later.monotonic {
             return None;
         }
-        self.expired += 1;
+        self.timeouts += 1;
         replica.handle_timeout(later);
         Some(())
     }
 
-    fn crash(&mut self, durable: usize, around: &Surroundings<'_>) -> Option<()> {
+    fn crash(&mut self, durable: usize, context: &Context<'_>) -> Option<()> {
         if !self.may_crash {
             return None;
         }
@@ -182,7 +185,7 @@ impl Node {
         for record in waiting.into_iter().take(durable) {
             self.write(record);
         }
-        if around.scenario.driver == Driver::LosesVotes {
+        if context.scenario.driver == Driver::LosesVotes {
             let vote = |record: &Record| {
                 matches!(record, Record::PrePrepare(_) | Record::Prepare(_) | Record::Prepared(_) | Record::Commit(_))
             };
@@ -192,19 +195,19 @@ impl Node {
         Some(())
     }
 
-    fn recover(&mut self, around: &mut Surroundings<'_>) -> Option<()> {
+    fn recover(&mut self, context: &mut Context<'_>) -> Option<()> {
         if self.replica.is_some() {
             return None;
         }
         self.may_crash = false;
-        let (world, now) = (around.world, World::now(self.expired));
+        let (world, now) = (context.world, World::now(self.timeouts));
         let restored = (SequenceNumber::GENESIS, world.windows());
         let records = std::mem::take(&mut self.journal);
-        let left = records.iter().filter_map(left_for).max().unwrap_or_default();
+        let left = records.iter().filter_map(view_of).max().unwrap_or_default();
         let replayable = replayable(&records);
         let records = verify_records(&world.config.authenticator, records).unwrap();
         let mut replica = Replica::recover(world.config.clone(), world.signer(self.id), now, restored, records);
-        // No disk here is ever rolled back: the others have nothing to say against this one (R16).
+        // The model never rolls a disk back, so the peers' recovery responses report no votes (R16).
         if let Some(asked) = replica.status().asks {
             for peer in (0..REPLICAS).filter(|peer| *peer != self.id).map(ReplicaId) {
                 let nothing = Message::Witness(Box::new(Witness { asked, votes: Votes::default() }));
@@ -213,15 +216,15 @@ impl Node {
             }
         }
         if replica.view() < left {
-            self.broken.insert(Broken::ViewWentBack);
+            self.violations.insert(Violation::ViewWentBack);
         }
         self.replica = Some(replica);
-        self.settle(around);
+        self.settle(context);
         let replica = self.replica.as_mut()?;
         if replica.executed() < replayable {
-            self.broken.insert(Broken::ReplayDiffers);
+            self.violations.insert(Violation::ReplayDiffers);
         }
-        // A peer that has nothing tells its status: what was durable but never left is sent now (R15, R23).
+        // A status message from a peer with no votes makes the replica send its durable but unsent messages (R15, R23).
         let status = Status {
             view: replica.view(),
             active: true,
@@ -238,9 +241,9 @@ impl Node {
         Some(())
     }
 
-    /// Lets due timers expire and carries out what the replica wants, until it wants nothing more.
-    fn settle(&mut self, around: &mut Surroundings<'_>) {
-        let now = World::now(self.expired);
+    /// Fires due timers and applies the replica's effects until there are none left.
+    fn settle(&mut self, context: &mut Context<'_>) {
+        let now = World::now(self.timeouts);
         loop {
             let Some(replica) = self.replica.as_mut() else { return };
             if replica.poll_timeout().is_some_and(|due| due <= now.monotonic) {
@@ -251,48 +254,48 @@ impl Node {
                 return;
             }
             let (at_once, rest) = effects.split();
-            self.take_down(rest, around);
+            self.buffer_records(rest, context);
             for action in at_once {
-                self.act(action, around);
+                self.perform(action, context);
             }
             if !self.may_crash {
                 while !self.unpersisted.is_empty() {
-                    self.persist(around);
+                    self.persist(context);
                 }
             }
         }
     }
 
-    fn take_down(&mut self, rest: Unpersisted, around: &mut Surroundings<'_>) {
+    fn buffer_records(&mut self, rest: Unpersisted, context: &mut Context<'_>) {
         if rest.is_empty() {
             return;
         }
-        let mut waiting = Waiting::default();
+        let mut waiting = RecordBuffer::default();
         let Ok((mut after, position)) = rest.persist(&mut waiting);
         for record in &waiting.0 {
             if let Record::Prepared(entry) = record {
                 self.prepared.entry((entry.view, entry.sequence)).or_default().insert(entry.digest);
             }
         }
-        if around.scenario.driver == Driver::SendsBeforePersisting {
+        if context.scenario.driver == Driver::SendsBeforePersisting {
             for action in std::mem::take(&mut after) {
-                self.act(action, around);
+                self.perform(action, context);
             }
         }
         self.unpersisted.push(Group { records: waiting.0, after, position });
     }
 
-    /// Makes the next group durable, then lets go what waited for it (R15).
-    fn persist(&mut self, around: &mut Surroundings<'_>) {
+    /// Makes the next group durable, then performs the actions that waited for it (R15).
+    fn persist(&mut self, context: &mut Context<'_>) {
         let Group { records, after, position } = self.unpersisted.remove(0);
         for record in records {
             self.write(record);
         }
         for action in after {
-            self.act(action, around);
+            self.perform(action, context);
         }
         if let Some(replica) = self.replica.as_mut() {
-            replica.handle_durable(World::now(self.expired), position);
+            replica.handle_durable(World::now(self.timeouts), position);
         }
     }
 
@@ -303,31 +306,31 @@ impl Node {
             _ => {}
         }
         if self.may_crash {
-            // What is written must read back the same.
+            // Round-trip through the codec, as a real journal does.
             self.journal.push(codec::decode(&codec::encode(&record)).unwrap());
         }
     }
 
     fn promise(&mut self, promise: Promise, digest: Digest) {
         let new = self.promises.entry(promise).or_default().insert(digest);
-        if new && promise.1 < self.wanted {
-            self.broken.insert(Broken::VotedInLeftView);
+        if new && promise.1 < self.target_view {
+            self.violations.insert(Violation::VotedInLeftView);
         }
     }
 
-    fn act(&mut self, action: Action, around: &mut Surroundings<'_>) {
+    fn perform(&mut self, action: Action, context: &mut Context<'_>) {
         match action {
-            Action::Broadcast(message) => self.send(None, &message, around),
-            Action::Send(to, message) => self.send(Some(to.0), &message, around),
+            Action::Broadcast(message) => self.send(None, &message, context),
+            Action::Send(to, message) => self.send(Some(to.0), &message, context),
             Action::Execute(ordered) => self.execute(&ordered),
             // No checkpoint is reached and no client listens.
             Action::Stable(_) | Action::TransferState(_) | Action::Answer(..) | Action::Tell(_) => {}
         }
     }
 
-    fn send(&mut self, to: Option<u32>, message: &Message, around: &mut Surroundings<'_>) {
+    fn send(&mut self, to: Option<u32>, message: &Message, context: &mut Context<'_>) {
         let digest_of = |bytes: Vec<u8>| Digest::of("promise", &[&bytes]);
-        // What is sent to one replica because it asked could have been asked for by any.
+        // A message sent to one replica on request could have been requested by any, so most become broadcasts.
         let to = match message {
             Message::PrePrepare { header, .. } => {
                 self.promise(("pre-prepare", header.view, header.sequence), header.digest);
@@ -343,7 +346,7 @@ impl Node {
             }
             Message::ViewChange(change) => {
                 self.promise(("view-change", change.view, SequenceNumber(0)), digest_of(codec::encode(change)));
-                self.wanted = self.wanted.max(change.view);
+                self.target_view = self.target_view.max(change.view);
                 None
             }
             Message::NewView(new_view) => {
@@ -353,39 +356,39 @@ impl Node {
                 None
             }
             Message::Committed { .. } => None,
-            Message::Suspect { .. } if around.scenario.suspicion => None,
-            Message::Evidence(_) if around.scenario.gossip => None,
+            Message::Suspect { .. } if context.scenario.suspicion => None,
+            Message::Evidence(_) if context.scenario.gossip => None,
             Message::Body(_) => to,
             _ => return,
         };
-        let id = around.table.intern(around.world, self.id, to, message);
-        self.sent.insert(id.expect("what a correct replica sends verifies"));
+        let id = context.table.intern(context.world, self.id, to, message);
+        self.sent.insert(id.expect("a correct replica's message must verify"));
     }
 
-    /// Executes, and remembers what over all restarts.
+    /// Executes a batch and compares it with any execution before a restart.
     fn execute(&mut self, ordered: &Ordered) {
         let digest = ordered.body.as_ref().map_or(NULL_DIGEST, |batch| batch.digest());
         let (known, _) = *self.executed.entry(ordered.sequence).or_insert((digest, ordered.view));
         if known != digest {
-            self.broken.insert(Broken::ReplayDiffers);
+            self.violations.insert(Violation::ReplayDiffers);
         }
         if let Some(replica) = self.replica.as_mut() {
-            replica.handle_executed(World::now(self.expired), ordered.sequence, None);
+            replica.handle_executed(World::now(self.timeouts), ordered.sequence, None);
         }
     }
 
-    /// Whether it stopped voting for good: with at most f liars no correct replica ever has to.
+    /// The alarm that stopped the replica from voting permanently. There must be none with at most f Byzantine replicas.
     pub fn halted(&self) -> Option<Alarm> {
         self.replica.as_ref().and_then(Replica::halted)
     }
 
     pub fn view(&self) -> View {
-        self.replica.as_ref().map_or(self.wanted, Replica::view)
+        self.replica.as_ref().map_or(self.target_view, Replica::view)
     }
 }
 
-/// The view that a record binds its replica to.
-fn left_for(record: &Record) -> Option<View> {
+/// The view that a record moves its replica to.
+fn view_of(record: &Record) -> Option<View> {
     match record {
         Record::ViewChange(change) => Some(change.view),
         Record::NewView(new_view) => Some(new_view.view),
@@ -393,7 +396,7 @@ fn left_for(record: &Record) -> Option<View> {
     }
 }
 
-/// Up to which number a journal has everything that execution needs.
+/// The highest sequence number up to which the journal holds every commit certificate and batch body.
 fn replayable(records: &[Record]) -> SequenceNumber {
     let body = |record: &Record| match record {
         Record::Body(body) => Some(batch_digest(body)),

@@ -1,31 +1,31 @@
-//! What must hold in every state, and what must be reachable for that to mean anything.
+//! The safety properties, and the reachability properties which show that a test is not vacuous.
 
-use crate::model::{Local, PbftModel, State, Step};
+use crate::model::{InternedNode, PbftModel, State, Step};
 use crate::node::Node;
 use pbft_message::View;
 use stateright::{Model, Property};
 use std::sync::atomic::Ordering;
 
-/// No two correct replicas execute different batches at one number, over views and restarts.
+/// No two correct replicas execute different batches at one sequence number, across views and restarts.
 pub const AGREEMENT: &str = "agreement";
-/// No correct replica lets two digests leave, or makes them durable, for one (type, view, number), over restarts.
+/// No correct replica sends or persists two digests for one message type, view and sequence number, across restarts.
 pub const ONE_PROMISE: &str = "one promise";
-/// All prepared certificates of one (view, number) at correct replicas are for one digest.
+/// All prepared certificates that correct replicas hold for one view and sequence number have the same digest.
 pub const ONE_CERTIFICATE: &str = "one certificate";
-/// Restarts neither lower the view, nor change or shorten what is executed; nobody votes in a view that it left.
+/// A restart never lowers the view or changes or shortens the executed history, and no replica votes in a view it has left.
 pub const NOTHING_GOES_BACK: &str = "nothing goes back";
-/// Evidence accuses liars only.
+/// Evidence accuses only Byzantine replicas.
 pub const EVIDENCE_IS_TRUE: &str = "evidence is true";
-/// No correct replica has reason to stop voting for good.
+/// No correct replica stops voting permanently.
 pub const NOBODY_HALTS: &str = "nobody halts";
 
-/// Reachable: something is executed in view 0.
+/// Reachable: a batch is executed in view 0.
 pub const COMMITS_IN_VIEW_0: &str = "commits in view 0";
-/// Reachable: something is executed in a later view.
+/// Reachable: a batch is executed in a later view.
 pub const COMMITS_LATER: &str = "commits in a later view";
-/// Reachable: one replica executes in view 0, another the same in a later view.
+/// Reachable: one replica executes a batch in view 0, and another executes it in a later view.
 pub const CARRIED_OVER: &str = "carried over";
-/// Reachable: a lie is proven.
+/// Reachable: a correct replica holds evidence of misbehaviour.
 pub const LIE_PROVEN: &str = "lie proven";
 /// Reachable: two replicas prepared different values in different views.
 pub const TWO_VALUES_PREPARED: &str = "two values prepared";
@@ -33,7 +33,7 @@ pub const TWO_VALUES_PREPARED: &str = "two values prepared";
 pub const COMMITS_AFTER_CRASH: &str = "commits after a crash";
 
 fn nodes(state: &State) -> impl Iterator<Item = &Node> {
-    state.iter().map(Local::node)
+    state.iter().map(InternedNode::node)
 }
 
 fn pairs(state: &State) -> impl Iterator<Item = (&Node, &Node)> {
@@ -56,13 +56,13 @@ fn one_promise(_: &PbftModel, state: &State) -> bool {
 fn one_certificate(_: &PbftModel, state: &State) -> bool {
     let own = nodes(state).all(|node| node.prepared.values().all(|digests| digests.len() == 1));
     let differs = |(first, second): (&Node, &Node)| {
-        first.prepared.iter().any(|(place, digests)| second.prepared.get(place).is_some_and(|other| other != digests))
+        first.prepared.iter().any(|(slot, digests)| second.prepared.get(slot).is_some_and(|other| other != digests))
     };
     own && !pairs(state).any(differs)
 }
 
 fn nothing_goes_back(_: &PbftModel, state: &State) -> bool {
-    nodes(state).all(|node| node.broken.is_empty())
+    nodes(state).all(|node| node.violations.is_empty())
 }
 
 fn evidence_is_true(model: &PbftModel, state: &State) -> bool {
@@ -101,7 +101,7 @@ fn lie_proven(_: &PbftModel, state: &State) -> bool {
 fn two_values_prepared(_: &PbftModel, state: &State) -> bool {
     let all = || nodes(state).flat_map(|node| &node.prepared);
     all().any(|((view, sequence), digests)| {
-        all().any(|((other, place), others)| place == sequence && other > view && others != digests)
+        all().any(|((other, slot), others)| slot == sequence && other > view && others != digests)
     })
 }
 

@@ -1,60 +1,60 @@
-//! What a model explores, and how far.
+//! The parameters of a model: its bounds and its faults.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// The bounds of one model, who lies in it, and how its driver treats the disk.
+/// The bounds of a model, its Byzantine replicas and its disk behaviour.
 #[derive(Clone, Debug)]
 pub struct Scenario {
-    /// The replicas that lie; the rest run the real core.
+    /// The Byzantine replicas. The others run the real core.
     pub byzantine: BTreeSet<u32>,
-    /// The sequence numbers that are lied about: 1 up to this one.
+    /// Byzantine replicas use the sequence numbers `1..=sequences`.
     pub sequences: u64,
-    /// States in which a correct replica wants a higher view are checked but not explored further.
+    /// States in which a correct replica is in a higher view are checked but not expanded.
     pub highest_view: u64,
-    /// What the adversary says.
+    /// The messages that Byzantine replicas may send.
     pub lies: Lies,
     /// How often each correct replica's timers may expire.
     pub timeouts: u8,
-    /// The correct replicas that may crash, once each, and come back.
+    /// The correct replicas that may crash and restart, once each.
     pub crashes: BTreeSet<u32>,
-    /// Whether correct replicas hear each other's SUSPECT.
+    /// Whether SUSPECT messages of correct replicas are delivered.
     pub suspicion: bool,
-    /// Whether evidence is passed on; it is always found and kept.
+    /// Whether evidence is delivered to other replicas. It is detected and stored either way.
     pub gossip: bool,
     /// How the driver treats the disk.
     pub driver: Driver,
 }
 
-/// The adversary's vocabulary. It says any of it to anyone at any time, any number of times, or not at all.
+/// The kinds of message that Byzantine replicas may send, to any replica, at any time and any number of times.
 #[derive(Clone, Debug, Default)]
 pub struct Lies {
-    /// As primary: both values for each number of its views.
+    /// PRE-PREPARE for both values at each sequence number, in the views that the sender leads.
     pub pre_prepares: bool,
     /// PREPARE and COMMIT for both values in each of these views.
     pub votes: Range<u64>,
     /// SUSPECT in every view.
     pub suspects: bool,
-    /// VIEW-CHANGE for every view up to this one, with and without each certificate that its knowledge allows.
+    /// VIEW-CHANGE for every view up to this one, with and without each certificate that the sender can assemble.
     pub view_changes_to: u64,
-    /// NEW-VIEW in its views, from each quorum of view-changes that it knows; honest, or null over what prepared.
+    /// NEW-VIEW in the sender's views, from each known quorum of view changes: correct, or with all proposals null.
     pub new_views: bool,
 }
 
-/// How records become durable (R15). All but the first are deliberate bugs, which the checker must find.
+/// The way records become durable (R15). All variants but `Sound` are deliberate bugs that the checker must find.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Driver {
-    /// Where a crash is to come, as a step of its own, one group after the other; a crash finds any prefix of the records
-    /// that wait on disk. Elsewhere at once: what waits for the disk differs then in nothing from what is on its way.
+    /// On a replica that may crash, each record group becomes durable in a step of its own, and a crash keeps any prefix of
+    /// the pending records. On other replicas records are durable at once: disk delay is then equivalent to network delay.
     Sound,
-    /// Bug: what should wait for the records leaves before them.
+    /// Bug: messages are sent before the records they depend on are durable.
     SendsBeforePersisting,
-    /// Bug: a crash loses the pre-prepares and votes of the journal, and the certificates that they rest on.
+    /// Bug: a crash loses the journal's pre-prepares, votes and prepared certificates.
     LosesVotes,
 }
 
 impl Scenario {
-    /// One liar who says nothing yet, no crashes, no timeouts, view 0 and number 1 only.
+    /// A scenario with silent Byzantine replicas, no crashes, no timeouts, and only view 0 and sequence number 1.
     pub fn new(byzantine: impl IntoIterator<Item = u32>) -> Self {
         Self {
             byzantine: byzantine.into_iter().collect(),

@@ -1,47 +1,47 @@
-//! A prefix that leads to where it gets interesting: states on the way are not explored.
+//! Scripted prefixes: builder methods that advance the initial state without exploring the states on the way.
 
 use crate::model::{PbftModel, Step};
-use crate::node::Happening;
+use crate::node::Event;
 use crate::table::Entry;
 use pbft_crypto::Digest;
 use pbft_message::{Message, SequenceNumber};
 
 impl PbftModel {
-    /// The value's digest: 0 or 1.
+    /// The digest of value 0 or 1.
     pub fn value(&self, index: usize) -> Digest {
         self.world.values[index].digest()
     }
 
-    /// A client asks a replica for a value.
+    /// Submits the client request for value `index` to a replica.
     pub fn request(self, replica: u32, index: usize) -> Self {
-        self.happen(replica, Happening::Request(index))
+        self.apply(replica, Event::Request(index))
     }
 
-    /// A replica's timers that wait for the primary expire.
+    /// Expires a replica's view change timers.
     pub fn timeout(self, replica: u32) -> Self {
-        self.happen(replica, Happening::Timeout)
+        self.apply(replica, Event::Timeout)
     }
 
-    /// Everything of this name from one replica reaches another, if it can.
+    /// Delivers all available messages of type `name` from one replica to another. Panics if none has an effect.
     pub fn deliver(self, from: u32, to: u32, name: &str) -> Self {
         self.deliver_where(to, |entry| entry.from == from && entry.message.name() == name)
     }
 
-    /// What a liar says about a value in a view reaches a replica.
+    /// Like [`deliver`](Self::deliver), for the messages about one value.
     pub fn deliver_value(self, from: u32, to: u32, name: &str, value: usize) -> Self {
         let digest = self.value(value);
         self.deliver_where(to, |entry| {
-            entry.from == from && entry.message.name() == name && about(&entry.message).is_some_and(|(_, about)| about == digest)
+            entry.from == from && entry.message.name() == name && subject(&entry.message).is_some_and(|(_, found)| found == digest)
         })
     }
 
-    /// The same for one of several numbers.
+    /// Like [`deliver_value`](Self::deliver_value), for one sequence number.
     pub fn deliver_number(self, from: u32, to: u32, name: &str, value: usize, number: u64) -> Self {
         let wanted = Some((SequenceNumber(number), self.value(value)));
-        self.deliver_where(to, |entry| entry.from == from && entry.message.name() == name && about(&entry.message) == wanted)
+        self.deliver_where(to, |entry| entry.from == from && entry.message.name() == name && subject(&entry.message) == wanted)
     }
 
-    /// The first of a liar's new-views with just these values in its O reaches a replica.
+    /// Delivers the first NEW-VIEW from `from` that proposes exactly `values`.
     pub fn deliver_new_view(mut self, from: u32, to: u32, values: &[usize]) -> Self {
         let digests: Vec<Digest> = values.iter().map(|value| self.value(*value)).collect();
         let wanted = |entry: &Entry| match &entry.message {
@@ -50,39 +50,40 @@ impl PbftModel {
             }
             _ => false,
         };
-        let first = self.deliverable(self.initial()).into_iter().find(|id| self.look(*id, wanted));
-        let first = first.expect("the script delivers something");
-        assert!(self.try_happen(to, Happening::Deliver(first)), "the script can go on");
+        let first = self.deliverable(self.initial()).into_iter().find(|id| self.inspect(*id, wanted));
+        let first = first.expect("no NEW-VIEW matches the scripted step");
+        assert!(self.try_apply(to, Event::Deliver(first)), "the scripted NEW-VIEW has no effect");
         self
     }
 
     fn deliver_where(mut self, to: u32, wanted: impl Fn(&Entry) -> bool) -> Self {
         let mut any = false;
         for id in self.deliverable(self.initial()) {
-            if self.look(id, &wanted) {
-                any |= self.try_happen(to, Happening::Deliver(id));
+            if self.inspect(id, &wanted) {
+                any |= self.try_apply(to, Event::Deliver(id));
             }
         }
-        assert!(any, "the script delivers something");
+        assert!(any, "the scripted step matches no message that has an effect");
         self
     }
 
-    fn happen(mut self, replica: u32, happening: Happening) -> Self {
-        assert!(self.try_happen(replica, happening), "the script can go on");
+    fn apply(mut self, replica: u32, event: Event) -> Self {
+        assert!(self.try_apply(replica, event), "the scripted event is impossible or has no effect");
         self
     }
 
-    fn try_happen(&mut self, replica: u32, happening: Happening) -> bool {
-        let next = self.after(self.initial(), Step { replica, happening });
-        let happened = next.is_some();
+    fn try_apply(&mut self, replica: u32, event: Event) -> bool {
+        let next = self.after(self.initial(), Step { replica, happening: event });
+        let applied = next.is_some();
         if let Some(next) = next {
             self.set_initial(next);
         }
-        happened
+        applied
     }
 }
 
-fn about(message: &Message) -> Option<(SequenceNumber, Digest)> {
+/// The sequence number and digest that a proposal or vote refers to.
+fn subject(message: &Message) -> Option<(SequenceNumber, Digest)> {
     match message {
         Message::PrePrepare { header, .. } => Some((header.sequence, header.digest)),
         Message::Prepare { prepare, .. } => Some((prepare.sequence, prepare.digest)),

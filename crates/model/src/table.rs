@@ -1,23 +1,23 @@
-//! Every message that any state of the model knows, once: a state holds only their numbers.
+//! Interns messages, so that a state holds only their IDs.
 
 use crate::world::World;
-use pbft_message::*;
+use pbft_message::{Message, PrePrepare, PreparedCertificate, ReplicaId, Signed, VerifiedMessage, ViewChange, codec};
 use std::collections::BTreeMap;
 
-/// A message's number in the [`Table`].
+/// A message's index in the [`Table`].
 pub type MessageId = u32;
 
-/// A message on its way.
+/// A message with its sender and recipient.
 pub struct Entry {
     pub from: u32,
-    /// None: to whoever the network brings it to.
+    /// `None` if any replica may receive it.
     pub to: Option<u32>,
     pub message: Message,
-    /// Checked once, with all its signatures: the verdict depends on nothing but the bytes and the sender.
+    /// Verified only once, because the result depends only on the bytes and the sender.
     pub verified: VerifiedMessage,
 }
 
-/// All messages met so far.
+/// All messages seen so far.
 #[derive(Default)]
 pub struct Table {
     entries: Vec<Entry>,
@@ -29,7 +29,7 @@ impl Table {
         &self.entries[id as usize]
     }
 
-    /// The message's number. None if it does not verify: a replica would never get to see it.
+    /// The message's ID, or `None` if it fails verification and so would never reach the core.
     pub fn intern(&mut self, world: &World, from: u32, to: Option<u32>, message: &Message) -> Option<MessageId> {
         let key = (from, to, codec::encode(message));
         if let Some(id) = self.index.get(&key) {
@@ -43,7 +43,7 @@ impl Table {
         Some(id)
     }
 
-    /// For people.
+    /// Describes a message as readable text.
     pub fn describe(&self, world: &World, id: MessageId) -> String {
         let Entry { from, message, .. } = self.get(id);
         let what = match message {

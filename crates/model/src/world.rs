@@ -1,7 +1,10 @@
-//! What never changes while a model is explored: the cluster, its keys, the two values, the timers.
+//! The constants of every model: the cluster, its keys, the two values and the timers.
 
 use pbft_crypto::SecretKey;
-use pbft_message::*;
+use pbft_message::{
+    Authenticator, Batch, Blobs, ClientEntry, ClientId, Genesis, NULL_DIGEST, Parameters, ReplicaEntry, ReplicaId, Request,
+    ServiceParameters, Signed, Signer, Timestamp, Verified, View, sign_request,
+};
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Config, Limits, Timing};
 use pbft_protocol::execution::RequestWindow;
@@ -9,17 +12,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The replicas.
+/// Number of replicas.
 pub const REPLICAS: u32 = 4;
 
-/// One quantum of time: as long as suspicion, or the wait for a new-view, takes.
-const QUANTUM: Duration = Duration::from_secs(1);
-/// A time that never comes.
+/// The clock's step: the timeout for suspecting the primary and for awaiting a NEW-VIEW.
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// An interval long enough to disable a timer.
 const NEVER: Duration = Duration::from_secs(1_000_000_000);
 const START: Duration = Duration::from_secs(1000);
 const WALL: u64 = 1_700_000_000_000_000;
 
-/// The cluster, and what its clients ask for.
+/// The cluster and its client's two requests.
 pub struct World {
     pub authenticator: Authenticator,
     pub config: Config,
@@ -50,8 +53,8 @@ impl World {
         genesis.check().unwrap();
         let authenticator = Authenticator::new(Arc::new(genesis));
         let timing = Timing {
-            base_timeout: QUANTUM,
-            max_timeout: QUANTUM,
+            base_timeout: TIMEOUT,
+            max_timeout: TIMEOUT,
             heartbeat: NEVER,
             status: NEVER,
             idle_status: NEVER,
@@ -78,19 +81,19 @@ impl World {
         self.authenticator.genesis().quorum()
     }
 
-    /// The time at a replica whose timers have expired so many times.
+    /// The time at a replica after `expired` timeouts.
     pub fn now(expired: u8) -> Now {
-        Now { monotonic: START + QUANTUM * u32::from(expired), wall: WALL }
+        Now { monotonic: START + TIMEOUT * u32::from(expired), wall: WALL }
     }
 
-    /// What a service knows of its clients before anything was executed.
+    /// The clients' request windows at genesis.
     pub fn windows(&self) -> BTreeMap<ClientId, RequestWindow> {
         let genesis = self.authenticator.genesis();
         let window = || RequestWindow::new(genesis.parameters.requests_in_flight);
         genesis.clients.iter().map(|client| (client.signing_key, window())).collect()
     }
 
-    /// The value's name for people, if it is one.
+    /// A readable name for a digest: `d1`, `d2`, `null` or its short form.
     pub fn name(&self, digest: &pbft_crypto::Digest) -> String {
         let known = self.values.iter().position(|value| value.digest() == *digest);
         match known {

@@ -1,6 +1,4 @@
-//! Deliberate bugs, which the checker must find.
-
-#![allow(missing_docs)]
+//! Deliberate bugs and excess faults that the checker must find.
 
 use pbft_model::*;
 
@@ -40,7 +38,7 @@ fn two_liars_break_agreement() {
     assert_found("two liars", &outcome, properties::AGREEMENT);
 }
 
-/// Replica 2 executes d1 in view 0 with the votes of 0 and 1, who leave it out of their view-changes.
+/// Replica 2 executes d1 in view 0 with the votes of replicas 0 and 1, which then omit it from their view changes.
 #[test]
 fn two_liars_who_hide_what_prepared_break_agreement() {
     let lies = Lies { pre_prepares: true, votes: 0..1, view_changes_to: 1, new_views: true, suspects: true };

@@ -1,7 +1,5 @@
 //! The normal case under a primary that proposes two values and votes for both.
 
-#![allow(missing_docs)]
-
 use pbft_model::*;
 
 fn equivocation() -> Scenario {
@@ -9,7 +7,7 @@ fn equivocation() -> Scenario {
     Scenario { lies, ..Scenario::new([0]) }
 }
 
-/// Two backups heard one value first, the third the other. From there: every state that there is.
+/// Two backups receive one value first and the third receives the other. The search from there is exhaustive.
 #[test]
 fn an_equivocating_primary_who_votes_for_both_values_exhaustively() {
     let model = PbftModel::new(equivocation())
@@ -22,7 +20,7 @@ fn an_equivocating_primary_who_votes_for_both_values_exhaustively() {
     assert_eq!(outcome.states, 297_825);
 }
 
-/// From genesis, with suspicion, evidence and view-changes in between.
+/// Starts from genesis, with SUSPECT messages, evidence and view changes enabled.
 #[test]
 fn an_equivocating_primary_from_genesis() {
     let mut scenario = Scenario { suspicion: true, gossip: true, highest_view: 1, ..equivocation() };

@@ -1,6 +1,4 @@
-//! A replica loses what was not durable, between prepare and commit, and comes back.
-
-#![allow(missing_docs)]
+//! A backup crashes between prepare and commit, loses its pending records and restarts.
 
 use pbft_model::*;
 

@@ -1,11 +1,9 @@
-//! A value is committed at one replica in view 0, then the view changes.
-
-#![allow(missing_docs)]
+//! View changes must preserve a value that was prepared or committed in view 0.
 
 use pbft_model::*;
 
-/// Replica 0 is an honest primary; 1, the next, lies. Replica 2 alone executes d1 in view 0; 3 heard nothing.
-/// Then 2 and 3 leave the view.
+/// Replica 0 is a correct primary; replica 1, the next primary, is Byzantine. Only replica 2 executes d1 in view 0.
+/// Replica 3 has received nothing.
 fn committed_at_one(scenario: Scenario) -> PbftModel {
     PbftModel::new(scenario)
         .request(0, 0)
@@ -17,6 +15,7 @@ fn committed_at_one(scenario: Scenario) -> PbftModel {
         .deliver_value(1, 2, "commit", 0)
 }
 
+/// Replicas 2 and 3 time out and leave view 0.
 fn left_by_two(model: PbftModel) -> PbftModel {
     model.timeout(2).timeout(3).deliver(3, 2, "suspect").deliver(2, 3, "suspect").deliver(2, 0, "view-change").deliver(
         3,
@@ -25,7 +24,7 @@ fn left_by_two(model: PbftModel) -> PbftModel {
     )
 }
 
-/// What replica 1 says until the view changes.
+/// Replica 1's messages before the view change.
 fn first_lies() -> Lies {
     Lies { votes: 0..1, ..Lies::default() }
 }
@@ -38,10 +37,10 @@ fn explore(name: &str, model: PbftModel, depth: Option<usize>, reached: &[&str],
     let outcome = model.explore(depth);
     println!("{}", outcome.report(name));
     outcome.assert_safe(reached);
-    assert_eq!(outcome.states, states, "the space has changed: is it still what the test means?");
+    assert_eq!(outcome.states, states, "the state space has changed: check that the test still covers its scenario");
 }
 
-/// Its view-changes with and without what prepared, its new-views from every quorum, honest or null over d1.
+/// The new primary sends view changes with and without d1's certificate, and new views that propose d1 or null.
 #[test]
 fn a_new_primary_that_lies_about_what_prepared() {
     let lies = Lies { view_changes_to: 1, new_views: true, ..Lies::default() };
@@ -49,7 +48,7 @@ fn a_new_primary_that_lies_about_what_prepared() {
     explore("new primary lies", model, Some(2), &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN], 1_429);
 }
 
-/// It opens its view to 2 and 3 as it must, then votes for both values.
+/// The new primary sends a correct NEW-VIEW to replicas 2 and 3, then votes for both values.
 #[test]
 fn a_new_primary_that_votes_for_both_values() {
     let lies = Lies { view_changes_to: 1, new_views: true, ..Lies::default() };
@@ -59,8 +58,8 @@ fn a_new_primary_that_votes_for_both_values() {
     explore("new primary votes for both", model, Some(6), &[properties::CARRIED_OVER, properties::LIE_PROVEN], 612_124);
 }
 
-/// Replica 1 opens no view; 2 and 3 give up on it. View 2 belongs to 2, who is correct.
-fn left_again() -> PbftModel {
+/// Replica 1 sends no NEW-VIEW, so replicas 2 and 3 time out again. The primary of view 2 is replica 2, which is correct.
+fn after_second_timeout() -> PbftModel {
     let scenario = Scenario { highest_view: 2, timeouts: 2, ..lying_new_primary() };
     left_by_two(committed_at_one(scenario))
         .lies(Lies { view_changes_to: 2, ..Lies::default() })
@@ -74,13 +73,13 @@ fn left_again() -> PbftModel {
 
 #[test]
 fn a_liar_in_two_view_changes() {
-    explore("two view changes", left_again(), Some(5), &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN], 71_072);
+    explore("two view changes", after_second_timeout(), Some(5), &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN], 71_072);
 }
 
-/// The new-view of view 2 is there: from the liar's votes for both values on.
+/// Starts after the NEW-VIEW of view 2. The Byzantine replica then votes for both values.
 #[test]
-fn what_committed_is_carried_over_two_view_changes() {
-    let model = left_again()
+fn a_committed_value_survives_two_view_changes() {
+    let model = after_second_timeout()
         .deliver(2, 0, "view-change")
         .deliver(3, 0, "view-change")
         .deliver(0, 2, "view-change")
@@ -91,7 +90,7 @@ fn what_committed_is_carried_over_two_view_changes() {
     explore("carried over two view changes", model, Some(5), &[properties::CARRIED_OVER], 133_064);
 }
 
-/// The old primary lies: it proposed d1 to 1 and 2, and d2 to 3. Replica 2 executes d1, then 1, 2 and 3 leave the view.
+/// The old primary equivocates: d1 to replicas 1 and 2, d2 to replica 3. Replica 2 executes d1, then all three leave the view.
 /// The new primary, 1, is correct.
 fn equivocated() -> PbftModel {
     let lies = Lies { pre_prepares: true, votes: 0..1, ..Lies::default() };
@@ -118,9 +117,9 @@ fn an_old_primary_that_lies_about_what_prepared() {
     explore("old primary lies", model, Some(6), &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN], 106_849);
 }
 
-/// The new-view is there: from the liar's votes for both values on. 3 accepted d2 before.
+/// Starts after the NEW-VIEW. The Byzantine replica then votes for both values; replica 3 had accepted d2 in view 0.
 #[test]
-fn what_committed_is_carried_over_from_an_equivocating_primary() {
+fn a_committed_value_survives_an_equivocating_primary() {
     let model = equivocated()
         .deliver(2, 1, "view-change")
         .deliver(3, 1, "view-change")
@@ -130,7 +129,7 @@ fn what_committed_is_carried_over_from_an_equivocating_primary() {
     explore("carried over", model, Some(5), &[properties::CARRIED_OVER], 213_059);
 }
 
-/// Number 2 is prepared at 2 and 3 in view 0, number 1 nowhere: the new view puts null at 1 and d2 at 2.
+/// Replicas 2 and 3 prepare d2 at sequence number 2 in view 0. Nothing is prepared at 1, so the new view proposes null there.
 #[test]
 fn a_gap_becomes_null() {
     let lies = Lies { pre_prepares: true, votes: 0..1, ..Lies::default() };

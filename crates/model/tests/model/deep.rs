@@ -1,6 +1,4 @@
-//! Deeper than every change can wait for: cargo test --release -p pbft-model --test deep -- --ignored --nocapture
-
-#![allow(missing_docs)]
+//! Searches too deep for the ordinary test run: `cargo test --release -p pbft-model -- --ignored --nocapture --test-threads 1`
 
 use pbft_model::*;
 

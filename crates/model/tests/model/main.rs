@@ -1,0 +1,7 @@
+//! The model checking tests, in one binary to save build time.
+
+mod crash;
+mod deep;
+mod mutants;
+mod view_change;
+mod view_zero;
