@@ -1,3 +1,5 @@
+//! The libFuzzer entry point for `pbft_fuzz_targets::journal_forgery`.
+
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| pbft_fuzz_targets::journal_forgery::run(data));

@@ -1,11 +1,15 @@
 //! Writes the seed corpus, `fuzz/corpus/TARGET/seed-*`: `cargo run --package pbft-fuzz-targets --example corpus`.
-//! Files of other names there are inputs that once broke a property; they stay.
+//! Files with other names in those folders are regression inputs and are left untouched.
 
 #![allow(clippy::arithmetic_side_effects, clippy::unwrap_used)]
 
 use pbft_crypto::Digest;
 use pbft_fuzz_targets::cluster::cluster;
-use pbft_message::*;
+use pbft_message::{
+    Blob, Blobs, ChunkPiece, ClientMessage, Epoch, Evidence, FetchState, Hello, Message, NULL_DIGEST, Outcome, ReplicaId,
+    ReplicaMessage, Reply, RequestRefusal, Role, SequenceNumber, Signed, StatePart, StateReply, Status, View, ViewChange,
+    batch_digest, codec,
+};
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_services::kv::{Compare, Expected, KvResult, Operation, RangeEnd, Relation, Step, Target};
 use serde::Serialize;
@@ -22,11 +26,11 @@ fn main() {
     write("view_changes", view_changes());
     write("config", configurations());
     write("frames", frames(&messages));
-    write("signatures", (0..8).map(|kind| programme(kind, 60)).collect());
-    write("journal_damage", (0..8).map(|kind| programme(kind, 40 + usize::from(kind) * 10)).collect());
+    write("signatures", (0..8).map(|kind| choices(kind, 60)).collect());
+    write("journal_damage", (0..8).map(|kind| choices(kind, 40 + usize::from(kind) * 10)).collect());
     write("journal_forgery", (0..4).map(forged_segments).collect());
-    write("snapshots", (0..8).map(|kind| [vec![kind], programme(kind, 40)].concat()).collect());
-    write("transfer", (0..8).map(|kind| programme(kind, 50)).chain([vec![0], vec![1], vec![2], vec![3]]).collect());
+    write("snapshots", (0..8).map(|kind| [vec![kind], choices(kind, 40)].concat()).collect());
+    write("transfer", (0..8).map(|kind| choices(kind, 50)).chain([vec![0], vec![1], vec![2], vec![3]]).collect());
     write("replica", pbft_fuzz_targets::replica::seeds());
 }
 
@@ -38,13 +42,13 @@ fn write(target: &str, inputs: Vec<Vec<u8>>) {
     }
 }
 
-/// Decisions in no special order, for targets that read them one by one.
-fn programme(kind: u8, length: usize) -> Vec<u8> {
+/// Deterministic pseudo-random bytes, for targets that read their input as a series of choices.
+fn choices(kind: u8, length: usize) -> Vec<u8> {
     let digest = |block: u8| *Digest::of("seed", &[&[kind, block]]).as_bytes();
     (0..=u8::MAX).flat_map(digest).take(length).collect()
 }
 
-/// The sender that the authenticator will find right, where it matters.
+/// The sender ID with which `message` passes authentication.
 fn sender(message: &[u8]) -> u8 {
     match codec::decode(message) {
         Ok(Message::PrePrepare { header, .. }) => header.replica.0 as u8,
@@ -137,7 +141,7 @@ fn state() -> StateReply {
     StateReply::Chunks { sequence: SequenceNumber(4), part: StatePart::Service, pieces: vec![piece] }
 }
 
-/// What is no message between replicas.
+/// Encodings of the types that are not replica-to-replica messages.
 fn others() -> Vec<Vec<u8>> {
     let request = cluster().request(0, 1, 9);
     let cluster_id = cluster().genesis.cluster_id();
@@ -176,7 +180,7 @@ fn bytes<T: Serialize>(value: &T) -> Vec<u8> {
     codec::encode(value)
 }
 
-/// Valid ones decision by decision, and encoded ones.
+/// Valid certificates, three as series of choices and three encoded.
 fn certificates() -> Vec<Vec<u8>> {
     let digest = cluster().digest(1);
     vec![
@@ -192,7 +196,7 @@ fn certificates() -> Vec<Vec<u8>> {
 fn view_changes() -> Vec<Vec<u8>> {
     let change = [vec![0], bytes(changes(View(1)).last().unwrap())].concat();
     let new_view = [vec![1], bytes(&cluster().new_view(View(1), changes(View(1))))].concat();
-    (0..6).map(|kind| [vec![2], programme(kind, 60)].concat()).chain([change, new_view, vec![2; 60]]).collect()
+    (0..6).map(|kind| [vec![2], choices(kind, 60)].concat()).chain([change, new_view, vec![2; 60]]).collect()
 }
 
 fn configurations() -> Vec<Vec<u8>> {
@@ -218,6 +222,6 @@ fn frames(messages: &[Vec<u8>]) -> Vec<Vec<u8>> {
 }
 
 fn forged_segments(kind: u8) -> Vec<u8> {
-    let segment = |number: u8| [vec![80, 0, 100, 0, number, 0], programme(kind + number, 80)].concat();
+    let segment = |number: u8| [vec![80, 0, 100, 0, number, 0], choices(kind + number, 80)].concat();
     [vec![kind], segment(0), segment(1), segment(2)].concat()
 }

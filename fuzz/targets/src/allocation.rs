@@ -1,16 +1,16 @@
-//! How much memory an act takes: what comes from outside must not choose it.
+//! Measures peak memory use, to check that untrusted input cannot cause large allocations.
 
 use peak_alloc::PeakAlloc;
 
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
 
-/// Runs the act, which may have no more than so many bytes allocated at once. One act at a time in a process.
-pub fn within<R>(bytes: usize, act: impl FnOnce() -> R) -> R {
+/// Runs `action` and panics if it allocates more than `bytes` at its peak. The count is process-wide: do not run two at once.
+pub fn within<R>(bytes: usize, action: impl FnOnce() -> R) -> R {
     let before = ALLOCATOR.current_usage();
     ALLOCATOR.reset_peak_usage();
-    let result = act();
+    let result = action();
     let used = ALLOCATOR.peak_usage().saturating_sub(before);
-    assert!(used <= bytes, "{used} bytes allocated where {bytes} are enough");
+    assert!(used <= bytes, "{used} bytes were allocated, but the limit is {bytes}");
     result
 }

@@ -1,8 +1,10 @@
-//! Messages off the wire, through the authenticator: alone and together they get the same verdict (R20).
+//! Fuzzes the authenticator: a message must get the same result whether it is verified alone or in a batch (R20).
 
 use crate::cluster::cluster;
 use crate::input::Input;
-use pbft_message::*;
+use pbft_message::{
+    ClientMessage, Invalid, Message, NULL_DIGEST, ReplicaId, Request, SequenceNumber, Signed, VerifiedMessage, View, codec,
+};
 
 pub fn run(data: &[u8]) {
     let mut input = Input(data);
@@ -21,9 +23,9 @@ pub fn run(data: &[u8]) {
         (sender, message.clone()),
         (ReplicaId(1), good),
     ]);
-    let [first, one, wrong_sender, other, last] = &together[..] else { panic!("an answer is missing") };
-    assert_eq!((one, other), (&alone, &alone), "company changes the verdict");
-    assert!(first.is_ok() && last.is_ok(), "a bad message spoils a good one");
+    let [first, one, wrong_sender, other, last] = &together[..] else { panic!("expected one result per message") };
+    assert_eq!((one, other), (&alone, &alone), "batching changed the result");
+    assert!(first.is_ok() && last.is_ok(), "an invalid message made a valid one fail");
     assert_eq!(wrong_sender, &Err(Invalid::NotTheSender));
     if let (Ok(VerifiedMessage::NewView(new_view)), Message::NewView(_)) = (&alone, &message) {
         let _ = new_view.follows();
@@ -35,5 +37,5 @@ fn requests(request: Signed<Request>) {
     let alone = authenticator.verify_requests(vec![request.clone()]);
     let together = authenticator.verify_requests(vec![cluster().request(0, 1, 1), request]);
     assert!(together[0].is_ok());
-    assert_eq!(together[1], alone[0], "company changes the verdict");
+    assert_eq!(together[1], alone[0], "batching changed the result");
 }

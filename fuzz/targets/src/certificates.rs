@@ -1,10 +1,13 @@
-//! Certificates: valid exactly if a quorum of distinct members signed just this (R5, R6, R9, R20).
+//! Fuzzes certificate verification: valid if and only if a quorum of distinct replicas signed the content (R5, R6, R9, R20).
 
 use crate::cluster::cluster;
 use crate::input::Input;
 use crate::model;
 use pbft_crypto::{Digest, Signature};
-use pbft_message::*;
+use pbft_message::{
+    Checkpoint, Commit, CommitCertificate, PrePrepare, Prepare, PreparedCertificate, ReplicaId, SequenceNumber, SignatureList,
+    StableCertificate, View, codec,
+};
 
 pub fn run(data: &[u8]) {
     let mut input = Input(data);
@@ -48,7 +51,7 @@ fn check_stable(certificate: StableCertificate) {
     assert_eq!(cluster().authenticator.verify_stable(certificate).is_ok(), expected);
 }
 
-/// Who is to have signed, and what is wrong with it, if anything.
+/// A signature list whose signers and flaws are chosen by the input.
 fn signatures(input: &mut Input<'_>, view: View, sequence: SequenceNumber, digest: Digest, kind: u8) -> SignatureList {
     let count = input.below(6);
     let mut list = SignatureList::new();
@@ -84,6 +87,7 @@ fn signature(
     }
 }
 
+/// Signs a pre-prepare (`kind` 0), prepare (1), commit (2) or checkpoint (3).
 fn sign(kind: u8, replica: ReplicaId, view: View, sequence: SequenceNumber, digest: Digest) -> Signature {
     let signer = cluster().signer(replica);
     match kind % 4 {

@@ -1,11 +1,16 @@
-//! A small cluster whose keys are all known here, so that the fuzzer can sign for anyone.
+//! A small cluster with known secret keys, so that the targets can sign as any replica or client.
 
 use pbft_crypto::{Digest, SecretKey, Signature};
-use pbft_message::*;
+use pbft_message::{
+    Authenticator, Batch, Blob, Blobs, Checkpoint, ClientEntry, ClientId, Commit, CommitCertificate, Genesis, NULL_DIGEST, NewView,
+    NewViewPlan, Parameters, PrePrepare, Prepare, PreparedCertificate, ReplicaEntry, ReplicaId, Request, SequenceNumber,
+    ServiceParameters, SignatureList, Signed, Signer, StableCertificate, Timestamp, Verified, View, ViewChange, sign_request,
+};
 use std::sync::{Arc, LazyLock};
 
-/// K and k of the cluster.
+/// The checkpoint interval, K.
 pub const CHECKPOINT_INTERVAL: u64 = 4;
+/// The distance between the low and high watermarks.
 pub const LOG_WINDOW: u64 = 16;
 
 /// Four replicas and three clients.
@@ -13,13 +18,13 @@ pub struct Cluster {
     pub genesis: Arc<Genesis>,
     pub authenticator: Authenticator,
     pub signers: Vec<Signer>,
-    /// Nine batches that any primary may propose, the null request's place being taken by index 0 in [`Cluster::digest`].
+    /// Nine valid batches. They are choices 1 to 9 of [`Cluster::digest`].
     batches: Vec<Verified<Batch>>,
 }
 
 static CLUSTER: LazyLock<Cluster> = LazyLock::new(Cluster::new);
 
-/// The cluster; made once.
+/// The shared cluster, built on first use.
 pub fn cluster() -> &'static Cluster {
     &CLUSTER
 }
@@ -76,7 +81,7 @@ impl Cluster {
         sign_request(request, self.authenticator.domain(), &key)
     }
 
-    /// A batch of requests, each a client, a timestamp and a length.
+    /// A batch of `(client, timestamp, length)` requests. `number` is added to each operation's length.
     pub fn batch(&self, time: u64, number: u64, requests: &[(u64, u64, usize)]) -> Verified<Batch> {
         let requests =
             requests.iter().map(|(client, timestamp, length)| self.request(*client, *timestamp, *length + number as usize));
@@ -84,12 +89,12 @@ impl Cluster {
         Batch::of_verified(time, verified)
     }
 
-    /// What one sequence number may order: 0 is the null request.
+    /// The digest of one of the fixed batches. Choice 0 is the null request.
     pub fn digest(&self, choice: usize) -> Digest {
         self.body_batch(choice).map_or(NULL_DIGEST, |batch| batch.digest())
     }
 
-    /// The body of the same choice; empty for the null request.
+    /// The body that belongs to [`digest`](Self::digest); empty for the null request.
     pub fn body(&self, choice: usize) -> Blob {
         self.body_batch(choice).map(|batch| batch.bytes().clone()).unwrap_or_default()
     }
@@ -116,7 +121,7 @@ impl Cluster {
         self.signer(replica).sign(Checkpoint { sequence, digest, replica }).into_inner()
     }
 
-    /// A valid certificate; two of the three backups have prepared.
+    /// A valid prepared certificate, signed by the primary and two backups.
     pub fn prepared(&self, view: View, sequence: SequenceNumber, digest: Digest) -> PreparedCertificate {
         let pre_prepare = self.pre_prepare(view, sequence, digest).signature();
         let backups = self.genesis.replica_ids().filter(|replica| *replica != self.primary(view));
@@ -150,7 +155,7 @@ impl Cluster {
         self.signer(replica).sign(ViewChange { view, stable, prepared, replica }).into_inner()
     }
 
-    /// The new-view that follows from these view-changes; O is empty if nothing follows.
+    /// The NEW-VIEW computed from `view_changes`. It has no pre-prepares if they conflict or exceed the log window.
     pub fn new_view(&self, view: View, view_changes: Vec<Signed<ViewChange>>) -> Signed<NewView> {
         let replica = self.primary(view);
         let proposals = match NewViewPlan::of(view_changes.iter().map(|change| &**change)) {

@@ -1,5 +1,4 @@
-//! The files that an operator writes, `config.toml` and `genesis.toml`: any text gets an answer, and what is accepted
-//! survives being written again.
+//! Fuzzes the parsers of `config.toml` and `genesis.toml`: no text causes a panic, and accepted files survive a round trip.
 
 use crate::cluster::cluster;
 use pbft_message::{Genesis, View, codec};
@@ -9,7 +8,7 @@ pub fn run(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     if let Ok(config) = toml::from_str::<ReplicaConfig>(text) {
         let problem = config.problem(&cluster().genesis);
-        let again: ReplicaConfig = toml::from_str(&toml::to_string(&config).expect("has a form")).expect("reads back");
+        let again: ReplicaConfig = toml::from_str(&toml::to_string(&config).expect("serialises")).expect("parses again");
         assert_eq!(again, config);
         assert_eq!(again.problem(&cluster().genesis), problem);
     }
@@ -22,11 +21,11 @@ pub fn run(data: &[u8]) {
 }
 
 fn accepted(genesis: &Genesis) {
-    let again: Genesis = toml::from_str(&toml::to_string(genesis).expect("has a form")).expect("reads back");
+    let again: Genesis = toml::from_str(&toml::to_string(genesis).expect("serialises")).expect("parses again");
     assert_eq!(again.cluster_id(), genesis.cluster_id());
     assert_eq!(codec::decode::<Genesis>(&codec::encode(genesis)).as_ref(), Ok(genesis));
     let (n, f, quorum) = (genesis.replica_count(), genesis.max_faulty(), genesis.quorum());
-    assert!(f >= 1 && 2 * quorum > n + f && quorum <= n - f, "two quorums share a correct replica, and one is left");
+    assert!(f >= 1 && 2 * quorum > n + f && quorum <= n - f, "quorums must share a correct replica and survive f faults");
     assert!(genesis.replica(genesis.primary(View(u64::MAX))).is_some());
     assert!(genesis.max_message_bytes() >= genesis.parameters.max_batch_bytes);
 }

@@ -1,16 +1,20 @@
-//! Every decoder: no panic, no more memory than the bytes are worth, and one encoding for each value (R20).
+//! Fuzzes every decoder: no panic, memory proportional to the input, and exactly one encoding per value (R20).
 
 use crate::allocation::within;
 use crate::cluster::cluster;
-use pbft_message::*;
+use pbft_message::{
+    Batch, Blob, Checkpoint, CheckpointState, ClientMessage, Commit, CommitCertificate, Evidence, FetchState, Genesis, Hello,
+    Message, NULL_DIGEST, NewView, PrePrepare, Prepare, PreparedCertificate, Proposal, ReplicaMessage, ReplicaReport, Reply,
+    Request, Signed, StableCertificate, StateReply, Status, ViewChange, batch_digest, codec,
+};
 use pbft_protocol::agreement::Record;
 use pbft_services::kv::{KvResult, Operation};
 use serde::{Serialize, de::DeserializeOwned};
 
-/// A list may be given room for 1 MiB on the word of its length, and lists stand in lists.
-const AT_LEAST: usize = 4 << 20;
-/// What a byte on the wire may grow to in memory.
-const GROWTH: usize = 64;
+/// Memory allowed for any input. A decoder may preallocate 1 MiB for a list from its claimed length, and lists nest.
+const BASE_MEMORY: usize = 4 << 20;
+/// Additional memory allowed per input byte.
+const MEMORY_PER_BYTE: usize = 64;
 
 pub fn run(data: &[u8]) {
     let decoders: [fn(&[u8]); 26] = [
@@ -42,7 +46,7 @@ pub fn run(data: &[u8]) {
         body,
     ];
     for decoder in decoders {
-        within(AT_LEAST + GROWTH * data.len(), || decoder(data));
+        within(BASE_MEMORY + MEMORY_PER_BYTE * data.len(), || decoder(data));
     }
 }
 
@@ -64,7 +68,7 @@ fn result(data: &[u8]) {
     }
 }
 
-/// The body of a batch: its digest is that of its bytes, whatever they are.
+/// Any bytes are a batch body with the digest of those bytes, and a valid batch encodes back to them.
 fn body(data: &[u8]) {
     let digest = if data.is_empty() { NULL_DIGEST } else { batch_digest(data) };
     let proposal = cluster().authenticator.verify_body(Blob::from(data));

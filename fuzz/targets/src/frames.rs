@@ -1,4 +1,4 @@
-//! The frame reader: however the bytes are cut, it finds the frames that are there, in memory that they are worth.
+//! Fuzzes the frame reader: it must find the same frames however the stream is split, in memory proportional to the input.
 
 use crate::allocation::within;
 use crate::input::Input;
@@ -17,11 +17,11 @@ pub fn run(data: &[u8]) {
     assert_eq!(found, expected);
     let (frames, _) = expected;
     let again = coalesce(frames.clone()).concat();
-    assert_eq!(again, wire[..again.len()], "frames have one form on the wire");
+    assert_eq!(again, wire[..again.len()], "frames must encode back to the same bytes");
     assert_eq!(assembled(&again, max, &cuts), (frames, Ok(())));
 }
 
-/// The definition, over all bytes at once.
+/// The reference implementation, which parses the whole stream at once.
 fn frames(mut wire: &[u8], max: u32) -> Found {
     let mut frames = Vec::new();
     while let Some((header, rest)) = wire.split_first_chunk::<4>() {
@@ -39,7 +39,7 @@ fn frames(mut wire: &[u8], max: u32) -> Found {
     (frames, Ok(()))
 }
 
-/// The same from pieces, whose sizes go round.
+/// Feeds the stream to the real reader in pieces whose sizes cycle through `cuts`.
 fn assembled(mut wire: &[u8], max: u32, cuts: &[u8]) -> Found {
     let mut assembler = Assembler::new(Lane::Bulk, max);
     let mut frames = Vec::new();

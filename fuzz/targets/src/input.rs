@@ -1,6 +1,6 @@
-//! Takes decisions off the front of the fuzzer's bytes. At their end every decision is 0.
+//! Reads choices from the front of the fuzzer's input. Once the input is exhausted, every choice is 0.
 
-/// The bytes that are left.
+/// The unread input.
 #[derive(Clone, Copy, Debug)]
 pub struct Input<'a>(pub &'a [u8]);
 
@@ -15,7 +15,7 @@ impl<'a> Input<'a> {
         *first
     }
 
-    /// Below `limit`.
+    /// A number in `0..limit`, or 0 if `limit` is 0.
     pub fn below(&mut self, limit: usize) -> usize {
         usize::from(self.byte()) % limit.max(1)
     }
@@ -24,7 +24,7 @@ impl<'a> Input<'a> {
         u16::from_le_bytes([self.byte(), self.byte()])
     }
 
-    /// Small numbers mostly, and the edges of the range.
+    /// Usually a small number, sometimes one near `u64::MAX`.
     pub fn number(&mut self) -> u64 {
         match self.byte() {
             255 => u64::MAX,
@@ -34,7 +34,7 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// So many bytes, or what is left of them.
+    /// The next `length` bytes, or fewer if the input ends.
     pub fn take(&mut self, length: usize) -> &'a [u8] {
         let (taken, rest) = self.0.split_at(length.min(self.0.len()));
         self.0 = rest;
@@ -45,14 +45,14 @@ impl<'a> Input<'a> {
         std::array::from_fn(|_| self.byte())
     }
 
-    /// Changes bytes somewhere, cuts them, or makes them longer.
+    /// Corrupts `bytes`: flips bits in one byte, truncates, or appends a byte.
     pub fn damage(&mut self, bytes: &mut Vec<u8>) {
-        let place = usize::from(self.u16());
-        let what = self.byte();
-        match (what, bytes.len()) {
-            (_, 0) | (254, _) => bytes.push(what),
-            (255, length) => bytes.truncate(place % length),
-            (mask, length) => bytes[place % length] ^= mask,
+        let offset = usize::from(self.u16());
+        let kind = self.byte();
+        match (kind, bytes.len()) {
+            (_, 0) | (254, _) => bytes.push(kind),
+            (255, length) => bytes.truncate(offset % length),
+            (mask, length) => bytes[offset % length] ^= mask,
         }
     }
 }

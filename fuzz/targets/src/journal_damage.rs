@@ -1,5 +1,5 @@
-//! A journal that was written, crashed and damaged: what opening it passes on was written, in this order, without a gap
-//! (R15). Without damage nothing acknowledged is missing.
+//! Fuzzes journal recovery after writes, crashes and corruption (R15). A crash must lose no acknowledged record, and after
+//! corruption the recovered records must be a prefix of those written.
 
 use crate::allocation::within;
 use crate::cluster::key;
@@ -22,7 +22,7 @@ fn identity() -> Identity {
 
 struct World {
     journal: Option<Journal<MemoryDisk>>,
-    /// What is acknowledged.
+    /// The acknowledged records.
     written: Vec<Vec<u8>>,
     serial: u64,
 }
@@ -40,25 +40,26 @@ impl World {
             5 => self.write(input, true, None),
             6 => self.reopen(|_| false, &[]),
             _ => {
-                let (rebase, fails) = (input.byte().is_multiple_of(3), u64::from(input.byte() % 8));
-                self.write(input, rebase, Some(fails));
+                let (compact, fails) = (input.byte().is_multiple_of(3), u64::from(input.byte() % 8));
+                self.write(input, compact, Some(fails));
             }
         }
     }
 
-    /// Commits a group, or starts anew with some of the records. A failing disk ends in a crash.
-    fn write(&mut self, input: &mut Input<'_>, rebase: bool, fails: Option<u64>) {
-        let records = if rebase { self.some_written(input) } else { self.group(input) };
+    /// Commits a group, or compacts the journal to a subset of its records. With `fails`, the disk fails after that many
+    /// operations, which ends in a crash.
+    fn write(&mut self, input: &mut Input<'_>, compact: bool, fails: Option<u64>) {
+        let records = if compact { self.some_written(input) } else { self.group(input) };
         let mut journal = self.journal.take().expect("open");
         if let Some(fails) = fails {
             let operations = journal.disk_mut().operations();
             journal.disk_mut().fail_at(operations + fails);
         }
         let result =
-            if rebase { journal.begin_base(&records).and_then(|()| journal.adopt_base()) } else { journal.commit(&records) };
+            if compact { journal.begin_base(&records).and_then(|()| journal.adopt_base()) } else { journal.commit(&records) };
         self.journal = Some(journal);
         let both = [self.written.clone(), records.clone()].concat();
-        let after = if rebase { records } else { both.clone() };
+        let after = if compact { records } else { both.clone() };
         match result {
             Ok(()) => self.written = after,
             Err(JournalError::Disk(_)) => {
@@ -91,13 +92,13 @@ impl World {
         self.written.iter().step_by(every).cloned().collect()
     }
 
-    /// A crash and a start. What was in flight may have been written or not, or to one of these.
+    /// Crashes and reopens the journal. It must then hold the acknowledged records or one of the `in_flight` alternatives.
     fn reopen(&mut self, keep: impl FnMut(pbft_storage::Unsynced<'_>) -> bool, in_flight: &[Vec<Vec<u8>>]) {
         let mut disk = self.journal.take().expect("open").into_disk();
         disk.crash(keep);
         let (opened, records) = open(disk);
-        let (journal, _) = opened.expect("a crash damages nothing");
-        assert!(records == self.written || in_flight.contains(&records), "acknowledged records are missing, or others appear");
+        let (journal, _) = opened.expect("a crash must not corrupt the journal");
+        assert!(records == self.written || in_flight.contains(&records), "recovered records differ from the acknowledged ones");
         self.journal = Some(journal);
         self.written = records;
     }
@@ -105,7 +106,7 @@ impl World {
     fn damage(mut self, input: &mut Input<'_>) {
         let mut disk = self.journal.take().expect("open").into_disk();
         disk.crash(|_| false);
-        let files = disk.list().expect("memory");
+        let files = disk.list().expect("in-memory disk");
         let mut bytes = 0;
         while !input.is_empty() {
             let file = &files[input.below(files.len())];
@@ -113,15 +114,15 @@ impl World {
             bytes += 1;
         }
         for file in &files {
-            bytes += disk.size(file).expect("memory") as usize;
+            bytes += disk.size(file).expect("in-memory disk") as usize;
         }
-        // The segment, the records kept here, and the copies of the disk in memory.
+        // The limit allows for the segment, the collected records and the in-memory disk's copies.
         let (opened, records) = within(8 * bytes + (64 << 10), || open(disk));
         let Ok((journal, _)) = opened else { return };
-        assert!(self.written.starts_with(&records), "a record that nobody wrote, or a gap");
-        let (again, the_same) = open(journal.into_disk());
+        assert!(self.written.starts_with(&records), "the recovered records are not a prefix of those written");
+        let (again, reopened) = open(journal.into_disk());
         let (_, torn) = again.expect("it was just opened");
-        assert_eq!((the_same, torn), (records, None), "what was cut stays cut");
+        assert_eq!((reopened, torn), (records, None), "reopening must give the same records and no torn tail");
     }
 }
 

@@ -1,9 +1,9 @@
-//! What is fuzzed: one file a target, each with a `run` that takes any bytes and panics where a property is broken.
+//! The fuzz targets, one per module. Each has a `run` function that takes arbitrary bytes and panics if a property is violated.
 //!
-//! `tests/smoke.rs` runs every target over its corpus and over mutations of it, with the ordinary tests; `fuzz/` runs
-//! them under libFuzzer. A target reads its bytes with [`input`], so that no input is refused and none is too short.
+//! `tests/smoke.rs` runs them over their corpus and mutations of it; `fuzz/fuzz_targets/` runs them under libFuzzer.
+//! Targets read their bytes through [`input`], which accepts input of any length.
 
-// A fuzz target says by a panic that a property is broken.
+// Fuzz targets report failures by panicking.
 #![allow(
     clippy::arithmetic_side_effects,
     clippy::expect_used,
@@ -31,7 +31,7 @@ pub mod snapshots;
 pub mod transfer;
 pub mod view_changes;
 
-/// A target: its name, which is also its corpus's folder, and what it runs.
+/// A target's name, which is also the name of its corpus folder, and its `run` function.
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.

@@ -1,12 +1,15 @@
-//! The rules for certificates, view-changes and new-views (R5, R6, R9, R11, R12), once more and in the plainest form, to
-//! check the authenticator's verdicts against.
+//! A simple reference model of the validity rules for certificates, view changes and new views (R5, R6, R9, R11, R12).
+//! The targets compare the authenticator's results with it.
 
 use crate::cluster::{LOG_WINDOW, cluster};
 use pbft_crypto::{Digest, Signature, SignedDigest, verify};
-use pbft_message::*;
+use pbft_message::{
+    Body, Checkpoint, Commit, CommitCertificate, NULL_DIGEST, NewView, PrePrepare, Prepare, PreparedCertificate, ReplicaId,
+    SignatureList, Signed, StableCertificate, View, ViewChange, codec,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Whether the replica's key made the signature over this body.
+/// Whether `signature` is the replica's signature on `body`.
 pub fn signed_by<T: Body>(replica: ReplicaId, body: &T, signature: Signature) -> bool {
     let domain = cluster().authenticator.domain();
     let Some(entry) = cluster().genesis.replica(replica) else { return false };
@@ -53,7 +56,7 @@ pub fn view_change(change: &Signed<ViewChange>) -> bool {
         && change.prepared.iter().all(|certificate| in_window(certificate) && prepared(certificate))
 }
 
-/// All of R12 but that O follows from V.
+/// Checks all of R12 except that the pre-prepares follow from the view changes.
 pub fn new_view(new_view: &Signed<NewView>) -> bool {
     let view = new_view.view;
     let primary = ReplicaId((view.0 % 4) as u32);
@@ -72,7 +75,7 @@ pub fn new_view(new_view: &Signed<NewView>) -> bool {
         && new_view.pre_prepares.iter().all(of_primary)
 }
 
-/// Whether O is what V demands; None if two certificates of one view contradict each other.
+/// Whether the pre-prepares (O) follow from the view changes (V). `None` if two certificates of one view conflict.
 pub fn follows(new_view: &NewView) -> Option<bool> {
     let changes = &new_view.view_changes;
     let min = changes.iter().map(|change| change.low_watermark().0).max().unwrap_or(0);

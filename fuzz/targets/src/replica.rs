@@ -1,7 +1,8 @@
-//! Anything that can happen to a replica, in any order: it keeps its promises (R15). Its peers may all lie.
+//! Fuzzes the consensus core with arbitrary event sequences, in which all peers may be Byzantine. The replica must never
+//! contradict its own votes (R15); the `driver` module checks the invariants.
 //!
-//! Each event is four bytes, so that a mutation of one leaves the others as they are. Messages go through the codec and the
-//! authenticator as off the wire.
+//! Each event is four bytes, so mutating one does not shift the others. Messages pass through the codec and the
+//! authenticator, as they do in a real node.
 
 mod driver;
 
@@ -9,22 +10,22 @@ use crate::cluster::{CHECKPOINT_INTERVAL, cluster};
 use crate::input::Input;
 use driver::Driver;
 use pbft_crypto::Digest;
-use pbft_message::*;
+use pbft_message::{Evidence, Message, ReplicaId, SequenceNumber, Signed, Status, View, ViewChange};
 
-const EVENT: usize = 4;
-const MOST_EVENTS: usize = 96;
+const EVENT_BYTES: usize = 4;
+const MAX_EVENTS: usize = 96;
 
 pub fn run(data: &[u8]) {
     let mut input = Input(data);
     let mut driver = Driver::new(ReplicaId(u32::from(input.byte() % 4)));
-    for event in input.0.chunks(EVENT).take(MOST_EVENTS) {
-        happen(&mut driver, &mut Input(event));
+    for event in input.0.chunks(EVENT_BYTES).take(MAX_EVENTS) {
+        apply_event(&mut driver, &mut Input(event));
     }
     driver.restart();
 }
 
-/// Where an event happens: near where the replica stands.
-struct Place {
+/// The parameters of an event. The view and sequence number are chosen close to the replica's own.
+struct EventParams {
     view: View,
     sequence: SequenceNumber,
     from: ReplicaId,
@@ -32,55 +33,55 @@ struct Place {
     digest: Digest,
 }
 
-impl Place {
+impl EventParams {
     fn of(driver: &Driver, input: &mut Input<'_>) -> Self {
-        let (where_, who) = (input.byte(), input.byte());
-        let ahead = [0, 0, 0, 0, 0, 1, 2, 5][usize::from(who >> 5)];
+        let (slot_byte, sender_byte) = (input.byte(), input.byte());
+        let ahead = [0, 0, 0, 0, 0, 1, 2, 5][usize::from(sender_byte >> 5)];
         let view = View(driver.replica.view().0 + ahead);
-        let sequence = driver.replica.low_watermark().plus(u64::from(where_ % 20));
-        let choice = usize::from(where_ / 20) % 3;
-        Self { view, sequence, from: ReplicaId(u32::from(who % 4)), choice, digest: cluster().digest(choice) }
+        let sequence = driver.replica.low_watermark().plus(u64::from(slot_byte % 20));
+        let choice = usize::from(slot_byte / 20) % 3;
+        Self { view, sequence, from: ReplicaId(u32::from(sender_byte % 4)), choice, digest: cluster().digest(choice) }
     }
 }
 
-fn happen(driver: &mut Driver, input: &mut Input<'_>) {
+fn apply_event(driver: &mut Driver, input: &mut Input<'_>) {
     let kind = input.byte() % 32;
-    let place = Place::of(driver, input);
-    let Place { view, sequence, from, choice, digest } = place;
+    let params = EventParams::of(driver, input);
+    let EventParams { view, sequence, from, choice, digest } = params;
     let header = || cluster().pre_prepare(view, sequence, digest);
     let checkpoint = SequenceNumber(sequence.0.div_ceil(CHECKPOINT_INTERVAL) * CHECKPOINT_INTERVAL);
     let state = driver.state_at(checkpoint).filter(|_| choice < 2).unwrap_or(digest);
     match kind {
-        0 => driver.hear(cluster().primary(view), Message::PrePrepare { header: header(), body: cluster().body(choice) }),
-        1 => driver.hear(from, prepare(view, sequence, digest, from)),
-        2 => driver.hear(from, Message::Commit(cluster().commit(view, sequence, digest, from))),
-        3 => driver.hear(from, Message::Checkpoint(cluster().checkpoint(checkpoint, state, from))),
-        4 | 5 => agree(driver, &place),
-        6 => everyone(driver, |peer| prepare(view, sequence, digest, peer)),
-        7 => everyone(driver, |peer| Message::Commit(cluster().commit(view, sequence, digest, peer))),
-        8 => everyone(driver, |peer| Message::Checkpoint(cluster().checkpoint(checkpoint, state, peer))),
-        9 => driver.hear(from, Message::ViewChange(view_change(driver, &place, from))),
-        10 => everyone_leaves(driver, &place),
+        0 => driver.deliver(cluster().primary(view), Message::PrePrepare { header: header(), body: cluster().body(choice) }),
+        1 => driver.deliver(from, prepare(view, sequence, digest, from)),
+        2 => driver.deliver(from, Message::Commit(cluster().commit(view, sequence, digest, from))),
+        3 => driver.deliver(from, Message::Checkpoint(cluster().checkpoint(checkpoint, state, from))),
+        4 | 5 => run_normal_case(driver, &params),
+        6 => from_all_peers(driver, |peer| prepare(view, sequence, digest, peer)),
+        7 => from_all_peers(driver, |peer| Message::Commit(cluster().commit(view, sequence, digest, peer))),
+        8 => from_all_peers(driver, |peer| Message::Checkpoint(cluster().checkpoint(checkpoint, state, peer))),
+        9 => driver.deliver(from, Message::ViewChange(view_change(driver, &params, from))),
+        10 => run_view_change(driver, &params),
         11 => {
-            let changes = (0..3).map(|id| view_change(driver, &place, ReplicaId((view.0 as u32 + id) % 4)));
+            let changes = (0..3).map(|id| view_change(driver, &params, ReplicaId((view.0 as u32 + id) % 4)));
             let mut changes: Vec<_> = changes.collect();
             changes.sort_by_key(|change| change.replica);
-            driver.hear(from, Message::NewView(cluster().new_view(view, changes)));
+            driver.deliver(from, Message::NewView(cluster().new_view(view, changes)));
         }
-        12 => driver.hear(from, Message::Suspect { view }),
-        13 => driver.hear(from, Message::Heartbeat { view, counter: sequence.0 }),
-        14 => driver.hear(from, Message::Status(status(driver, &place, input.byte()))),
-        15 => driver.hear(from, Message::Request(cluster().request(choice as u64, sequence.0, 1))),
+        12 => driver.deliver(from, Message::Suspect { view }),
+        13 => driver.deliver(from, Message::Heartbeat { view, counter: sequence.0 }),
+        14 => driver.deliver(from, Message::Status(status(driver, &params, input.byte()))),
+        15 => driver.deliver(from, Message::Request(cluster().request(choice as u64, sequence.0, 1))),
         16 | 17 => driver.request(cluster().request(choice as u64, sequence.0, 1)),
-        18 => driver.hear(from, Message::FetchBody { digest }),
-        19 => driver.hear(from, Message::Body(cluster().body(choice))),
-        20 => driver.hear(from, committed(&place)),
-        21 => driver.hear(from, Message::Stable(cluster().stable(checkpoint.max(SequenceNumber(4)), state))),
+        18 => driver.deliver(from, Message::FetchBody { digest }),
+        19 => driver.deliver(from, Message::Body(cluster().body(choice))),
+        20 => driver.deliver(from, committed(&params)),
+        21 => driver.deliver(from, Message::Stable(cluster().stable(checkpoint.max(SequenceNumber(4)), state))),
         22 => driver.accuse(Evidence::PrePrepares(header(), cluster().pre_prepare(view, sequence, cluster().digest(choice + 1)))),
         23 | 24 => driver.timeout(),
         25 => driver.wait(u64::from(input.byte()) * 10),
-        26 | 27 => driver.become_durable(usize::MAX),
-        28 => driver.become_durable(1),
+        26 | 27 => driver.persist(usize::MAX),
+        28 => driver.persist(1),
         29 => driver.execute(usize::MAX),
         30 => driver.snapshot_or_install(),
         _ if choice == 0 => driver.restart(),
@@ -93,59 +94,59 @@ fn prepare(view: View, sequence: SequenceNumber, digest: Digest, from: ReplicaId
     Message::Prepare { prepare: cluster().prepare(view, sequence, digest, from), pre_prepare }
 }
 
-fn committed(place: &Place) -> Message {
-    let certificate = cluster().committed(place.view, place.sequence, place.digest);
-    Message::Committed { certificate, body: cluster().body(place.choice) }
+fn committed(params: &EventParams) -> Message {
+    let certificate = cluster().committed(params.view, params.sequence, params.digest);
+    Message::Committed { certificate, body: cluster().body(params.choice) }
 }
 
-fn everyone(driver: &mut Driver, message: impl Fn(ReplicaId) -> Message) {
+fn from_all_peers(driver: &mut Driver, message: impl Fn(ReplicaId) -> Message) {
     let own = driver.id;
     for peer in (0..4).map(ReplicaId).filter(|peer| *peer != own) {
-        driver.hear(peer, message(peer));
+        driver.deliver(peer, message(peer));
     }
 }
 
-/// The ordinary course, all of it.
-fn agree(driver: &mut Driver, place: &Place) {
-    let Place { view, sequence, choice, digest, .. } = *place;
+/// Runs the whole normal case for one sequence number, from pre-prepare to execution.
+fn run_normal_case(driver: &mut Driver, params: &EventParams) {
+    let EventParams { view, sequence, choice, digest, .. } = *params;
     let header = cluster().pre_prepare(view, sequence, digest);
-    driver.hear(cluster().primary(view), Message::PrePrepare { header, body: cluster().body(choice) });
-    everyone(driver, |peer| prepare(view, sequence, digest, peer));
-    driver.become_durable(usize::MAX);
-    everyone(driver, |peer| Message::Commit(cluster().commit(view, sequence, digest, peer)));
-    driver.become_durable(usize::MAX);
+    driver.deliver(cluster().primary(view), Message::PrePrepare { header, body: cluster().body(choice) });
+    from_all_peers(driver, |peer| prepare(view, sequence, digest, peer));
+    driver.persist(usize::MAX);
+    from_all_peers(driver, |peer| Message::Commit(cluster().commit(view, sequence, digest, peer)));
+    driver.persist(usize::MAX);
     driver.execute(usize::MAX);
 }
 
-fn view_change(driver: &Driver, place: &Place, from: ReplicaId) -> Signed<ViewChange> {
-    let low = SequenceNumber(driver.replica.low_watermark().0 * u64::from(place.choice != 2));
+fn view_change(driver: &Driver, params: &EventParams, from: ReplicaId) -> Signed<ViewChange> {
+    let low = SequenceNumber(driver.replica.low_watermark().0 * u64::from(params.choice != 2));
     let stable = driver.replica.stable_certificate().filter(|_| low.0 > 0).map(|stable| (**stable).clone());
-    let older = View(place.view.0.saturating_sub(1));
-    let inside = place.sequence > low && place.sequence.0 <= low.0 + 16 && place.view > older;
-    let prepared = inside.then(|| cluster().prepared(older, place.sequence, place.digest));
-    cluster().view_change(place.view, stable, prepared.into_iter().collect(), from)
+    let older = View(params.view.0.saturating_sub(1));
+    let inside = params.sequence > low && params.sequence.0 <= low.0 + 16 && params.view > older;
+    let prepared = inside.then(|| cluster().prepared(older, params.sequence, params.digest));
+    cluster().view_change(params.view, stable, prepared.into_iter().collect(), from)
 }
 
-/// A view change with all that belongs to it, in which the replica may be the new primary.
-fn everyone_leaves(driver: &mut Driver, place: &Place) {
-    let next = Place { view: place.view.next(), ..*place };
+/// Runs a whole view change. The replica under test may be the new primary.
+fn run_view_change(driver: &mut Driver, params: &EventParams) {
+    let next = EventParams { view: params.view.next(), ..*params };
     let changes: Vec<_> = (0..4).map(|id| view_change(driver, &next, ReplicaId(id))).collect();
     for change in &changes {
-        driver.hear(change.replica, Message::ViewChange(change.clone()));
+        driver.deliver(change.replica, Message::ViewChange(change.clone()));
     }
-    driver.become_durable(usize::MAX);
+    driver.persist(usize::MAX);
     let primary = cluster().primary(next.view);
-    if primary != driver.id && place.choice != 1 {
+    if primary != driver.id && params.choice != 1 {
         let others = changes.into_iter().filter(|change| change.replica != driver.id).collect();
-        driver.hear(primary, Message::NewView(cluster().new_view(next.view, others)));
+        driver.deliver(primary, Message::NewView(cluster().new_view(next.view, others)));
     }
 }
 
-fn status(driver: &Driver, place: &Place, bits: u8) -> Status {
+fn status(driver: &Driver, params: &EventParams, bits: u8) -> Status {
     Status {
-        view: place.view,
-        active: place.choice == 0,
-        low_watermark: SequenceNumber(place.sequence.0 / 4 * 4),
+        view: params.view,
+        active: params.choice == 0,
+        low_watermark: SequenceNumber(params.sequence.0 / 4 * 4),
         executed: driver.replica.executed().plus(u64::from(bits % 3)),
         oldest_served: SequenceNumber(u64::from(bits % 9)),
         prepared: vec![bits; usize::from(bits % 4)],
@@ -155,7 +156,7 @@ fn status(driver: &Driver, place: &Place, bits: u8) -> Status {
     }
 }
 
-/// Seeds for the corpus: ordinary courses of things, as the events that they are.
+/// Seeds for the corpus: typical runs, encoded as events.
 pub fn seeds() -> Vec<Vec<u8>> {
     let event = |kind: u8, sequence: u8, choice: u8, from: u8| vec![kind, sequence + 20 * choice, from, 0];
     let ordered = |upto: u8| (1..=upto).flat_map(move |sequence| event(4, sequence, 1 + sequence % 2, 0)).collect::<Vec<u8>>();
@@ -167,13 +168,13 @@ pub fn seeds() -> Vec<Vec<u8>> {
         (1..6).flat_map(|time| [event(16, time, 0, 0), event(26, 0, 0, 0), event(29, 0, 0, 0)].concat()).collect();
     let mut seeds = Vec::new();
     for id in 0..4 {
-        for course in [
+        for events in [
             [ordered(6), stable.clone(), snapshot.clone(), ordered(3), restart.clone(), ordered(4)].concat(),
             [ordered(3), leave.clone(), ordered(3), leave.clone(), restart.clone(), leave.clone()].concat(),
             [requests.clone(), leave.clone(), requests.clone(), restart.clone(), event(23, 0, 0, 0), leave.clone()].concat(),
             [event(21, 8, 0, 1), event(23, 0, 0, 0).repeat(30), event(30, 0, 0, 0), ordered(2)].concat(),
         ] {
-            seeds.push([vec![id], course].concat());
+            seeds.push([vec![id], events].concat());
         }
     }
     seeds

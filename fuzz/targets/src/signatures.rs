@@ -1,4 +1,4 @@
-//! Single against batch verification: whatever the key, the signature and the company, one verdict (R20).
+//! Fuzzes signature verification: single and batch verification must agree for any keys and signatures (R20).
 
 use crate::cluster::key;
 use crate::input::Input;
@@ -40,15 +40,15 @@ fn honest(input: &mut Input<'_>, digest: Digest) -> SignedDigest {
 fn damaged(input: &mut Input<'_>, digest: Digest) -> SignedDigest {
     let honest = honest(input, digest);
     let (mut key, mut signature) = (*honest.key.as_bytes(), *honest.signature.as_bytes());
-    let place = input.below(96);
-    match place.checked_sub(64) {
-        Some(place) => key[place] ^= input.byte(),
-        None => signature[place] ^= input.byte(),
+    let offset = input.below(96);
+    match offset.checked_sub(64) {
+        Some(offset) => key[offset] ^= input.byte(),
+        None => signature[offset] ^= input.byte(),
     }
     SignedDigest { key: PublicKey::from_bytes(key), digest, signature: Signature::from_bytes(signature) }
 }
 
-/// A signature by one who knows the secret scalar and adds points of small order to R and to the key, and L to s.
+/// A signature made with the secret scalar, with small-order points added to R and the key, and sometimes L added to s.
 fn crafted(input: &mut Input<'_>, digest: Digest) -> SignedDigest {
     let secret = Scalar::from_bytes_mod_order(clamp_integer([input.byte(); 32]));
     let nonce = Scalar::from(u64::from(input.byte()) + 1);
@@ -61,12 +61,12 @@ fn crafted(input: &mut Input<'_>, digest: Digest) -> SignedDigest {
     let signature = [commitment, if beyond_order { plus_order(response) } else { response }].concat();
     let signature = Signature::from_bytes(signature.try_into().unwrap());
     let claim = SignedDigest { key: PublicKey::from_bytes(key), digest, signature };
-    // ZIP-215: the equation holds up to points of small order, and s is canonical.
+    // ZIP-215 ignores small-order components but requires a canonical s.
     assert_eq!(verify(&claim).is_ok(), !beyond_order);
     claim
 }
 
-/// s + L, the same scalar: not canonical.
+/// Adds the group order L, which gives a non-canonical encoding of the same scalar.
 fn plus_order(mut scalar: [u8; 32]) -> [u8; 32] {
     let last = (-Scalar::ONE).to_bytes();
     let mut carry = 1;
@@ -78,14 +78,14 @@ fn plus_order(mut scalar: [u8; 32]) -> [u8; 32] {
     scalar
 }
 
-/// Everything is of small order: valid by the equation alone, were such keys not refused.
+/// A small-order key and R with s = 0. This satisfies the verification equation, so the key itself must be rejected.
 fn small_order(input: &mut Input<'_>, digest: Digest) -> SignedDigest {
     let mut key = EIGHT_TORSION[input.below(8)].compress().to_bytes();
     key[31] ^= input.byte() & 0x80;
     let commitment = EIGHT_TORSION[input.below(8)].compress().to_bytes();
     let signature = Signature::from_bytes([commitment, [0; 32]].concat().try_into().unwrap());
     let claim = SignedDigest { key: PublicKey::from_bytes(key), digest, signature };
-    assert!(verify(&claim).is_err(), "a key of small order signs everything");
+    assert!(verify(&claim).is_err(), "a small-order key was accepted");
     claim
 }
 

@@ -1,11 +1,11 @@
-//! State transfer (R14): whatever peers answer, only the certified state is ever installed, in bounded memory, and one
-//! honest answer after the other still completes it.
+//! Fuzzes state transfer (R14). Whatever the peers reply, only the certified state is installed, memory stays bounded, and
+//! correct replies afterwards still complete the transfer.
 
 use crate::allocation::within;
 use crate::cluster::{CHECKPOINT_INTERVAL, Cluster, cluster};
 use crate::input::Input;
 use pbft_crypto::Digest;
-use pbft_message::*;
+use pbft_message::{Blob, FetchState, ReplicaId, SequenceNumber, StableCertificate, StatePart, StateReply, Verified, View, codec};
 use pbft_protocol::execution::{Executor, FrozenState, Ordered, Transfer};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -13,7 +13,7 @@ use std::convert::Infallible;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 use std::time::Duration;
 
-/// A service of a few chunks: an operation's bytes go to the chunk that the first of them chooses.
+/// A service with eight chunks. Each operation is appended to the chunk selected by its first byte.
 #[derive(Default)]
 struct Chunks(Vec<Vec<u8>>);
 
@@ -47,7 +47,7 @@ impl Snapshot for Frozen {
     }
 }
 
-/// An honest executor with two stable states, and their certificates.
+/// A correct executor with two stable states and their certificates.
 pub struct Source {
     executor: Executor<Chunks>,
     certificates: Vec<Verified<StableCertificate>>,
@@ -55,9 +55,9 @@ pub struct Source {
 
 static SOURCE: LazyLock<Mutex<Source>> = LazyLock::new(|| Mutex::new(Source::new(cluster())));
 
-/// The one source; made once.
+/// The shared source, built on first use.
 pub fn source() -> MutexGuard<'static, Source> {
-    SOURCE.lock().expect("no target goes on after a panic")
+    SOURCE.lock().expect("an earlier run panicked")
 }
 
 impl Source {
@@ -83,8 +83,8 @@ impl Source {
     }
 }
 
-/// The largest chunk here is far below; a peer that claims more must send it.
-const MEMORY: usize = 4 << 20;
+/// The memory limit. Real chunks here are far smaller, and a claimed chunk size alone must not cause an allocation.
+const MAX_MEMORY: usize = 4 << 20;
 
 pub fn run(data: &[u8]) {
     let mut source = source();
@@ -92,30 +92,30 @@ pub fn run(data: &[u8]) {
     let nothing = || Executor::new(cluster().genesis.clone(), Chunks::default()).local();
     let local = if data.first().is_some_and(|byte| byte % 4 > 1) { source.frozen().0 } else { nothing() };
     let transfer = Transfer::new(target, (1..4).map(ReplicaId), local, BTreeSet::new());
-    let mut run = Run { transfer, now: Duration::ZERO, asked: VecDeque::new(), kept: BTreeMap::new() };
+    let mut run = Run { transfer, now: Duration::ZERO, unanswered: VecDeque::new(), chunks: BTreeMap::new() };
     let mut input = Input(data.get(1..).unwrap_or_default());
-    within(MEMORY + 16 * data.len(), || run.all(&mut source, &mut input));
+    within(MAX_MEMORY + 16 * data.len(), || run.all(&mut source, &mut input));
 }
 
 struct Run {
     transfer: Transfer,
     now: Duration,
-    /// Questions without an answer.
-    asked: VecDeque<(ReplicaId, FetchState)>,
-    kept: BTreeMap<Digest, Vec<u8>>,
+    /// Fetches that have not been answered.
+    unanswered: VecDeque<(ReplicaId, FetchState)>,
+    chunks: BTreeMap<Digest, Vec<u8>>,
 }
 
 impl Run {
     fn all(&mut self, source: &mut Source, input: &mut Input<'_>) {
         while !input.is_empty() {
             self.step(source, input);
-            if self.is_over(source) {
+            if self.is_complete(source) {
                 return;
             }
         }
         for _ in 0..64 {
             self.answer(source, |_| {});
-            if self.is_over(source) {
+            if self.is_complete(source) {
                 return;
             }
         }
@@ -125,44 +125,44 @@ impl Run {
     fn step(&mut self, source: &mut Source, input: &mut Input<'_>) {
         match input.byte() % 8 {
             0 => self.answer(source, |_| {}),
-            1..=3 => self.answer(source, |reply| spoil(input, reply)),
+            1..=3 => self.answer(source, |reply| corrupt(input, reply)),
             4 => self.now += Duration::from_millis(u64::from(input.byte()) * 50),
             5 => self.transfer.retarget(source.certificates[input.below(2)].clone()),
             6 => {
                 let from = ReplicaId(u32::from(input.byte() % 5));
                 let sequence = SequenceNumber(u64::from(input.byte() % 3) * CHECKPOINT_INTERVAL);
                 let newest = SequenceNumber(input.number());
-                self.take(from, StateReply::Gone { sequence, newest });
+                self.deliver(from, StateReply::Gone { sequence, newest });
             }
             _ => {
                 let length = usize::from(input.u16());
-                let from = self.asked.front().map_or(ReplicaId(1), |(peer, _)| *peer);
+                let from = self.unanswered.front().map_or(ReplicaId(1), |(peer, _)| *peer);
                 if let Ok(reply) = codec::decode(input.take(length)) {
-                    self.take(from, reply);
+                    self.deliver(from, reply);
                 }
             }
         }
     }
 
-    fn answer(&mut self, source: &mut Source, spoil: impl FnOnce(&mut StateReply)) {
-        self.asked.extend(std::iter::from_fn(|| self.transfer.poll(self.now)));
-        if self.asked.is_empty() {
+    fn answer(&mut self, source: &mut Source, corrupt: impl FnOnce(&mut StateReply)) {
+        self.unanswered.extend(std::iter::from_fn(|| self.transfer.poll(self.now)));
+        if self.unanswered.is_empty() {
             self.now = self.transfer.poll_timeout().map_or(self.now, |at| at.max(self.now));
-            self.asked.extend(std::iter::from_fn(|| self.transfer.poll(self.now)));
+            self.unanswered.extend(std::iter::from_fn(|| self.transfer.poll(self.now)));
         }
-        let Some((peer, question)) = self.asked.pop_front() else { return };
-        let mut reply = source.executor.serve(&question);
-        spoil(&mut reply);
-        self.take(peer, reply);
+        let Some((peer, fetch)) = self.unanswered.pop_front() else { return };
+        let mut reply = source.executor.serve(&fetch);
+        corrupt(&mut reply);
+        self.deliver(peer, reply);
     }
 
-    fn take(&mut self, from: ReplicaId, reply: StateReply) {
-        self.kept.extend(self.transfer.handle(self.now, from, reply).chunks);
+    fn deliver(&mut self, from: ReplicaId, reply: StateReply) {
+        self.chunks.extend(self.transfer.handle(self.now, from, reply).chunks);
     }
 
-    /// Whether the state is here; then it is the certified one.
-    fn is_over(&mut self, source: &Source) -> bool {
-        let read = |digest: &Digest| Ok::<_, Infallible>(self.kept.get(digest).cloned());
+    /// Whether the transfer is complete. If so, checks that it produced the certified state.
+    fn is_complete(&mut self, source: &Source) -> bool {
+        let read = |digest: &Digest| Ok::<_, Infallible>(self.chunks.get(digest).cloned());
         let Ok(Some(installed)) = self.transfer.finish(read) else { return false };
         let target = self.transfer.target();
         assert_eq!((installed.certificate(), installed.state().digest()), (target, target.digest));
@@ -171,13 +171,13 @@ impl Run {
         executor.install(installed).expect("a certified state can be installed");
         let local = executor.local();
         assert_eq!((&local.state, local.service_leaves), (&certified.state, certified.service_leaves));
-        assert!(local.clients_leaves == certified.clients_leaves, "another client table");
+        assert!(local.clients_leaves == certified.clients_leaves, "the client tables differ");
         true
     }
 }
 
-/// One lie about an honest answer.
-fn spoil(input: &mut Input<'_>, reply: &mut StateReply) {
+/// Applies one corruption to a correct reply.
+fn corrupt(input: &mut Input<'_>, reply: &mut StateReply) {
     match reply {
         StateReply::Outline { state, service, clients } => match input.byte() % 8 {
             0 => state.time ^= input.number(),
@@ -190,8 +190,8 @@ fn spoil(input: &mut Input<'_>, reply: &mut StateReply) {
             _ => {}
         },
         StateReply::Chunks { part, pieces, sequence } => {
-            let place = input.below(pieces.len());
-            let Some(piece) = pieces.get_mut(place) else { return };
+            let index = input.below(pieces.len());
+            let Some(piece) = pieces.get_mut(index) else { return };
             match input.byte() % 12 {
                 0 => piece.index = input.number() as u32,
                 1 => piece.offset = input.number(),
@@ -203,7 +203,7 @@ fn spoil(input: &mut Input<'_>, reply: &mut StateReply) {
                     input.damage(&mut bytes);
                     piece.bytes = bytes.into();
                 }
-                7 => pieces.truncate(place),
+                7 => pieces.truncate(index),
                 8 => pieces.reverse(),
                 9 => pieces.extend_from_within(..),
                 10 => *part = if *part == StatePart::Service { StatePart::Clients } else { StatePart::Service },

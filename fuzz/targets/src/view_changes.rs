@@ -1,10 +1,10 @@
-//! VIEW-CHANGE and NEW-VIEW: valid exactly by R11 and R12, and O follows exactly if R12 says so (R13).
+//! Fuzzes VIEW-CHANGE and NEW-VIEW validation against the reference model (R11, R12, R13).
 
 use crate::cluster::cluster;
 use crate::input::Input;
 use crate::model;
 use pbft_crypto::Digest;
-use pbft_message::*;
+use pbft_message::{Evidence, NULL_DIGEST, NewView, ReplicaId, SequenceNumber, Signed, View, ViewChange, codec};
 
 pub fn run(data: &[u8]) {
     let mut input = Input(data);
@@ -24,24 +24,24 @@ fn check_new_view(new_view: &Signed<NewView>) {
     new_view.view_changes.iter().for_each(check_view_change);
     let verdict = cluster().authenticator.verify_new_view(new_view.clone());
     assert_eq!(verdict.is_ok(), model::new_view(new_view), "{verdict:?}");
-    // Whoever verifies O computes it, and of valid view-changes only.
+    // The pre-prepares are only ever recomputed from valid view changes.
     if verdict.is_err() {
         return;
     }
     assert_eq!(new_view.follows().ok(), model::follows(new_view));
     let accused = cluster().authenticator.verify_evidence(Evidence::FalseNewView(Box::new(new_view.clone())));
-    assert_eq!(accused.is_ok(), model::follows(new_view) == Some(false), "whoever follows the rules is not accused");
+    assert_eq!(accused.is_ok(), model::follows(new_view) == Some(false), "only a wrong NEW-VIEW is evidence");
 }
 
-/// A new-view of the fuzzer's view-changes, with O as it follows or changed.
+/// A NEW-VIEW built from fuzzed view changes, either correct or with one flaw.
 fn new_view(input: &mut Input<'_>) -> Signed<NewView> {
     let view = View(1 + u64::from(input.byte() % 8));
     let primary = cluster().primary(view);
     let mut changes = Vec::new();
     let count = if input.byte() < 200 { 3 } else { input.below(5) };
     let start = input.byte();
-    for place in 0..count {
-        let replica = if input.byte() < 230 { place as u32 } else { input.below(5) as u32 };
+    for index in 0..count {
+        let replica = if input.byte() < 230 { index as u32 } else { input.below(5) as u32 };
         changes.push(view_change(input, view, ReplicaId((replica + u32::from(start > 250)) % 5)));
     }
     if !changes.iter().any(|change| change.replica == primary) && start < 200 {

@@ -1,18 +1,19 @@
-//! Every target over its corpus, over mutations of it, and over random bytes, the same ones every time. Real fuzzing goes
-//! further (`fuzz/README.md`); this keeps the targets and the properties alive in the ordinary tests.
+//! Runs every target over its corpus, mutations of it and random bytes, all from fixed seeds. This keeps the targets working
+//! between real fuzzing runs (see `fuzz/README.md`).
 
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used)]
 
 use pbft_fuzz_targets as targets;
+use pbft_random::Rng;
 use std::fs;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-/// Targets measure the memory of the whole process.
+/// Serialises the tests, because the targets measure the memory of the whole process.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 #[test]
-fn a_message_gets_the_same_verdict_alone_and_in_company() {
+fn a_message_verifies_the_same_alone_and_in_a_batch() {
     smoke("authenticate", 1500);
 }
 
@@ -22,32 +23,32 @@ fn a_certificate_is_valid_exactly_if_a_quorum_signed_it() {
 }
 
 #[test]
-fn a_configuration_that_is_accepted_survives_being_written_again() {
+fn an_accepted_configuration_survives_a_round_trip() {
     smoke("config", 1500);
 }
 
 #[test]
-fn a_value_has_one_encoding_and_costs_what_its_bytes_are_worth() {
+fn decoding_is_canonical_and_bounded_in_memory() {
     smoke("decode", 4000);
 }
 
 #[test]
-fn frames_are_found_however_the_bytes_are_cut() {
+fn frames_are_found_however_the_stream_is_split() {
     smoke("frames", 4000);
 }
 
 #[test]
-fn a_damaged_journal_passes_on_a_prefix_of_what_was_written() {
+fn a_damaged_journal_recovers_a_prefix_of_its_records() {
     smoke("journal_damage", 1000);
 }
 
 #[test]
-fn a_forged_journal_neither_panics_nor_takes_memory() {
+fn a_forged_journal_opens_without_panic_in_bounded_memory() {
     smoke("journal_forgery", 4000);
 }
 
 #[test]
-fn a_replica_keeps_its_promises_whatever_happens_to_it() {
+fn a_replica_never_contradicts_its_votes() {
     smoke("replica", 200);
 }
 
@@ -88,20 +89,20 @@ fn smoke(name: &str, iterations: u64) {
     let corpus = corpus(name);
     let inputs = corpus.iter().cloned().chain((0..iterations).map(|seed| mutated(&corpus, seed)));
     for input in inputs {
-        let shown = Shown(&input);
+        let guard = PrintOnPanic(&input);
         run(&input);
-        drop(shown);
+        drop(guard);
     }
 }
 
-/// Shows the input whose run panics, to be put into the corpus.
-struct Shown<'a>(&'a [u8]);
+/// Prints the input if the target panics, so that it can be added to the corpus.
+struct PrintOnPanic<'a>(&'a [u8]);
 
-impl Drop for Shown<'_> {
+impl Drop for PrintOnPanic<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let hex: String = self.0.iter().map(|byte| format!("{byte:02x}")).collect();
-            eprintln!("the input, in hexadecimal (xxd -r -p makes a file of it): {hex}");
+            eprintln!("failing input in hexadecimal (convert it to a file with xxd -r -p): {hex}");
         }
     }
 }
@@ -113,63 +114,47 @@ fn corpus(name: &str) -> Vec<Vec<u8>> {
     files.iter().map(|file| fs::read(file).unwrap()).collect()
 }
 
-/// SplitMix64.
-struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    fn below(&mut self, limit: usize) -> usize {
-        (self.next() % limit.max(1) as u64) as usize
-    }
-
-    fn bytes(&mut self, length: usize) -> Vec<u8> {
-        (0..length).map(|_| self.next() as u8).collect()
-    }
+fn random_bytes(rng: &mut Rng, length: usize) -> Vec<u8> {
+    (0..length).map(|_| rng.next_u64() as u8).collect()
 }
 
 fn mutated(corpus: &[Vec<u8>], seed: u64) -> Vec<u8> {
-    let mut random = Random(seed);
-    if random.below(8) == 0 {
-        let length = random.below(400);
-        return random.bytes(length);
+    let mut rng = Rng::new(seed);
+    if rng.index(8) == 0 {
+        let length = rng.index(400);
+        return random_bytes(&mut rng, length);
     }
-    let mut bytes = corpus[random.below(corpus.len())].clone();
-    for _ in 0..=random.below(4) {
-        mutate(&mut bytes, corpus, &mut random);
+    let mut bytes = corpus[rng.index(corpus.len())].clone();
+    for _ in 0..=rng.index(4) {
+        mutate(&mut bytes, corpus, &mut rng);
     }
     bytes
 }
 
-fn mutate(bytes: &mut Vec<u8>, corpus: &[Vec<u8>], random: &mut Random) {
-    let place = random.below(bytes.len());
-    match random.below(7) {
-        0 if !bytes.is_empty() => bytes[place] ^= 1 << random.below(8),
-        1 if !bytes.is_empty() => bytes[place] = [0, 1, 0x7f, 0x80, 0xff, random.next() as u8][random.below(6)],
-        2 => bytes.truncate(place),
+fn mutate(bytes: &mut Vec<u8>, corpus: &[Vec<u8>], rng: &mut Rng) {
+    let offset = rng.index(bytes.len());
+    match rng.index(7) {
+        0 if !bytes.is_empty() => bytes[offset] ^= 1 << rng.index(8),
+        1 if !bytes.is_empty() => bytes[offset] = [0, 1, 0x7f, 0x80, 0xff, rng.next_u64() as u8][rng.index(6)],
+        2 => bytes.truncate(offset),
         3 => {
-            let inserted = random.below(12);
-            let inserted = random.bytes(inserted);
-            bytes.splice(place..place, inserted);
+            let inserted = rng.index(12);
+            let inserted = random_bytes(rng, inserted);
+            bytes.splice(offset..offset, inserted);
         }
         4 => {
-            let end = (place + random.below(40)).min(bytes.len());
-            bytes.drain(place..end);
+            let end = (offset + rng.index(40)).min(bytes.len());
+            bytes.drain(offset..end);
         }
         5 => {
-            let end = (place + random.below(40)).min(bytes.len());
-            let repeated = bytes[place..end].to_vec();
-            bytes.splice(place..place, repeated);
+            let end = (offset + rng.index(40)).min(bytes.len());
+            let repeated = bytes[offset..end].to_vec();
+            bytes.splice(offset..offset, repeated);
         }
         _ => {
-            let other = &corpus[random.below(corpus.len())];
-            bytes.truncate(place);
-            bytes.extend_from_slice(&other[random.below(other.len())..]);
+            let other = &corpus[rng.index(corpus.len())];
+            bytes.truncate(offset);
+            bytes.extend_from_slice(&other[rng.index(other.len())..]);
         }
     }
 }

@@ -1,16 +1,19 @@
-//! A replica with its journal and executor, and what must be true of it whatever happens.
+//! Drives one replica with an in-memory journal and executor, and checks its invariants after every event.
 
 use crate::cluster::{CHECKPOINT_INTERVAL, LOG_WINDOW, cluster};
 use pbft_crypto::Digest;
-use pbft_message::*;
+use pbft_message::{
+    ClientId, Evidence, Message, NULL_DIGEST, ReplicaId, Request, SequenceNumber, Signed, StableCertificate, Verified, View, Votes,
+    Witness, codec,
+};
 use pbft_protocol::Now;
-use pbft_protocol::agreement::*;
+use pbft_protocol::agreement::{Action, Config, Limits, Persist, Record, Replica, Timing, Unpersisted, verify_records};
 use pbft_protocol::execution::{Ordered, RequestWindow};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
 use std::time::Duration;
 
-/// What names a promise: kind, view and number. A replica makes one of each.
+/// The message type, view and sequence number for which a replica may sign only one digest.
 type Promise = (&'static str, View, SequenceNumber);
 
 pub struct Driver {
@@ -18,15 +21,16 @@ pub struct Driver {
     pub replica: Replica,
     now: Duration,
     journal: Vec<Record>,
-    base: Option<usize>,
+    compaction_point: Option<usize>,
     unpersisted: VecDeque<Unpersisted>,
     executor: Executor,
-    /// Every own promise that ever left, with the digest of its content.
+    /// Every promise that the replica has sent, with the digest of its content.
     promised: BTreeMap<Promise, Digest>,
-    /// Every own promise that was ever durable.
+    /// Every promise that has become durable.
     durable: BTreeSet<(Promise, Digest)>,
+    /// Digests of the sent messages that have already been verified.
     verified: BTreeSet<Digest>,
-    /// Of the current start.
+    /// The latest view and low watermark since the last restart.
     view: View,
     low: SequenceNumber,
 }
@@ -38,7 +42,7 @@ struct Executor {
     state: Digest,
     windows: BTreeMap<ClientId, RequestWindow>,
     waiting: VecDeque<Ordered>,
-    /// States at checkpoints, as they can be saved.
+    /// The state at each checkpoint.
     saved: BTreeMap<SequenceNumber, (Digest, BTreeMap<ClientId, RequestWindow>)>,
     /// The newest durable snapshot.
     snapshot: SequenceNumber,
@@ -48,8 +52,8 @@ struct Executor {
 
 struct Disk<'a> {
     journal: &'a mut Vec<Record>,
-    /// Where its base begins that is not adopted yet.
-    base: &'a mut Option<usize>,
+    /// The journal index of a compaction point that has been started but not adopted.
+    compaction_point: &'a mut Option<usize>,
     durable: &'a mut BTreeSet<(Promise, Digest)>,
     id: ReplicaId,
 }
@@ -60,7 +64,7 @@ impl Persist for Disk<'_> {
     fn append(&mut self, records: &[Record]) -> Result<usize, Infallible> {
         for record in records {
             self.durable.extend(promise_of_record(record));
-            let read: Record = codec::decode(&codec::encode(record)).expect("what is written reads back");
+            let read: Record = codec::decode(&codec::encode(record)).expect("an encoded record decodes");
             assert_eq!(&read, record, "replica {:?}", self.id);
             self.journal.push(read);
         }
@@ -68,12 +72,12 @@ impl Persist for Disk<'_> {
     }
 
     fn begin_base(&mut self, records: &[Record]) -> Result<(), Infallible> {
-        *self.base = Some(self.journal.len());
+        *self.compaction_point = Some(self.journal.len());
         self.append(records).map(|_| ())
     }
 
     fn adopt_base(&mut self) -> Result<(), Infallible> {
-        self.journal.drain(..self.base.take().unwrap_or(0));
+        self.journal.drain(..self.compaction_point.take().unwrap_or(0));
         Ok(())
     }
 }
@@ -84,8 +88,8 @@ fn promise_of_record(record: &Record) -> Option<(Promise, Digest)> {
         Record::Prepare(vote) => Some((("prepare", vote.view, vote.sequence), vote.digest)),
         Record::Commit(vote) => Some((("commit", vote.view, vote.sequence), vote.digest)),
         Record::Checkpoint(vote) => Some((("checkpoint", View(0), vote.sequence), vote.digest)),
-        Record::ViewChange(change) => Some((("view-change", change.view, SequenceNumber(0)), whole(&**change))),
-        Record::NewView(new_view) => Some((("new-view", new_view.view, SequenceNumber(0)), whole(&**new_view))),
+        Record::ViewChange(change) => Some((("view-change", change.view, SequenceNumber(0)), digest_of(&**change))),
+        Record::NewView(new_view) => Some((("new-view", new_view.view, SequenceNumber(0)), digest_of(&**new_view))),
         _ => None,
     }
 }
@@ -103,7 +107,7 @@ fn promise_of_message(message: &Message) -> Option<(ReplicaId, Promise, Digest)>
     promise_of_record(&record).map(|(promise, digest)| (signer, promise, digest))
 }
 
-fn whole<T: serde::Serialize>(value: &T) -> Digest {
+fn digest_of<T: serde::Serialize>(value: &T) -> Digest {
     Digest::of("whole", &[&codec::encode(value)])
 }
 
@@ -138,7 +142,7 @@ impl Executor {
         Some(self.state)
     }
 
-    /// As after a crash: the newest snapshot, and nothing else.
+    /// Discards everything except the newest snapshot, as a crash does.
     fn restart(&mut self) {
         let snapshot = self.saved.remove_entry(&self.snapshot);
         let sequence = self.snapshot;
@@ -162,7 +166,7 @@ impl Driver {
             replica,
             now: Duration::ZERO,
             journal: Vec::new(),
-            base: None,
+            compaction_point: None,
             unpersisted: VecDeque::new(),
             executor: Executor::new(),
             promised: BTreeMap::new(),
@@ -175,7 +179,7 @@ impl Driver {
         driver
     }
 
-    /// The own state at a checkpoint, if it was executed.
+    /// The replica's state digest at a checkpoint, if it has executed that far.
     pub fn state_at(&self, sequence: SequenceNumber) -> Option<Digest> {
         self.executor.saved.get(&sequence).map(|(state, _)| *state)
     }
@@ -184,9 +188,9 @@ impl Driver {
         Now { monotonic: self.now, wall: 1_700_000_000_000_000 + self.now.as_micros() as u64 }
     }
 
-    /// A message comes in; one that does not verify is dropped, as in the node.
-    pub fn hear(&mut self, from: ReplicaId, message: Message) {
-        let message: Message = codec::decode(&codec::encode(&message)).expect("made here");
+    /// Delivers a message. As in a real node, it is dropped if it fails verification.
+    pub fn deliver(&mut self, from: ReplicaId, message: Message) {
+        let message: Message = codec::decode(&codec::encode(&message)).expect("an encoded message decodes");
         let Ok(verified) = cluster().authenticator.verify_message(from, message) else { return };
         if from != self.id {
             let _ = self.replica.handle_message(self.clock(), from, verified);
@@ -196,7 +200,7 @@ impl Driver {
 
     pub fn accuse(&mut self, evidence: Evidence) {
         let accuser = ReplicaId((self.id.0 + 1) % 4);
-        self.hear(accuser, Message::Evidence(evidence));
+        self.deliver(accuser, Message::Evidence(evidence));
     }
 
     pub fn request(&mut self, request: Signed<Request>) {
@@ -225,13 +229,18 @@ impl Driver {
         }
     }
 
-    /// The journal gets through so many groups.
-    pub fn become_durable(&mut self, mut groups: usize) {
+    /// Makes up to `groups` pending record groups durable.
+    pub fn persist(&mut self, mut groups: usize) {
         while let Some(rest) = (groups > 0).then(|| self.unpersisted.pop_front()).flatten() {
             groups -= 1;
-            let mut disk = Disk { journal: &mut self.journal, base: &mut self.base, durable: &mut self.durable, id: self.id };
+            let mut disk = Disk {
+                journal: &mut self.journal,
+                compaction_point: &mut self.compaction_point,
+                durable: &mut self.durable,
+                id: self.id,
+            };
             let Ok((actions, position)) = rest.persist(&mut disk);
-            actions.into_iter().for_each(|action| self.act(action));
+            actions.into_iter().for_each(|action| self.perform(action));
             self.replica.handle_durable(self.clock(), position);
             self.settle();
         }
@@ -240,7 +249,7 @@ impl Driver {
     pub fn execute(&mut self, mut batches: usize) {
         while let Some(ordered) = (batches > 0).then(|| self.executor.waiting.pop_front()).flatten() {
             batches -= 1;
-            // Overtaken by an installed state, which the node's executor would have told first.
+            // An installed state already covers this batch. A real executor would have reported that first.
             if ordered.sequence <= self.executor.executed {
                 continue;
             }
@@ -250,7 +259,7 @@ impl Driver {
         }
     }
 
-    /// What is asked of the executor beside batches: the state it fetches comes, or its newest stable state is saved.
+    /// Completes the pending state transfer if there is one; otherwise saves a snapshot of the newest stable state.
     pub fn snapshot_or_install(&mut self) {
         if let Some(certificate) = self.executor.transfer.take() {
             return self.install(&certificate);
@@ -280,31 +289,35 @@ impl Driver {
         self.snapshot_or_install();
     }
 
-    /// kill -9 and a start: what is not durable is lost, what is durable is all there is.
+    /// Crashes and restarts the replica. Only durable state survives.
     pub fn restart(&mut self) {
         self.unpersisted.clear();
         self.executor.restart();
         let restored = (self.executor.executed, self.executor.windows.clone());
         let signer = cluster().signer(self.id).clone();
-        self.base = None;
+        self.compaction_point = None;
         let records = verify_records(&config().authenticator, self.journal.clone());
-        let records = records.expect("an own journal is recovered from");
+        let records = records.expect("a replica's own journal must verify");
         self.replica = Replica::recover(config(), signer, self.clock(), restored, records);
-        let said = self.promised.keys().map(|(_, view, _)| *view).max().unwrap_or_default();
-        assert!(self.replica.view() >= said, "r15: back in {}, having spoken in {said}", self.replica.view());
+        let voted_view = self.promised.keys().map(|(_, view, _)| *view).max().unwrap_or_default();
+        assert!(
+            self.replica.view() >= voted_view,
+            "r15: restarted in view {} after voting in view {voted_view}",
+            self.replica.view()
+        );
         let stable = self.journal.iter().filter_map(|record| match record {
             Record::Stable(certificate) => Some(certificate.sequence),
             _ => None,
         });
         let stable = stable.max().unwrap_or_default();
-        assert!(self.replica.low_watermark() >= stable, "r15: h went back across a restart");
+        assert!(self.replica.low_watermark() >= stable, "r15: the low watermark decreased across a restart");
         (self.view, self.low) = (self.replica.view(), self.replica.low_watermark());
         self.settle();
-        // Nobody holds more of its votes than it does: those that bear its name here were made by others (R16).
-        let asked = self.replica.status().asks.expect("it asks for witnesses");
+        // The peers report no votes: any vote in this replica's name that its journal lacks was forged by the fuzzer (R16).
+        let asked = self.replica.status().asks.expect("a restarted replica requests recovery responses");
         let own = self.id;
         for peer in (0..4).map(ReplicaId).filter(|peer| *peer != own) {
-            self.hear(peer, Message::Witness(Box::new(Witness { asked, votes: Votes::default() })));
+            self.deliver(peer, Message::Witness(Box::new(Witness { asked, votes: Votes::default() })));
         }
     }
 
@@ -312,7 +325,7 @@ impl Driver {
         loop {
             let effects = self.replica.poll_effects();
             let (view, low) = (self.replica.view(), self.replica.low_watermark());
-            assert!(view >= self.view && low >= self.low, "view and h never go back");
+            assert!(view >= self.view && low >= self.low, "the view or the low watermark decreased");
             (self.view, self.low) = (view, low);
             if effects.is_empty() {
                 return;
@@ -321,13 +334,13 @@ impl Driver {
             if !rest.is_empty() {
                 self.unpersisted.push_back(rest);
             }
-            at_once.into_iter().for_each(|action| self.act(action));
+            at_once.into_iter().for_each(|action| self.perform(action));
         }
     }
 
-    fn act(&mut self, action: Action) {
+    fn perform(&mut self, action: Action) {
         match action {
-            Action::Broadcast(message) | Action::Send(_, message) => self.leave(message),
+            Action::Broadcast(message) | Action::Send(_, message) => self.check_sent(message),
             Action::Execute(ordered) => self.executor.waiting.push_back(ordered),
             Action::TransferState(certificate) => self.executor.transfer = Some(certificate),
             Action::Stable(certificate) => drop(self.executor.stable.insert(certificate.sequence)),
@@ -335,24 +348,24 @@ impl Driver {
         }
     }
 
-    /// A message leaves: it is valid, it contradicts no other, and what it promises is durable.
-    fn leave(&mut self, message: Message) {
+    /// Checks an outgoing message: it must verify, contradict no earlier message, and promise only what is durable.
+    fn check_sent(&mut self, message: Message) {
         if let Some((signer, promise, digest)) = promise_of_message(&message)
             && signer == self.id
         {
             let known = *self.promised.entry(promise).or_insert(digest);
             assert_eq!(known, digest, "two different messages for {promise:?}");
             let at_once = promise.0 == "pre-prepare";
-            assert!(at_once || self.durable.contains(&(promise, digest)), "r15: {promise:?} left before it was durable");
+            assert!(at_once || self.durable.contains(&(promise, digest)), "r15: {promise:?} was sent before it was durable");
             let opened = || self.journal.iter().any(|record| matches!(record, Record::Opened(view) if *view == promise.1));
             let entered = || self.durable.iter().any(|((kind, view, _), _)| (*kind, *view) == ("new-view", promise.1));
             assert!(!at_once || opened() || entered(), "r15: a proposal in a view that is not durably opened");
-            assert!(promise.2 <= self.low.plus(LOG_WINDOW), "a promise beyond H");
+            assert!(promise.2 <= self.low.plus(LOG_WINDOW), "a promise above the high watermark");
         }
         let encoded = codec::encode(&message);
         if self.verified.insert(Digest::of("sent", &[&encoded])) {
             let verdict = cluster().authenticator.verify_message(self.id, message.clone());
-            assert!(verdict.is_ok(), "an own {} does not verify: {:?}", message.name(), verdict.err());
+            assert!(verdict.is_ok(), "the replica's own {} does not verify: {:?}", message.name(), verdict.err());
         }
     }
 }
