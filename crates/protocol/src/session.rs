@@ -144,7 +144,7 @@ pub enum SubmitError {
     #[error("{0}")]
     Refused(RequestRefusal),
     /// No higher timestamp exists.
-    #[error("the client has used the highest timestamp there is: use another client key")]
+    #[error("the client has used the highest possible timestamp: use another client key")]
     NoTimestampLeft,
 }
 

@@ -96,8 +96,8 @@ fn quorum(observed: &Observation) -> Option<Finding> {
     let action = if candidates.len() < lacking {
         let gone = observed.genesis.replica_ids().filter(|id| observed.never_votes_again(*id));
         format!(
-            "The quorum is short by {lacking}, and {} will never vote again: see \"Losing more than f for good\" in the \
-             operator's guide",
+            "The quorum is short by {lacking}, and {} will never vote again: see \"Permanent loss of quorum\" in \
+             docs/recovery.md",
             name_replicas(gone)
         )
     } else {
