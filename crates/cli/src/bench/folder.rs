@@ -1,3 +1,5 @@
+//! Creates the temporary directory for the replicas' homes, on disk or in memory.
+
 use crate::failure::Failure;
 use clap::ValueEnum;
 use pbft_node::ExitCode;
@@ -5,54 +7,53 @@ use serde::Serialize;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
-/// A folder in memory, on Linux.
-const MEMORY: &str = "/dev/shm";
+/// The in-memory file system of Linux.
+const MEMORY_DIRECTORY: &str = "/dev/shm";
 
-/// Where the replicas of a measurement have their homes. The replicas are the same and sync alike; the folder decides what
-/// a sync costs.
+/// The storage for the replicas' homes. Replicas call fsync in both modes; only its cost differs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Durability {
-    /// On a disk.
+    /// On disk.
     #[default]
     Sync,
-    /// In memory, where a sync does nothing.
+    /// In memory, where fsync does nothing.
     Memory,
 }
 
 impl Durability {
-    /// Makes a folder that is removed when it is dropped.
+    /// Creates a temporary directory. On Linux, also checks that it is on the requested kind of storage.
     pub fn folder(self) -> Result<TempDir, Failure> {
         let parent = match self {
             Self::Sync => std::env::temp_dir(),
-            Self::Memory => PathBuf::from(MEMORY),
+            Self::Memory => PathBuf::from(MEMORY_DIRECTORY),
         };
-        let make = |error: std::io::Error| Failure::io(format!("cannot make a folder in {}: {error}", parent.display()));
-        let folder = tempfile::Builder::new().prefix("pbft-bench-").tempdir_in(&parent).map_err(make)?;
-        let path = folder.path().canonicalize().map_err(make)?;
-        let mounts = std::fs::read_to_string("/proc/self/mounts").map_err(make)?;
-        let wrong = |message| Failure::new(ExitCode::Configuration, "Durability", message);
+        let io_error = |error: std::io::Error| Failure::io(format!("cannot create a directory in {}: {error}", parent.display()));
+        let folder = tempfile::Builder::new().prefix("pbft-bench-").tempdir_in(&parent).map_err(io_error)?;
+        if !cfg!(target_os = "linux") {
+            return Ok(folder);
+        }
+        let path = folder.path().canonicalize().map_err(io_error)?;
+        let mounts = std::fs::read_to_string("/proc/self/mounts").map_err(io_error)?;
+        let mismatch =
+            |problem| Err(Failure::new(ExitCode::Configuration, "Durability", format!("{} {problem}", parent.display())));
         match (self, is_in_memory(&path, &mounts)) {
-            (Self::Sync, true) => {
-                let message =
-                    format!("{} is in memory, where a sync does nothing: set TMPDIR to a folder on a disk", parent.display());
-                Err(wrong(message))
-            }
-            (Self::Memory, false) => Err(wrong(format!("{} is not in memory on this machine", parent.display()))),
+            (Self::Sync, true) => mismatch("is in memory, where fsync does nothing: set TMPDIR to a directory on a disk"),
+            (Self::Memory, false) => mismatch("is not an in-memory file system on this machine"),
             _ => Ok(folder),
         }
     }
 }
 
-/// Whether the file system that holds this path, of those in /proc/self/mounts, keeps files in memory.
+/// Whether `path` is on an in-memory file system. `mounts` is the content of `/proc/self/mounts`.
 fn is_in_memory(path: &Path, mounts: &str) -> bool {
     let mount = |line: &str| {
         let mut fields = line.split(' ').skip(1);
         Some((PathBuf::from(fields.next()?), fields.next()?.to_owned()))
     };
-    let holding = mounts.lines().filter_map(mount).filter(|(place, _)| path.starts_with(place));
-    // Of two at one place the later one covers the earlier.
-    let nearest = holding.max_by_key(|(place, _)| place.components().count());
+    let holding = mounts.lines().filter_map(mount).filter(|(mount_point, _)| path.starts_with(mount_point));
+    // If two mounts share a mount point, the later one hides the earlier.
+    let nearest = holding.max_by_key(|(mount_point, _)| mount_point.components().count());
     nearest.is_some_and(|(_, kind)| kind == "tmpfs" || kind == "ramfs")
 }
 

@@ -1,7 +1,9 @@
-use super::lane::Lane;
+//! Generates load: runs the workers of all clients and collects their readings.
+
 use super::meter::{Meter, Readings};
 use super::operations::Operations;
-use super::pace::{self, Due};
+use super::schedule::{self, Schedule};
+use super::worker::Worker;
 use super::workload::{Grouping, Workload};
 use crate::failure::Failure;
 use crate::testnet::Service;
@@ -10,54 +12,60 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// Clients at work. Dropping it ends the work where it stands.
+/// A running load. Dropping it aborts the workers.
 pub struct Load {
-    lanes: JoinSet<()>,
+    workers: JoinSet<()>,
     stop: CancellationToken,
     meters: Vec<Arc<Meter>>,
-    /// When each client's operations are due, if there is a rate.
-    due: Vec<Due>,
-    /// How many operations are due at a time.
+    /// One schedule per client. Empty in a closed loop.
+    schedules: Vec<Schedule>,
+    /// The number of operations per submission.
     operations: u64,
 }
 
-/// Who asks for a lane, and how.
-enum Asker {
-    /// Requests of so many operations.
+/// The client API through which a worker submits operations.
+enum Submitter {
+    /// Requests with a fixed number of operations.
     Requests { client: Client, operations: usize },
-    /// Operations one by one, which the client joins.
+    /// Single operations, which the client library groups into requests.
     Operations { client: Client },
 }
 
 impl Load {
-    /// Each client has as much in flight as the workload says, from now on.
+    /// Starts enough workers to keep the workload's operations in flight for each client.
     pub fn start(clients: &[Client], service: Service, workload: &Workload) -> Result<Self, Failure> {
-        let content = Arc::new(Operations::new(service, workload.payload, workload.keys));
-        let (lanes, operations) = workload.lanes();
-        let due = match workload.rate {
-            Some(rate) => pace::start(rate / operations as f64, clients.len())?,
+        let source = Arc::new(Operations::new(service, workload.payload, workload.keys));
+        let (workers, operations) = workload.workers();
+        let schedules = match workload.rate {
+            Some(rate) => schedule::start(rate / operations as f64, clients.len())?,
             None => Vec::new(),
         };
-        let mut load =
-            Self { lanes: JoinSet::new(), stop: CancellationToken::new(), meters: Vec::new(), due, operations: operations as u64 };
-        for (number, client) in clients.iter().enumerate() {
+        let mut load = Self {
+            workers: JoinSet::new(),
+            stop: CancellationToken::new(),
+            meters: Vec::new(),
+            schedules,
+            operations: operations as u64,
+        };
+        for (index, client) in clients.iter().enumerate() {
             let client = client.clone();
-            let asker = Arc::new(match workload.grouping {
-                Grouping::Fixed(_) => Asker::Requests { client, operations },
-                Grouping::Auto => Asker::Operations { client },
+            let submitter = Arc::new(match workload.grouping {
+                Grouping::Fixed(_) => Submitter::Requests { client, operations },
+                Grouping::Auto => Submitter::Operations { client },
             });
             let meter = Arc::new(Meter::new()?);
-            for _ in 0..lanes {
-                let lane = Lane { due: load.due.get(number).cloned(), operations: load.operations, meter: meter.clone() };
-                let (asker, content, stop) = (asker.clone(), content.clone(), load.stop.child_token());
-                load.lanes.spawn(lane.run(stop, move || ask(asker.clone(), content.clone())));
+            for _ in 0..workers {
+                let worker =
+                    Worker { schedule: load.schedules.get(index).cloned(), operations: load.operations, meter: meter.clone() };
+                let (submitter, source, stop) = (submitter.clone(), source.clone(), load.stop.child_token());
+                load.workers.spawn(worker.run(stop, move || submit(submitter.clone(), source.clone())));
             }
             load.meters.push(meter);
         }
         Ok(load)
     }
 
-    /// Takes what all clients saw since the last time.
+    /// Returns the sum of all clients' readings and resets them.
     pub fn take(&self) -> Result<Readings, Failure> {
         let mut sum = Readings::new()?;
         for meter in &self.meters {
@@ -66,24 +74,23 @@ impl Load {
         Ok(sum)
     }
 
-    /// How many operations were answered since readings were last taken.
+    /// The number of operations answered since the last [`take`](Self::take).
     pub fn answered(&self) -> u64 {
         self.meters.iter().map(|meter| meter.readings().operations).sum()
     }
 
-    /// The same of the client that has the fewest.
-    pub fn least_answered(&self) -> u64 {
+    /// Like [`answered`](Self::answered), but only for the client with the fewest answers.
+    pub fn min_answered(&self) -> u64 {
         self.meters.iter().map(|meter| meter.readings().operations).min().unwrap_or(0)
     }
 
-    /// Sends nothing more, and gives up what is under way. Returns what was still seen; what was due and had no answer
-    /// counts as unanswered, with the age it has.
+    /// Stops the workers and returns the remaining readings. Scheduled operations without an answer are recorded with their age.
     pub async fn stop(mut self) -> Result<Readings, Failure> {
         self.stop.cancel();
-        while self.lanes.join_next().await.is_some() {}
+        while self.workers.join_next().await.is_some() {}
         let mut readings = self.take()?;
-        for due in &self.due {
-            for instant in due.left().await {
+        for schedule in &self.schedules {
+            for instant in schedule.drain().await {
                 readings.add_unanswered(self.operations, instant.elapsed());
             }
         }
@@ -91,19 +98,19 @@ impl Load {
     }
 }
 
-async fn ask(asker: Arc<Asker>, content: Arc<Operations>) -> Result<(), &'static str> {
-    let (count, answer) = match &*asker {
-        Asker::Requests { client, operations } => {
-            let request = (0..*operations).map(|_| content.next()).collect();
+async fn submit(submitter: Arc<Submitter>, source: Arc<Operations>) -> Result<(), &'static str> {
+    let (count, answer) = match &*submitter {
+        Submitter::Requests { client, operations } => {
+            let request = (0..*operations).map(|_| source.next()).collect();
             let answer = client.request(request).await;
             (*operations, answer.map(|accepted| accepted.results).map_err(|error| error.name()))
         }
-        Asker::Operations { client } => {
-            let answer = client.operation(content.next()).await;
+        Submitter::Operations { client } => {
+            let answer = client.operation(source.next()).await;
             (1, answer.map(|executed| vec![executed.result]).map_err(|error| error.name()))
         }
     };
     let results = answer?;
-    let right = results.len() == count && results.iter().all(|result| content.is_result(result));
-    if right { Ok(()) } else { Err("UnexpectedResult") }
+    let valid = results.len() == count && results.iter().all(|result| source.is_valid_result(result));
+    if valid { Ok(()) } else { Err("UnexpectedResult") }
 }

@@ -1,4 +1,4 @@
-//! `pbft bench --floor`: what this machine can do at most of each thing that an operation needs.
+//! `pbft bench --floor`: measures this machine's raw speed at signatures, hashing, fsync and QUIC.
 
 use super::floor::{SignatureCost, cores, thread_time};
 use super::quic;
@@ -12,35 +12,35 @@ use serde::Serialize;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// How long each part is measured.
+/// The duration of each hash, disk and QUIC measurement.
 const TIME: Duration = Duration::from_millis(500);
-/// How long each size of a batch of signatures is.
+/// The duration of each signature measurement.
 const BATCH_TIME: Duration = Duration::from_millis(200);
 const BATCHES: [usize; 4] = [8, 32, 64, 256];
 const KEYS: [usize; 3] = [4, 16, 256];
-const HASHED: [usize; 2] = [200, 64 << 10];
-const HASHES_AT_A_TIME: u64 = 64;
-const FRAMES: [usize; 2] = [200, 64 << 10];
-/// A frame of the journal in bytes, and how many of them are written before the first is overwritten.
+const HASH_SIZES: [usize; 2] = [200, 64 << 10];
+const HASHES_PER_ROUND: u64 = 64;
+const FRAME_SIZES: [usize; 2] = [200, 64 << 10];
+/// The size of a journal write in bytes, and the number of writes that fill the test file.
 const JOURNAL_FRAME: usize = 4 << 10;
 const JOURNAL_FRAMES: u64 = 4096;
 
-/// What the machine can do.
+/// The results of `pbft bench --floor`.
 #[derive(Clone, Debug, Serialize)]
 pub struct Machine {
     ok: bool,
     cores: usize,
-    /// With all cores at work, in microseconds of one.
+    /// Measured with all cores busy.
     signatures: Vec<SignatureCost>,
-    /// With one core.
+    /// SHA-256 on one core.
     hashes: Vec<Speed>,
-    /// Writes of 4 KiB that were made durable one by one.
+    /// Writes of 4 KiB per second, each followed by an fsync.
     fsyncs_per_s: f64,
-    /// Frames over loopback, encrypted, both ends in one process.
+    /// Encrypted frames over loopback, with both endpoints in one process.
     quic: Vec<Speed>,
 }
 
-/// How fast pieces of one size are dealt with.
+/// The throughput for items of one size.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Speed {
     pub bytes: usize,
@@ -56,33 +56,33 @@ impl Speed {
 }
 
 impl Machine {
-    /// Measures all of it; files are written below `folder`.
+    /// Runs all measurements. The disk test writes to `folder`.
     pub async fn measure(folder: &Path, progress: &Progress) -> Result<Self, Failure> {
         progress.tell("measuring signatures");
         let signatures = blocking(|| Ok(signatures())).await?;
         progress.tell("measuring hashes");
-        let hashes = blocking(|| Ok(HASHED.map(hash).to_vec())).await?;
+        let hashes = blocking(|| Ok(HASH_SIZES.map(hash).to_vec())).await?;
         progress.tell("measuring the disk");
         let folder = folder.to_owned();
         let fsyncs_per_s = blocking(move || fsyncs(&folder)).await?;
         progress.tell("measuring QUIC");
         let mut quic = Vec::new();
-        for bytes in FRAMES {
+        for bytes in FRAME_SIZES {
             quic.push(quic::measure(bytes, TIME).await?);
         }
         Ok(Self { ok: true, cores: cores(), signatures, hashes, fsyncs_per_s, quic })
     }
 
-    /// Shows it to people.
+    /// Prints the results as tables.
     pub fn show(&self) {
-        print_text(&format!("{} cores; times are of one core while all are at work", self.cores));
+        print_text(&format!("{} cores; times are per core, with all cores busy", self.cores));
         let one = self.signatures.first();
         let signatures = self.signatures.iter().map(|cost| {
-            let what = format!("verify, batch of {}, {} keys", cost.batch, cost.keys);
-            [what, format!("{} us", cost.verify_us), format!("{:.0}", 1e6 / cost.verify_us)]
+            let label = format!("verify, batch of {}, {} keys", cost.batch, cost.keys);
+            [label, format!("{} us", cost.verify_us), format!("{:.0}", 1e6 / cost.verify_us)]
         });
         let sign = one.map(|cost| ["sign".to_owned(), format!("{} us", cost.sign_us), format!("{:.0}", 1e6 / cost.sign_us)]);
-        print_table(&["Ed25519", "each", "a core and second"], sign.into_iter().chain(signatures));
+        print_table(&["Ed25519", "time", "per second and core"], sign.into_iter().chain(signatures));
         let speeds = |name: &'static str, speeds: &[Speed]| -> Vec<[String; 3]> {
             let row = |speed: &Speed| {
                 [format!("{name}, {} bytes", speed.bytes), format!("{:.0}/s", speed.per_s), format!("{:.0} MB/s", speed.mb_per_s)]
@@ -91,8 +91,8 @@ impl Machine {
         };
         let mut rows = speeds("SHA-256, one core", &self.hashes);
         rows.push(["write and fsync, 4096 bytes".to_owned(), format!("{:.0}/s", self.fsyncs_per_s), String::new()]);
-        rows.extend(speeds("QUIC, frames both ways of one process", &self.quic));
-        print_table(&["the rest", "how often", "how much"], rows);
+        rows.extend(speeds("QUIC frames over loopback", &self.quic));
+        print_table(&["other", "rate", "bandwidth"], rows);
     }
 }
 
@@ -100,7 +100,7 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, Failure> +
     tokio::task::spawn_blocking(work).await.map_err(Failure::io)?
 }
 
-/// One by one first, then batches. More keys than signatures would be no other case.
+/// Measures single signatures, then batches. A batch cannot have more keys than signatures, so those cases are skipped.
 fn signatures() -> Vec<SignatureCost> {
     let one = SignatureCost::measure(1, 1, BATCH_TIME);
     let batches = KEYS.into_iter().flat_map(|keys| BATCHES.map(|batch| (keys, batch)));
@@ -113,28 +113,28 @@ fn hash(bytes: usize) -> Speed {
     let content = vec![7; bytes];
     let (started, mut count) = (thread_time(), 0u64);
     while thread_time().saturating_sub(started) < TIME {
-        // To look at the clock takes as long as a small hash.
-        for _ in 0..HASHES_AT_A_TIME {
+        // Reading the clock takes as long as a small hash, so it is read only once per round.
+        for _ in 0..HASHES_PER_ROUND {
             std::hint::black_box(Digest::of("pbft bench", &[std::hint::black_box(&content)]));
         }
-        count = count.saturating_add(HASHES_AT_A_TIME);
+        count = count.saturating_add(HASHES_PER_ROUND);
     }
     Speed::new(bytes, count, thread_time().saturating_sub(started))
 }
 
-/// Writes and fsyncs a second, in a file that has its full length already, as the journal does it.
+/// Measures synced writes per second. Like a journal segment, the file is written to its full length first.
 fn fsyncs(folder: &Path) -> Result<f64, Failure> {
     let mut disk = FileDisk::open(folder).map_err(Failure::io)?;
     let (file, frame) = ("floor", vec![1; JOURNAL_FRAME]);
-    let place = |number: u64| number.checked_rem(JOURNAL_FRAMES).unwrap_or(0).saturating_mul(JOURNAL_FRAME as u64);
+    let offset = |number: u64| number.checked_rem(JOURNAL_FRAMES).unwrap_or(0).saturating_mul(JOURNAL_FRAME as u64);
     disk.create(file).map_err(Failure::io)?;
     for number in 0..JOURNAL_FRAMES {
-        disk.write_at(file, place(number), &frame).map_err(Failure::io)?;
+        disk.write_at(file, offset(number), &frame).map_err(Failure::io)?;
     }
     disk.sync(file).map_err(Failure::io)?;
     let (started, mut count) = (Instant::now(), 0u64);
     while started.elapsed() < TIME {
-        disk.write_at(file, place(count), &frame).map_err(Failure::io)?;
+        disk.write_at(file, offset(count), &frame).map_err(Failure::io)?;
         disk.sync(file).map_err(Failure::io)?;
         count = count.saturating_add(1);
     }

@@ -1,3 +1,5 @@
+//! Records the latencies, answers and errors that clients observe.
+
 use crate::cluster::REQUEST_TIMEOUT;
 use crate::failure::Failure;
 use hdrhistogram::Histogram;
@@ -5,62 +7,59 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// How many digits of a latency are kept.
+/// The histogram's precision, in significant digits.
 const DIGITS: u8 = 3;
 
-/// What a client sees, noted by all its lanes.
+/// The readings of one client, shared by its workers.
 pub struct Meter(Mutex<Readings>);
 
-/// What was seen since the last look.
+/// The observations of one measurement interval.
 #[derive(Clone, Debug)]
 pub struct Readings {
-    /// How long operations took, in microseconds.
+    /// The latency of each operation, in microseconds.
     pub latency: Histogram<u64>,
-    /// Operations that were answered.
+    /// The number of answered operations.
     pub operations: u64,
-    /// Operations that failed, by the error's name.
+    /// The number of failed operations, by error name.
     pub errors: BTreeMap<&'static str, u64>,
-    /// Operations that were due and had no answer at the end.
+    /// The number of scheduled operations that had no answer at the end.
     pub unanswered: u64,
 }
 
 impl Readings {
-    /// Nothing yet.
     pub fn new() -> Result<Self, Failure> {
         let latency = Histogram::new(DIGITS).map_err(Failure::io)?;
         Ok(Self { latency, operations: 0, errors: BTreeMap::new(), unanswered: 0 })
     }
 
-    /// Operations that were answered together, so long after they were asked for.
     fn answered(&mut self, operations: u64, latency: Duration) {
         self.operations = self.operations.saturating_add(operations);
-        self.record(operations, latency);
+        self.record_latency(operations, latency);
     }
 
-    /// Operations that failed together.
     fn failed(&mut self, operations: u64, error: &'static str) {
         let count = self.errors.entry(error).or_default();
         *count = count.saturating_add(operations);
     }
 
-    /// Operations that have no answer so long after they were due.
+    /// Records operations that are still unanswered `age` after their scheduled time.
     pub fn add_unanswered(&mut self, operations: u64, age: Duration) {
         self.unanswered = self.unanswered.saturating_add(operations);
-        self.record(operations, age);
+        self.record_latency(operations, age);
     }
 
-    fn record(&mut self, operations: u64, latency: Duration) {
-        // It grows as it must, so that no latency is out of its range.
+    fn record_latency(&mut self, operations: u64, latency: Duration) {
+        // The histogram resizes itself, so no latency is out of range.
         let _ = self.latency.record_n(micros(latency), operations);
     }
 
-    /// Takes over only how long operations took that began in the time that counts and ended after it, or did not.
+    /// Adds the latencies and unanswered operations recorded after the interval ended. They do not count towards throughput.
     pub fn add_late(&mut self, late: &Self) {
         let _ = self.latency.add(&late.latency);
         self.unanswered = self.unanswered.saturating_add(late.unanswered);
     }
 
-    /// Adds what another one saw.
+    /// Adds all of `other`'s readings.
     pub fn add(&mut self, other: &Self) {
         let _ = self.latency.add(&other.latency);
         self.operations = self.operations.saturating_add(other.operations);
@@ -70,7 +69,7 @@ impl Readings {
         }
     }
 
-    /// How many operations failed.
+    /// The total number of failed operations.
     pub fn error_count(&self) -> u64 {
         self.errors.values().fold(0, |sum, count| sum.saturating_add(*count))
     }
@@ -81,27 +80,27 @@ impl Meter {
         Readings::new().map(Mutex::new).map(Self)
     }
 
-    /// Operations that ended together, after so long. Those that time out count with their time: they are the slowest of all.
-    pub fn note(&self, operations: u64, latency: Duration, ended: Result<(), &'static str>) {
+    /// Records the outcome of one submission. Timeouts enter the latency histogram, since they are the slowest operations of all.
+    pub fn record(&self, operations: u64, latency: Duration, outcome: Result<(), &'static str>) {
         let mut readings = self.readings();
-        let Err(error) = ended else { return readings.answered(operations, latency) };
+        let Err(error) = outcome else { return readings.answered(operations, latency) };
         readings.failed(operations, error);
         if latency >= REQUEST_TIMEOUT {
-            readings.record(operations, latency);
+            readings.record_latency(operations, latency);
         }
     }
 
-    /// Operations that have no answer so long after they were due.
-    pub fn note_unanswered(&self, operations: u64, age: Duration) {
+    /// See [`Readings::add_unanswered`].
+    pub fn record_unanswered(&self, operations: u64, age: Duration) {
         self.readings().add_unanswered(operations, age);
     }
 
-    /// What was seen since the last time it was taken.
+    /// Locks the current readings.
     pub fn readings(&self) -> MutexGuard<'_, Readings> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes what was seen since the last time.
+    /// Returns the readings and resets them.
     pub fn take(&self) -> Result<Readings, Failure> {
         let fresh = Readings::new()?;
         Ok(std::mem::replace(&mut *self.readings(), fresh))
@@ -117,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_of_operations_not_of_requests() {
+    fn percentiles_count_operations_not_requests() {
         let mut readings = Readings::new().unwrap();
         readings.answered(90, Duration::from_millis(1));
         readings.answered(9, Duration::from_millis(10));
@@ -127,13 +126,13 @@ mod tests {
     }
 
     #[test]
-    fn what_was_taken_is_not_seen_again() {
+    fn take_resets_the_readings() {
         let meter = Meter::new().unwrap();
-        meter.note(3, Duration::from_secs(1), Ok(()));
-        meter.note(2, Duration::from_secs(10), Err("OutcomeUnknown"));
+        meter.record(3, Duration::from_secs(1), Ok(()));
+        meter.record(2, Duration::from_secs(10), Err("OutcomeUnknown"));
         let mut sum = meter.take().unwrap();
         sum.add(&meter.take().unwrap());
         assert_eq!((sum.operations, sum.error_count(), sum.latency.len()), (3, 2, 5));
-        assert_eq!(sum.latency.max() / 1_000_000, 10, "what timed out is the slowest");
+        assert_eq!(sum.latency.max() / 1_000_000, 10, "timeouts count towards latency");
     }
 }

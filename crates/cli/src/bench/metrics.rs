@@ -1,4 +1,4 @@
-//! What a replica says of itself at `http://ADDRESS/metrics`. A replica without it is no error: its figures are absent.
+//! Scrapes a replica's `/metrics` page. If the page is unavailable, the figures derived from it are absent from the report.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -7,53 +7,53 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// How long a replica has to answer while it is busy.
-const ANSWER: Duration = Duration::from_secs(2);
-/// More than any answer is long.
-const MOST_BYTES: u64 = 4 << 20;
+/// The scrape timeout, long enough for a busy replica.
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The limit on the size of a response.
+const MAX_RESPONSE_BYTES: u64 = 4 << 20;
 
-/// The samples of a text in Prometheus' format, by name and labels as they stand there.
+/// The samples of a page in Prometheus text format, keyed by name and labels as they appear on the page.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Metrics(BTreeMap<String, f64>);
 
 impl Metrics {
-    /// Asks a replica; `None` if it does not answer.
-    pub async fn ask(address: SocketAddr) -> Option<Self> {
-        let text = timeout(ANSWER, get(address)).await.ok()?.ok()?;
+    /// Fetches a replica's metrics. Returns `None` if the request fails.
+    pub async fn scrape(address: SocketAddr) -> Option<Self> {
+        let text = timeout(SCRAPE_TIMEOUT, get(address)).await.ok()?.ok()?;
         let (head, body) = text.split_once("\r\n\r\n")?;
         head.lines().next()?.contains(" 200").then(|| Self::parse(body))
     }
 
     fn parse(text: &str) -> Self {
         let samples = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| {
-            // A label's value may hold blanks, so the number is what stands after the last one.
+            // Label values may contain spaces, so split at the last one.
             let (name, value) = line.trim_end().rsplit_once(' ')?;
             Some((name.to_owned(), value.parse().ok()?))
         });
         Self(samples.collect())
     }
 
-    /// How much a counter grew since an earlier look; `None` if the replica does not have it.
-    pub fn growth(&self, earlier: &Self, counter: &str) -> Option<f64> {
+    /// The increase of a counter since `earlier`, or `None` if the replica does not export it.
+    pub fn increase(&self, earlier: &Self, counter: &str) -> Option<f64> {
         Some(self.0.get(counter)? - earlier.0.get(counter).copied().unwrap_or(0.0))
     }
 
-    /// How much a counter with one label grew, by the label's value.
-    pub fn growth_by_label(&self, earlier: &Self, counter: &str) -> BTreeMap<String, f64> {
+    /// The increase of a counter that has one label, keyed by the label's value.
+    pub fn increase_by_label(&self, earlier: &Self, counter: &str) -> BTreeMap<String, f64> {
         let value = |name: &str| {
             let labels = name.strip_prefix(counter)?.strip_prefix('{')?;
             Some(labels.split('"').nth(1)?.to_owned())
         };
-        self.0.keys().filter_map(|name| Some((value(name)?, self.growth(earlier, name)?))).collect()
+        self.0.keys().filter_map(|name| Some((value(name)?, self.increase(earlier, name)?))).collect()
     }
 }
 
-/// HTTP/1.0, so that the answer ends with the connection and is in one piece.
+/// Uses HTTP/1.0, so that the response is not chunked and ends when the connection closes.
 async fn get(address: SocketAddr) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(address).await?;
     stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n").await?;
     let mut text = String::new();
-    stream.take(MOST_BYTES).read_to_string(&mut text).await?;
+    stream.take(MAX_RESPONSE_BYTES).read_to_string(&mut text).await?;
     Ok(text)
 }
 
@@ -68,16 +68,16 @@ mod tests {
          pbft_stage_cpu_seconds_total{stage=\"hash\"} 0.25\n";
 
     #[test]
-    fn counters_are_compared_and_what_is_absent_is_not_zero() {
+    fn a_missing_counter_is_none_not_zero() {
         let (before, after) = (Metrics::parse(BEFORE), Metrics::parse(AFTER));
-        assert_eq!(after.growth(&before, "pbft_journal_syncs_total"), Some(20.0));
-        assert_eq!(after.growth(&before, "pbft_batches_executed_total"), None);
-        let stages = after.growth_by_label(&before, "pbft_stage_cpu_seconds_total");
+        assert_eq!(after.increase(&before, "pbft_journal_syncs_total"), Some(20.0));
+        assert_eq!(after.increase(&before, "pbft_batches_executed_total"), None);
+        let stages = after.increase_by_label(&before, "pbft_stage_cpu_seconds_total");
         assert_eq!(stages, BTreeMap::from([("hash".to_owned(), 0.25), ("verify".to_owned(), 0.5)]));
     }
 
     #[tokio::test]
-    async fn an_answer_is_read_to_its_end() {
+    async fn the_response_is_read_to_its_end() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let serve = async move {
@@ -87,8 +87,8 @@ mod tests {
             let answer = format!("HTTP/1.0 200 OK\r\ncontent-type: text/plain\r\n\r\n{BEFORE}");
             stream.write_all(answer.as_bytes()).await.unwrap();
         };
-        let (asked, ()) = tokio::join!(Metrics::ask(address), serve);
-        assert_eq!(asked, Some(Metrics::parse(BEFORE)));
-        assert_eq!(Metrics::ask(address).await, None);
+        let (scraped, ()) = tokio::join!(Metrics::scrape(address), serve);
+        assert_eq!(scraped, Some(Metrics::parse(BEFORE)));
+        assert_eq!(Metrics::scrape(address).await, None);
     }
 }

@@ -1,31 +1,30 @@
-//! What `pbft bench` does: clients keep a cluster busy, and it is told what an operation costs.
+//! The implementation of `pbft bench`: puts a cluster under load and reports throughput, latency and cost per operation.
 //!
-//! - `target`: the cluster, started for this or there already, and its clients; `folder`: where the replicas' homes are;
-//!   `timers`: how long they wait.
-//! - `workload`, `operations`: what the clients ask for. `load`: all of them at work, `lane` by `lane`; `pace` makes
-//!   operations due at a rate.
-//! - `meter`: what the clients see; `process` and `metrics`: what processes use and count.
-//! - `floor`: the least that signatures alone cost; `machine`, `quic`: all that this machine can do at most.
-//! - `run`: the course of a measurement. `report`, `show`: its figures; `sweep`, `plot`: those of many levels of load.
+//! - `run` drives one measurement.
+//! - `target`, `folder` and `timers` start a cluster or connect to one.
+//! - `workload` and `operations` define the load; `load`, `worker` and `schedule` generate it.
+//! - `meter`, `process` and `metrics` collect data from the clients, the operating system and the replicas.
+//! - `floor`, `machine` and `quic` measure the machine's raw speed.
+//! - `report` computes the figures and `show` prints them; `sweep` and `plot` do so for a series of load levels.
 
 mod floor;
 mod folder;
-mod lane;
 mod load;
 mod machine;
 mod meter;
 mod metrics;
 mod operations;
-mod pace;
 mod plot;
 mod process;
 mod quic;
 mod report;
 mod run;
+mod schedule;
 mod show;
 mod sweep;
 mod target;
 mod timers;
+mod worker;
 mod workload;
 
 pub use folder::Durability;

@@ -1,35 +1,37 @@
+//! Generates the operations that the benchmark's clients submit.
+
 use crate::testnet::Service;
 use pbft_services::kv::{KvResult, Operation};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Makes operations: puts that reach all keys evenly, or just bytes for the null service.
+/// A source of operations: puts spread evenly over the keys, or plain payloads for the null service.
 #[derive(Debug)]
 pub struct Operations {
     service: Service,
     payload: usize,
     keys: u64,
-    made: AtomicU64,
+    count: AtomicU64,
 }
 
 impl Operations {
-    /// Values of `payload` bytes, under `keys` keys.
+    /// Creates a source of `payload`-byte values for `keys` distinct keys.
     pub const fn new(service: Service, payload: usize, keys: u64) -> Self {
-        Self { service, payload, keys, made: AtomicU64::new(0) }
+        Self { service, payload, keys, count: AtomicU64::new(0) }
     }
 
     /// The next operation, encoded.
     pub fn next(&self) -> Vec<u8> {
-        let number = self.made.fetch_add(1, Ordering::Relaxed);
-        let [byte, ..] = number.to_le_bytes();
+        let index = self.count.fetch_add(1, Ordering::Relaxed);
+        let [byte, ..] = index.to_le_bytes();
         let payload = vec![byte; self.payload];
         match self.service {
-            Service::Kv => Operation::put(key(number, self.keys), payload).encode(),
+            Service::Kv => Operation::put(key(index, self.keys), payload).encode(),
             Service::Null => payload,
         }
     }
 
-    /// Whether a result is what the operation should come to.
-    pub fn is_result(&self, result: &[u8]) -> bool {
+    /// Whether `result` is a valid result for one of these operations.
+    pub fn is_valid_result(&self, result: &[u8]) -> bool {
         match self.service {
             Service::Kv => matches!(KvResult::decode(result), Ok(KvResult::Step(_))),
             Service::Null => result.is_empty(),
@@ -37,9 +39,9 @@ impl Operations {
     }
 }
 
-/// The key of the n-th operation: scattered, but the same in every run.
-fn key(number: u64, keys: u64) -> String {
-    let scattered = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16;
+/// The key of the operation with this index. The order is pseudo-random, but the same in every run.
+fn key(index: u64, keys: u64) -> String {
+    let scattered = index.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16;
     format!("key-{:08}", scattered.checked_rem(keys).unwrap_or(0))
 }
 
@@ -49,17 +51,17 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn keys_are_reached_evenly() {
-        let reached: BTreeSet<String> = (0..2_000).map(|number| key(number, 100)).collect();
+    fn all_keys_are_used() {
+        let reached: BTreeSet<String> = (0..2_000).map(|index| key(index, 100)).collect();
         assert_eq!(reached.len(), 100);
         assert_eq!(key(7, 100), key(7, 100));
     }
 
     #[test]
-    fn an_operation_carries_the_payload_and_knows_its_result() {
+    fn operations_carry_the_payload_and_results_are_validated() {
         let null = Operations::new(Service::Null, 100, 1);
-        assert_eq!((null.next().len(), null.is_result(b""), null.is_result(b"x")), (100, true, false));
+        assert_eq!((null.next().len(), null.is_valid_result(b""), null.is_valid_result(b"x")), (100, true, false));
         let kv = Operations::new(Service::Kv, 100, 10);
-        assert!(kv.next().len() > 100 && !kv.is_result(b""));
+        assert!(kv.next().len() > 100 && !kv.is_valid_result(b""));
     }
 }

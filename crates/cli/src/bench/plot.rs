@@ -1,31 +1,33 @@
+//! Plots latency against throughput for `pbft bench --sweep --plot`.
+
 use crate::failure::Failure;
 use plotters::prelude::*;
 use std::fmt::Display;
 use std::path::Path;
 
-/// A level of load and what came of it.
+/// The results at one load level.
 #[derive(Clone, Copy, Debug)]
 pub struct Point {
-    /// Operations that each client had in flight.
+    /// Operations in flight per client.
     pub in_flight: usize,
-    /// Operations a second.
+    /// Operations per second.
     pub throughput: f64,
     /// Latencies in milliseconds, in the order of [`CURVES`].
     pub latencies: [f64; 3],
 }
 
-/// The curves that are drawn.
+/// The name and colour of each curve.
 const CURVES: [(&str, RGBColor); 3] =
     [("p50", RGBColor(0, 114, 178)), ("p99", RGBColor(213, 94, 0)), ("p99.9", RGBColor(110, 110, 110))];
 const SIZE: (u32, u32) = (960, 600);
 
-/// Draws latency over throughput, one point a level of load, as an SVG file.
+/// Writes the plot to an SVG file, with one point per load level.
 pub fn draw(file: &Path, title: &str, points: &[Point]) -> Result<(), Failure> {
     let failed = |error: &dyn Display| Failure::io(format!("cannot draw {}: {error}", file.display()));
     let latencies = || points.iter().flat_map(|point| point.latencies).filter(|latency| *latency > 0.0);
-    let (least, most) = latencies().fold((f64::INFINITY, 0.0_f64), |(least, most), one| (least.min(one), most.max(one)));
-    if !least.is_finite() {
-        return Err(failed(&"nothing was answered"));
+    let (min, max) = latencies().fold((f64::INFINITY, 0.0_f64), |(min, max), one| (min.min(one), max.max(one)));
+    if !min.is_finite() {
+        return Err(failed(&"no operation was answered"));
     }
     let fastest = points.iter().map(|point| point.throughput).fold(0.0, f64::max);
     let root = SVGBackend::new(file, SIZE).into_drawing_area();
@@ -35,7 +37,7 @@ pub fn draw(file: &Path, title: &str, points: &[Point]) -> Result<(), Failure> {
         .margin(16)
         .x_label_area_size(44)
         .y_label_area_size(64)
-        .build_cartesian_2d(0.0..fastest * 1.08, (least / 1.5..most * 1.5).log_scale())
+        .build_cartesian_2d(0.0..fastest * 1.08, (min / 1.5..max * 1.5).log_scale())
         .map_err(|error| failed(&error))?;
     let whole = |throughput: &f64| format!("{throughput:.0}");
     let mut mesh = chart.configure_mesh();
@@ -50,7 +52,7 @@ pub fn draw(file: &Path, title: &str, points: &[Point]) -> Result<(), Failure> {
             .map_err(|error| failed(&error))?
             .label(name)
             .legend(move |(x, y)| PathElement::new([(x, y), (x.saturating_add(18), y)], colour.stroke_width(2)));
-        let dots = curve.iter().map(|place| Circle::new(*place, 3, colour.filled()));
+        let dots = curve.iter().map(|point| Circle::new(*point, 3, colour.filled()));
         chart.draw_series(dots).map_err(|error| failed(&error))?;
     }
     let levels = points.iter().map(|point| {

@@ -1,27 +1,27 @@
-//! What a process uses, as Linux tells in /proc.
+//! Reads a process's CPU, memory and I/O usage from Linux's `/proc`. On other systems these figures are absent.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
-/// A tick of the times in /proc: USER_HZ is 100 on every architecture that we run on.
+/// The unit of the times in `/proc`. `USER_HZ` is 100 on every supported architecture.
 const TICK: Duration = Duration::from_millis(10);
 
-/// What a process has used since it started.
+/// The resources that a process has used since it started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Consumption {
-    /// CPU time, in the kernel too.
+pub struct ResourceUsage {
+    /// User and system CPU time.
     pub cpu: Duration,
-    /// The same by threads, of those that still run; threads that differ by a number only count together.
+    /// The CPU time of the live threads, by name. Names that differ only in a trailing number are combined.
     pub threads: BTreeMap<String, Duration>,
-    /// The most memory that it ever had, in bytes.
+    /// Peak resident memory, in bytes.
     pub resident_bytes: u64,
-    /// What it wrote to files, in bytes. What the kernel says that reached disks counts whole folios, and is far too much.
+    /// Bytes passed to `write` (`wchar`). The kernel's `write_bytes` counts whole folios and is far too high.
     pub written_bytes: u64,
 }
 
-impl Consumption {
-    /// What the process has used; `None` if there is no such process.
+impl ResourceUsage {
+    /// Reads the usage of a process. Returns `None` if the process or `/proc` does not exist.
     pub fn of(process: u32) -> Option<Self> {
         let folder = format!("/proc/{process}");
         let (_, cpu) = parse_stat(&fs::read_to_string(format!("{folder}/stat")).ok()?)?;
@@ -29,17 +29,17 @@ impl Consumption {
         let io = fs::read_to_string(format!("{folder}/io")).unwrap_or_default();
         let mut threads = BTreeMap::<String, Duration>::new();
         for entry in fs::read_dir(format!("{folder}/task")).ok()?.flatten() {
-            // It may have ended meanwhile.
+            // The thread may have exited since it was listed.
             let Ok(stat) = fs::read_to_string(entry.path().join("stat")) else { continue };
             let Some((name, cpu)) = parse_stat(&stat) else { continue };
-            let sum = threads.entry(without_number(name).to_owned()).or_default();
+            let sum = threads.entry(strip_index(name).to_owned()).or_default();
             *sum = sum.saturating_add(cpu);
         }
         let resident_bytes = number_after(&status, "VmHWM:").unwrap_or(0).saturating_mul(1024);
         Some(Self { cpu, threads, resident_bytes, written_bytes: number_after(&io, "wchar:").unwrap_or(0) })
     }
 
-    /// What was used since an earlier look; the memory is the most since the start.
+    /// The usage since `earlier`. Memory remains the peak since the process started.
     pub fn since(&self, earlier: &Self) -> Self {
         let before = |name: &String| earlier.threads.get(name).copied().unwrap_or_default();
         Self {
@@ -51,17 +51,17 @@ impl Consumption {
     }
 }
 
-/// The name and the CPU time in a `stat` file. The name stands in parentheses and may hold any character.
+/// Extracts the name and CPU time from a `stat` file. The name is in parentheses and may contain any character.
 fn parse_stat(stat: &str) -> Option<(&str, Duration)> {
     let (start, end) = (stat.find('(')?, stat.rfind(')')?);
     let name = stat.get(start.checked_add(1)?..end)?;
     let fields: Vec<&str> = stat.get(end.checked_add(1)?..)?.split_whitespace().collect();
-    // utime and stime, the 14th and 15th field of the file, of which two are before these
+    // utime and stime are fields 14 and 15 of the file; `fields` starts at field 3.
     let ticks = |index: usize| fields.get(index)?.parse::<u32>().ok();
     Some((name, TICK.saturating_mul(ticks(11)?.saturating_add(ticks(12)?))))
 }
 
-fn without_number(name: &str) -> &str {
+fn strip_index(name: &str) -> &str {
     name.trim_end_matches(|character: char| character.is_ascii_digit()).trim_end_matches(['-', '#'])
 }
 
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_may_hold_parentheses() {
+    fn a_name_may_contain_parentheses() {
         let stat = "7 (a) (b) S 1 2 3 4 5 6 7 8 9 10 150 50 0 0 20 0";
         assert_eq!(parse_stat(stat), Some(("a) (b", Duration::from_secs(2))));
         assert_eq!(parse_stat("7 (a) S 1 2"), None);
@@ -83,16 +83,17 @@ mod tests {
 
     #[test]
     fn threads_of_a_pool_count_together() {
-        assert_eq!(without_number("pbft-verify-12"), "pbft-verify");
-        assert_eq!(without_number("core"), "core");
+        assert_eq!(strip_index("pbft-verify-12"), "pbft-verify");
+        assert_eq!(strip_index("core"), "core");
         assert_eq!(number_after("VmPeak:  9 kB\nVmRSS:\t  5 kB\n", "VmRSS:"), Some(5));
     }
 
     #[test]
-    fn a_process_finds_itself() {
-        let used = Consumption::of(std::process::id()).unwrap();
+    #[cfg(target_os = "linux")]
+    fn a_process_can_read_its_own_usage() {
+        let used = ResourceUsage::of(std::process::id()).unwrap();
         assert!(used.resident_bytes > 0 && !used.threads.is_empty());
         assert_eq!(used.since(&used).cpu, Duration::ZERO);
-        assert_eq!(Consumption::of(u32::MAX), None);
+        assert_eq!(ResourceUsage::of(u32::MAX), None);
     }
 }

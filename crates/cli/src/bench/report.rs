@@ -1,6 +1,8 @@
+//! Computes the benchmark's figures from the raw data. [`Report`] is also the JSON output.
+
 use super::floor::{SignatureCost, cores};
 use super::folder::Durability;
-use super::process::Consumption;
+use super::process::ResourceUsage;
 use super::run::Measured;
 use super::target::Target;
 use super::workload::{Grouping, Workload};
@@ -10,7 +12,7 @@ use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What was measured. What could not be is null.
+/// The settings and results of one measurement. A figure that could not be measured is `None`.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     pub ok: bool,
@@ -22,51 +24,50 @@ pub struct Report {
     pub payload_bytes: usize,
     pub keys: u64,
     pub service: &'static str,
-    /// Where the replicas' homes are, if it is known.
+    /// The storage of the replicas' homes, if known.
     pub durability: Option<Durability>,
-    /// Operations a second that were due, if there was a rate.
+    /// The scheduled operations per second, with `--rate`.
     pub rate: Option<f64>,
-    /// The replicas' time-out, if it is known.
+    /// The replicas' base timeout, if known.
     pub base_timeout_ms: Option<f64>,
     pub duration_s: f64,
-    /// Operations that were answered.
+    /// The number of answered operations.
     pub operations: u64,
     pub throughput_ops_per_s: f64,
-    /// What the client that was served least got, of what one got on average: 1 is fair, 0 is left out.
+    /// The lowest throughput of any client divided by the mean: 1 is fair, 0 means that a client was starved.
     pub least_client_share: Option<f64>,
     pub latency_ms: Option<Latency>,
     pub cpu_us_per_op: CpuPerOperation,
-    /// By stage; what is in none of the others is the network's.
+    /// CPU time by pipeline stage. Time outside all stages is listed as `quic`.
     pub stage_us_per_op: BTreeMap<String, StageCost>,
-    /// How many operations a request had on average.
     pub mean_ops_per_request: Option<f64>,
-    /// How many requests a sequence number ordered on average.
+    /// The mean number of requests per sequence number.
     pub requests_per_batch: Option<f64>,
-    /// What signatures alone would allow, and what the throughput is of that.
+    /// The signature floor. `floor_fraction` is the throughput divided by it.
     pub floor: Option<Floor>,
     pub floor_fraction: Option<f64>,
-    /// Of one honest replica on average, as all that follows with `per_op`.
+    /// This and the following `per_op` figures are means over the honest replicas.
     pub fsyncs_per_op: Option<f64>,
     pub journal_bytes_per_op: Option<f64>,
-    /// All that it wrote to files: the journal, the room that is claimed for it ahead, snapshots, its log.
+    /// All file writes: the journal, its preallocated space, snapshots and the log.
     pub written_bytes_per_op: Option<f64>,
     pub sent_bytes_per_op: Option<f64>,
-    /// The most that an honest replica ever had.
+    /// The highest peak resident memory of any honest replica.
     pub rss_mb: Option<f64>,
     pub view: Option<u64>,
-    /// Without those of the warm-up.
+    /// View changes after the warm-up.
     pub view_changes: u64,
-    /// The replicas, liars apart, that did not say at the end where they stand.
+    /// The honest replicas that did not answer the final status query.
     pub unreachable: Vec<ReplicaId>,
-    /// Operations that were due and had no answer at the end; only where there was a rate.
+    /// The number of scheduled operations without an answer at the end, with `--rate`.
     pub unanswered: Option<u64>,
-    /// Operations that failed.
+    /// The number of failed operations.
     pub errors: u64,
     pub errors_by_name: BTreeMap<&'static str, u64>,
-    pub by_replica: Vec<OfReplica>,
+    pub by_replica: Vec<ReplicaUsage>,
 }
 
-/// In milliseconds.
+/// Latency statistics, in milliseconds.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Latency {
     pub mean: f64,
@@ -77,50 +78,50 @@ pub struct Latency {
     pub max: f64,
 }
 
-/// Microseconds of CPU for each operation that was answered.
+/// CPU microseconds per answered operation.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct CpuPerOperation {
-    /// All clients.
+    /// The sum over all clients.
     pub client: Option<f64>,
     pub primary: Option<f64>,
-    /// One honest backup, on average.
+    /// The mean over the honest backups.
     pub backup: Option<f64>,
-    /// All clients and all replicas.
+    /// The sum over all clients and replicas.
     pub total: Option<f64>,
 }
 
-/// Microseconds of CPU for each operation.
+/// CPU microseconds per operation in one pipeline stage.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct StageCost {
     pub primary: Option<f64>,
-    /// One honest backup, on average.
+    /// The mean over the honest backups.
     pub backup: Option<f64>,
 }
 
-/// What signatures cost at least.
+/// The upper bound that signature costs put on throughput.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Floor {
     pub cores: usize,
     #[serde(flatten)]
     pub signatures: SignatureCost,
-    /// If clients and replicas did nothing but sign and verify requests.
+    /// The throughput if clients and replicas did nothing but sign and verify requests.
     pub ops_per_s: f64,
 }
 
-/// What one replica used.
+/// The resource usage of one replica.
 #[derive(Clone, Debug, Serialize)]
-pub struct OfReplica {
+pub struct ReplicaUsage {
     pub replica: ReplicaId,
-    /// primary or backup, and how it lies if it does.
+    /// `primary` or `backup`, followed by the strategy if the replica is Byzantine.
     pub role: String,
     pub cpu_us_per_op: Option<f64>,
     pub rss_mb: f64,
-    /// Microseconds of CPU for each operation, by the names of threads.
+    /// CPU microseconds per operation, by thread name.
     pub threads_us_per_op: BTreeMap<String, Option<f64>>,
 }
 
-/// Who is what, and what figures are divided by.
-struct Share<'a> {
+/// Converts totals into figures per operation and per role.
+struct PerOperation<'a> {
     measured: &'a Measured,
     operations: f64,
     primary: Option<ReplicaId>,
@@ -130,20 +131,20 @@ struct Share<'a> {
 impl Report {
     pub fn new(target: &Target, workload: &Workload, measured: &Measured) -> Self {
         let readings = &measured.readings;
-        let share = Share::new(target, measured);
+        let per_op = PerOperation::new(target, measured);
         let throughput = readings.operations as f64 / measured.time.as_secs_f64();
         let requests = measured.progress(|report| report.requests_executed);
         let batches = measured.progress(|report| report.executed.0);
         let mean_ops_per_request = match workload.grouping {
             Grouping::Fixed(count) => Some(count.get() as f64),
-            Grouping::Auto => requests.and_then(|requests| ratio(share.operations, requests)),
+            Grouping::Auto => requests.and_then(|requests| ratio(per_op.operations, requests)),
         };
         let floor = measured.signatures.zip(mean_ops_per_request).map(|(signatures, operations)| {
             let ops_per_s = signatures.floor(cores(), target.genesis.replica_count(), operations);
             Floor { cores: cores(), signatures: signatures.rounded(), ops_per_s: rounded(ops_per_s) }
         });
-        let written = share.honest_use().map(|used| used.written_bytes as f64);
-        let by_replica = measured.replicas.iter().map(|(id, used)| share.of_replica(*id, used, target));
+        let written = per_op.honest_usage().map(|used| used.written_bytes as f64);
+        let by_replica = measured.replicas.iter().map(|(id, used)| per_op.replica_usage(*id, used, target));
         Self {
             ok: readings.operations > 0,
             replicas: target.genesis.replica_count(),
@@ -159,20 +160,20 @@ impl Report {
             duration_s: rounded(measured.time.as_secs_f64()),
             operations: readings.operations,
             throughput_ops_per_s: rounded(throughput),
-            least_client_share: ratio(measured.least_answered as f64 * target.clients.len() as f64, share.operations),
+            least_client_share: ratio(measured.min_answered as f64 * target.clients.len() as f64, per_op.operations),
             latency_ms: Latency::of(&readings.latency),
-            cpu_us_per_op: share.cpu(),
-            stage_us_per_op: share.stages(),
+            cpu_us_per_op: per_op.cpu(),
+            stage_us_per_op: per_op.stages(),
             mean_ops_per_request: mean_ops_per_request.map(rounded),
             requests_per_batch: requests.zip(batches).and_then(|(requests, batches)| ratio(requests, batches)),
             floor,
             floor_fraction: floor.and_then(|floor| ratio(throughput, floor.ops_per_s)),
-            fsyncs_per_op: share.of_one(share.growth("pbft_journal_syncs_total")),
-            journal_bytes_per_op: share.of_one(share.growth("pbft_journal_written_bytes_total")),
-            written_bytes_per_op: share.of_one(written),
-            sent_bytes_per_op: share.of_one(share.growth("pbft_network_sent_bytes_total")),
-            rss_mb: share.honest_use().map(|used| used.resident_bytes).max().map(megabytes),
-            view: measured.newest().map(|report| report.view.0),
+            fsyncs_per_op: per_op.mean_per_replica(per_op.increase("pbft_journal_syncs_total")),
+            journal_bytes_per_op: per_op.mean_per_replica(per_op.increase("pbft_journal_written_bytes_total")),
+            written_bytes_per_op: per_op.mean_per_replica(written),
+            sent_bytes_per_op: per_op.mean_per_replica(per_op.increase("pbft_network_sent_bytes_total")),
+            rss_mb: per_op.honest_usage().map(|used| used.resident_bytes).max().map(megabytes),
+            view: measured.most_advanced().map(|report| report.view.0),
             view_changes: measured.progress(|report| report.view_changes).map_or(0, |count| count as u64),
             unreachable: target.honest().filter(|replica| !measured.last.contains_key(replica)).collect(),
             unanswered: workload.rate.map(|_| readings.unanswered),
@@ -200,45 +201,46 @@ impl Latency {
 
 impl Measured {
     /// The report of the replica that has executed the most.
-    fn newest(&self) -> Option<&ReplicaReport> {
+    fn most_advanced(&self) -> Option<&ReplicaReport> {
         self.last.values().max_by_key(|report| report.executed)
     }
 
-    /// How far the replica that has executed the most came in a number.
+    /// The increase of a counter during the measurement, at the replica that has executed the most.
     fn progress(&self, number: impl Fn(&ReplicaReport) -> u64) -> Option<f64> {
-        let last = self.newest()?;
+        let last = self.most_advanced()?;
         Some(number(last).saturating_sub(number(self.first.get(&last.replica)?)) as f64)
     }
 }
 
-impl<'a> Share<'a> {
+impl<'a> PerOperation<'a> {
     fn new(target: &Target, measured: &'a Measured) -> Self {
-        let primary = measured.newest().map(|report| target.genesis.primary(report.view));
+        let primary = measured.most_advanced().map(|report| target.genesis.primary(report.view));
         let honest = measured.replicas.keys().copied().filter(|id| !target.liars.contains_key(id)).collect();
         Self { measured, operations: measured.readings.operations as f64, primary, honest }
     }
 
-    fn honest_use(&self) -> impl Iterator<Item = &Consumption> {
+    fn honest_usage(&self) -> impl Iterator<Item = &ResourceUsage> {
         self.honest.iter().filter_map(|id| self.measured.replicas.get(id))
     }
 
     fn cpu(&self) -> CpuPerOperation {
         let replicas = self.measured.replicas.values().map(|used| used.cpu).reduce(Duration::saturating_add);
         let StageCost { primary, backup } = self.by_role(|id| Some(self.measured.replicas.get(&id)?.cpu.as_secs_f64()));
+        let clients = self.measured.clients.as_ref().map(|used| used.cpu);
         CpuPerOperation {
-            client: self.micros(self.measured.clients.cpu),
+            client: clients.and_then(|clients| self.micros(clients)),
             primary,
             backup,
-            total: replicas.and_then(|replicas| self.micros(replicas.saturating_add(self.measured.clients.cpu))),
+            total: replicas.zip(clients).and_then(|(replicas, clients)| self.micros(replicas.saturating_add(clients))),
         }
     }
 
-    /// What of a replica's CPU seconds is in no stage goes to the network: QUIC, and what surrounds it.
+    /// The cost of each stage. CPU time outside all stages is attributed to `quic`.
     fn stages(&self) -> BTreeMap<String, StageCost> {
         let stages_of = |id: ReplicaId| -> BTreeMap<String, f64> {
             let metrics = self.measured.metrics.get(&id);
             let mut stages =
-                metrics.map(|(before, after)| after.growth_by_label(before, "pbft_stage_cpu_seconds_total")).unwrap_or_default();
+                metrics.map(|(before, after)| after.increase_by_label(before, "pbft_stage_cpu_seconds_total")).unwrap_or_default();
             let known: f64 = stages.values().sum();
             if let Some(used) = self.measured.replicas.get(&id).filter(|_| !stages.is_empty()) {
                 stages.insert("quic".to_owned(), (used.cpu.as_secs_f64() - known).max(0.0));
@@ -250,7 +252,7 @@ impl<'a> Share<'a> {
         by_replica.values().flat_map(BTreeMap::keys).map(|stage| (stage.clone(), cost(stage))).collect()
     }
 
-    /// CPU seconds of replicas, as microseconds for each operation.
+    /// Converts each replica's CPU seconds into microseconds per operation, for the primary and the mean backup.
     fn by_role(&self, seconds: impl Fn(ReplicaId) -> Option<f64>) -> StageCost {
         let backups: Vec<f64> = self.honest.iter().filter(|id| Some(**id) != self.primary).filter_map(|id| seconds(*id)).collect();
         let each = |seconds: f64| ratio(seconds * 1e6, self.operations);
@@ -260,14 +262,14 @@ impl<'a> Share<'a> {
         }
     }
 
-    /// How much a counter grew at each honest replica that has it.
-    fn growth(&self, counter: &str) -> impl Iterator<Item = f64> {
+    /// The increase of a counter at each honest replica that exports it.
+    fn increase(&self, counter: &str) -> impl Iterator<Item = f64> {
         let metrics = self.honest.iter().filter_map(|id| self.measured.metrics.get(id));
-        metrics.filter_map(move |(before, after)| after.growth(before, counter))
+        metrics.filter_map(move |(before, after)| after.increase(before, counter))
     }
 
-    /// What one replica has of something on average, for each operation.
-    fn of_one(&self, amounts: impl Iterator<Item = f64>) -> Option<f64> {
+    /// The mean of the replicas' amounts, per operation.
+    fn mean_per_replica(&self, amounts: impl Iterator<Item = f64>) -> Option<f64> {
         let amounts: Vec<f64> = amounts.collect();
         ratio(amounts.iter().sum(), amounts.len() as f64 * self.operations)
     }
@@ -276,10 +278,10 @@ impl<'a> Share<'a> {
         ratio(cpu.as_secs_f64() * 1e6, self.operations)
     }
 
-    fn of_replica(&self, replica: ReplicaId, used: &Consumption, target: &Target) -> OfReplica {
+    fn replica_usage(&self, replica: ReplicaId, used: &ResourceUsage, target: &Target) -> ReplicaUsage {
         let role = if self.primary == Some(replica) { "primary" } else { "backup" };
         let lie = target.liars.get(&replica).map(|lie| format!(", {lie}")).unwrap_or_default();
-        OfReplica {
+        ReplicaUsage {
             replica,
             role: format!("{role}{lie}"),
             cpu_us_per_op: self.micros(used.cpu),
@@ -289,7 +291,7 @@ impl<'a> Share<'a> {
     }
 }
 
-/// `None` where nothing is to be divided by.
+/// The rounded quotient, or `None` if the divisor is zero.
 fn ratio(one: f64, other: f64) -> Option<f64> {
     (other > 0.0).then(|| rounded(one / other))
 }
@@ -298,12 +300,12 @@ fn megabytes(bytes: u64) -> f64 {
     rounded(bytes as f64 / 1e6)
 }
 
-/// To three decimals, or three digits of what is smaller: one sync for thousands of operations is not none.
+/// Rounds to three decimals, but keeps three significant digits, so that one fsync in thousands of operations is not shown as 0.
 pub fn rounded(value: f64) -> f64 {
     format!("{value:.*}", decimals(value).max(3)).parse().unwrap_or(value)
 }
 
-/// How many decimals make three digits.
+/// The number of decimals that gives three significant digits.
 pub fn decimals(value: f64) -> usize {
     if value.is_normal() { (2.0 - value.abs().log10().floor()) as usize } else { 0 }
 }

@@ -1,8 +1,10 @@
+//! Runs one measurement: signature costs, warm-up, the measured interval and the report.
+
 use super::floor::SignatureCost;
 use super::load::Load;
 use super::meter::Readings;
 use super::metrics::Metrics;
-use super::process::Consumption;
+use super::process::ResourceUsage;
 use super::report::Report;
 use super::target::Target;
 use super::workload::Workload;
@@ -12,53 +14,53 @@ use pbft_message::{ReplicaId, ReplicaReport};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// How long signatures are measured.
-const SIGNING: Duration = Duration::from_millis(300);
-/// The most signatures that a replica verifies together.
-const MOST_TOGETHER: usize = 256;
-/// How often it is told how far it is.
-const PERIOD: Duration = Duration::from_millis(500);
+/// The duration of the signature measurement.
+const SIGNATURE_TIME: Duration = Duration::from_millis(300);
+/// The largest batch of signatures that a replica verifies at once.
+const MAX_VERIFY_BATCH: usize = 256;
+/// The interval between progress updates.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long things take.
+/// The durations of a measurement's phases.
 #[derive(Clone, Copy, Debug)]
 pub struct Times {
-    /// How long the clients ask before it counts.
+    /// The time under load before the measurement starts.
     pub warmup: Duration,
-    /// How long it counts.
+    /// The length of the measured interval.
     pub duration: Duration,
 }
 
-/// What was seen in the time that counts.
+/// The raw data of the measured interval.
 pub struct Measured {
-    /// What signatures cost, measured before; only where the replicas run on this machine.
+    /// The signature costs, measured beforehand. Present only if the benchmark started the replicas itself.
     pub signatures: Option<SignatureCost>,
-    /// How long it was.
+    /// The actual length of the interval.
     pub time: Duration,
-    /// What the clients saw.
+    /// The sum of all clients' readings.
     pub readings: Readings,
-    /// The operations of the client that was served least.
-    pub least_answered: u64,
-    /// What the clients used.
-    pub clients: Consumption,
-    /// What the replicas used.
-    pub replicas: BTreeMap<ReplicaId, Consumption>,
-    /// What the replicas counted before and after.
+    /// The number of operations answered for the client with the fewest answers.
+    pub min_answered: u64,
+    /// The usage of this process, which runs all clients. `None` without `/proc`.
+    pub clients: Option<ResourceUsage>,
+    /// The usage of each replica process, where known.
+    pub replicas: BTreeMap<ReplicaId, ResourceUsage>,
+    /// Each replica's metrics at the start and at the end.
     pub metrics: BTreeMap<ReplicaId, (Metrics, Metrics)>,
-    /// Where the replicas stood before.
+    /// The honest replicas' status reports at the start.
     pub first: BTreeMap<ReplicaId, ReplicaReport>,
-    /// Where they stood after.
+    /// The honest replicas' status reports at the end.
     pub last: BTreeMap<ReplicaId, ReplicaReport>,
 }
 
-/// A look at what was used so far.
-struct Look {
+/// The resource usage and metrics at one instant.
+struct Sample {
     at: Instant,
     metrics: BTreeMap<ReplicaId, Metrics>,
-    clients: Consumption,
-    replicas: BTreeMap<ReplicaId, Consumption>,
+    clients: Option<ResourceUsage>,
+    replicas: BTreeMap<ReplicaId, ResourceUsage>,
 }
 
-/// Measures a cluster under a load.
+/// Measures `target` under `workload`.
 pub async fn run(target: &mut Target, workload: &Workload, times: Times, progress: &Progress) -> Result<Report, Failure> {
     workload.check(&target.genesis, target.service)?;
     let signatures = match target.is_own() {
@@ -67,16 +69,16 @@ pub async fn run(target: &mut Target, workload: &Workload, times: Times, progres
     };
     let load = Load::start(&target.clients, target.service, workload)?;
     wait(&load, "warming up", times.warmup, progress).await;
-    let before = Look::now(target).await?;
+    let before = Sample::now(target).await;
     load.take()?;
     let measure = async {
         wait(&load, "measuring", times.duration, progress).await;
-        let after = Look::now(target).await?;
-        Ok::<_, Failure>((after, load.least_answered(), load.take()?, load.stop().await?))
+        let after = Sample::now(target).await;
+        Ok::<_, Failure>((after, load.min_answered(), load.take()?, load.stop().await?))
     };
-    // A replica that does not answer is waited for, meanwhile.
+    // Collect the reports concurrently, so that waiting for an unresponsive replica does not delay the measurement.
     let (first, measured) = tokio::join!(target.reports(), measure);
-    let (after, least_answered, mut readings, late) = measured?;
+    let (after, min_answered, mut readings, late) = measured?;
     let last = target.reports().await;
     if workload.rate.is_some() {
         readings.add_late(&late);
@@ -86,8 +88,8 @@ pub async fn run(target: &mut Target, workload: &Workload, times: Times, progres
         signatures,
         time: after.at.saturating_duration_since(before.at),
         readings,
-        least_answered,
-        clients: after.clients.since(&before.clients),
+        min_answered,
+        clients: after.clients.zip(before.clients).map(|(after, before)| after.since(&before)),
         replicas: pairs(&before.replicas, &after.replicas).map(|(id, before, after)| (id, after.since(before))).collect(),
         metrics: pairs(&before.metrics, &after.metrics).map(|(id, before, after)| (id, (before.clone(), after.clone()))).collect(),
         first,
@@ -96,44 +98,43 @@ pub async fn run(target: &mut Target, workload: &Workload, times: Times, progres
     Ok(Report::new(target, workload, &measured))
 }
 
-/// With as many keys, and in batches as large, as the clients will make them.
+/// Measures signature costs with the number of keys and the batch size that the workload will produce.
 async fn signatures(target: &Target, workload: &Workload, progress: &Progress) -> Result<SignatureCost, Failure> {
-    progress.tell("measuring what signatures cost here");
+    progress.tell("measuring signature costs");
     let keys = target.clients.len();
-    let together = workload.requests_in_flight(keys).min(MOST_TOGETHER);
-    let measure = move || SignatureCost::measure(keys, together, SIGNING);
+    let batch = workload.requests_in_flight(keys).min(MAX_VERIFY_BATCH);
+    let measure = move || SignatureCost::measure(keys, batch, SIGNATURE_TIME);
     tokio::task::spawn_blocking(measure).await.map_err(Failure::io)
 }
 
-/// Waits, and tells how fast it goes.
-async fn wait(load: &Load, what: &str, time: Duration, progress: &Progress) {
+/// Waits for `time` while showing the current throughput.
+async fn wait(load: &Load, phase: &str, time: Duration, progress: &Progress) {
     let started = Instant::now();
-    progress.tell(what);
+    progress.tell(phase);
     while let Some(left) = time.checked_sub(started.elapsed()).filter(|left| !left.is_zero()) {
-        tokio::time::sleep(left.min(PERIOD)).await;
+        tokio::time::sleep(left.min(PROGRESS_INTERVAL)).await;
         let (passed, whole) = (started.elapsed().as_secs_f64(), time.as_secs_f64());
-        progress.tell(format!("{what}: {passed:.0} of {whole:.0} s, {:.0} operations/s", load.answered() as f64 / passed));
+        progress.tell(format!("{phase}: {passed:.0} of {whole:.0} s, {:.0} operations/s", load.answered() as f64 / passed));
     }
 }
 
-impl Look {
-    /// The metrics take a moment to come, so they come first.
-    async fn now(target: &Target) -> Result<Self, Failure> {
-        let mut asked = Vec::new();
+impl Sample {
+    /// Scrapes the metrics first: that is the slow part, and the usage must be read close to the timestamp.
+    async fn now(target: &Target) -> Self {
+        let mut scrapes = Vec::new();
         for (replica, address) in target.metrics() {
-            asked.push((replica, tokio::spawn(Metrics::ask(address))));
+            scrapes.push((replica, tokio::spawn(Metrics::scrape(address))));
         }
         let mut metrics = BTreeMap::new();
-        for (replica, answer) in asked {
+        for (replica, answer) in scrapes {
             metrics.extend(answer.await.ok().flatten().map(|found| (replica, found)));
         }
-        let own = Consumption::of(std::process::id());
-        let clients = own.ok_or_else(|| Failure::io("cannot read /proc: what processes use is known on Linux only"))?;
-        Ok(Self { metrics, clients, replicas: target.consumption(), at: Instant::now() })
+        let clients = ResourceUsage::of(std::process::id());
+        Self { metrics, clients, replicas: target.resource_usage(), at: Instant::now() }
     }
 }
 
-/// What is there before and after.
+/// Pairs the values of the replicas that appear in both maps.
 fn pairs<'a, T>(
     before: &'a BTreeMap<ReplicaId, T>,
     after: &'a BTreeMap<ReplicaId, T>,

@@ -1,58 +1,58 @@
-//! A report for people.
+//! Prints a [`Report`] as text.
 
 use super::folder::Durability;
-use super::report::{Floor, Latency, OfReplica, Report, decimals};
+use super::report::{Floor, Latency, ReplicaUsage, Report, decimals};
 use super::workload::Grouping;
 use crate::output::{print_table, print_text};
 
 impl Report {
-    /// Shows it.
+    /// Prints the settings, the result tables and any warnings.
     pub fn show(&self) {
         print_text(&self.settings());
         print_table(&["measured", ""], self.rows());
         if !self.stage_us_per_op.is_empty() {
             let stages = self.stage_us_per_op.iter();
-            let rows = stages
-                .map(|(stage, cost)| [stage.replace("quic", "quic, and the rest"), number(cost.primary), number(cost.backup)]);
-            print_table(&["CPU us/op by stage", "primary", "a backup"], rows);
+            let rows =
+                stages.map(|(stage, cost)| [stage.replace("quic", "quic and other"), number(cost.primary), number(cost.backup)]);
+            print_table(&["CPU us/op by stage", "primary", "backup"], rows);
         }
         if !self.by_replica.is_empty() {
-            print_table(&["replica", "role", "CPU us/op", "by thread", "MB"], self.by_replica.iter().map(OfReplica::row));
+            print_table(&["replica", "role", "CPU us/op", "by thread", "MB"], self.by_replica.iter().map(ReplicaUsage::row));
         }
         for (error, count) in &self.errors_by_name {
-            print_text(&format!("{count} operations ended with {error}"));
+            print_text(&format!("{count} operations failed with {error}"));
         }
         for replica in &self.unreachable {
-            print_text(&format!("Replica {replica} did not answer at the end: these may be the figures of a cluster without it."));
+            print_text(&format!("Replica {replica} did not answer at the end: it may have been down during the measurement."));
         }
         if !self.ok {
             print_text(
-                "Nothing was answered: a third or more of the replicas are faulty, or the time was too short for this load.",
+                "No operation was answered: a third or more of the replicas are faulty, or the run was too short for this load.",
             );
         } else if self.rate.is_some_and(|rate| self.throughput_ops_per_s < rate * 0.9) {
-            print_text("The rate was not reached: operations pile up, and latencies grow with the time measured.");
+            print_text("The requested rate was not reached: operations queued up, so latencies grow with the duration of the run.");
         }
     }
 
-    /// The main figures, in a line.
+    /// The main figures on one line.
     pub fn summary(&self) -> String {
         let latency = named([("p50", self.latency_ms.map(|ms| ms.p50)), ("p99", self.latency_ms.map(|ms| ms.p99))]);
         format!("{} in flight: {:.0} operations/s, {latency} ms", self.in_flight, self.throughput_ops_per_s)
     }
 
-    /// What was measured, in a line.
+    /// The measurement's settings on one line.
     pub fn settings(&self) -> String {
         let Self { replicas, clients, in_flight, payload_bytes, service, duration_s, .. } = self;
         let grouping = match self.ops_per_request {
             Grouping::Fixed(count) => count.to_string(),
             Grouping::Auto => "auto".to_owned(),
         };
-        let rate = self.rate.map(|rate| format!(", {rate} due a second")).unwrap_or_default();
-        let timeout = self.base_timeout_ms.map(|time| format!(" with a time-out of {time} ms")).unwrap_or_default();
+        let rate = self.rate.map(|rate| format!(", scheduled at {rate}/s")).unwrap_or_default();
+        let timeout = self.base_timeout_ms.map(|time| format!(" with a timeout of {time} ms")).unwrap_or_default();
         let disk = if self.durability == Some(Durability::Memory) { ", no disk" } else { "" };
         format!(
             "{replicas} replicas{timeout}{disk}, service {service}; {clients} x {in_flight} operations of {payload_bytes} bytes \
-             in flight{rate}, operations a request: {grouping}; {duration_s:.1} s"
+             in flight{rate}, operations per request: {grouping}; {duration_s:.1} s"
         )
     }
 
@@ -63,39 +63,39 @@ impl Report {
         });
         let signatures = self.floor.map_or("-".to_owned(), |Floor { signatures: cost, .. }| {
             let times = named([("sign", Some(cost.sign_us)), ("verify", Some(cost.verify_us))]);
-            format!("{times} ({} at once, signers: {})", cost.batch, cost.keys)
+            format!("{times} (batch size: {}, keys: {})", cost.batch, cost.keys)
         });
         let floor = self.floor.zip(self.floor_fraction).map_or("-".to_owned(), |(floor, fraction)| {
             format!("{:.0} operations/s on {} cores; reached: {:.1} %", floor.ops_per_s, floor.cores, fraction * 100.0)
         });
         let least = self.least_client_share.map_or("-".to_owned(), |share| format!("{:.0} % of the average", share * 100.0));
-        let cpu = [("all", cpu.total), ("clients", cpu.client), ("primary", cpu.primary), ("a backup", cpu.backup)];
+        let cpu = [("all", cpu.total), ("clients", cpu.client), ("primary", cpu.primary), ("backup", cpu.backup)];
         let bytes =
             [("journal", self.journal_bytes_per_op), ("all files", self.written_bytes_per_op), ("sent", self.sent_bytes_per_op)];
         let view = self.view.map_or("-".to_owned(), |view| format!("{view} (changes after the warm-up: {})", self.view_changes));
         let mut rows = vec![
             ("throughput", format!("{:.0} operations/s", self.throughput_ops_per_s)),
             ("latency, ms", latency),
-            ("the client served least", least),
+            ("slowest client's throughput", least),
             ("CPU us/op", named(cpu)),
-            ("a signature here, us", signatures),
-            ("if only signatures cost (floor)", floor),
-            ("operations a request", number(self.mean_ops_per_request)),
-            ("requests a batch", number(self.requests_per_batch)),
-            ("a replica's fsyncs/op", number(self.fsyncs_per_op)),
-            ("a replica's bytes/op", named(bytes)),
-            ("a replica's peak memory, MB", number(self.rss_mb)),
+            ("signature cost, us", signatures),
+            ("signature floor", floor),
+            ("operations per request", number(self.mean_ops_per_request)),
+            ("requests per batch", number(self.requests_per_batch)),
+            ("fsyncs/op per replica", number(self.fsyncs_per_op)),
+            ("bytes/op per replica", named(bytes)),
+            ("peak replica memory, MB", number(self.rss_mb)),
             ("view", view),
         ];
         if let Some(unanswered) = self.unanswered {
-            rows.push(("due, and unanswered at the end", unanswered.to_string()));
+            rows.push(("unanswered at the end", unanswered.to_string()));
         }
         rows.push(("errors", self.errors.to_string()));
         rows.into_iter().map(|(name, value)| [name.to_owned(), value]).collect()
     }
 }
 
-impl OfReplica {
+impl ReplicaUsage {
     fn row(&self) -> [String; 5] {
         let threads = self.threads_us_per_op.iter().filter_map(|(name, cpu)| Some((name, (*cpu)?)));
         let mut threads: Vec<_> = threads.filter(|(_, cpu)| *cpu > 0.0).collect();
@@ -105,7 +105,7 @@ impl OfReplica {
     }
 }
 
-/// Three digits, or all before the point.
+/// Formats a figure with at least three significant digits, or as `-` if it is absent.
 pub fn number(value: Option<f64>) -> String {
     value.map_or("-".to_owned(), |value| format!("{value:.*}", decimals(value)))
 }
@@ -120,7 +120,7 @@ mod tests {
     use crate::bench::report::rounded;
 
     #[test]
-    fn small_figures_keep_their_digits_and_large_ones_lose_their_decimals() {
+    fn figures_keep_three_significant_digits() {
         let figures = [0.0, 0.000_412_34, 2.527_4, 17_190.89];
         assert_eq!(figures.map(rounded), [0.0, 0.000_412, 2.527, 17_190.89]);
         assert_eq!(figures.map(Some).map(number), ["0", "0.000412", "2.53", "17191"]);

@@ -1,3 +1,5 @@
+//! The load levels and combined results of `pbft bench --sweep`.
+
 use super::plot::{Point, draw};
 use super::report::{Latency, Report};
 use super::show::number;
@@ -6,20 +8,20 @@ use crate::output::{print_table, print_text};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
-/// What was measured at rising levels of load.
+/// The results of measurements at increasing load.
 #[derive(Clone, Debug, Serialize)]
 pub struct Sweep {
     pub ok: bool,
-    /// From the lowest level on.
+    /// One report per level, lowest load first.
     pub levels: Vec<Report>,
-    /// The file with the curve.
+    /// The path of the plot, if one was written.
     pub plot: Option<PathBuf>,
 }
 
-/// How many operations each client has in flight, from level to level: powers of two up to the most, and the most.
-pub fn levels(most: usize) -> Vec<usize> {
-    let powers = std::iter::successors(Some(1usize), |level| level.checked_mul(2)).take_while(|level| *level < most);
-    powers.chain([most]).collect()
+/// The operations in flight per client at each level: the powers of two below `max`, then `max`.
+pub fn levels(max: usize) -> Vec<usize> {
+    let powers = std::iter::successors(Some(1usize), |level| level.checked_mul(2)).take_while(|level| *level < max);
+    powers.chain([max]).collect()
 }
 
 impl Sweep {
@@ -27,12 +29,12 @@ impl Sweep {
         Self { ok: levels.iter().all(|report| report.ok), levels, plot: None }
     }
 
-    /// Draws the curve.
+    /// Writes the latency plot to `file`.
     pub fn plot(&mut self, file: &Path) -> Result<(), Failure> {
         let Some(first) = self.levels.first() else { return Ok(()) };
         let (replicas, clients, payload, service) = (first.replicas, first.clients, first.payload_bytes, first.service);
         let title =
-            format!("{replicas} replicas, {clients} clients, {payload} bytes, service {service}; operations in flight of a client");
+            format!("{replicas} replicas, {clients} clients, {payload} bytes, service {service}; labels: in flight per client");
         let point = |report: &Report| {
             let Latency { p50, p99, p999, .. } = report.latency_ms?;
             Some(Point { in_flight: report.in_flight, throughput: report.throughput_ops_per_s, latencies: [p50, p99, p999] })
@@ -42,7 +44,7 @@ impl Sweep {
         Ok(())
     }
 
-    /// Shows it to people.
+    /// Prints one table row per level.
     pub fn show(&self) {
         let row = |report: &Report| {
             let latency = |of: fn(Latency) -> f64| number(report.latency_ms.map(of));
@@ -56,7 +58,7 @@ impl Sweep {
                 report.errors.to_string(),
             ]
         };
-        let header = ["in flight, each client", "operations/s", "p50 ms", "p99 ms", "p99.9 ms", "CPU us/op", "errors"];
+        let header = ["in flight per client", "operations/s", "p50 ms", "p99 ms", "p99.9 ms", "CPU us/op", "errors"];
         if let Some(highest) = self.levels.last() {
             print_text(&highest.settings());
         }
@@ -69,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_double_up_to_the_most() {
+    fn levels_double_up_to_the_maximum() {
         assert_eq!(levels(1), [1]);
         assert_eq!(levels(8), [1, 2, 4, 8]);
         assert_eq!(levels(100), [1, 2, 4, 8, 16, 32, 64, 100]);

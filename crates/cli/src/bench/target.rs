@@ -1,6 +1,8 @@
+//! Starts the cluster to be measured, or connects to an existing one.
+
 use super::floor::cores;
 use super::folder::Durability;
-use super::process::Consumption;
+use super::process::ResourceUsage;
 use super::timers::{suitable_timeout, timers};
 use crate::client_home::ClientHome;
 use crate::cluster::{Cluster, REQUEST_TIMEOUT, free_ports};
@@ -18,75 +20,69 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// Longer than the replicas take to start and to find each other, unless they hang.
-const START: Duration = Duration::from_secs(30);
-/// How long the replicas have to say where they stand while they are busy.
-const ANSWER: Duration = Duration::from_secs(5);
+/// A generous timeout for the replicas to start and connect.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout of a status query, long enough for a busy replica.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A cluster that is to be started.
+/// The settings of a cluster that the benchmark starts itself.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// How many replicas.
     pub replicas: u32,
-    /// How many clients.
     pub clients: u32,
-    /// What executes operations.
     pub service: Service,
-    /// Where the replicas' homes are.
     pub durability: Durability,
-    /// The replicas' time-out; `None`: one that suits so many on this machine.
+    /// The replicas' base timeout. `None` chooses one from the number of replicas per core.
     pub base_timeout: Option<Duration>,
-    /// The replicas that lie, and how.
+    /// The Byzantine replicas and their strategies.
     pub liars: BTreeMap<ReplicaId, Lie>,
 }
 
-/// The cluster that is measured, and its clients.
+/// The cluster under measurement and its clients.
 pub struct Target {
-    /// What it is.
     pub genesis: Arc<Genesis>,
-    /// What executes operations.
     pub service: Service,
-    /// Where the replicas' homes are, if they are ours.
+    /// Known only for a cluster that the benchmark started.
     pub durability: Option<Durability>,
-    /// Their time-out, if they are ours.
+    /// Known only for a cluster that the benchmark started.
     pub base_timeout: Option<Duration>,
-    /// Those that are at work.
+    /// The clients that generate the load.
     pub clients: Vec<Client>,
-    /// The replicas that lie, and how.
+    /// The Byzantine replicas and their strategies.
     pub liars: BTreeMap<ReplicaId, Lie>,
-    /// The one of the clients that asks the replicas where they stand.
-    watcher: Client,
-    /// The replicas' processes, if they are ours.
+    /// The first client, which also sends the status queries.
+    status_client: Client,
+    /// The replica processes, if the benchmark started them.
     own: Option<Cluster>,
 }
 
 impl Target {
-    /// Starts a cluster, whose files are made below `folder`, and connects clients to it.
+    /// Starts a cluster with its files in `folder`, and connects the clients.
     pub async fn start(folder: &Path, plan: &Plan) -> Result<Self, Failure> {
         let timeout = plan.base_timeout.unwrap_or_else(|| suitable_timeout(plan.replicas, cores()));
         let mut cluster = Cluster::make(folder, free_ports(plan.replicas)?, plan.clients, plan.service, timers(timeout))?;
-        let watcher = cluster.start_all(&plan.liars, 0, START).await?;
+        let status_client = cluster.start_all(&plan.liars, 0, START_TIMEOUT).await?;
         let others = (1..plan.clients as usize).map(|number| cluster.client(number));
-        let clients = std::iter::once(Ok(watcher.clone())).chain(others).collect::<Result<Vec<_>, _>>()?;
+        let clients = std::iter::once(Ok(status_client.clone())).chain(others).collect::<Result<Vec<_>, _>>()?;
         wait_for_quorum(&clients).await?;
         let genesis = Arc::new(cluster.network.genesis.clone());
         let (service, durability, liars) = (plan.service, Some(plan.durability), plan.liars.clone());
-        Ok(Self { genesis, service, durability, base_timeout: Some(timeout), clients, liars, watcher, own: Some(cluster) })
+        Ok(Self { genesis, service, durability, base_timeout: Some(timeout), clients, liars, status_client, own: Some(cluster) })
     }
 
-    /// Connects the clients with these folders to the cluster that they belong to.
+    /// Connects to an existing cluster, with one client per home directory.
     pub async fn connect(homes: &[PathBuf]) -> Result<Self, Failure> {
         let homes = homes.iter().map(|home| ClientHome::load(home)).collect::<Result<Vec<_>, _>>()?;
         let mut clients = Vec::new();
         for home in &homes {
             clients.push(home.connect(REQUEST_TIMEOUT)?);
         }
-        let (Some(first), Some(watcher)) = (homes.first(), clients.first().cloned()) else {
-            return Err(Failure::configuration("a client's home is needed"));
+        let (Some(first), Some(status_client)) = (homes.first(), clients.first().cloned()) else {
+            return Err(Failure::configuration("at least one client home directory is required"));
         };
         let genesis = first.genesis.clone();
         if homes.iter().any(|home| home.genesis != genesis) {
-            return Err(Failure::configuration("the clients' homes are of different clusters"));
+            return Err(Failure::configuration("the client home directories belong to different clusters"));
         }
         let service = Service::from_str(&genesis.service.name, false).map_err(|_| {
             let name = &genesis.service.name;
@@ -94,38 +90,47 @@ impl Target {
             Failure::new(ExitCode::Configuration, "WrongService", message)
         })?;
         wait_for_quorum(&clients).await?;
-        Ok(Self { genesis, service, durability: None, base_timeout: None, clients, liars: BTreeMap::new(), watcher, own: None })
+        Ok(Self {
+            genesis,
+            service,
+            durability: None,
+            base_timeout: None,
+            clients,
+            liars: BTreeMap::new(),
+            status_client,
+            own: None,
+        })
     }
 
-    /// Whether the replicas are processes of ours.
+    /// Whether the benchmark started the replicas.
     pub const fn is_own(&self) -> bool {
         self.own.is_some()
     }
 
-    /// The replicas that were not told to lie.
+    /// The replicas that run no Byzantine strategy.
     pub fn honest(&self) -> impl Iterator<Item = ReplicaId> {
         self.genesis.replica_ids().filter(|replica| !self.liars.contains_key(replica))
     }
 
-    /// What each replica used so far, as far as that is known.
-    pub fn consumption(&self) -> BTreeMap<ReplicaId, Consumption> {
+    /// The resource usage of each replica so far, where known.
+    pub fn resource_usage(&self) -> BTreeMap<ReplicaId, ResourceUsage> {
         let own = self.own.iter();
-        own.flat_map(|cluster| cluster.replicas().filter_map(|id| Some((id, Consumption::of(cluster.pid(id)?)?)))).collect()
+        own.flat_map(|cluster| cluster.replicas().filter_map(|id| Some((id, ResourceUsage::of(cluster.pid(id)?)?)))).collect()
     }
 
-    /// Where each replica's metrics are to be had, if it has any.
+    /// The HTTP address of each replica that the benchmark started.
     pub fn metrics(&self) -> impl Iterator<Item = (ReplicaId, SocketAddr)> {
         self.own.iter().flat_map(|cluster| cluster.replicas().zip(cluster.addresses.iter().copied()))
     }
 
-    /// Each honest replica's word on where it stands.
+    /// The status reports of the honest replicas that answer.
     pub async fn reports(&self) -> BTreeMap<ReplicaId, ReplicaReport> {
-        let reports = self.watcher.reports(ANSWER).await;
+        let reports = self.status_client.reports(STATUS_TIMEOUT).await;
         let honest = reports.into_iter().filter(|(replica, _)| !self.liars.contains_key(replica));
         honest.filter_map(|(replica, report)| Some((replica, report?))).collect()
     }
 
-    /// Fails if a replica of ours has ended.
+    /// Fails if a replica that the benchmark started has exited.
     pub fn check(&mut self) -> Result<(), Failure> {
         match self.own.as_mut().and_then(Cluster::take_exited) {
             Some((replica, why)) => Err(Failure::io(format!("replica {replica} {why}"))),
@@ -133,7 +138,7 @@ impl Target {
         }
     }
 
-    /// Closes the connections, and ends the replicas that are ours.
+    /// Closes the clients and stops the replicas that the benchmark started.
     pub async fn stop(self) {
         self.clients.into_iter().map(Client::close).collect::<JoinSet<()>>().join_all().await;
         if let Some(mut cluster) = self.own {
@@ -144,7 +149,7 @@ impl Target {
 
 async fn wait_for_quorum(clients: &[Client]) -> Result<(), Failure> {
     for client in clients {
-        client.wait_for_quorum(START).await.map_err(|error| Failure::new(ExitCode::Unknown, error.name(), error))?;
+        client.wait_for_quorum(START_TIMEOUT).await.map_err(|error| Failure::new(ExitCode::Unknown, error.name(), error))?;
     }
     Ok(())
 }

@@ -1,73 +1,74 @@
+//! The parameters of the benchmark's load, and their validation against the cluster's limits.
+
 use crate::failure::Failure;
 use crate::testnet::Service;
 use pbft_message::Genesis;
 use pbft_node::ExitCode;
 use std::num::NonZeroUsize;
 
-/// More than an operation takes in a request beside its payload, and than the request takes itself, in bytes.
+/// An upper bound on the encoding overhead of one operation, and on that of one request, in bytes.
 const OVERHEAD: usize = 128;
 
-/// What the clients ask for.
+/// The load that each client generates.
 #[derive(Clone, Copy, Debug)]
 pub struct Workload {
-    /// Operations that each client has in flight; at most so many where a rate is given.
+    /// Operations in flight per client. With a rate, this is an upper limit.
     pub in_flight: usize,
-    /// How they become requests.
     pub grouping: Grouping,
     /// The size of a value, or of an operation of the null service, in bytes.
     pub payload: usize,
-    /// Over how many keys the values go.
+    /// The number of distinct keys.
     pub keys: u64,
-    /// Operations a second that are due, whatever became of those before; `None`: the next one when one is answered.
+    /// Operations per second over all clients (open loop). `None` submits the next operation when one is answered (closed loop).
     pub rate: Option<f64>,
 }
 
-/// How operations become requests, each with one signature.
+/// The grouping of operations into signed requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grouping {
-    /// So many in each.
+    /// A fixed number of operations per request.
     Fixed(NonZeroUsize),
-    /// Those that are submitted while a request is in flight go together.
+    /// The client library groups the operations that are submitted while a request is in flight.
     Auto,
 }
 
 impl Workload {
-    /// Refuses a load of which the cluster would refuse every request.
+    /// Fails if the requests would exceed the cluster's limits.
     pub fn check(&self, genesis: &Genesis, service: Service) -> Result<(), Failure> {
-        let refuse = |message: String| Err(Failure::new(ExitCode::Usage, "Usage", message));
-        let (operations, limits) = (self.lanes().1, &genesis.parameters);
+        let reject = |message: String| Err(Failure::new(ExitCode::Usage, "Usage", message));
+        let (operations, limits) = (self.workers().1, &genesis.parameters);
         if operations > limits.max_operations {
-            return refuse(format!("--ops-per-request can be {} at most in this cluster", limits.max_operations));
+            return reject(format!("--ops-per-request can be {} at most in this cluster", limits.max_operations));
         }
         let each = limits.max_request_bytes.saturating_sub(OVERHEAD).checked_div(operations).unwrap_or(0).saturating_sub(OVERHEAD);
-        let most = if service == Service::Kv { each.min(genesis.service.max_value_bytes) } else { each };
-        if self.payload > most {
-            return refuse(format!("--payload can be {most} at most in this cluster, with this --ops-per-request"));
+        let max_payload = if service == Service::Kv { each.min(genesis.service.max_value_bytes) } else { each };
+        if self.payload > max_payload {
+            return reject(format!("--payload can be {max_payload} at most in this cluster, with this --ops-per-request"));
         }
         Ok(())
     }
 
-    /// How many operations a client really has in flight: whole requests.
+    /// The operations in flight per client, rounded up to whole requests.
     pub fn operations_in_flight(&self) -> usize {
-        let (lanes, operations) = self.lanes();
-        lanes.saturating_mul(operations)
+        let (workers, operations) = self.workers();
+        workers.saturating_mul(operations)
     }
 
-    /// How many of a client's tasks ask and wait, and how many operations each of them asks for at a time.
-    pub fn lanes(&self) -> (usize, usize) {
+    /// The number of workers per client, and the number of operations that each submits at a time.
+    pub fn workers(&self) -> (usize, usize) {
         match self.grouping {
             Grouping::Fixed(operations) => (self.in_flight.div_ceil(operations.get()), operations.get()),
             Grouping::Auto => (self.in_flight, 1),
         }
     }
 
-    /// How many requests so many clients have in flight at most.
+    /// The maximum number of requests in flight over all clients.
     pub fn requests_in_flight(&self, clients: usize) -> usize {
-        let of_a_client = match self.grouping {
-            Grouping::Fixed(_) => self.lanes().0,
+        let per_client = match self.grouping {
+            Grouping::Fixed(_) => self.workers().0,
             Grouping::Auto => 1,
         };
-        of_a_client.saturating_mul(clients)
+        per_client.saturating_mul(clients)
     }
 }
 
@@ -79,10 +80,10 @@ mod tests {
     fn in_flight_counts_operations() {
         let workload = |in_flight, grouping| Workload { in_flight, grouping, payload: 100, keys: 1, rate: None };
         let fixed = |operations| Grouping::Fixed(NonZeroUsize::new(operations).unwrap());
-        assert_eq!(workload(256, fixed(1)).lanes(), (256, 1));
-        assert_eq!(workload(256, fixed(100)).lanes(), (3, 100));
+        assert_eq!(workload(256, fixed(1)).workers(), (256, 1));
+        assert_eq!(workload(256, fixed(100)).workers(), (3, 100));
         assert_eq!(workload(256, fixed(100)).operations_in_flight(), 300);
-        assert_eq!(workload(400, Grouping::Auto).lanes(), (400, 1));
+        assert_eq!(workload(400, Grouping::Auto).workers(), (400, 1));
         assert_eq!(workload(256, fixed(64)).requests_in_flight(4), 16);
         assert_eq!(workload(400, Grouping::Auto).requests_in_flight(16), 16);
     }

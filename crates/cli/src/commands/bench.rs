@@ -1,4 +1,4 @@
-//! `pbft bench`: how fast a cluster is on this machine, and what an operation costs.
+//! The options and top-level flow of `pbft bench`. The measurement itself is in [`crate::bench`].
 
 use super::strategies::{liars, parse_liar, strategies};
 use crate::bench::{Durability, Grouping, Machine, Plan, Report, Sweep, Target, Times, Workload, levels, run};
@@ -17,93 +17,103 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Measure how fast a cluster is on this machine, and what an operation costs.
+/// Measure a cluster's throughput, latency and cost per operation.
 ///
-/// With real processes, real signatures, real QUIC and a real disk.
-///
-/// It starts a cluster of its own, or uses the one that --home belongs to. CPU is counted for each operation, for all
-/// clients together, for the primary, and for one backup; what signatures alone would cost here is measured first.
+/// Starts a cluster of real processes on this machine, or uses an existing one (--home). Signatures, QUIC and fsync are all
+/// enabled. CPU time per operation is reported for the clients, the primary and an average backup, and throughput is compared
+/// with the limit that signature costs impose.
 #[derive(Debug, clap::Args)]
 #[command(after_help = after_help())]
 pub struct Bench {
-    /// How many replicas; at least 4.
+    /// Number of replicas; at least 4.
     #[arg(long, value_name = "N", default_value_t = 4)]
     replicas: u32,
-    /// How many clients, each with a key and connections of its own.
+    /// Number of clients, each with its own key and connections.
     #[arg(long, value_name = "C", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=4096))]
     clients: u32,
-    /// How many operations each client has in flight; with --rate, at most.
+    /// Operations in flight per client; with --rate, an upper limit.
     #[arg(long, value_name = "N", default_value = "256")]
     in_flight: NonZeroUsize,
     /// The size of a value, or of an operation of the null service, in bytes.
     #[arg(long, value_name = "BYTES", default_value_t = 100)]
     payload: usize,
-    /// Over how many keys the values go.
+    /// Number of distinct keys to write.
     #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
     keys: u64,
-    /// How many operations a signed request has. auto: those that are submitted while one is in flight are joined.
+    /// Operations per signed request. auto groups the operations that are submitted while a request is in flight.
     #[arg(long, value_name = "N|auto", default_value = "auto", value_parser = parse_grouping)]
     ops_per_request: Grouping,
-    /// What executes the operations: puts into the key-value store, or nothing.
+    /// The service to run: kv executes puts, null does nothing.
     #[arg(long, value_enum, default_value_t)]
     service: Service,
-    /// Where the replicas' homes are: on a disk (in TMPDIR), or in memory, where a sync costs nothing. The replicas sync
-    /// alike in both.
+    /// Storage for the replicas' data: on disk (in TMPDIR), or in memory (/dev/shm, Linux only), where fsync costs nothing.
     #[arg(long, value_enum, default_value_t)]
     durability: Durability,
-    /// Operations a second that are due, whether or not those before are answered. Latencies count from when an operation
-    /// was due. Without it, a client asks for the next one when one is answered.
+    /// Submit this many operations per second, whether or not earlier ones are answered. Latency counts from an operation's
+    /// scheduled time. By default, a client submits a new operation whenever one is answered.
     #[arg(long, value_name = "R", value_parser = parse_rate)]
     rate: Option<f64>,
-    /// How long it is measured.
+    /// Length of the measurement.
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_time)]
     duration: Duration,
-    /// How long the clients are at work before that.
+    /// Time under load before the measurement starts.
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = humantime_serde::re::humantime::parse_duration)]
     warmup: Duration,
-    /// The replicas' time-out; their other timers follow it. Without it, their default of 500ms; twice that with more than five
-    /// replicas for each core, three times with more than ten, and so on.
+    /// The replicas' base timeout; their other timers scale with it. Default: 500ms for up to five replicas per core, 1s for up to
+    /// ten, and so on.
     #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
     base_timeout: Option<Duration>,
-    /// A replica that lies, and how, as in 0=equivocate or 3=intermittent:mute. May be given for several. A lying primary is
-    /// soon replaced: with --warmup 0s that is measured too.
+    /// Make a replica Byzantine, as in 0=equivocate or 3=intermittent:mute. Repeatable. A Byzantine primary is soon replaced; use
+    /// --warmup 0s to include that in the measurement.
     #[arg(long, value_name = "ID=STRATEGY", value_parser = parse_liar)]
     byzantine: Vec<(ReplicaId, Lie)>,
-    /// Measure the cluster that this client's folder belongs to, instead of one of its own. May be given for several
-    /// clients. Keys from key-00000000 on are overwritten there, and stay: up to --keys of them.
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["replicas", "clients", "service", "durability", "byzantine", "base_timeout"])]
+    /// Measure an existing cluster, using this client home directory. Repeat it for more clients. This permanently overwrites up
+    /// to --keys keys in that cluster, starting at key-00000000.
+    #[arg(long, value_name = "DIR")]
+    #[arg(conflicts_with_all = ["replicas", "clients", "service", "durability", "byzantine", "base_timeout"])]
     home: Vec<PathBuf>,
     /// Measure with 1, 2, 4 and so on operations in flight, up to --in-flight.
     #[arg(long, conflicts_with = "rate")]
     sweep: bool,
-    /// With --sweep: an SVG file for the curve of latency over throughput.
+    /// With --sweep: write a plot of latency against throughput to this SVG file.
     #[arg(long, value_name = "FILE", requires = "sweep", conflicts_with = "rate")]
     plot: Option<PathBuf>,
-    /// Measure only what this machine can do at most: signatures, hashes, fsyncs, QUIC.
+    /// Measure only this machine's raw speed at signatures, hashing, fsync and QUIC.
     #[arg(long, conflicts_with_all = ["home", "sweep", "rate", "byzantine"])]
     floor: bool,
     #[command(flatten)]
     format: FormatOption,
 }
 
-/// What came of it.
+/// The result of the command in each of its modes.
 #[derive(Serialize)]
 #[serde(untagged)]
-enum Answer {
-    One(Box<Report>),
-    Many(Sweep),
+enum BenchResult {
+    Single(Box<Report>),
+    Sweep(Sweep),
     Machine(Machine),
 }
 
 fn after_help() -> String {
-    let examples = "Examples:\n  pbft bench\n  pbft bench --service null --clients 4 --in-flight 256 --ops-per-request 1\n  pbft bench --clients 16 --in-flight 400 --duration 30s -o json\n  pbft bench --rate 5000 --clients 8\n  pbft bench --replicas 7 --byzantine 5=mute --byzantine 6=equivocate\n  pbft bench --sweep --plot curve.svg\n  pbft bench --home net/client-0 --home net/client-1\n  pbft bench --floor\n\nExits 0 if operations were answered, 1 if none were, and with a higher code if nothing could be measured. docs/performance.md says how it measures.";
+    let examples = "Examples:
+  pbft bench
+  pbft bench --service null --clients 4 --in-flight 256 --ops-per-request 1
+  pbft bench --clients 16 --in-flight 400 --duration 30s -o json
+  pbft bench --rate 5000 --clients 8
+  pbft bench --replicas 7 --byzantine 5=mute --byzantine 6=equivocate
+  pbft bench --sweep --plot curve.svg
+  pbft bench --home net/client-0 --home net/client-1
+  pbft bench --floor
+
+Exits 0 if operations were answered, 1 if none were, and with a higher code if nothing could be measured.
+docs/performance.md describes the method.";
     format!("{}\n\n{examples}", strategies())
 }
 
 fn parse_grouping(text: &str) -> Result<Grouping, String> {
     match text {
         "auto" => Ok(Grouping::Auto),
-        count => count.parse().map(Grouping::Fixed).map_err(|_| "it is neither a number from 1 on nor auto".to_owned()),
+        count => count.parse().map(Grouping::Fixed).map_err(|_| "expected a positive integer or auto".to_owned()),
     }
 }
 
@@ -113,35 +123,35 @@ fn parse_timeout(text: &str) -> Result<Duration, String> {
 }
 
 fn parse_rate(text: &str) -> Result<f64, String> {
-    let rate: f64 = text.parse().map_err(|_| "it is not a number".to_owned())?;
+    let rate: f64 = text.parse().map_err(|_| "expected a number".to_owned())?;
     if rate.is_finite() && rate > 0.0 { Ok(rate) } else { Err("it must be greater than 0".to_owned()) }
 }
 
 impl Bench {
     pub fn run(self) -> ExitCode {
         if cfg!(debug_assertions) {
-            tell("pbft: this program was built without optimisation: its figures say nothing");
+            tell("pbft: this is a debug build, so its figures are not meaningful; build with --release");
         }
         let progress = Progress::new();
         let measured = run_until_signal(self.measure(&progress));
         progress.end();
-        self.format.format.end(measured.map(|answer| by_ok(answer.ok(), answer)), Answer::show)
+        self.format.format.end(measured.map(|result| by_ok(result.ok(), result)), BenchResult::show)
     }
 
-    async fn measure(&self, progress: &Progress) -> Result<Answer, Failure> {
+    async fn measure(&self, progress: &Progress) -> Result<BenchResult, Failure> {
         if self.floor {
             let folder = self.durability.folder()?;
-            return Machine::measure(folder.path(), progress).await.map(Answer::Machine);
+            return Machine::measure(folder.path(), progress).await.map(BenchResult::Machine);
         }
         if let Some(file) = &self.plot {
-            // Now, and not after minutes of measuring.
+            // Fail now rather than after minutes of measuring.
             check_writable(file).map_err(|error| Failure::io(format!("cannot write {}: {error}", file.display())))?;
         }
         let liars = liars(&self.byzantine, self.replicas)?;
         let (replicas, clients, service, durability) = (self.replicas, self.clients, self.service, self.durability);
         let plan = Plan { replicas, clients, service, durability, base_timeout: self.base_timeout, liars };
         let is_own = self.home.is_empty();
-        let folder = if is_own { Some(self.durability.folder()?) } else { None }; // removed after the replicas ended
+        let folder = if is_own { Some(self.durability.folder()?) } else { None }; // must outlive the replicas
         progress.tell(if is_own { "starting the replicas" } else { "connecting" });
         let started = match &folder {
             Some(folder) => Target::start(&folder.path().join("network"), &plan).await,
@@ -152,30 +162,30 @@ impl Bench {
             Err(failure) => return Err(keep_logs(folder, failure)),
         };
         let mut levels = if self.sweep { levels(self.in_flight.get()) } else { vec![self.in_flight.get()] };
-        levels.dedup_by_key(|in_flight| self.workload(*in_flight).lanes());
+        levels.dedup_by_key(|in_flight| self.workload(*in_flight).workers());
         let times = Times { warmup: self.warmup, duration: self.duration };
         let mut reports = Vec::new();
         for in_flight in levels {
             let report = run(&mut target, &self.workload(in_flight), times, progress).await?;
             if self.sweep {
-                progress.note(&report.summary()); // stays if the sweep is interrupted
+                progress.note(&report.summary()); // remains visible if the sweep is interrupted
             }
             reports.push(report);
         }
         if is_own {
-            progress.tell("ending the replicas");
+            progress.tell("stopping the replicas");
         }
         target.stop().await;
         if !self.sweep
             && let Some(report) = reports.pop()
         {
-            return Ok(Answer::One(Box::new(report)));
+            return Ok(BenchResult::Single(Box::new(report)));
         }
         let mut sweep = Sweep::new(reports);
         if let Some(file) = &self.plot {
             sweep.plot(file)?;
         }
-        Ok(Answer::Many(sweep))
+        Ok(BenchResult::Sweep(sweep))
     }
 
     fn workload(&self, in_flight: usize) -> Workload {
@@ -183,7 +193,7 @@ impl Bench {
     }
 }
 
-/// Leaves the file as it was, or absent.
+/// Checks that `file` can be written, without changing it or leaving it behind.
 fn check_writable(file: &Path) -> std::io::Result<()> {
     if file.exists() {
         return File::options().append(true).open(file).map(drop);
@@ -192,19 +202,19 @@ fn check_writable(file: &Path) -> std::io::Result<()> {
     std::fs::remove_file(file)
 }
 
-impl Answer {
+impl BenchResult {
     fn ok(&self) -> bool {
         match self {
-            Self::One(report) => report.ok,
-            Self::Many(sweep) => sweep.ok,
+            Self::Single(report) => report.ok,
+            Self::Sweep(sweep) => sweep.ok,
             Self::Machine(_) => true,
         }
     }
 
     fn show(&self) {
         match self {
-            Self::One(report) => report.show(),
-            Self::Many(sweep) => sweep.show(),
+            Self::Single(report) => report.show(),
+            Self::Sweep(sweep) => sweep.show(),
             Self::Machine(machine) => machine.show(),
         }
     }
@@ -216,18 +226,18 @@ mod tests {
     use clap::Parser;
 
     #[derive(Debug, Parser)]
-    struct Line {
+    struct CommandLine {
         #[command(flatten)]
         bench: Bench,
     }
 
     fn parsed(line: &str) -> Result<Bench, String> {
-        let line = Line::try_parse_from(format!("pbft {line}").split_whitespace());
+        let line = CommandLine::try_parse_from(format!("pbft {line}").split_whitespace());
         line.map(|line| line.bench).map_err(|error| error.to_string())
     }
 
     #[test]
-    fn operations_per_request_are_a_number_or_joined() {
+    fn ops_per_request_is_a_number_or_auto() {
         assert_eq!(parsed("").unwrap().ops_per_request, Grouping::Auto);
         let fixed = NonZeroUsize::new(64).map(Grouping::Fixed);
         assert_eq!(Some(parsed("--ops-per-request 64").unwrap().ops_per_request), fixed);
@@ -237,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn what_excludes_each_other_is_refused() {
+    fn conflicting_or_invalid_options_are_rejected() {
         for wrong in ["--plot x.svg", "--sweep --rate 5", "--rate 0", "--rate inf", "--home a --clients 2", "--floor --sweep"] {
             assert!(parsed(wrong).is_err(), "{wrong}");
         }

@@ -107,7 +107,7 @@ fn the_floor_option_measures_the_machine() {
 #[test]
 fn invalid_arguments_are_rejected() {
     for (arguments, hint) in [
-        (&["--ops-per-request", "0"][..], "neither a number from 1 on nor auto"),
+        (&["--ops-per-request", "0"][..], "expected a positive integer or auto"),
         (&["--byzantine", "4=mute"], "there are 4 replicas"),
         (&["--byzantine", "0=fib"], "fib is not a strategy"),
         (&["--rate", "0"], "greater than 0"),
