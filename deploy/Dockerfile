@@ -1,4 +1,4 @@
-# Made by deploy/build, from the static binaries in bin/. Nothing else is in the images.
+# Built by deploy/build. Each image contains only one static binary from bin/.
 FROM scratch AS pbftd
 COPY bin/pbftd /pbftd
 # A replica's home is mounted at /home; it must belong to this user (or run with --user).

@@ -1,4 +1,4 @@
-# Four replicas on one machine, to try it; in earnest each organisation runs one of them on a machine of its own.
+# Four replicas on one machine, for evaluation. In production, each organisation runs one replica on its own machine.
 #
 #   deploy/build
 #   deploy/bin/pbft testnet --replicas 4 --output deploy/net --host 'replica-{id}.replicas' --base-port 7100 \
@@ -7,7 +7,7 @@
 #   docker compose -f deploy/compose.yaml up -d
 #   docker compose -f deploy/compose.yaml run --rm client doctor
 #
-# Replicas speak to each other in the network `replicas`, which has no way out; clients reach them in `clients`.
+# Replicas talk to each other on the internal network `replicas`. Clients reach them on the network `clients`.
 x-replica: &replica
   image: pbftd
   restart: unless-stopped
@@ -50,7 +50,7 @@ services:
     networks:
       replicas: { aliases: [replica-3.replicas] }
       clients: { aliases: [replica-3.clients] }
-  # For single commands: run --rm client put greeting hello
+  # For one-off commands: docker compose run --rm client put greeting hello
   client:
     image: pbft
     profiles: [tools]

@@ -1,9 +1,9 @@
-# promtool test rules alerts_test.yml: what raises which alert, and that nothing else does.
+# Checks that each situation raises exactly the expected alerts. Run with: promtool test rules alerts_test.yml
 rule_files:
   - alerts.yml
 evaluation_interval: 1m
 tests:
-  - name: a healthy cluster at work raises nothing
+  - name: a healthy cluster under load raises no alert
     interval: 1m
     input_series:
       - { series: 'up{job="pbft",instance="r0"}', values: '1x60' }
@@ -34,7 +34,7 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 59m
         exp_samples: []
-  - name: a lost replica degrades the cluster, and is named
+  - name: a lost replica degrades the cluster and is reported
     interval: 1m
     input_series:
       - { series: 'up{job="pbft",instance="r0"}', values: '1x60' }
@@ -80,7 +80,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="PbftClusterUnavailable"}', value: 1 }
           - { labels: '{alertname="PbftReplicaDown"}', value: 2 }
-  - name: a replica that stopped voting, with its alarm
+  - name: a halted replica and its alarm
     interval: 1m
     input_series:
       - { series: 'pbft_silent{job="pbft",instance="r0",reason="halted"}', values: '1x60' }
@@ -91,7 +91,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="PbftReplicaHalted"}', value: 1 }
           - { labels: '{alertname="PbftAlarm"}', value: 1 }
-  - name: a learner, for long
+  - name: a replica remains a learner for over an hour
     interval: 1m
     input_series:
       - { series: 'pbft_silent{job="pbft",instance="r0",reason="learner"}', values: '1x120' }
@@ -116,7 +116,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="PbftClusterUnavailable"}', value: 1 }
           - { labels: '{alertname="PbftClusterDegraded"}', value: 1 }
-  - name: proof of a lie, and messages that no correct replica sends
+  - name: evidence and invalid messages from a peer
     interval: 1m
     input_series:
       - { series: 'pbft_evidence{job="pbft",instance="r0",accused="2",kind="two_commits"}', values: '1x60' }
@@ -127,7 +127,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="PbftEvidence"}', value: 1 }
           - { labels: '{alertname="PbftPeerMisbehaves"}', value: 1 }
-  - name: views and processes that come and go
+  - name: frequent view changes, restarts and mixed versions
     interval: 1m
     input_series:
       - { series: 'pbft_views_entered_total{job="pbft",instance="r0"}', values: '0+1x120' }
@@ -151,7 +151,7 @@ tests:
         eval_time: 59m
         exp_samples:
           - { labels: '{alertname="PbftCheckpointsStall"}', value: 1 }
-  - name: clocks that differ, and strangers
+  - name: clock skew and connections with unknown keys
     interval: 1m
     input_series:
       - { series: 'pbft_proposed_time_ahead_seconds{job="pbft",instance="r0"}', values: '3x60' }
@@ -185,7 +185,7 @@ tests:
           - { labels: '{alertname="PbftRequestsForged"}', value: 1 }
           - { labels: '{alertname="PbftConnectionsFull"}', value: 1 }
           - { labels: '{alertname="PbftQueueFull"}', value: 1 }
-  - name: a host that runs out of things
+  - name: a host runs out of resources
     interval: 1m
     input_series:
       - { series: 'pbft_journal_full{job="pbft",instance="r0"}', values: '1x60' }

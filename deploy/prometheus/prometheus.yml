@@ -1,4 +1,4 @@
-# An example: one cluster, one job. A second cluster is a second job, whose name begins with pbft too.
+# An example configuration. Use one job per cluster; the alert rules expect job names that start with pbft.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -7,5 +7,5 @@ rule_files:
 scrape_configs:
   - job_name: pbft
     static_configs:
-      # Each replica's `http` address, as config.toml has it.
+      # The `http` address from each replica's config.toml.
       - targets: ["127.0.0.1:7100", "127.0.0.1:7101", "127.0.0.1:7102", "127.0.0.1:7103"]
