@@ -34,7 +34,7 @@ pub fn create_learner<D: Disk>(
 pub enum RepairError {
     /// The journal is not readable.
     #[error(transparent)]
-    OpenJournal(#[from] RecoveryError),
+    Read(#[from] RecoveryError),
     /// The replica has not halted.
     #[error("nothing to repair: this replica has not stopped voting because of its state")]
     Healthy,
@@ -42,7 +42,7 @@ pub enum RepairError {
     #[error("the repair is under way already: start the replica, and it fetches the certified state")]
     UnderWay,
     /// The replica halted for a reason that replacing its state cannot fix.
-    #[error("a certified state does not heal this: {0}")]
+    #[error("a repair cannot fix this: {0}")]
     NotOfItsState(Alarm),
     /// The disk failed.
     #[error(transparent)]
