@@ -1,5 +1,5 @@
-//! docs/configuration.md is made from the code: its settings, what the code says of them, and their defaults.
-//! `PBFT_WRITE_DOCS=1 cargo test -p pbft-tests --test configuration` writes it anew.
+//! Generates docs/configuration.md from the settings' doc comments and defaults, and checks that the file is up to date.
+//! To rewrite it, run `PBFT_WRITE_DOCS=1 cargo test -p pbft-tests --test configuration`.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
-/// One struct of settings: where it is, its name in the file, and its defaults.
+/// A settings struct: its source file, its name, its TOML table and its defaults.
 struct Section {
     file: &'static str,
     structure: &'static str,
@@ -31,7 +31,7 @@ impl Section {
         Self { file, structure, table, defaults }
     }
 
-    /// The fields in order, each with its comment.
+    /// The names and doc comments of the fields, in order.
     fn fields(&self) -> Vec<(String, String)> {
         let text = fs::read_to_string(root().join(self.file)).unwrap();
         let (_, rest) = text.split_once(&format!("pub struct {} {{\n", self.structure)).expect("the struct is there");
@@ -69,43 +69,44 @@ fn shown(value: &Value) -> String {
 }
 
 fn document() -> String {
-    let config = "crates/node/src/config.rs";
+    let config = "crates/node/src/setup/config.rs";
     let genesis = "crates/message/src/genesis.rs";
     let none = Table::new;
     let section = |structure, table, defaults| Section::new(config, structure, table, defaults).rows();
     let of_genesis = |structure, table, defaults| Section::new(genesis, structure, table, defaults).rows();
     [
-        "# Configuration reference\n\nMade from the code by a test (`tests/tests/configuration.rs`): change the comments there, not here. Unknown \
-         settings are refused, with their line. Times are written `500ms`, `10s`, `2m`.\n\n"
+        "# Configuration reference\n\nThis page is generated from doc comments by `tests/tests/configuration.rs`; edit those, not this \
+         file.\nUnknown settings are refused, with their line number. Durations are written as `500ms`, `10s` or `2m`.\n\n"
             .to_owned(),
-        "## A replica's `config.toml`\n\nIts own business; others need not know. Those without a default must be given, unless their meaning says \
-         otherwise.\n\n"
+        "## A replica's `config.toml`\n\nThese settings are local to one replica. A setting without a default is required, unless \
+         its description says otherwise.\n\n"
             .to_owned(),
         section("ReplicaConfig", "", none()),
         section("TimingConfig", "timing", defaults(&TimingConfig::default())),
         section("LimitsConfig", "limits", defaults(&LimitsConfig::default())),
         "## A client's `config.toml`\n\n".to_owned(),
         Section::new("crates/cli/src/testnet.rs", "ClientConfig", "", none()).rows(),
-        "## `genesis.toml`\n\nThe same for all: its hash is the cluster id. `pbft genesis add` and `finalise` make it.\n\n".to_owned(),
+        "## `genesis.toml`\n\nAll replicas and clients share this file, and its hash is the cluster id. Create it with \
+         `pbft genesis add` and `pbft genesis finalise`.\n\n".to_owned(),
         of_genesis("Genesis", "", none()),
         of_genesis("Parameters", "parameters", defaults(&Parameters::default())),
         of_genesis("ServiceParameters", "service", defaults(&ServiceParameters::default())),
         of_genesis("ReplicaEntry", "replicas[]", none()),
         of_genesis("ClientEntry", "clients[]", none()),
-        "## Environment\n\nOptions of commands may be given as variables too: `PBFT_HOME`, `PBFT_LISTEN`, `PBFT_LISTEN_CLIENTS`, `PBFT_HTTP`,\n\
-         `PBFT_LOG_FORMAT`, `PBFT_TIMEOUT`; `--help` names them. `PBFT_LOG` filters log lines as `RUST_LOG` does elsewhere, for example\n\
-         `PBFT_LOG=info,pbft_network=debug`. `NO_COLOR` turns colours off.\n"
+        "## Environment\n\nThese variables set command-line options, as shown by `--help`: `PBFT_HOME`, `PBFT_LISTEN`, \
+         `PBFT_LISTEN_CLIENTS`, `PBFT_HTTP`,\n`PBFT_LOG_FORMAT` and `PBFT_TIMEOUT`. `PBFT_LOG` filters the log with the syntax of \
+         `RUST_LOG`, for example\n`PBFT_LOG=info,pbft_network=debug`. `NO_COLOR` turns colours off.\n"
             .to_owned(),
     ]
     .concat()
 }
 
 #[test]
-fn the_configuration_reference_is_what_the_code_says() {
+fn the_configuration_reference_is_up_to_date() {
     let path = root().join("docs/configuration.md");
     if std::env::var_os("PBFT_WRITE_DOCS").is_some() {
         fs::write(&path, document()).unwrap();
     }
-    let written = fs::read_to_string(&path).expect("docs/configuration.md is there");
-    assert!(written == document(), "docs/configuration.md is not what the code says: PBFT_WRITE_DOCS=1 writes it anew");
+    let written = fs::read_to_string(&path).expect("cannot read docs/configuration.md");
+    assert!(written == document(), "docs/configuration.md is out of date: run this test with PBFT_WRITE_DOCS=1");
 }

@@ -1,13 +1,13 @@
-//! What no honest party sends, to every port, while honest clients work.
+//! Malformed and unauthorised input, sent to the test cluster's ports while honest clients are served.
 
-use crate::{OBSERVER, all_is_well, all_is_well_among, replica};
+use crate::{OBSERVER, assert_healthy, assert_healthy_among, replica};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{Authenticator, Commit, Hello, Message, Role, SequenceNumber, Signer, View, codec};
 use pbft_tests::{Keys, Load, Network, Plan, RawPeer, Rng, frame, test_rng};
 use std::net::UdpSocket;
 
-/// How much a replica may grow by what it refuses.
-const GROWTH: u64 = 96 << 20;
+/// The limit on a replica's memory growth while it refuses input.
+const MAX_GROWTH: u64 = 96 << 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn garbage_datagrams_to_every_port_change_nothing() {
@@ -27,14 +27,14 @@ async fn garbage_datagrams_to_every_port_change_nothing() {
         load.wait_for_answers(5).await;
     }
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
     for (id, before) in network.ids().into_iter().zip(before) {
         let after = network.memory(id);
-        assert!(after < before + GROWTH, "replica {id} grew from {before} to {after} bytes");
+        assert!(after < before + MAX_GROWTH, "replica {id} grew from {before} to {after} bytes");
     }
 }
 
-/// Random bytes, of which some look like QUIC's first packet.
+/// A random datagram. Half of them start like a QUIC Initial packet.
 fn garbage(random: &mut Rng) -> Vec<u8> {
     let length = 1 + random.below(1_400) as usize;
     let mut bytes: Vec<u8> = (0..length).map(|_| random.next_u64() as u8).collect();
@@ -45,7 +45,7 @@ fn garbage(random: &mut Rng) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_are_refused_in_the_handshake_and_counted_by_reason() {
+async fn invalid_handshakes_are_refused_and_counted_by_reason() {
     let network = Network::started(&Plan::of(4)).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 62);
@@ -57,30 +57,30 @@ async fn strangers_are_refused_in_the_handshake_and_counted_by_reason() {
         let count = async |reason| network.refusal_count(&observer, id, reason).await;
 
         let before = count("unknown_key").await;
-        refused(RawPeer::connect(&unknown, to).await).await;
+        wait_until_refused(RawPeer::connect(&unknown, to).await).await;
         network.wait_for_refusal(&observer, id, "unknown_key", before).await;
 
         let before = count("handshake_failed").await;
-        refused(RawPeer::connect_as(member.public(), &unknown, to).await).await;
+        wait_until_refused(RawPeer::connect_as(member.public(), &unknown, to).await).await;
         network.wait_for_refusal(&observer, id, "handshake_failed", before).await;
 
         let before = count("alpn_mismatch").await;
-        refused(RawPeer::connect_with_alpn(vec![b"pbft/999".to_vec()], member, to).await).await;
+        wait_until_refused(RawPeer::connect_with_alpn(vec![b"pbft/999".to_vec()], member, to).await).await;
         network.wait_for_refusal(&observer, id, "alpn_mismatch", before).await;
     }
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }
 
-/// With TLS 1.3 the dialling side may learn only after its own handshake that it was refused.
-async fn refused(connected: Result<RawPeer, quinn::ConnectionError>) {
-    if let Ok(stranger) = connected {
-        stranger.close_reason().await;
+/// Waits for the refusal. With TLS 1.3 it may arrive after the client's side of the handshake has completed.
+async fn wait_until_refused(connected: Result<RawPeer, quinn::ConnectionError>) {
+    if let Ok(peer) = connected {
+        peer.close_reason().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_frames_of_members_cost_them_the_connection_and_are_counted_by_reason() {
+async fn invalid_frames_close_the_connection_and_are_counted_by_reason() {
     let network = Network::started(&Plan::of(4)).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 63);
@@ -104,14 +104,14 @@ async fn bad_frames_of_members_cost_them_the_connection_and_are_counted_by_reaso
         let role = Role::Replica { replica: replica(0), status: None };
         let _votes = pretender.send_hello(Hello::new(cluster, role)).await;
         let reason = pretender.close_reason().await;
-        assert!(reason.contains("another party"), "{reason}");
+        assert!(reason.contains("does not match the connection's key"), "{reason}");
         network.wait_for_refusal(&observer, id, "hello_refused", before).await;
 
         let before = count("oversize_frame").await;
-        let greedy = member().await;
-        let mut votes = greedy.send_client_hello(cluster).await;
+        let oversize = member().await;
+        let mut votes = oversize.send_client_hello(cluster).await;
         votes.write_all(&[0xff; 4]).await.unwrap();
-        let reason = greedy.close_reason().await;
+        let reason = oversize.close_reason().await;
         assert!(reason.contains("a frame of 4294967295 bytes"), "{reason}");
         network.wait_for_refusal(&observer, id, "oversize_frame", before).await;
 
@@ -133,19 +133,19 @@ async fn bad_frames_of_members_cost_them_the_connection_and_are_counted_by_reaso
         network.wait_for_refusal(&observer, id, "malformed_stream", before).await;
 
         let before = count("malformed_message").await;
-        let mumbling = member().await;
-        let mut votes = mumbling.send_client_hello(cluster).await;
+        let garbled = member().await;
+        let mut votes = garbled.send_client_hello(cluster).await;
         votes.write_all(&frame(b"no message of this protocol")).await.unwrap();
-        let reason = mumbling.close_reason().await;
+        let reason = garbled.close_reason().await;
         assert!(reason.contains("malformed_message"), "{reason}");
         network.wait_for_refusal(&observer, id, "malformed_message", before).await;
     }
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn promised_gigabytes_and_too_many_connections_cost_a_replica_little_memory() {
+async fn oversize_frames_and_excess_connections_use_little_memory() {
     let network = Network::started(&Plan::of(4)).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 64);
@@ -154,22 +154,25 @@ async fn promised_gigabytes_and_too_many_connections_cost_a_replica_little_memor
     let key = &network.client_keys(3).transport;
     let (before, counted) = (network.memory(id), network.refusal_count(&observer, id, "oversize_frame").await);
     for _ in 0..40 {
-        let greedy = RawPeer::connect(key, network.address(id)).await.unwrap();
-        let mut votes = greedy.send_client_hello(cluster).await;
+        let oversize = RawPeer::connect(key, network.address(id)).await.unwrap();
+        let mut votes = oversize.send_client_hello(cluster).await;
         votes.write_all(&[0xff; 4]).await.unwrap();
-        greedy.close_reason().await;
+        oversize.close_reason().await;
     }
     network.wait_for_refusal(&observer, id, "oversize_frame", counted + 39).await;
 
-    // Frames as long as is allowed, which never end.
+    // Start frames of the maximum length, and never complete them.
     let mut slow = Vec::new();
     for _ in 0..16 {
-        let stranger = RawPeer::connect(key, network.address(id)).await.unwrap();
-        let mut votes = stranger.send_client_hello(cluster).await;
+        let peer = RawPeer::connect(key, network.address(id)).await.unwrap();
+        let mut votes = peer.send_client_hello(cluster).await;
         let longest = u32::try_from(network.genesis.parameters.max_request_bytes * 2).unwrap();
         votes.write_all(&longest.to_le_bytes()).await.unwrap();
         votes.write_all(&[7; 1000]).await.unwrap();
-        slow.push((stranger, votes));
+        // Wait for the replica's hello, so that this connection counts before the next one arrives.
+        let mut frames = peer.accept_vote_lane().await;
+        frames.next().await;
+        slow.push((peer, votes, frames));
     }
     let one_too_many = RawPeer::connect(key, network.address(id)).await.unwrap();
     let reason = one_too_many.close_reason().await;
@@ -177,46 +180,46 @@ async fn promised_gigabytes_and_too_many_connections_cost_a_replica_little_memor
     network.wait_for_refusal(&observer, id, "too_many_connections", 0).await;
     load.wait_for_answers(100).await;
     let after = network.memory(id);
-    assert!(after < before + GROWTH, "replica {id} grew from {before} to {after} bytes");
+    assert!(after < before + MAX_GROWTH, "replica {id} grew from {before} to {after} bytes");
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_that_sends_false_messages_loses_its_connection_and_nobody_is_harmed() {
+async fn a_replica_that_sends_invalid_messages_is_disconnected_and_nobody_is_accused() {
     let mut network = Network::started(&Plan::of(4)).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 65);
     load.wait_for_answers(20).await;
-    let liar = replica(3);
-    network.kill(liar);
-    let stolen = network.replica_keys(liar).clone();
+    let faulty = replica(3);
+    network.kill(faulty);
+    let stolen = network.replica_keys(faulty).clone();
     let domain = *Authenticator::new(network.genesis.clone()).domain();
     let commit = |replica| Commit { view: View(0), sequence: SequenceNumber(1), digest: Digest::ZERO, replica };
     let sign = |by, key: &SecretKey| Message::Commit(Signer::new(by, domain, key.clone()).sign(commit(by)).into_inner());
-    let lies = [
-        ("bad_signature", codec::encode(&sign(liar, &Keys::generate().unwrap().signing))),
+    let messages = [
+        ("bad_signature", codec::encode(&sign(faulty, &Keys::generate().unwrap().signing))),
         ("not_the_sender", codec::encode(&sign(replica(1), &stolen.signing))),
         ("malformed_message", b"no message of this protocol".to_vec()),
         ("oversize_frame", vec![]),
     ];
     let honest = [replica(0), replica(1), replica(2)];
     for id in honest {
-        for (name, lie) in &lies {
+        for (name, message) in &messages {
             let before = network.refusal_count(&observer, id, name).await;
-            let stranger = RawPeer::connect(&stolen.transport, network.address(id)).await.unwrap();
-            let role = Role::Replica { replica: liar, status: None };
-            let mut votes = stranger.send_hello(Hello::new(network.genesis.cluster_id(), role)).await;
-            let wire = if lie.is_empty() { vec![0xff; 4] } else { frame(lie) };
+            let peer = RawPeer::connect(&stolen.transport, network.address(id)).await.unwrap();
+            let role = Role::Replica { replica: faulty, status: None };
+            let mut votes = peer.send_hello(Hello::new(network.genesis.cluster_id(), role)).await;
+            let wire = if message.is_empty() { vec![0xff; 4] } else { frame(message) };
             votes.write_all(&wire).await.unwrap();
-            stranger.close_reason().await;
+            peer.close_reason().await;
             network.wait_for_refusal(&observer, id, name, before).await;
         }
         load.wait_for_answers(20).await;
     }
     network.assert_no_evidence(&observer).await;
-    network.start(liar);
+    network.start(faulty);
     load.wait_for_answers(50).await;
     let history = load.finish().await;
-    all_is_well_among(&network, &observer, history, &network.ids()).await;
+    assert_healthy_among(&network, &observer, history, &network.ids()).await;
 }

@@ -1,33 +1,31 @@
-use crate::{OBSERVER, all_is_well, replica};
+//! State transfer for a replica that has fallen behind, and the journal compaction that makes it necessary.
+
+use crate::{OBSERVER, assert_healthy, replica, report_of, wait_for_event};
 use pbft_message::ReplicaReport;
 use pbft_tests::{Load, Network, Plan, eventually};
-
-/// What a replica logs once it has fetched a state.
-const INSTALLED: &str = "installed the fetched state";
-/// What a replica logs once a snapshot is on its disk.
-const SAVED: &str = "saved a snapshot";
+use std::os::unix::fs::MetadataExt;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_away_beyond_the_log_catches_up_by_state_transfer() {
+async fn a_replica_behind_the_log_window_catches_up_by_state_transfer() {
     let mut network = Network::started(&Plan::of(4).with_short_log()).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 51);
     load.wait_for_answers(40).await;
-    let away = replica(3);
-    network.kill(away);
-    let here = network.reports(&observer).await[&replica(1)].stable_checkpoint;
-    // The others keep bodies for a log window below h; beyond twice that nobody has them.
+    let lagging = replica(3);
+    network.kill(lagging);
+    let here = report_of(&network, &observer, replica(1)).await.stable_checkpoint;
+    // Replicas keep batches for one log window below their stable checkpoint, so after four windows nobody has the missed ones.
     let beyond = here.plus(4 * network.genesis.parameters.log_window);
-    let look = |report: &ReplicaReport| (report.stable_checkpoint > beyond).then_some(());
-    network.wait_for_report(&observer, replica(1), "is beyond the log of the one that is away", look).await;
-    network.start(away);
-    // While the others go on, so that the target moves.
+    let condition = |report: &ReplicaReport| (report.stable_checkpoint > beyond).then_some(());
+    network.wait_for_report(&observer, replica(1), "has discarded the missed batches", condition).await;
+    network.start(lagging);
+    // The load continues, so the target checkpoint keeps moving.
     let passed = |report: &ReplicaReport| (report.executed > beyond).then_some(());
-    network.wait_for_report(&observer, away, "passed the gap", passed).await;
-    assert!(network.log(away).contains(INSTALLED), "{}", network.log(away));
+    network.wait_for_report(&observer, lagging, "passed the gap", passed).await;
+    wait_for_event(&network, lagging, "state_installed").await;
     load.wait_for_answers(100).await;
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -36,27 +34,27 @@ async fn a_replica_killed_after_its_state_transfer_restarts_from_that_state() {
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 52);
     load.wait_for_answers(40).await;
-    let away = replica(2);
-    network.kill(away);
+    let lagging = replica(2);
+    network.kill(lagging);
     load.wait_for_answers(300).await;
-    network.start(away);
+    network.start(lagging);
     load.wait_for_answers(100).await;
     let history = load.finish().await;
-    let agreement = all_is_well(&network, &observer, history).await;
+    let agreement = assert_healthy(&network, &observer, history).await;
     let saved = async || {
-        let log = network.log(away);
-        log.split_once(INSTALLED).is_some_and(|(_, since)| since.contains(SAVED)).then_some(())
+        let log = network.log(lagging);
+        log.split_once("event=\"state_installed\"").is_some_and(|(_, since)| since.contains("event=\"snapshot\"")).then_some(())
     };
     eventually("the fetched state is on the disk", saved).await;
 
-    // Alone it has nobody to learn from: what it says then is what it had on its disk.
+    // Restart it alone, so that its state can only come from its own disk.
     for id in network.ids() {
         network.kill(id);
     }
-    network.start(away);
+    network.start(lagging);
     let executed = |report: &ReplicaReport| Some(report.executed).filter(|executed| *executed >= agreement.sequence);
-    network.wait_for_report(&observer, away, "has its state without the others", executed).await;
-    for id in network.ids().into_iter().filter(|id| *id != away) {
+    network.wait_for_report(&observer, lagging, "has its state without the others", executed).await;
+    for id in network.ids().into_iter().filter(|id| *id != lagging) {
         network.start(id);
     }
     network.wait_for_agreement(&observer, &network.ids()).await;
@@ -69,13 +67,15 @@ async fn the_disk_stays_bounded() {
     let mut load = Load::start(&network, 53);
     load.wait_for_answers(1500).await;
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
     for id in network.ids() {
-        let files: Vec<_> = std::fs::read_dir(network.home(id).join("data")).unwrap().map(|entry| entry.unwrap()).collect();
-        let names: Vec<String> = files.iter().map(|file| file.file_name().to_string_lossy().into_owned()).collect();
-        assert!(names.len() <= 10, "replica {id} does not remove old files: {names:?}");
-        // Preallocated segments count as they are on the disk.
-        let bytes: u64 = files.iter().map(|file| std::os::unix::fs::MetadataExt::blocks(&file.metadata().unwrap()) * 512).sum();
-        assert!(bytes < 64 << 20, "replica {id} occupies {bytes} bytes");
+        // Old files are removed in the background, possibly during the listing.
+        let is_bounded = async || {
+            let entries = std::fs::read_dir(network.home(id).join("data")).unwrap();
+            // Count allocated blocks, because segments are preallocated.
+            let sizes = entries.map(|entry| Some(entry.ok()?.metadata().ok()?.blocks() * 512)).collect::<Option<Vec<u64>>>()?;
+            (sizes.len() <= 10 && sizes.iter().sum::<u64>() < 64 << 20).then_some(())
+        };
+        eventually(&format!("replica {id} keeps at most 10 files and 64 MiB"), is_bounded).await;
     }
 }

@@ -1,5 +1,7 @@
-use crate::{OBSERVER, all_is_well, replica};
-use pbft_tests::{Load, Network, Plan, eventually, test_rng};
+//! Replicas that are killed and restarted under load. No acknowledged write may be lost.
+
+use crate::{OBSERVER, assert_healthy, highest_view, replica, wait_for_event};
+use pbft_tests::{Load, Network, Plan, test_rng};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_killed_at_random_under_load_lose_nothing() {
@@ -12,12 +14,12 @@ async fn replicas_killed_at_random_under_load_lose_nothing() {
         let victim = replica(random.below(4) as u32);
         network.kill(victim);
         load.wait_for_answers(random.below(100) as usize).await;
-        // Back before the next one goes: f is 1.
+        // Restart it before killing the next one, because f is 1.
         network.start_and_wait(&observer, victim).await;
         load.wait_for_answers(random.below(40) as usize).await;
     }
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
     network.audit_journals();
 }
 
@@ -37,7 +39,7 @@ async fn all_replicas_killed_at_once_lose_nothing() {
     }
     load.wait_for_answers(50).await;
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
     network.audit_journals();
 }
 
@@ -48,8 +50,7 @@ async fn a_killed_primary_is_replaced_each_time() {
     let mut load = Load::start(&network, 13);
     load.wait_for_answers(30).await;
     for _ in 0..4 {
-        let reports = network.reports(&observer).await;
-        let view = reports.values().map(|report| report.view).max().unwrap();
+        let view = highest_view(&network, &observer).await;
         let primary = network.genesis.primary(view);
         network.kill(primary);
         load.wait_for_answers(30).await;
@@ -59,7 +60,7 @@ async fn a_killed_primary_is_replaced_each_time() {
         network.wait_for_report(&observer, primary, "is back", |report| (report.active && report.view > view).then_some(())).await;
     }
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
     network.audit_journals();
 }
 
@@ -72,18 +73,17 @@ async fn a_short_journal_survives_kills_and_restarts_from_snapshots() {
     load.wait_for_answers(150).await;
     for _ in 0..5 {
         let victim = replica(random.below(4) as u32);
-        let saved = async || network.log(victim).contains("saved a snapshot").then_some(());
-        eventually("there is a snapshot to restart from", saved).await;
+        wait_for_event(&network, victim, "snapshot").await;
         network.kill(victim);
         network.start_and_wait(&observer, victim).await;
         load.wait_for_answers(150).await;
     }
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
     network.audit_journals();
 }
 
-/// Hours of a cluster's bad luck: each cycle one replica is killed under load and comes back. `PBFT_KILL_CYCLES` says how many.
+/// A soak test: each cycle kills and restarts one replica under load. `PBFT_KILL_CYCLES` sets the number of cycles.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "a thousand kills take half an hour"]
 async fn a_thousand_kills_under_load_lose_nothing() {
@@ -104,6 +104,6 @@ async fn a_thousand_kills_under_load_lose_nothing() {
         }
     }
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
     network.audit_journals();
 }

@@ -1,8 +1,8 @@
-//! Files of a stopped replica that are flipped and cut at random offsets: what comes of it is a precise refusal, or the state
-//! that the others have.
+//! Corrupts a stopped replica's files at random offsets. The replica must either refuse to start, naming the file and offset, or
+//! recover the same state as the others.
 
-use crate::start::{CONFIGURATION, ended, on};
-use crate::{OBSERVER, all_is_well, replica};
+use crate::start::{CONFIGURATION, NO, run_to_exit, with_home};
+use crate::{OBSERVER, assert_healthy, replica};
 use pbft_message::ReplicaId;
 use pbft_services::kv::{Operation, Step};
 use pbft_tests::{Load, Network, Plan, Rng, eventually, pbft, test_rng};
@@ -10,10 +10,7 @@ use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-/// The answer is no.
-const NO: i32 = 1;
-
-/// A replica's files whose names begin so, in ascending order.
+/// A replica's data files whose names start with `prefix`, in ascending order.
 fn files(network: &Network, id: ReplicaId, prefix: &str) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(network.home(id).join("data")) else { return Vec::new() };
     let mut files: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
@@ -22,7 +19,7 @@ fn files(network: &Network, id: ReplicaId, prefix: &str) -> Vec<PathBuf> {
     files
 }
 
-/// Its whole snapshots: none that is still being written.
+/// A replica's complete snapshots, excluding any that is still being written.
 fn snapshots(network: &Network, id: ReplicaId) -> Vec<PathBuf> {
     let mut files = files(network, id, "snapshot-");
     files.retain(|file| name(file).ends_with(".bin"));
@@ -33,7 +30,7 @@ fn name(file: &Path) -> &str {
     file.file_name().unwrap().to_str().unwrap()
 }
 
-/// Flips some bits between two offsets, or cuts the file there. In words what was done.
+/// Flips bits or truncates the file at random offsets in `within`. Returns a description of the damage.
 fn damage(file: &Path, within: Range<u64>, random: &mut Rng) -> String {
     let mut bytes = fs::read(file).unwrap();
     let mut offset = || (within.start + random.below(within.end - within.start)) as usize;
@@ -62,8 +59,17 @@ fn length(file: &Path) -> u64 {
     fs::metadata(file).unwrap().len()
 }
 
+/// The number of valid frames in a journal, or `None` if `pbft journal verify` rejects it.
+fn verified_frames(home: &Path) -> Option<u64> {
+    let output = pbft().args(["journal", "verify", "-o", "json"]).arg(home).output().unwrap();
+    output
+        .status
+        .success()
+        .then(|| serde_json::from_slice::<serde_json::Value>(&output.stdout).unwrap()["frames"].as_u64().unwrap())
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn r14_a_damaged_snapshot_is_told_by_name_and_costs_no_more_than_a_state_of_the_others() {
+async fn r14_a_damaged_snapshot_is_reported_by_name_and_the_replica_recovers() {
     let mut random = test_rng(81);
     let mut network = Network::started(&Plan::of(4).with_short_log()).await;
     let observer = network.client(OBSERVER);
@@ -76,13 +82,13 @@ async fn r14_a_damaged_snapshot_is_told_by_name_and_costs_no_more_than_a_state_o
         let mut snapshots = snapshots(&network, victim);
         let newest = snapshots.pop().unwrap();
         let mut done = damage(&newest, 0..length(&newest), &mut random);
-        // In every other round there is no whole one.
+        // In every other round, damage all snapshots.
         for older in snapshots.iter().filter(|_| round % 2 == 0) {
             done += &damage(older, 0..length(older), &mut random);
         }
         let mut verify = pbft();
         verify.args(["snapshot", "verify"]).arg(&newest).arg("--genesis").arg(network.home(victim).join("genesis.toml"));
-        let (code, message) = ended(verify).await;
+        let (code, message) = run_to_exit(verify).await;
         assert_eq!((code, message.contains(name(&newest)) && message.contains("offset")), (NO, true), "{done}: {message}");
 
         network.start_and_wait(&observer, victim).await;
@@ -91,11 +97,11 @@ async fn r14_a_damaged_snapshot_is_told_by_name_and_costs_no_more_than_a_state_o
     }
     load.wait_for_answers(50).await;
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r14_damage_to_a_half_fetched_state_is_fetched_again_and_blames_nobody() {
+async fn r14_a_damaged_partial_state_transfer_is_fetched_again_and_blames_no_peer() {
     const VALUE: usize = 100_000;
     const VALUES: u64 = 160;
     let mut random = test_rng(82);
@@ -103,39 +109,40 @@ async fn r14_damage_to_a_half_fetched_state_is_fetched_again_and_blames_nobody()
     plan.limits.transfer_bytes_per_second = 1 << 20;
     let mut network = Network::started(&plan).await;
     let observer = network.client(OBSERVER);
-    let away = replica(random.below(4) as u32);
-    network.kill(away);
+    let lagging = replica(random.below(4) as u32);
+    network.kill(lagging);
     for number in 0..VALUES {
         let value = (0..VALUE / 8).flat_map(|_| random.next_u64().to_le_bytes()).collect::<Vec<u8>>();
         let put = Step::put(format!("large {number}").into_bytes(), value);
         observer.request(vec![Operation::from(put).encode()]).await.unwrap();
     }
-    let others: Vec<ReplicaId> = network.ids().into_iter().filter(|id| *id != away).collect();
+    let others: Vec<ReplicaId> = network.ids().into_iter().filter(|id| *id != lagging).collect();
     network.wait_for_agreement(&observer, &others).await;
 
     let mut kept = 0;
     let mut logs = String::new();
     for _ in 0..4 {
         let enough = kept + 500_000 + random.below(1_000_000);
-        network.start(away);
-        let fetched = async || files(&network, away, "transfer-").last().map(|file| length(file)).filter(|bytes| *bytes >= enough);
+        network.start(lagging);
+        let fetched =
+            async || files(&network, lagging, "transfer-").last().map(|file| length(file)).filter(|bytes| *bytes >= enough);
         eventually("some of the state is fetched", fetched).await;
-        network.kill(away);
-        logs += &network.log(away);
-        let file = files(&network, away, "transfer-").pop().unwrap();
+        network.kill(lagging);
+        logs += &network.log(lagging);
+        let file = files(&network, lagging, "transfer-").pop().unwrap();
         damage(&file, 0..length(&file), &mut random);
         kept = length(&file);
     }
-    network.start(away);
+    network.start(lagging);
     network.wait_for_agreement(&observer, &network.ids()).await;
-    logs += &network.log(away);
-    assert!(logs.contains("installed the fetched state"), "{logs}");
-    assert!(!logs.contains("poisoned_state"), "a rotten file is nobody else's fault: {logs}");
+    logs += &network.log(lagging);
+    assert!(logs.contains("state_installed"), "{logs}");
+    assert!(!logs.contains("poisoned_state"), "local damage must not be blamed on a peer: {logs}");
     network.assert_no_evidence(&observer).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r15_a_damaged_journal_is_refused_by_file_and_offset_or_was_never_acknowledged() {
+async fn r15_a_damaged_journal_is_refused_with_file_and_offset_unless_only_the_last_write_is_lost() {
     let mut random = test_rng(83);
     let mut network = Network::started(&Plan::of(4).with_short_log()).await;
     let observer = network.client(OBSERVER);
@@ -143,32 +150,30 @@ async fn r15_a_damaged_journal_is_refused_by_file_and_offset_or_was_never_acknow
     load.wait_for_answers(100).await;
     let victim = replica(random.below(4) as u32);
     network.kill(victim);
+    let home = network.home(victim);
+    let frames = verified_frames(&home).expect("the journal is intact");
     let mut refused = 0;
-    for _ in 0..12 {
+    while refused < 9 {
         let segments: Vec<PathBuf> =
             files(&network, victim, "journal-").into_iter().filter(|f| name(f).ends_with(".log")).collect();
         let file = segments[random.below(segments.len() as u64) as usize].clone();
         let whole = fs::read(&file).unwrap();
         let used = 1 + whole.iter().rposition(|byte| *byte != 0).unwrap() as u64;
         let done = damage(&file, 0..used, &mut random);
-        let home = network.home(victim);
-        let mut verify = pbft();
-        verify.args(["journal", "verify"]).arg(&home);
-        if ended(verify).await.0 == 0 {
-            // It looks like the rest of the last write, which the others were never told of.
-            println!("taken for a torn tail");
+        if let Some(left) = verified_frames(&home) {
+            // Damage to the last frame looks like a torn write, whose messages were never sent.
+            assert!(left + 1 >= frames, "{done}: accepted with only {left} of {frames} frames");
             fs::write(&file, &whole).unwrap();
             continue;
         }
         refused += 1;
-        let (code, message) = ended(on(&home, pbft_tests::pbftd(), &["start"])).await;
+        let (code, message) = run_to_exit(with_home(&home, pbft_tests::pbftd(), &["start"])).await;
         assert_eq!(code, CONFIGURATION, "{done}: {message}");
         assert!(message.contains(name(&file)) && message.contains("offset"), "{done}: {message}");
         fs::write(&file, &whole).unwrap();
     }
-    assert!(refused >= 9, "only the last write can be taken for a torn one");
     network.start_and_wait(&observer, victim).await;
     load.wait_for_answers(50).await;
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }

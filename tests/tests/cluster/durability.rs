@@ -1,14 +1,14 @@
-//! What the system is asked for, seen from outside: a process that is killed loses nothing, synced or not.
+//! Uses strace to check that replicas sync their journals. Crash tests cannot show this: unsynced writes survive SIGKILL.
 
 use pbft_services::kv::Operation;
 use pbft_tests::{Network, Plan};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
-/// One after the other, so that none shares its syncs.
+/// The number of puts. They are sequential, so no two share a sync.
 const PUTS: usize = 20;
 
-/// Whoever votes for a put syncs its vote before the client hears of it (R15). With one replica dead it takes the votes of all others.
+/// A replica syncs its vote before the client gets an answer (R15). One replica is killed, so every put needs all the others.
 #[tokio::test(flavor = "multi_thread")]
 async fn r15_a_quorum_syncs_its_journals_for_every_answer() {
     let mut network = Network::started(&Plan::of(4)).await;
@@ -23,10 +23,10 @@ async fn r15_a_quorum_syncs_its_journals_for_every_answer() {
     let mut tracer = Command::new("strace");
     tracer.args(["-f", "-y", "-e", "trace=fdatasync,fsync", "-o"]).arg(file.path()).args(processes).stderr(Stdio::piped());
     let Ok(mut tracer) = tracer.spawn() else { return println!("SKIPPED: no strace, so nothing was tested") };
-    // Read from until the end: strace also tells of threads that start later.
-    let mut said = BufReader::new(tracer.stderr.take().unwrap()).lines().map_while(Result::ok);
-    if said.by_ref().filter(|line| line.contains("attached")).take(voters.len()).count() < voters.len() {
-        return println!("SKIPPED: strace may not look at other processes here, so nothing was tested");
+    // Keep the pipe open until the end: strace also reports threads that start later.
+    let mut output = BufReader::new(tracer.stderr.take().unwrap()).lines().map_while(Result::ok);
+    if output.by_ref().filter(|line| line.contains("attached")).take(voters.len()).count() < voters.len() {
+        return println!("SKIPPED: strace may not attach to other processes, so nothing was tested");
     }
     for _ in 0..PUTS {
         put().await;
@@ -36,6 +36,6 @@ async fn r15_a_quorum_syncs_its_journals_for_every_answer() {
     let calls = std::fs::read_to_string(file.path()).unwrap();
     let journals = voters.iter().map(|id| network.home(*id).canonicalize().unwrap().join("data/journal-"));
     let synced: Vec<usize> = journals.map(|journal| calls.matches(journal.to_str().unwrap()).count()).collect();
-    // Three commits, and two prepares before them.
+    // Each put needs two prepares and three commits.
     assert!(synced.iter().all(|count| *count >= PUTS) && synced.iter().sum::<usize>() >= 5 * PUTS, "{synced:?}:\n{calls}");
 }

@@ -1,11 +1,11 @@
-//! Replicas that die at each step of what they do to their disk, of what they send, and of installing a state (R15).
+//! Crashes and I/O errors injected at each step of writing to disk, sending messages and installing a state (R15).
 
 use crate::start::IO;
-use crate::{OBSERVER, all_is_well, replica};
+use crate::{OBSERVER, assert_healthy, replica};
 use pbft_message::ReplicaId;
 use pbft_tests::{Load, Network, Plan, eventually, test_rng};
 
-/// The steps, and how often each is taken at least before the process dies there.
+/// The fail points, each with the maximum number of visits before the crash.
 const STEPS: [(&str, u64); 16] = [
     ("write journal", 200),
     ("sync journal", 200),
@@ -26,30 +26,30 @@ const STEPS: [(&str, u64); 16] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "builds the daemon once more, with fail points"]
-async fn r15_a_replica_that_dies_at_any_step_repeats_itself_or_is_silent() {
+#[ignore = "builds the daemon a second time, with fail points"]
+async fn r15_a_replica_that_crashes_at_any_step_never_contradicts_itself() {
     let mut random = test_rng(31);
     let mut network = Network::started(&Plan::of(4).with_short_log()).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 31);
     load.wait_for_answers(50).await;
-    for (step, most) in STEPS {
+    for (step, max_visits) in STEPS {
         let victim = replica(random.below(4) as u32);
         network.kill(victim);
-        let visit = 1 + random.below(most);
+        let visit = 1 + random.below(max_visits);
         network.start_with_fail_point(victim, &format!("{step} {visit}"));
-        dies(&mut network, victim, &format!("{step} {visit}")).await;
+        wait_for_crash(&mut network, victim, &format!("{step} {visit}")).await;
         network.start_and_wait(&observer, victim).await;
         network.assert_no_evidence(&observer).await;
     }
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
     network.audit_journals();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "builds the daemon once more, with fail points"]
-async fn r14_a_replica_that_dies_while_it_installs_a_state_has_the_old_one_or_the_new_one() {
+#[ignore = "builds the daemon a second time, with fail points"]
+async fn r14_a_replica_that_crashes_while_installing_a_state_has_the_old_or_the_new_one() {
     let victim = replica(3);
     let mut network = Network::started(&Plan::of(4).with_short_log()).await;
     let observer = network.client(OBSERVER);
@@ -61,15 +61,15 @@ async fn r14_a_replica_that_dies_while_it_installs_a_state_has_the_old_one_or_th
         network.kill(victim);
         load.wait_for_answers(300).await;
         network.start_with_fail_point(victim, step);
-        dies(&mut network, victim, step).await;
+        wait_for_crash(&mut network, victim, step).await;
         network.start_and_wait(&observer, victim).await;
     }
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
     network.audit_journals();
 }
 
-/// What the disk refuses, how often each is done at least before that, and how the daemon names it.
+/// The disk operations that fail, each with the maximum number of visits before the error, and the expected message.
 const FAULTS: [(&str, u64, &str); 13] = [
     ("write journal", 200, "cannot write journal-"),
     ("sync journal", 200, "cannot sync journal-"),
@@ -87,30 +87,30 @@ const FAULTS: [(&str, u64, &str); 13] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "builds the daemon once more, with fail points"]
-async fn r15_a_write_or_sync_that_fails_ends_the_replica_with_a_clear_message_and_nothing_is_contradicted() {
+#[ignore = "builds the daemon a second time, with fail points"]
+async fn r15_a_failed_write_or_sync_stops_the_replica_with_a_clear_message_and_no_contradiction() {
     let mut random = test_rng(33);
     let mut network = Network::started(&Plan::of(4).with_short_log()).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 33);
     load.wait_for_answers(50).await;
-    for (fault, most, message) in FAULTS {
+    for (fault, max_visits, message) in FAULTS {
         let victim = replica(random.below(4) as u32);
         network.kill(victim);
-        let visit = 1 + random.below(most);
+        let visit = 1 + random.below(max_visits);
         network.start_with_fail_point(victim, &format!("{fault} {visit} error"));
-        gives_up(&mut network, victim, message).await;
+        wait_for_io_error(&mut network, victim, message).await;
         network.start_and_wait(&observer, victim).await;
         network.assert_no_evidence(&observer).await;
     }
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
     network.audit_journals();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "builds the daemon once more, with fail points"]
-async fn r14_a_disk_that_fails_under_a_fetched_state_ends_the_replica_and_the_next_start_fetches_on() {
+#[ignore = "builds the daemon a second time, with fail points"]
+async fn r14_a_disk_error_during_state_transfer_stops_the_replica_and_a_restart_resumes() {
     let victim = replica(3);
     let mut network = Network::started(&Plan::of(4).with_short_log()).await;
     let observer = network.client(OBSERVER);
@@ -120,16 +120,16 @@ async fn r14_a_disk_that_fails_under_a_fetched_state_ends_the_replica_and_the_ne
         network.kill(victim);
         load.wait_for_answers(300).await;
         network.start_with_fail_point(victim, &format!("{fault} error"));
-        gives_up(&mut network, victim, message).await;
+        wait_for_io_error(&mut network, victim, message).await;
         network.start_and_wait(&observer, victim).await;
     }
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
     network.audit_journals();
 }
 
-/// Waits until the process has met its fault, and ended by itself with this message.
-async fn gives_up(network: &mut Network, victim: ReplicaId, message: &str) {
+/// Waits until the replica exits with an I/O error, and asserts that its last line contains `message`.
+async fn wait_for_io_error(network: &mut Network, victim: ReplicaId, message: &str) {
     eventually(&format!("replica {victim}: {message}"), async || (!network.is_running(victim)).then_some(())).await;
     let (code, log) = (network.exit_code(victim), network.log(victim));
     let last = log.lines().last().unwrap_or_default();
@@ -138,8 +138,8 @@ async fn gives_up(network: &mut Network, victim: ReplicaId, message: &str) {
     assert_eq!((code, is_clear), (Some(IO), true), "{log}");
 }
 
-/// Waits until the process has come to its step, and died.
-async fn dies(network: &mut Network, victim: ReplicaId, step: &str) {
-    eventually(&format!("replica {victim} dies at {step}"), async || (!network.is_running(victim)).then_some(())).await;
+/// Waits until the replica kills itself at the fail point.
+async fn wait_for_crash(network: &mut Network, victim: ReplicaId, step: &str) {
+    eventually(&format!("replica {victim} crashes at {step}"), async || (!network.is_running(victim)).then_some(())).await;
     assert_eq!(network.exit_code(victim), None, "{}", network.log(victim));
 }

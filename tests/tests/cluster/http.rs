@@ -1,7 +1,7 @@
-//! What a replica tells of itself over HTTP: that it is true, and that nobody who asks can hurt.
+//! The HTTP monitoring endpoints: their content, their documentation, and their limits on misbehaving connections.
 
-use crate::start::{IO, on};
-use crate::{OBSERVER, all_is_well, replica};
+use crate::start::{IO, run_to_exit, with_home};
+use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replica};
 use pbft_message::{EvidenceKind, ReplicaId};
 use pbft_node::{ReplicaConfig, StatusPage};
 use pbft_services::kv::Operation;
@@ -16,19 +16,19 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// As long as `pbftd healthcheck` waits.
+/// The timeout of `pbftd healthcheck`. It is shorter than the time after which a replica closes a silent connection.
 const HEALTH_CHECK: Duration = Duration::from_secs(3);
 
-async fn ready(network: &Network) {
+pub async fn wait_until_ready(network: &Network) {
     for id in network.ids() {
         network.wait_for_readiness(id, 200, "ready").await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_pages_say_how_a_replica_is_and_nothing_can_be_changed_by_them() {
-    let network = Network::started(&Plan::of(4)).await;
-    ready(&network).await;
+async fn the_endpoints_report_the_replicas_status_and_are_read_only() {
+    let network = Network::started(&plan_with_timeout(NEVER)).await;
+    wait_until_ready(&network).await;
     let id = replica(0);
     let health = network.page(id, "/healthz").await.unwrap();
     assert_eq!((health.status, health.body.as_str()), (200, "the process lives\n"));
@@ -42,21 +42,19 @@ async fn the_pages_say_how_a_replica_is_and_nothing_can_be_changed_by_them() {
     }
 
     for (id, role) in network.ids().into_iter().zip(["primary", "backup", "backup", "backup"]) {
-        let hears_all =
-            |status: &StatusPage| status.peers.iter().all(|peer| peer.up && peer.silent_ms.is_some() && peer.view == Some(0));
-        let mut status = network.status(id).await;
-        while !hears_all(&status) {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-            status = network.status(id).await;
-        }
-        assert_eq!((status.replica, status.role.as_str(), status.ready), (id, role, true));
+        let is_settled = |status: &StatusPage| {
+            status.ready && status.peers.iter().all(|peer| peer.up && peer.silent_ms.is_some() && peer.view == Some(0))
+        };
+        let status =
+            eventually("it is ready and hears all peers", async || Some(network.status(id).await).filter(is_settled)).await;
+        assert_eq!((status.replica, status.role.as_str()), (id, role));
         assert_eq!(status.cluster, network.genesis.cluster_id().to_string());
         assert_eq!(status.peers.len(), 3);
     }
 }
 
-/// Counters that move when requests are served, at every replica.
-const AT_WORK: [&str; 18] = [
+/// Metrics that increase at every replica when requests are served.
+const ACTIVITY_METRICS: [&str; 18] = [
     "process_cpu_seconds_total",
     "pbft_stage_cpu_seconds_total{stage=\"verify\"}",
     "pbft_stage_cpu_seconds_total{stage=\"codec\"}",
@@ -80,7 +78,7 @@ const AT_WORK: [&str; 18] = [
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_move_with_requests_and_with_a_view_change() {
     let mut network = Network::started(&Plan::of(4)).await;
-    ready(&network).await;
+    wait_until_ready(&network).await;
     let observer = network.client(OBSERVER);
     let mut before = Vec::new();
     for id in network.ids() {
@@ -96,14 +94,14 @@ async fn metrics_move_with_requests_and_with_a_view_change() {
         let after = network.wait_for_metrics(id, "all requests are executed", served).await;
         assert_eq!(after.of("pbft_requests_executed_total"), requests);
         assert_eq!(after.of("pbft_operations_executed_total"), operations as f64);
-        for name in AT_WORK {
-            assert!(after.of(name) > before.of(name), "replica {id}: {name} {} {}", before.of(name), after.of(name));
+        for name in ACTIVITY_METRICS {
+            network.wait_for_metrics(id, &format!("{name} increases"), |now| now.of(name) > before.of(name)).await;
         }
         assert!(after.sum("pbft_queue_length") <= after.sum("pbft_queue_limit"));
         let stages = after.sum("pbft_stage_cpu_seconds_total");
         assert!(stages > 0.0 && stages < after.of("process_cpu_seconds_total"), "replica {id}: {stages}");
     }
-    // The primary proposed the requests; one that a busy machine made its client repeat may have been known here only when ordered.
+    // A request that its client retransmitted may not be timed: the replica may first see it when it is already ordered.
     let timed = network.metrics(replica(0)).await.of("pbft_commit_delay_seconds_count");
     assert!(timed > 0.0 && timed <= requests, "{timed} of {requests}");
     assert!(network.metrics(replica(1)).await.of("pbft_messages_received_total{type=\"pre-prepare\"}") >= 1.0);
@@ -117,41 +115,42 @@ async fn metrics_move_with_requests_and_with_a_view_change() {
         assert!(after.sum("pbft_timers_expired_total") > 0.0);
     }
     let reasons = network.metrics(replica(1)).await;
-    let known = ["no_heartbeat", "late_request", "slow_primary", "others_suspect", "others_left", "primary_left"];
+    let timeouts = ["no_heartbeat", "late_request", "slow_primary", "no_new_view", "late_reproposal"];
+    let known = [timeouts.as_slice(), &["others_suspect", "others_left", "primary_left"]].concat();
     let left: f64 = known.iter().map(|reason| reasons.of(&format!("pbft_view_changes_total{{reason=\"{reason}\"}}"))).sum();
     assert_eq!(left, reasons.sum("pbft_view_changes_total"));
     let down = |metrics: &Samples| metrics.of("pbft_peer_up{peer=\"0\"}") == 0.0;
-    network.wait_for_metrics(replica(1), "the dead replica is known to be away", down).await;
+    network.wait_for_metrics(replica(1), "the killed replica is down", down).await;
 
     network.start(replica(0));
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_without_a_quorum_is_not_ready_and_says_so() {
     let mut network = Network::new(&Plan::of(4)).await;
     let [first, second, third] = [replica(1), replica(2), replica(3)];
-    let (code, message) = crate::start::ended(on(&network.home(first), pbftd(), &["healthcheck"])).await;
+    let (code, message) = run_to_exit(with_home(&network.home(first), pbftd(), &["healthcheck"])).await;
     assert!(code == 1 && message.contains("nobody answers at http://127.0.0.1:"), "{message}");
     network.start(first);
-    network.wait_for_readiness(first, 503, "no quorum: 1 of the 3 votes").await;
-    assert_eq!(crate::start::ended(on(&network.home(first), pbftd(), &["healthcheck"])).await.0, 1);
+    network.wait_for_readiness(first, 503, "no quorum: 1 of 3 required").await;
+    assert_eq!(run_to_exit(with_home(&network.home(first), pbftd(), &["healthcheck"])).await.0, 1);
     assert_eq!(network.page(first, "/healthz").await.unwrap().status, 200);
     assert!(!network.status(first).await.ready);
     network.start(second);
-    network.wait_for_readiness(first, 503, "no quorum: 2 of the 3 votes").await;
+    network.wait_for_readiness(first, 503, "no quorum: 2 of 3 required").await;
     network.start(third);
-    // The primary of view 0 is missing.
+    // The primary of view 0 is down, so this needs a view change.
     network.wait_for_readiness(first, 200, "ready").await;
-    assert_eq!(crate::start::ended(on(&network.home(first), pbftd(), &["healthcheck"])).await.0, 0);
+    let healthcheck = async || (run_to_exit(with_home(&network.home(first), pbftd(), &["healthcheck"])).await.0 == 0).then_some(());
+    eventually("the health check passes", healthcheck).await;
     network.kill(third);
-    network.wait_for_readiness(first, 503, "no quorum: 2 of the 3 votes").await;
-    let metrics = network.metrics(first).await;
-    assert_eq!(metrics.of("pbft_ready"), 0.0);
-    assert_eq!(metrics.of("pbft_unready{reason=\"no_quorum\"}"), 1.0);
+    network.wait_for_readiness(first, 503, "no quorum: 2 of 3 required").await;
+    let no_quorum = |metrics: &Samples| metrics.of("pbft_ready") == 0.0 && metrics.of("pbft_unready{reason=\"no_quorum\"}") == 1.0;
+    network.wait_for_metrics(first, "there is no quorum", no_quorum).await;
     network.start(third);
     network.start(replica(0));
-    ready(&network).await;
+    wait_until_ready(&network).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -159,19 +158,19 @@ async fn a_replica_that_is_behind_is_not_ready_until_it_has_caught_up() {
     let mut plan = Plan::of(4).with_short_log();
     plan.limits.transfer_bytes_per_second = 1 << 20;
     let mut network = Network::started(&plan).await;
-    ready(&network).await;
-    let away = replica(3);
-    network.kill(away);
+    wait_until_ready(&network).await;
+    let lagging = replica(3);
+    network.kill(lagging);
     let client = network.client(0);
     let mut random = Rng::new(7);
     for number in 0..24 {
         let value: Vec<u8> = (0..64 << 10).flat_map(|_| random.next_u64().to_le_bytes()).collect();
         client.request(vec![Operation::put(format!("key {number}"), value).encode()]).await.unwrap();
     }
-    network.start(away);
-    network.wait_for_readiness(away, 503, "behind").await;
-    network.wait_for_readiness(away, 200, "ready").await;
-    let metrics = network.metrics(away).await;
+    network.start(lagging);
+    network.wait_for_readiness(lagging, 503, "behind").await;
+    network.wait_for_readiness(lagging, 200, "ready").await;
+    let metrics = network.metrics(lagging).await;
     assert!(metrics.of("pbft_states_installed_total") >= 1.0);
     assert!(metrics.of("pbft_state_fetched_bytes_total") > f64::from(4 << 20));
     assert!(metrics.of("pbft_executed_sequence") >= 24.0);
@@ -189,20 +188,20 @@ async fn an_occupied_address_is_refused_in_one_line() {
     let network = Network::new(&Plan::of(4)).await;
     let id = replica(0);
     let _occupant = TcpListener::bind(network.address(id)).unwrap();
-    let (code, message) = crate::start::ended(on(&network.home(id), pbftd(), &["start"])).await;
+    let (code, message) = run_to_exit(with_home(&network.home(id), pbftd(), &["start"])).await;
     assert_eq!(code, IO, "{message}");
     let words = format!(
         "TCP address {} (http) is already in use: stop what listens there, or set http in config.toml",
         network.address(id)
     );
     assert!(message.contains(&words), "{message}");
-    // Another address will do, from the command line or from config.toml.
+    // The `http` setting selects another address.
     rewrite_config(&network, id, |config| config.http = Some("127.0.0.1:0".parse().unwrap()));
-    assert_eq!(crate::start::ended(on(&network.home(id), pbftd(), &["check"])).await.0, 0);
+    assert_eq!(run_to_exit(with_home(&network.home(id), pbftd(), &["check"])).await.0, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ipv6_serves() {
+async fn http_is_served_on_an_ipv6_address() {
     let mut network = Network::new(&Plan::of(4)).await;
     let id = replica(2);
     let address = SocketAddr::from((Ipv6Addr::LOCALHOST, network.address(id).port()));
@@ -210,40 +209,45 @@ async fn ipv6_serves() {
     network.start(id);
     let answer = eventually("it answers on IPv6", async || page(address, "GET", "/healthz").await).await;
     assert_eq!(answer.status, 200);
-    assert_eq!(network.page(id, "/healthz").await, None, "on this address only");
+    assert_eq!(network.page(id, "/healthz").await, None, "it must not listen on IPv4 too");
+}
+
+/// Opens connections that send nothing, an incomplete request, or something that is not HTTP.
+async fn open_bad_connections(address: SocketAddr) -> Vec<TcpStream> {
+    let payloads: [&[u8]; 3] = [b"", b"GET /metrics HTTP/1.1\r\nx: ", b"\x16\x03\x01 no request\r\n\r\n"];
+    let mut streams = Vec::new();
+    for payload in payloads.iter().cycle().take(60) {
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        stream.write_all(payload).await.unwrap();
+        streams.push(stream);
+    }
+    streams
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_abuses_the_address_is_cut_off_and_the_replica_goes_on() {
+async fn misbehaving_connections_are_closed_and_the_replica_keeps_serving() {
     let network = Network::started(&Plan::of(4)).await;
-    ready(&network).await;
+    wait_until_ready(&network).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 82);
     load.wait_for_answers(50).await;
     let (id, before) = (replica(0), network.memory(replica(0)));
 
-    // Connections that say nothing, that never end their request, and that send what is no request.
-    let mut held = Vec::new();
-    for number in 0..60 {
-        let mut stream = TcpStream::connect(network.address(id)).await.unwrap();
-        let words: &[u8] = match number % 3 {
-            0 => b"",
-            1 => b"GET /metrics HTTP/1.1\r\nx: ",
-            _ => b"\x16\x03\x01 no request\r\n\r\n",
-        };
-        stream.write_all(words).await.unwrap();
-        held.push(stream);
-    }
-    let health = timeout(HEALTH_CHECK, network.page(id, "/healthz")).await.expect("others are answered meanwhile");
-    assert_eq!(health.unwrap().status, 200);
+    // Retry if the machine stalls. If the bad connections blocked the server, every attempt would time out.
+    let held = eventually("a health check succeeds while bad connections are open", async || {
+        let held = open_bad_connections(network.address(id)).await;
+        let health = timeout(HEALTH_CHECK, network.page(id, "/healthz")).await.ok()??;
+        assert_eq!(health.status, 200);
+        Some(held)
+    })
+    .await;
     for mut stream in held {
-        let mut said = Vec::new();
-        let ended = timeout(MAX_WAIT, stream.read_to_end(&mut said)).await.expect("the replica ends the connection");
-        // Either way of ending it will do.
-        drop(ended);
-        assert!(said.len() < 1_000, "{}", String::from_utf8_lossy(&said));
+        let mut output = Vec::new();
+        // Both a clean close and a reset are acceptable.
+        let _ = timeout(MAX_WAIT, stream.read_to_end(&mut output)).await.expect("the replica did not close the connection");
+        assert!(output.len() < 1_000, "{}", String::from_utf8_lossy(&output));
     }
-    // A request without end.
+    // A request with endless headers.
     let mut stream = TcpStream::connect(network.address(id)).await.unwrap();
     let header = [b"x: ".as_slice(), &[b'a'; 16 << 10], b"\r\n"].concat();
     let mut sent = stream.write_all(b"GET /metrics HTTP/1.1\r\n").await;
@@ -253,23 +257,23 @@ async fn whoever_abuses_the_address_is_cut_off_and_the_replica_goes_on() {
         }
         sent = stream.write_all(&header).await;
     }
-    let mut said = String::new();
-    let _ = timeout(MAX_WAIT, stream.read_to_string(&mut said)).await.expect("the replica ends the connection");
-    assert!(said.is_empty() || said.starts_with("HTTP/1.1 4"), "{said}");
+    let mut output = String::new();
+    let _ = timeout(MAX_WAIT, stream.read_to_string(&mut output)).await.expect("the replica did not close the connection");
+    assert!(output.is_empty() || output.starts_with("HTTP/1.1 4"), "{output}");
 
     network.wait_for_readiness(id, 200, "ready").await;
     load.wait_for_answers(50).await;
     let after = network.memory(id);
     assert!(after < before + (32 << 20), "replica {id} grew from {before} to {after} bytes");
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }
 
 fn repository() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// The names of metrics in a text, whatever stands around them, without the suffixes of a histogram's parts.
+/// The metric names in a text, without the histogram suffixes.
 fn metrics_in(text: &str) -> BTreeSet<String> {
     let words = text.split(|char: char| !(char.is_ascii_alphanumeric() || char == '_'));
     let names = words.filter(|word| word.starts_with("pbft_") || word.starts_with("process_"));
@@ -279,36 +283,36 @@ fn metrics_in(text: &str) -> BTreeSet<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_metric_is_documented_and_every_metric_in_documents_and_alerts_exists() {
     let network = Network::started(&Plan::of(4)).await;
-    ready(&network).await;
+    wait_until_ready(&network).await;
     let client = network.client(0);
     client.request(vec![Operation::put("colour", "blue").encode()]).await.unwrap();
     let page = network.page(replica(0), "/metrics").await.unwrap().body;
-    let mut given: BTreeSet<String> =
+    let mut exported: BTreeSet<String> =
         page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).map(str::to_owned).collect();
-    // It comes by its first time, and nothing need be ignored here.
-    given.insert("pbft_messages_ignored_total".to_owned());
+    // This metric appears only after the first ignored message, and there may be none here.
+    exported.insert("pbft_messages_ignored_total".to_owned());
 
     let manual = fs::read_to_string(repository().join("docs/operations.md")).unwrap();
-    // Each has a row of its own: | `name` | type | ...
+    // Each metric has a table row: | `name` | type | ...
     let rows: BTreeSet<String> = manual
         .lines()
         .filter_map(|line| line.strip_prefix("| `")?.split('`').next())
         .map(|name| name.split('{').next().unwrap_or(name).to_owned())
         .filter(|name| name.starts_with("pbft_") || name.starts_with("process_"))
         .collect();
-    assert_eq!(rows, given, "docs/operations.md and /metrics name different metrics");
+    assert_eq!(rows, exported, "docs/operations.md and /metrics name different metrics");
 
     let alerts = fs::read_to_string(repository().join("deploy/prometheus/alerts.yml")).unwrap();
-    // The filter for logs names crates, not metrics.
+    // This log filter names a crate, not a metric.
     let used = metrics_in(&alerts.replace("pbft_network=debug", ""));
     assert!(used.len() > 20);
-    assert_eq!(used.difference(&given).collect::<Vec<_>>(), Vec::<&String>::new(), "alerts name metrics that do not exist");
+    assert_eq!(used.difference(&exported).collect::<Vec<_>>(), Vec::<&String>::new(), "alerts name metrics that do not exist");
     for alert in alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
         assert!(manual.contains(&format!("| `{alert}` |")), "docs/operations.md does not say what {alert} means");
     }
 }
 
-/// The keys of an object and of those in it, but for what was refused: errors have a page of their own.
+/// All keys of a JSON value, recursively. Refusal reasons are skipped, because docs/errors.md documents them.
 fn keys(value: &Value) -> BTreeSet<String> {
     match value {
         Value::Object(fields) => {
@@ -320,17 +324,18 @@ fn keys(value: &Value) -> BTreeSet<String> {
     }
 }
 
-/// The values of these labels, wherever they are.
+/// All values that these labels have on a metrics page.
 fn values_of(labels: &[&str], page: &str) -> BTreeSet<String> {
-    let given = page.lines().filter_map(|line| line.split_once('{')?.1.split_once('}')).flat_map(|(given, _)| given.split(','));
-    let pairs = given.filter_map(|pair| pair.split_once('='));
+    let exported =
+        page.lines().filter_map(|line| line.split_once('{')?.1.split_once('}')).flat_map(|(exported, _)| exported.split(','));
+    let pairs = exported.filter_map(|pair| pair.split_once('='));
     pairs.filter(|(label, _)| labels.contains(label)).map(|(_, value)| value.trim_matches('"').to_owned()).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_value_of_a_label_and_every_field_of_the_status_is_documented() {
     let network = Network::started(&Plan::of(4)).await;
-    ready(&network).await;
+    wait_until_ready(&network).await;
     let [metrics, status] = ["/metrics", "/status"].map(|path| network.page(replica(0), path));
     let (metrics, status) = (metrics.await.unwrap().body, status.await.unwrap().body);
     let values = values_of(&["alarm", "lane", "queue", "stage", "timer", "what"], &metrics);

@@ -1,6 +1,8 @@
-use crate::{OBSERVER, all_is_well, replica};
-use pbft_message::{ReplicaReport, View};
-use pbft_tests::{Fault, Links, Load, Network, Plan, eventually, test_rng};
+//! Network faults between replicas: partitions, loss, duplication and reordering.
+
+use crate::{OBSERVER, assert_healthy, highest_view, replica};
+use pbft_message::ReplicaReport;
+use pbft_tests::{Fault, Links, Load, MAX_WAIT, Network, Plan, eventually, test_rng};
 use std::time::Duration;
 
 async fn linked(seed: u64) -> Network {
@@ -18,13 +20,13 @@ async fn a_partitioned_backup_heals_and_catches_up() {
     let mut load = Load::start(&network, 41);
     load.wait_for_answers(50).await;
     links(&network).isolate(replica(3));
-    let look = async || network.reports(&observer).await.get(&replica(3))?.peers_up.is_empty().then_some(());
-    eventually("the partitioned replica notices", look).await;
+    let condition = async || network.reports(&observer).await.get(&replica(3))?.peers_up.is_empty().then_some(());
+    eventually("the partitioned replica has no peers", condition).await;
     load.wait_for_answers(200).await;
     links(&network).heal();
     load.wait_for_answers(50).await;
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -33,37 +35,38 @@ async fn a_partitioned_primary_is_replaced_and_heals() {
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 42);
     load.wait_for_answers(50).await;
-    let view = network.reports(&observer).await.values().map(|report| report.view).max().unwrap_or(View(0));
+    let view = highest_view(&network, &observer).await;
     let primary = network.genesis.primary(view);
     links(&network).isolate(primary);
     load.wait_for_answers(100).await;
     links(&network).heal();
-    let look = |report: &ReplicaReport| (report.active && report.view > view).then_some(());
-    network.wait_for_report(&observer, primary, "entered the others' view", look).await;
+    let condition = |report: &ReplicaReport| (report.active && report.view > view).then_some(());
+    network.wait_for_report(&observer, primary, "entered the others' view", condition).await;
     load.wait_for_answers(50).await;
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_quorum_nothing_is_answered_and_after_healing_all_is() {
+async fn requests_wait_during_a_total_partition_and_are_answered_after_it() {
     let network = linked(43).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 43);
     load.wait_for_answers(50).await;
+    observer.wait_for_quorum(MAX_WAIT).await.unwrap();
     links(&network).set_all(Fault { cut: true, ..Fault::default() });
     let refused =
         observer.request_with_timeout(vec![pbft_services::kv::Operation::get("x").encode()], Duration::from_secs(2)).await;
-    let error = refused.expect_err("nobody can agree on anything");
+    let error = refused.expect_err("no request can commit during the partition");
     assert_eq!(error.name(), "OutcomeUnknown", "{error}");
     links(&network).heal();
     load.wait_for_answers(100).await;
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn requests_go_on_over_lossy_slow_and_disorderly_links() {
+async fn requests_are_served_despite_loss_delay_and_reordering() {
     let network = linked(44).await;
     let observer = network.client(OBSERVER);
     let millis = Duration::from_millis;
@@ -72,18 +75,18 @@ async fn requests_go_on_over_lossy_slow_and_disorderly_links() {
     load.wait_for_answers(150).await;
     links(&network).heal();
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn links_cut_one_way_at_random_stop_requests_only_for_a_while() {
+async fn requests_are_served_despite_random_one_way_cuts() {
     let mut random = test_rng(45);
     let network = linked(45).await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 45);
     load.wait_for_answers(50).await;
     for _ in 0..6 {
-        // One replica's links only: f is 1.
+        // Cut the links of only one replica, because f is 1.
         let deaf = replica(random.below(4) as u32);
         for other in network.ids().into_iter().filter(|other| *other != deaf) {
             if random.percent(60) {
@@ -95,5 +98,5 @@ async fn links_cut_one_way_at_random_stop_requests_only_for_a_while() {
     }
     load.wait_for_answers(50).await;
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }

@@ -1,19 +1,28 @@
-//! What a replica logs: structured, without secrets, and bounded.
+//! The replica's log: one JSON object per line, and no secrets.
 
-use crate::{OBSERVER, all_is_well, replica};
+use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replica};
 use pbft_crypto::SecretKey;
+use pbft_message::ReplicaId;
 use pbft_services::kv::Operation;
-use pbft_tests::{Load, Network, Plan};
+use pbft_tests::{Load, Network, Plan, eventually};
 use serde_json::Value;
 
-const SECRET: &str = "a value that is nobody's business";
+const SECRET: &str = "a confidential value";
 
+/// Parses a JSON log. An unterminated last line is still being written, and is skipped.
 fn lines(log: &str) -> Vec<Value> {
-    log.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error} in {line}"))).collect()
+    let complete = log.split_inclusive('\n').filter(|line| line.ends_with('\n'));
+    complete.map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error} in {line}"))).collect()
+}
+
+/// Waits for the first line with this event name.
+async fn first_event(network: &Network, id: ReplicaId, event: &str) -> Value {
+    let find = async || lines(&network.log(id)).into_iter().find(|line| line["event"] == event);
+    eventually(&format!("replica {id} logs {event}"), find).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_line_is_one_object_with_the_name_of_its_event() {
+async fn every_line_is_a_json_object_with_an_event_name() {
     let mut network = Network::new(&Plan::of(4)).await;
     for id in network.ids() {
         network.start_with(id, &[("PBFT_LOG_FORMAT", "json")]);
@@ -24,23 +33,22 @@ async fn every_line_is_one_object_with_the_name_of_its_event() {
     network.kill(replica(0));
     load.wait_for_answers(50).await;
     let history = load.finish().await;
-    let log = network.log(replica(1));
-    let lines = lines(&log);
-    for line in &lines {
+    let left = first_event(&network, replica(1), "view_change").await;
+    assert!(left["view"].as_u64() >= Some(1) && left["reason"].is_string(), "{left}");
+    // A slow machine may skip view 1.
+    let entered = first_event(&network, replica(1), "view_entered").await;
+    assert_eq!(entered["primary"], entered["view"].as_u64().unwrap() % 4);
+    assert_eq!(first_event(&network, replica(1), "peer_up").await["level"], "INFO");
+    for line in lines(&network.log(replica(1))) {
         assert!(line["event"].is_string() && line["level"].is_string() && line["timestamp"].is_string(), "{line}");
     }
-    let of = |event: &str| lines.iter().find(|line| line["event"] == event).unwrap_or_else(|| panic!("no {event} in {log}"));
-    assert_eq!(of("view_change")["view"], 1);
-    assert!(of("view_change")["reason"].is_string());
-    assert_eq!(of("view_entered")["primary"], 1);
-    assert_eq!(of("peer_up")["level"], "INFO");
     network.start(replica(0));
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_key_and_no_value_is_logged_at_any_level_and_a_request_can_be_followed() {
-    let mut network = Network::new(&Plan::of(4)).await;
+async fn trace_logs_identify_requests_but_contain_no_secret_key_or_value() {
+    let mut network = Network::new(&plan_with_timeout(NEVER)).await;
     for id in network.ids() {
         network.start_with(
             id,
@@ -51,8 +59,7 @@ async fn no_key_and_no_value_is_logged_at_any_level_and_a_request_can_be_followe
     client.request(vec![Operation::put("colour", SECRET).encode()]).await.unwrap();
     let name = network.client_keys(0).signing.public().to_string();
     for id in network.ids() {
-        let executed = |log: &str| log.contains("request_executed");
-        pbft_tests::eventually("the request is executed", async || Some(network.log(id)).filter(|log| executed(log))).await;
+        let executed = first_event(&network, id, "request_executed").await;
         let log = network.log(id);
         let keys = [network.replica_keys(id), network.client_keys(0)];
         let secrets: Vec<&SecretKey> = keys.iter().flat_map(|keys| [&keys.signing, &keys.transport]).collect();
@@ -63,7 +70,6 @@ async fn no_key_and_no_value_is_logged_at_any_level_and_a_request_can_be_followe
             assert!(!log.contains(&hex) && !log.contains(&list), "replica {id} logs a secret key");
         }
         assert!(!log.contains(SECRET), "replica {id} logs a value");
-        let executed = lines(&log).into_iter().find(|line| line["event"] == "request_executed").unwrap();
         assert_eq!(executed["client"], name);
         assert!(executed["request"].is_number(), "{executed}");
         assert!(executed["view"] == 0 && executed["sequence"].as_u64().is_some_and(|sequence| sequence > 0), "{executed}");

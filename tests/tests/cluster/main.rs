@@ -1,11 +1,14 @@
-//! Clusters of real processes: what they survive, and what they refuse. One binary, so that tests share the cores well;
-//! `cargo test -p pbft-tests liars` runs one file's.
+//! Tests with clusters of real replica processes. They share one binary, so that they build once and run in parallel.
+//! `cargo test -p pbft-tests byzantine` runs the tests of one file.
+//!
+//! No test may depend on the machine's speed. Wait for a condition instead of sleeping, and leave latency to the benchmarks.
 
-// As in the library: a failed step is a failed test.
+// A panic fails the test.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
 mod amnesia;
 mod bad_input;
+mod byzantine;
 mod catching_up;
 mod crashes;
 mod damage;
@@ -14,7 +17,6 @@ mod durability;
 mod fail_points;
 mod full_disk;
 mod http;
-mod liars;
 mod links;
 mod logs;
 mod normal;
@@ -25,25 +27,54 @@ mod rolling;
 mod start;
 
 use pbft_client::Client;
-use pbft_message::ReplicaId;
-use pbft_tests::{Agreement, History, Network};
+use pbft_message::{ReplicaId, ReplicaReport, View};
+use pbft_tests::{Agreement, History, Network, Plan, eventually};
+use std::time::Duration;
 
 const fn replica(number: u32) -> ReplicaId {
     ReplicaId(number)
 }
 
-/// The client that asks the replicas where they stand; it takes no part in the load.
+/// The client that queries the replicas' status. It is not part of the load.
 const OBSERVER: usize = 4;
 
-/// What must hold at the end of every test with honest replicas only.
-async fn all_is_well(network: &Network, observer: &Client, history: History) -> Agreement {
-    let agreement = all_is_well_among(network, observer, history, &network.ids()).await;
+/// A base timeout that no test reaches. A test that uses it sees no spurious view change on a slow machine, and hangs if
+/// progress needs a timeout.
+const NEVER: Duration = Duration::from_secs(3600);
+
+/// A plan for four replicas with this base timeout.
+fn plan_with_timeout(timeout: Duration) -> Plan {
+    let mut plan = Plan::of(4);
+    plan.timing.base_timeout = timeout;
+    plan.timing.max_timeout = plan.timing.max_timeout.max(timeout);
+    plan
+}
+
+/// Waits for a replica's status report.
+async fn report_of(network: &Network, observer: &Client, id: ReplicaId) -> ReplicaReport {
+    network.wait_for_report(observer, id, "responds", |report| Some(report.clone())).await
+}
+
+/// The highest view of the replicas that respond.
+async fn highest_view(network: &Network, observer: &Client) -> View {
+    eventually("a replica responds", async || network.reports(observer).await.values().map(|report| report.view).max()).await
+}
+
+/// Waits until a replica's text log contains an event with this name.
+async fn wait_for_event(network: &Network, id: ReplicaId, event: &str) {
+    let field = format!("event=\"{event}\"");
+    eventually(&format!("replica {id} logs {event}"), async || network.log(id).contains(&field).then_some(())).await;
+}
+
+/// The final check for a cluster of honest replicas: [`assert_healthy_among`] all of them, and nobody is accused.
+async fn assert_healthy(network: &Network, observer: &Client, history: History) -> Agreement {
+    let agreement = assert_healthy_among(network, observer, history, &network.ids()).await;
     network.assert_no_evidence(observer).await;
     agreement
 }
 
-/// What must hold at the end of every test, for these replicas, the honest ones.
-async fn all_is_well_among(network: &Network, observer: &Client, history: History, honest: &[ReplicaId]) -> Agreement {
+/// Asserts that the clients' history is linearisable and that the `honest` replicas agree on their state.
+async fn assert_healthy_among(network: &Network, observer: &Client, history: History, honest: &[ReplicaId]) -> Agreement {
     network.check_history(observer, history).await;
     network.wait_for_agreement(observer, honest).await
 }

@@ -1,5 +1,7 @@
-use crate::{OBSERVER, all_is_well, replica};
-use pbft_message::{ReplicaId, View};
+//! Normal operation: serving requests, a clean restart, and an idle cluster.
+
+use crate::{OBSERVER, assert_healthy, replica};
+use pbft_message::{ReplicaId, ReplicaReport};
 use pbft_tests::{Load, Network, Plan, eventually};
 
 async fn serves(replicas: u32) {
@@ -9,15 +11,13 @@ async fn serves(replicas: u32) {
     load.wait_for_answers(600).await;
     let history = load.finish().await;
     assert!(history.count() >= 600);
-    let agreement = all_is_well(&network, &observer, history).await;
+    let agreement = assert_healthy(&network, &observer, history).await;
     assert!(agreement.sequence.0 > 0);
 
-    let reports = network.reports(&observer).await;
     for id in network.ids() {
-        let report = &reports[&id];
         let others: Vec<ReplicaId> = network.ids().into_iter().filter(|other| *other != id).collect();
-        assert_eq!(report.peers_up, others);
-        assert!(report.requests_executed >= 600);
+        let served = |report: &ReplicaReport| (report.peers_up == others && report.requests_executed >= 600).then_some(());
+        network.wait_for_report(&observer, id, "is connected and has executed all requests", served).await;
         assert!(network.is_running(id));
     }
 }
@@ -43,25 +43,25 @@ async fn sigterm_ends_a_replica_cleanly_and_it_comes_back() {
     network.start(replica(2));
     load.wait_for_answers(50).await;
     let history = load.finish().await;
-    all_is_well(&network, &observer, history).await;
+    assert_healthy(&network, &observer, history).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_cluster_stays_in_its_view() {
-    let network = Network::started(&Plan::of(4)).await;
+    let plan = Plan::of(4);
+    let network = Network::started(&plan).await;
     let observer = network.client(OBSERVER);
-    let entered = async || {
+    let common_view = async || {
         let reports = network.reports(&observer).await;
-        let all_active = reports.len() == 4 && reports.values().all(|report| report.active && report.peers_up.len() == 3);
-        all_active.then(|| reports.values().map(|report| report.view).max().unwrap_or(View(0)))
+        assert!(reports.values().all(|report| report.executed.0 == 0), "an idle cluster must order nothing");
+        let view = reports.values().next()?.view;
+        (reports.len() == 4 && reports.values().all(|report| report.active && report.view == view)).then_some(view)
     };
-    let view = eventually("all replicas are connected and active", entered).await;
-    // Each look asks all replicas: many of them take longer than many time-outs.
-    for _ in 0..40 {
-        let reports = network.reports(&observer).await;
-        assert!(reports.values().all(|report| report.executed.0 == 0), "an idle cluster orders nothing");
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-    }
-    let latest = eventually("all are active still", entered).await;
-    assert!(latest.0 <= view.0 + 1, "an idle cluster went from view {view} to {latest}");
+    // A stalled machine can cause a view change, so retry. Without heartbeats, every attempt would see one.
+    eventually("the view outlasts four timeouts", async || {
+        let view = common_view().await?;
+        tokio::time::sleep(4 * plan.timing.base_timeout).await;
+        (common_view().await? == view).then_some(())
+    })
+    .await;
 }

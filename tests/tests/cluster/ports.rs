@@ -1,36 +1,33 @@
-//! Where replicas listen and how they are found: ports of their own for clients, IPv6, names.
+//! Listen addresses and peer addresses: a separate port for clients, IPv6, and host names.
 
-use crate::doctor::{all_is_well, found};
+use crate::doctor::{DOCTOR, wait_for_finding, wait_for_no_findings};
 use crate::http::rewrite_config;
-use crate::replica;
+use crate::{replica, wait_for_event};
 use pbft_tests::{Network, Plan, free_port};
 use std::net::{Ipv6Addr, SocketAddr};
 
-/// Client number 3's home is where the doctor is asked from.
-const CLIENT: usize = 3;
-
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_have_a_port_of_their_own_and_nobody_else_is_served_there() {
+async fn a_separate_client_port_serves_only_clients() {
     let mut network = Network::new(&Plan::of(4)).await;
     let ports: Vec<SocketAddr> = network.ids().iter().map(|_| free_port()).collect();
     for (id, port) in network.ids().into_iter().zip(&ports) {
         rewrite_config(&network, id, |config| config.listen_clients = Some(*port));
         network.start(id);
     }
-    let home = network.client_home(CLIENT);
+    let home = network.client_home(DOCTOR);
     network.write_addresses(&home, &ports);
-    all_is_well(&home).await;
-    // The replicas' port is for replicas,
+    wait_for_no_findings(&home).await;
+    // The replica port refuses clients.
     let mut addresses = ports.clone();
     addresses[1] = network.address(replica(1));
     network.write_addresses(&home, &addresses);
-    found(&home, "RefusesClient", Some(replica(1))).await;
-    // and the clients' for clients.
+    wait_for_finding(&home, "RefusesClient", Some(replica(1)), &[]).await;
+    // The client port refuses replicas.
     network.write_addresses(&home, &ports);
     network.kill(replica(0));
     rewrite_config(&network, replica(0), |config| config.replicas[3] = ports[3].to_string());
     network.start(replica(0));
-    found(&home, "DifferentGenesis", Some(replica(0))).await;
+    wait_for_finding(&home, "DifferentGenesis", Some(replica(0)), &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -45,21 +42,19 @@ async fn replicas_and_clients_speak_ipv6() {
         });
         network.start(id);
     }
-    let home = network.client_home(CLIENT);
+    let home = network.client_home(DOCTOR);
     network.write_addresses(&home, &addresses);
-    all_is_well(&home).await;
+    wait_for_no_findings(&home).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_name_that_does_not_resolve_stops_no_replica() {
     let mut network = Network::new(&Plan::of(4)).await;
     rewrite_config(&network, replica(0), |config| config.replicas[3] = "nowhere.invalid:7103".to_owned());
-    // Names are looked up, and found where they are known.
+    // This name resolves.
     rewrite_config(&network, replica(0), |config| config.replicas[1] = config.replicas[1].replace("127.0.0.1", "localhost"));
     network.ids().into_iter().for_each(|id| network.start(id));
-    let home = network.client_home(CLIENT);
-    let told = found(&home, "UnresolvedName", Some(replica(0))).await;
-    assert!(told.contains("for replica 3"), "{told}");
-    assert!(network.log(replica(0)).contains("event=\"unresolved\""), "{}", network.log(replica(0)));
+    wait_for_finding(&network.client_home(DOCTOR), "UnresolvedName", Some(replica(0)), &["for replica 3"]).await;
+    wait_for_event(&network, replica(0), "unresolved").await;
     assert!(network.is_running(replica(0)));
 }

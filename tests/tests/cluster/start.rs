@@ -1,4 +1,4 @@
-//! What a replica refuses to start with: the exit code, and a message that says what to do.
+//! Start-up checks: a replica with invalid files exits with the right code and a message that says what to do.
 
 use crate::replica;
 use pbft_crypto::{SecretKey, write_secret_key};
@@ -12,34 +12,38 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Configuration, keys or genesis.
+/// The exit code for a negative answer.
+pub const NO: i32 = 1;
+/// The exit code for invalid arguments.
+pub const USAGE: i32 = 2;
+/// The exit code for invalid configuration, keys or genesis.
 pub const CONFIGURATION: i32 = 3;
-/// Input, output or port.
+/// The exit code for an I/O error or an occupied port.
 pub const IO: i32 = 6;
 
-/// A home on its own, to be spoilt.
+/// A valid replica home for a test to corrupt. No replica is started.
 async fn home() -> (Network, PathBuf) {
     let network = Network::new(&Plan::of(4)).await;
     let home = network.home(replica(0));
     (network, home)
 }
 
-/// Runs a command that must end by itself: its exit code, and what it said.
-pub async fn ended(mut command: Command) -> (i32, String) {
+/// Runs a command until it exits, and returns its exit code and standard error.
+pub async fn run_to_exit(mut command: Command) -> (i32, String) {
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut command = tokio::process::Command::from(command);
-    let output = timeout(MAX_WAIT, command.kill_on_drop(true).output()).await.expect("it refuses to start").unwrap();
-    (output.status.code().expect("no signal ended it"), String::from_utf8_lossy(&output.stderr).into_owned())
+    let output = timeout(MAX_WAIT, command.kill_on_drop(true).output()).await.expect("the command did not exit").unwrap();
+    (output.status.code().expect("killed by a signal"), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-pub fn on(home: &Path, mut command: Command, arguments: &[&str]) -> Command {
+pub fn with_home(home: &Path, mut command: Command, arguments: &[&str]) -> Command {
     command.args(arguments).arg("--home").arg(home);
     command
 }
 
-/// Starting is refused with this code, in these words. Nothing of it is a panic.
-async fn refused(home: &Path, code: i32, words: &[&str]) {
-    let (found, message) = ended(on(home, pbftd(), &["start"])).await;
+/// Asserts that `pbftd start` exits with `code`, prints all `words`, and does not panic.
+async fn assert_refused(home: &Path, code: i32, words: &[&str]) {
+    let (found, message) = run_to_exit(with_home(home, pbftd(), &["start"])).await;
     assert_eq!(found, code, "{message}");
     for word in words {
         assert!(message.contains(word), "no {word:?} in: {message}");
@@ -47,10 +51,10 @@ async fn refused(home: &Path, code: i32, words: &[&str]) {
     assert!(!message.contains("panicked"), "{message}");
 }
 
-/// `pbftd check` refuses it too.
-async fn refused_by_check(home: &Path, words: &[&str]) {
-    refused(home, CONFIGURATION, words).await;
-    let (code, message) = ended(on(home, pbftd(), &["check"])).await;
+/// Asserts that both `pbftd start` and `pbftd check` exit with a configuration error.
+async fn assert_invalid_config(home: &Path, words: &[&str]) {
+    assert_refused(home, CONFIGURATION, words).await;
+    let (code, message) = run_to_exit(with_home(home, pbftd(), &["check"])).await;
     assert_eq!(code, CONFIGURATION, "{message}");
 }
 
@@ -71,7 +75,7 @@ fn replace_key(home: &Path, name: &str, key: &SecretKey) {
 #[tokio::test]
 async fn a_good_home_passes_the_check() {
     let (_network, home) = home().await;
-    assert_eq!(ended(on(&home, pbftd(), &["check"])).await.0, 0);
+    assert_eq!(run_to_exit(with_home(&home, pbftd(), &["check"])).await.0, 0);
 }
 
 #[tokio::test]
@@ -79,14 +83,14 @@ async fn r16_an_empty_data_directory_is_refused() {
     let (_network, home) = home().await;
     fs::remove_dir_all(home.join("data")).unwrap();
     fs::create_dir(home.join("data")).unwrap();
-    refused(&home, CONFIGURATION, &["holds no journal", "must not vote", "--rejoin"]).await;
+    assert_refused(&home, CONFIGURATION, &["holds no journal", "must not vote", "--rejoin"]).await;
 }
 
 #[tokio::test]
 async fn r16_a_missing_data_directory_is_refused() {
     let (_network, home) = home().await;
     fs::remove_dir_all(home.join("data")).unwrap();
-    refused(&home, CONFIGURATION, &["holds no journal", "must not vote"]).await;
+    assert_refused(&home, CONFIGURATION, &["holds no journal", "must not vote"]).await;
 }
 
 #[tokio::test]
@@ -94,18 +98,18 @@ async fn r16_another_replicas_data_directory_is_refused() {
     let (network, home) = home().await;
     fs::remove_dir_all(home.join("data")).unwrap();
     fs::rename(network.home(replica(1)).join("data"), home.join("data")).unwrap();
-    refused(&home, CONFIGURATION, &["not to this replica", "use the data directory that was made with this key"]).await;
+    assert_refused(&home, CONFIGURATION, &["not to this replica", "use the data directory that was made with this key"]).await;
 }
 
 #[tokio::test]
 async fn r01_another_clusters_data_directory_is_refused() {
     let (_network, home) = home().await;
     rewrite_genesis(&home, |genesis| genesis.name = "another".to_owned());
-    refused(&home, CONFIGURATION, &["not to this replica", "genesis"]).await;
+    assert_refused(&home, CONFIGURATION, &["not to this replica", "genesis"]).await;
 }
 
 #[tokio::test]
-async fn a_journal_is_not_made_twice() {
+async fn a_data_directory_cannot_be_initialised_twice() {
     let (network, home) = home().await;
     let owner = network.replica_keys(replica(0)).signing.public();
     let error = initialise_data(&home, network.genesis.cluster_id(), owner).unwrap_err();
@@ -117,7 +121,7 @@ async fn key_files_that_others_may_read_are_refused() {
     for name in ["signing.key", "transport.key"] {
         let (_network, home) = home().await;
         fs::set_permissions(home.join("keys").join(name), fs::Permissions::from_mode(0o644)).unwrap();
-        refused_by_check(&home, &[name, "0644", "chmod 600"]).await;
+        assert_invalid_config(&home, &[name, "0644", "chmod 600"]).await;
     }
 }
 
@@ -125,14 +129,14 @@ async fn key_files_that_others_may_read_are_refused() {
 async fn fewer_than_four_replicas_are_refused() {
     let (_network, home) = home().await;
     rewrite_genesis(&home, |genesis| genesis.replicas.truncate(3));
-    refused_by_check(&home, &["3 replicas", "at least 4"]).await;
+    assert_invalid_config(&home, &["3 replicas", "at least 4"]).await;
 }
 
 #[tokio::test]
-async fn a_key_that_stands_twice_in_the_genesis_is_refused() {
+async fn a_duplicate_key_in_the_genesis_is_refused() {
     let (_network, home) = home().await;
     rewrite_genesis(&home, |genesis| genesis.clients[0].transport_key = genesis.replicas[1].transport_key);
-    refused_by_check(&home, &["stands twice", "genesis.toml"]).await;
+    assert_invalid_config(&home, &["appears twice", "genesis.toml"]).await;
 }
 
 #[tokio::test]
@@ -140,17 +144,17 @@ async fn a_key_that_is_not_in_the_genesis_is_refused() {
     for name in ["signing.key", "transport.key"] {
         let (_network, home) = home().await;
         replace_key(&home, name, &Keys::generate().unwrap().signing);
-        refused_by_check(&home, &[name, "not the key that the genesis names for replica 0"]).await;
+        assert_invalid_config(&home, &[name, "not the key that the genesis names for replica 0"]).await;
     }
 }
 
 #[tokio::test]
-async fn a_malformed_key_file_is_refused_and_not_repeated() {
+async fn a_malformed_key_file_is_refused_without_printing_it() {
     let (_network, home) = home().await;
     fs::write(home.join("keys/signing.key"), "ed25519-secret:c0ffee").unwrap();
-    let (_, message) = ended(on(&home, pbftd(), &["start"])).await;
+    let (_, message) = run_to_exit(with_home(&home, pbftd(), &["start"])).await;
     assert!(!message.contains("c0ffee"), "a message must not show a key: {message}");
-    refused_by_check(&home, &["signing.key", "malformed", "64 hexadecimal digits"]).await;
+    assert_invalid_config(&home, &["signing.key", "malformed", "64 hexadecimal digits"]).await;
 }
 
 #[tokio::test]
@@ -164,13 +168,13 @@ async fn a_development_key_is_refused_outside_of_test_networks() {
         genesis.replicas[0].signing_key = development.public();
         genesis.test_network = false;
     });
-    refused_by_check(&home, &["development key", "no test network", "pbft keygen"]).await;
+    assert_invalid_config(&home, &["development key", "no test network", "pbft keygen"]).await;
 
-    // In a test network it is as good as any.
+    // A test network accepts the key.
     let genesis = rewrite_genesis(&home, |genesis| genesis.test_network = true);
     fs::remove_dir_all(home.join("data")).unwrap();
     initialise_data(&home, genesis.cluster_id(), development.public()).unwrap();
-    assert_eq!(ended(on(&home, pbftd(), &["check"])).await.0, 0);
+    assert_eq!(run_to_exit(with_home(&home, pbftd(), &["check"])).await.0, 0);
 }
 
 #[tokio::test]
@@ -179,12 +183,12 @@ async fn unknown_settings_are_refused_with_their_line() {
     let path = home.join("config.toml");
     let text = fs::read_to_string(&path).unwrap();
     fs::write(&path, format!("colour = \"red\"\n{text}")).unwrap();
-    refused_by_check(&home, &["config.toml", "line 1", "colour"]).await;
+    assert_invalid_config(&home, &["config.toml", "line 1", "colour"]).await;
 
     let path = home.join("genesis.toml");
     fs::write(&path, fs::read_to_string(&path).unwrap() + "\ncolour = \"red\"\n").unwrap();
     fs::write(home.join("config.toml"), text).unwrap();
-    refused_by_check(&home, &["genesis.toml", "colour"]).await;
+    assert_invalid_config(&home, &["genesis.toml", "colour"]).await;
 }
 
 #[tokio::test]
@@ -205,17 +209,17 @@ async fn settings_that_contradict_each_other_are_refused_by_name() {
         write_toml(&home.join("config.toml"), &config);
     };
     write(|config| config.replica = ReplicaId(9));
-    refused_by_check(&home, &["replica = 9 is not in the genesis"]).await;
+    assert_invalid_config(&home, &["replica = 9 is not in the genesis"]).await;
     write(|config| config.listen_clients = Some(config.listen));
-    refused_by_check(&home, &["listen and listen_clients must be different ports"]).await;
+    assert_invalid_config(&home, &["listen and listen_clients must be different ports"]).await;
     write(|config| config.replicas.truncate(3));
-    refused_by_check(&home, &["3 addresses", "4 replicas"]).await;
+    assert_invalid_config(&home, &["3 addresses", "4 replicas"]).await;
     write(|config| config.timing.heartbeat = config.timing.base_timeout);
-    refused_by_check(&home, &["timing.heartbeat"]).await;
+    assert_invalid_config(&home, &["timing.heartbeat"]).await;
     write(|config| config.timing.idle_checkpoint = Duration::ZERO);
-    refused_by_check(&home, &["timing.idle_checkpoint"]).await;
+    assert_invalid_config(&home, &["timing.idle_checkpoint"]).await;
     write(|config| config.limits.body_bytes = 1);
-    refused_by_check(&home, &["limits.body_bytes"]).await;
+    assert_invalid_config(&home, &["limits.body_bytes"]).await;
 }
 
 #[tokio::test]
@@ -223,17 +227,17 @@ async fn missing_files_are_named() {
     for name in ["config.toml", "genesis.toml", "keys/signing.key"] {
         let (_network, home) = home().await;
         fs::remove_file(home.join(name)).unwrap();
-        refused_by_check(&home, &[name]).await;
+        assert_invalid_config(&home, &[name]).await;
     }
 }
 
-/// Nobody is advised to give up a vote for it.
+/// The message must not suggest `--rejoin`, which would cost the replica its vote for good.
 #[tokio::test]
-async fn a_data_directory_that_cannot_be_read_is_no_lost_journal() {
+async fn an_unreadable_data_directory_is_not_treated_as_a_lost_journal() {
     let (_network, home) = home().await;
     fs::remove_dir_all(home.join("data")).unwrap();
     fs::write(home.join("data"), "a file").unwrap();
-    let (code, message) = ended(on(&home, pbftd(), &["start"])).await;
+    let (code, message) = run_to_exit(with_home(&home, pbftd(), &["start"])).await;
     assert_eq!(code, CONFIGURATION, "{message}");
     assert!(message.contains("cannot read") && message.contains("data") && !message.contains("--rejoin"), "{message}");
 }
@@ -242,21 +246,21 @@ async fn a_data_directory_that_cannot_be_read_is_no_lost_journal() {
 async fn an_occupied_port_is_refused() {
     let (network, home) = home().await;
     let _occupant = std::net::UdpSocket::bind(network.address(replica(0))).unwrap();
-    refused(&home, IO, &["already in use", "listen, listen_clients in config.toml"]).await;
+    assert_refused(&home, IO, &["already in use", "listen, listen_clients in config.toml"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_second_process_on_one_home_is_refused_and_the_first_goes_on() {
+async fn a_second_process_on_the_same_home_is_refused_and_the_first_keeps_running() {
     let mut network = Network::started(&Plan::of(4)).await;
     let client = network.client(0);
     client.wait_for_quorum(MAX_WAIT).await.unwrap();
     let id = replica(0);
     network.wait_for_report(&client, id, "runs", |_| Some(())).await;
-    let (code, message) = ended(on(&network.home(id), pbftd(), &["start"])).await;
+    let (code, message) = run_to_exit(with_home(&network.home(id), pbftd(), &["start"])).await;
     assert_eq!(code, IO, "{message}");
     assert!(message.contains("in use by another process"), "{message}");
     assert!(network.is_running(id));
-    network.wait_for_report(&client, id, "answers still", |_| Some(())).await;
+    network.wait_for_report(&client, id, "still responds", |_| Some(())).await;
 }
 
 #[tokio::test]
@@ -274,28 +278,29 @@ async fn r16_a_damaged_journal_is_refused() {
     let names = fs::read_dir(&data).unwrap().map(|entry| entry.unwrap().path());
     let segment = names.into_iter().find(|path| path.to_string_lossy().ends_with(".log")).expect("a segment");
     let mut bytes = fs::read(&segment).unwrap();
-    // In the first frames: valid ones follow.
+    // Valid frames follow this offset, so the damage cannot be a torn tail.
     bytes[600] ^= 1;
     fs::write(&segment, bytes).unwrap();
-    refused(&network.home(id), CONFIGURATION, &["journal-00000001.log, offset 512", "check the disk"]).await;
+    assert_refused(&network.home(id), CONFIGURATION, &["journal-00000001.log, offset 512", "check the disk"]).await;
 }
 
 #[tokio::test]
-async fn lying_is_refused_outside_of_test_networks() {
+async fn byzantine_strategies_are_refused_outside_of_test_networks() {
     let mut plan = Plan::of(4);
     plan.test_network = false;
     let network = Network::new(&plan).await;
     for strategy in ["equivocate", "mute", "double-vote"] {
-        let (code, message) = ended(on(&network.home(replica(0)), pbft(), &["byzantine", "--strategy", strategy])).await;
+        let (code, message) =
+            run_to_exit(with_home(&network.home(replica(0)), pbft(), &["byzantine", "--strategy", strategy])).await;
         assert_eq!(code, CONFIGURATION, "{message}");
         assert!(message.contains("not marked as a test network"), "{message}");
     }
 }
 
 #[tokio::test]
-async fn an_unknown_strategy_is_wrong_usage() {
+async fn an_unknown_strategy_is_a_usage_error() {
     let (_network, home) = home().await;
-    let (code, message) = ended(on(&home, pbft(), &["byzantine", "--strategy", "flatter"])).await;
-    assert_eq!(code, 2, "{message}");
+    let (code, message) = run_to_exit(with_home(&home, pbft(), &["byzantine", "--strategy", "flatter"])).await;
+    assert_eq!(code, USAGE, "{message}");
     assert!(message.contains("one of equivocate, belated, double-vote"), "{message}");
 }

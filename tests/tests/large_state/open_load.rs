@@ -1,4 +1,4 @@
-//! Load that comes whether it is answered or not.
+//! Load generators for the measurements: open-loop at a fixed rate, closed-loop for peak throughput, and bulk filling.
 
 use crate::{key, keys, percentile, value};
 use pbft_client::Client;
@@ -11,7 +11,7 @@ use tokio::time::{interval, sleep};
 
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
-/// Writes random keys at a rate, from several clients in turn.
+/// Writes random keys at a fixed rate without waiting for answers, using the clients in turn.
 pub struct OpenLoad {
     shared: Arc<Shared>,
     generator: tokio::task::JoinHandle<()>,
@@ -24,9 +24,9 @@ struct Shared {
     latencies: Mutex<Vec<Duration>>,
 }
 
-/// What clients saw while something went on.
+/// The rates and latency that clients saw during one phase.
 #[derive(Clone, Copy, Debug)]
-pub struct Seen {
+pub struct Measurement {
     pub sent_per_second: f64,
     pub answered_per_second: f64,
     pub failed: u64,
@@ -53,16 +53,16 @@ impl OpenLoad {
         Self { shared, generator }
     }
 
-    /// Lets it go on until something has happened, and tells the rate of answers and the latencies meanwhile.
-    pub async fn during(&self, what: &str, happens: impl Future<Output = ()>) -> Seen {
+    /// Measures the load until `phase` completes, and prints the result.
+    pub async fn during(&self, what: &str, phase: impl Future<Output = ()>) -> Measurement {
         self.shared.latencies.lock().unwrap().clear();
         let (sent, failed, began) =
             (self.shared.sent.load(Ordering::Relaxed), self.shared.failed.load(Ordering::Relaxed), Instant::now());
-        happens.await;
+        phase.await;
         let seconds = began.elapsed().as_secs_f64();
         let mut latencies = std::mem::take(&mut *self.shared.latencies.lock().unwrap());
         latencies.sort();
-        let [median, p99, longest] = [50, 99, 100].map(|hundredths| percentile(&latencies, hundredths));
+        let [median, p99, longest] = [50, 99, 100].map(|percent| percentile(&latencies, percent));
         let sent = self.shared.sent.load(Ordering::Relaxed) - sent;
         let failed = self.shared.failed.load(Ordering::Relaxed) - failed;
         let [sent_per_second, answered_per_second] = [sent as f64, latencies.len() as f64].map(|count| count / seconds);
@@ -70,7 +70,7 @@ impl OpenLoad {
             "{what}: {seconds:.1} s, sent {sent_per_second:.0}/s, answered {answered_per_second:.0}/s, {failed} failed; \
              median {median:.1?}, p99 {p99:.1?}, longest {longest:.1?}"
         );
-        Seen { sent_per_second, answered_per_second, failed, p99 }
+        Measurement { sent_per_second, answered_per_second, failed, p99 }
     }
 
     pub fn stop(self) {
@@ -88,7 +88,7 @@ async fn write(client: Client, seed: u64, shared: Arc<Shared>) {
     }
 }
 
-/// How many writes a second are answered when as many as fit are under way.
+/// The peak throughput in writes per second, with 64 outstanding requests per client.
 pub async fn peak(clients: &[Client], time: Duration) -> u64 {
     let answered = Arc::new(AtomicU64::new(0));
     let mut workers = Vec::new();
@@ -112,7 +112,7 @@ pub async fn peak(clients: &[Client], time: Duration) -> u64 {
     rate
 }
 
-/// Writes so many operations as fast as they are taken, many in a request: the keys in their order, from the first on.
+/// Writes `operations` keys in order, as fast as possible, with 500 in each request.
 pub async fn fill(clients: &[Client], operations: u64) {
     let next = Arc::new(AtomicU64::new(0));
     let mut workers = Vec::new();

@@ -1,3 +1,5 @@
+//! Measures how long checkpoints and snapshots pause execution, and how long a restore takes. Reads memory figures from `/proc`.
+
 use crate::{key, keys, percentile, value};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
@@ -42,7 +44,7 @@ impl Store {
         Self { keys, client, authenticator: Authenticator::new(genesis), executor, timestamp: 0 }
     }
 
-    /// Executes a batch; how long that took, and the digest if there was a checkpoint.
+    /// Executes a batch. Returns the execution time, and the state digest if the batch reached a checkpoint.
     fn execute(&mut self, requests: Vec<Vec<Operation>>) -> (Duration, Option<Digest>) {
         let mut signed = Vec::new();
         for operations in requests {
@@ -71,7 +73,7 @@ impl Store {
         certificate
     }
 
-    /// Batches of small writes until a checkpoint: the pauses of ordinary batches, and that of the checkpoint.
+    /// Executes small batches up to the next checkpoint. Returns the times of the ordinary batches, that of the last, and the digest.
     fn reach_checkpoint(&mut self, random: &mut Rng) -> (Vec<Duration>, Duration, Digest) {
         let mut pauses = Vec::new();
         loop {
@@ -86,13 +88,13 @@ impl Store {
     }
 }
 
-fn tell(what: &str, mut pauses: Vec<Duration>) {
+fn print_percentiles(what: &str, mut pauses: Vec<Duration>) {
     pauses.sort();
-    let [median, p99, longest] = [50, 99, 100].map(|hundredths| percentile(&pauses, hundredths));
+    let [median, p99, longest] = [50, 99, 100].map(|percent| percentile(&pauses, percent));
     println!("{what}: median {median:.1?}, p99 {p99:.1?}, longest {longest:.1?} of {}", pauses.len());
 }
 
-/// The process's resident memory, in MB.
+/// A memory figure of this process, in MB.
 fn memory(field: &str) -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find(|line| line.starts_with(field)).unwrap();
@@ -124,8 +126,8 @@ fn the_longest_pause_of_execution_at_checkpoints_and_while_a_snapshot_is_saved()
         ordinary.extend(pauses);
         checkpoints.push(pause);
     }
-    tell("a batch", ordinary);
-    tell("a batch with a checkpoint", checkpoints);
+    print_percentiles("a batch", ordinary);
+    print_percentiles("a batch with a checkpoint", checkpoints);
 
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let identity = Identity { cluster: store.authenticator.genesis().cluster_id(), owner: store.keys[0].signing.public() };
@@ -148,8 +150,8 @@ fn the_longest_pause_of_execution_at_checkpoints_and_while_a_snapshot_is_saved()
     }
     let (mut snapshots, took, bytes) = saver.join().unwrap();
     println!("saved {} MB in {took:.1?}", bytes / 1_000_000);
-    tell("a batch meanwhile", ordinary);
-    tell("a batch with a checkpoint meanwhile", checkpoints);
+    print_percentiles("a batch meanwhile", ordinary);
+    print_percentiles("a batch with a checkpoint meanwhile", checkpoints);
     println!("resident {} MB, at most {} MB", memory("VmRSS"), memory("VmHWM"));
 
     let genesis = store.authenticator.genesis().clone();

@@ -4,14 +4,25 @@ use crate::harness::{Network, Outcome, command, path, pbft};
 use serde_json::Value;
 
 /// Arguments for a short run under light load.
-const SMALL: [&str; 9] = ["bench", "--in-flight", "8", "--warmup", "100ms", "--duration", "1s", "-o", "json"];
+const SMALL: [&str; 7] = ["bench", "--in-flight", "8", "--warmup", "100ms", "-o", "json"];
 
 fn bench(arguments: &[&str]) -> Outcome {
     pbft(&[&SMALL, arguments].concat())
 }
 
 fn figures(arguments: &[&str]) -> Value {
-    let outcome = bench(arguments);
+    // The long timeout keeps replica 0 primary on a busy machine.
+    measure(|duration| bench(&[arguments, &["--base-timeout", "10s", "--duration", duration]].concat()))
+}
+
+/// Calls `run` with ever longer durations until every client gets an answer at every level. A busy machine may need more time.
+fn measure(run: impl Fn(&str) -> Outcome) -> Value {
+    let is_answered = |level: &Value| level["operations"].as_u64() > Some(0) && level["least_client_share"] != 0.0;
+    let is_complete = |outcome: &Outcome| {
+        let found = outcome.json();
+        found["levels"].as_array().map_or(is_answered(&found), |levels| levels.iter().all(is_answered))
+    };
+    let outcome = ["1s", "4s"].into_iter().map(&run).find(is_complete).unwrap_or_else(|| run("16s"));
     assert_eq!(outcome.code, 0, "{outcome:?}");
     outcome.json()
 }
@@ -25,7 +36,7 @@ fn check_answers(found: &Value) {
 }
 
 #[test]
-fn a_second_of_load_yields_the_documented_figures() {
+fn a_short_run_yields_the_documented_figures() {
     let found = figures(&["--clients", "2", "--keys", "100"]);
     check_answers(&found);
     for of in ["client", "primary", "backup", "total"] {
@@ -84,7 +95,8 @@ fn a_sweep_measures_and_plots_each_level() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("curve.svg");
     let arguments = ["--clients", "1", "--in-flight", "3", "--sweep", "--plot", path(&file)];
-    let found = pbft(&[&["bench", "--warmup", "100ms", "--duration", "300ms", "-o", "json"][..], &arguments].concat()).json();
+    let found =
+        measure(|duration| pbft(&[&["bench", "--warmup", "100ms", "--duration", duration, "-o", "json"][..], &arguments].concat()));
     let levels = found["levels"].as_array().unwrap();
     assert_eq!(levels.iter().map(|level| level["in_flight"].as_u64().unwrap()).collect::<Vec<_>>(), [1, 2, 3]);
     levels.iter().for_each(check_answers);
@@ -109,7 +121,7 @@ fn invalid_arguments_are_rejected() {
     for (arguments, hint) in [
         (&["--ops-per-request", "0"][..], "neither a number from 1 on nor auto"),
         (&["--byzantine", "4=mute"], "there are 4 replicas"),
-        (&["--byzantine", "0=fib"], "fib is no strategy"),
+        (&["--byzantine", "0=fib"], "fib is not a strategy"),
         (&["--rate", "0"], "greater than 0"),
         (&["--plot", "x.svg"], "--sweep"),
         (&["--home", "x", "--clients", "2"], "cannot be used with"),

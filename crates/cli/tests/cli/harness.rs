@@ -159,7 +159,7 @@ impl Network {
 }
 
 /// Calls `poll` until it returns a value, for at most a minute.
-fn eventually<T>(condition: &str, mut poll: impl FnMut() -> Option<T>) -> T {
+pub fn eventually<T>(condition: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     let value = runtime.block_on(wait_until(Duration::from_secs(60), async || poll()));
     value.unwrap_or_else(|| panic!("timed out waiting for {condition}"))

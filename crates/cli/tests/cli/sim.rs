@@ -56,8 +56,8 @@ fn a_time_limit_ends_the_run() {
 #[test]
 fn invalid_arguments_are_rejected_with_the_valid_choices() {
     for (arguments, hints) in [
-        (&["--byzantine", "fib"][..], &["fib is no strategy", "equivocate", "selective-sender"][..]),
-        (&["--byzantine", "mute,"], &["is no strategy"]),
+        (&["--byzantine", "fib"][..], &["fib is not a strategy", "equivocate", "selective-sender"][..]),
+        (&["--byzantine", "mute,"], &["is not a strategy"]),
         (&["--faults", "rain"], &["rain is no fault", "loss", "slow-disk"]),
         (&["--seed", "1", "--seeds", "2"], &["cannot be used with"]),
         (&["--time", "0s"], &["longer than 0"]),

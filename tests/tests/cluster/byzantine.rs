@@ -1,0 +1,236 @@
+//! Clusters with one Byzantine replica, which is detected or replaced while clients are served.
+
+use crate::requests::signed;
+use crate::{OBSERVER, assert_healthy_among, highest_view, replica};
+use pbft_client::Client;
+use pbft_message::{EvidenceKind, ReplicaId, ReplicaReport, Request, Signed, View};
+use pbft_services::kv::Operation;
+use pbft_tests::{Load, MAX_WAIT, Network, Plan, eventually, eventually_within};
+
+/// All replicas except the faulty one.
+fn honest(network: &Network, faulty: ReplicaId) -> Vec<ReplicaId> {
+    network.ids().into_iter().filter(|id| *id != faulty).collect()
+}
+
+/// Starts a network in which one replica follows a Byzantine strategy.
+async fn start_with_faulty(replicas: u32, faulty: ReplicaId, strategy: &str) -> (Network, Client) {
+    let mut network = Network::new(&Plan::of(replicas)).await;
+    for id in network.ids() {
+        if id == faulty {
+            network.start_byzantine(id, strategy);
+        } else {
+            network.start(id);
+        }
+    }
+    let observer = network.client(OBSERVER);
+    (network, observer)
+}
+
+/// Waits until every honest replica holds valid evidence of this kind, and asserts that none accuses an honest replica.
+async fn wait_for_evidence(network: &Network, observer: &Client, faulty: ReplicaId, kind: EvidenceKind) {
+    for holder in honest(network, faulty) {
+        let what = format!("replica {holder} has evidence against replica {faulty}");
+        eventually(&what, async || network.evidence_against(observer, holder, faulty).await.contains(&kind).then_some(())).await;
+    }
+}
+
+/// Waits until a replica is active and connected to all peers. Evidence is sent only once, so a disconnected replica misses it.
+async fn wait_until_connected(network: &Network, observer: &Client, id: ReplicaId) {
+    let others = network.genesis.replica_count() - 1;
+    let condition = |report: &ReplicaReport| (report.active && report.peers_up.len() == others).then_some(());
+    network.wait_for_report(observer, id, "is active and connected", condition).await;
+}
+
+/// Forces a view change by restarting the primary of `view`, unless that is the faulty replica.
+async fn rotate_primary(network: &mut Network, observer: &Client, faulty: ReplicaId, view: View) {
+    let primary = network.genesis.primary(view);
+    if primary == faulty {
+        return;
+    }
+    network.kill(primary);
+    let survivor = *honest(network, faulty).iter().find(|id| **id != primary).expect("more than one is honest");
+    network.wait_for_report(observer, survivor, "a higher view", |report| (report.view > view).then_some(())).await;
+    network.start(primary);
+    wait_until_connected(network, observer, primary).await;
+}
+
+/// Makes the faulty replica primary until all honest replicas hold evidence against it. One turn may not suffice: on a slow
+/// machine it can lose its view before it proposes anything.
+async fn rotate_until_caught(network: &mut Network, observer: &Client, faulty: ReplicaId, kind: EvidenceKind) {
+    let honest = honest(network, faulty);
+    let turn = async || {
+        let view = network.reports(observer).await.values().map(|report| report.view).max()?;
+        let mut holders = 0;
+        for holder in &honest {
+            let kinds = network.evidence_against(observer, *holder, faulty).await;
+            holders += usize::from(kinds.contains(&kind));
+        }
+        if holders == 0 {
+            rotate_primary(network, observer, faulty, view).await;
+        }
+        (holders == honest.len()).then_some(())
+    };
+    // Each rotation restarts a replica, which can take ten seconds on a small machine.
+    eventually_within(4 * MAX_WAIT, "all honest replicas hold the evidence", turn).await;
+}
+
+async fn wait_for_view_change(network: &Network, observer: &Client, faulty: ReplicaId) {
+    for id in honest(network, faulty) {
+        let condition = |report: &ReplicaReport| (report.view > View(0) && report.active).then_some(());
+        network.wait_for_report(observer, id, "entered a higher view", condition).await;
+    }
+}
+
+async fn an_equivocating_primary_is_caught(replicas: u32) {
+    let faulty = replica(0);
+    let (mut network, observer) = start_with_faulty(replicas, faulty, "equivocate").await;
+    let mut load = Load::start(&network, 31);
+    rotate_until_caught(&mut network, &observer, faulty, EvidenceKind::TwoPrePrepares).await;
+    load.wait_for_answers(100).await;
+    wait_for_view_change(&network, &observer, faulty).await;
+    load.wait_for_answers(100).await;
+    let history = load.finish().await;
+    assert_healthy_among(&network, &observer, history, &honest(&network, faulty)).await;
+    wait_for_evidence(&network, &observer, faulty, EvidenceKind::TwoPrePrepares).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_equivocating_primary_of_four_is_caught_and_replaced() {
+    an_equivocating_primary_is_caught(4).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_equivocating_primary_of_seven_is_caught_and_replaced() {
+    an_equivocating_primary_is_caught(7).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_turns_byzantine_is_caught_and_can_restart_as_an_honest_one() {
+    let mut network = Network::started(&Plan::of(4)).await;
+    let observer = network.client(OBSERVER);
+    let mut load = Load::start(&network, 32);
+    load.wait_for_answers(100).await;
+    let view = highest_view(&network, &observer).await;
+    let faulty = network.genesis.primary(view.next());
+    network.kill(faulty);
+    network.start_byzantine(faulty, "equivocate");
+    wait_until_connected(&network, &observer, faulty).await;
+    rotate_until_caught(&mut network, &observer, faulty, EvidenceKind::TwoPrePrepares).await;
+    load.wait_for_answers(100).await;
+    // Evidence survives restarts.
+    for id in honest(&network, faulty) {
+        network.kill(id);
+        network.start(id);
+    }
+    wait_for_evidence(&network, &observer, faulty, EvidenceKind::TwoPrePrepares).await;
+    network.kill(faulty);
+    network.start(faulty);
+    load.wait_for_answers(100).await;
+    let history = load.finish().await;
+    assert_healthy_among(&network, &observer, history, &network.ids()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mute_primary_is_replaced() {
+    let faulty = replica(0);
+    let (network, observer) = start_with_faulty(4, faulty, "mute").await;
+    let mut load = Load::start(&network, 33);
+    load.wait_for_answers(100).await;
+    wait_for_view_change(&network, &observer, faulty).await;
+    let history = load.finish().await;
+    assert_healthy_among(&network, &observer, history, &honest(&network, faulty)).await;
+    network.assert_no_evidence(&observer).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_double_voting_backup_is_caught_and_does_no_harm() {
+    let faulty = replica(2);
+    let (network, observer) = start_with_faulty(4, faulty, "double-vote").await;
+    let mut load = Load::start(&network, 34);
+    load.wait_for_answers(100).await;
+    for holder in honest(&network, faulty) {
+        let what = format!("replica {holder} has evidence of two votes of {faulty}");
+        let condition = async || {
+            let kinds = network.evidence_against(&observer, holder, faulty).await;
+            (kinds.contains(&EvidenceKind::TwoPrepares) || kinds.contains(&EvidenceKind::TwoCommits)).then_some(())
+        };
+        eventually(&what, condition).await;
+    }
+    load.wait_for_answers(100).await;
+    let history = load.finish().await;
+    assert_healthy_among(&network, &observer, history, &honest(&network, faulty)).await;
+}
+
+/// A client that is not part of the load.
+const EXTRA_CLIENT: usize = 3;
+
+/// Signed reads with distinct timestamps. They do not change the state, so the load's history stays complete.
+fn requests_of(network: &Network, client: usize) -> Vec<Signed<Request>> {
+    let read = || vec![Operation::get("a key").encode()];
+    (1..2000).map(|timestamp| signed(network, network.client_keys(client), timestamp, read())).collect()
+}
+
+/// Sends each request to all replicas, because a backup can only time the requests that it has received.
+async fn broadcast_requests(client: Client, requests: Vec<Signed<Request>>) {
+    for request in requests {
+        client.resend_raw(request).await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r18_a_primary_that_delays_proposals_just_below_the_timeout_is_replaced_as_slow() {
+    let faulty = replica(0);
+    let (mut network, observer) = start_with_faulty(4, faulty, "slow-primary").await;
+    let mut load = Load::start(&network, 38);
+    let honest = honest(&network, faulty);
+    for id in &honest {
+        wait_until_connected(&network, &observer, *id).await;
+    }
+    let sending = tokio::spawn(broadcast_requests(network.client(EXTRA_CLIENT), requests_of(&network, EXTRA_CLIENT)));
+    // On a slow machine it may lose its view to an ordinary timeout instead. Then make it primary again.
+    let left_for_slowness = async || {
+        let (mut slow, mut view) = (0.0, View(0));
+        for id in &honest {
+            slow += network.metrics(*id).await.of("pbft_view_changes_total{reason=\"slow_primary\"}");
+        }
+        for report in network.reports(&observer).await.values() {
+            view = view.max(report.view);
+        }
+        if slow == 0.0 {
+            rotate_primary(&mut network, &observer, faulty, view).await;
+        }
+        (slow > 0.0).then_some(())
+    };
+    eventually_within(4 * MAX_WAIT, "a view change with the reason slow_primary", left_for_slowness).await;
+    sending.abort();
+    load.wait_for_answers(200).await;
+    let history = load.finish().await;
+    assert_healthy_among(&network, &observer, history, &honest).await;
+    for id in honest {
+        assert_eq!(network.evidence_against(&observer, id, faulty).await.len(), 0, "slowness must not produce evidence");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r04_a_primary_that_hides_a_forged_request_in_a_batch_is_caught_under_load() {
+    let faulty = replica(0);
+    let (mut network, observer) = start_with_faulty(4, faulty, "poison-batch").await;
+    let mut load = Load::start(&network, 53);
+    rotate_until_caught(&mut network, &observer, faulty, EvidenceKind::InvalidBatch).await;
+    load.wait_for_answers(100).await;
+    assert_healthy_among(&network, &observer, load.finish().await, &honest(&network, faulty)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r18_a_primary_that_censors_a_client_is_replaced_and_the_client_is_served() {
+    let faulty = replica(0);
+    let (network, observer) = start_with_faulty(4, faulty, "censor").await;
+    let mut load = Load::start(&network, 54);
+    // The censored client is either one of these or part of the load, whose `finish` waits for all answers.
+    for number in EXTRA_CLIENT..network.genesis.clients.len() {
+        network.client(number).request(vec![Operation::get("a key").encode()]).await.unwrap();
+    }
+    wait_for_view_change(&network, &observer, faulty).await;
+    load.wait_for_answers(100).await;
+    assert_healthy_among(&network, &observer, load.finish().await, &honest(&network, faulty)).await;
+}
