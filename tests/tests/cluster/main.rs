@@ -25,6 +25,8 @@ mod ports;
 mod requests;
 mod rolling;
 mod start;
+mod stored_data;
+mod upgrade;
 
 use pbft_client::Client;
 use pbft_message::{ReplicaId, ReplicaReport, View};

@@ -1,24 +1,24 @@
-//! What must hold, and who watches it.
+//! The invariants, and the [`Checker`] that verifies them during a run. Each submodule adds the checks for one topic.
 
 mod accusations;
 mod batches;
 mod certificates;
 mod checker;
-mod domain;
-mod floods;
 mod inspection;
 mod invariant;
-mod members;
-mod pressure;
+mod membership;
+mod own_votes;
 mod promises;
 mod proposals;
+mod rate_limits;
+mod recovery;
 mod reference;
-mod said;
-mod views;
+mod signatures;
+mod suspicions;
+mod view_changes;
 mod votes;
-mod witnesses;
 
-pub use checker::{Checker, Written};
+pub use checker::{Checker, DurableGroup};
 pub use invariant::{Invariant, Violation};
 pub use promises::Promises;
-pub use votes::{Kind, Vote};
+pub use votes::{Vote, VoteKind};

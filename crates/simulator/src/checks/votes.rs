@@ -1,9 +1,11 @@
+//! A uniform representation of the statements that replicas sign.
+
 use pbft_crypto::Digest;
 use pbft_message::{EvidenceKind, Message, SequenceNumber, Signed, View};
 
-/// What a vote is about.
+/// The type of a signed statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub enum VoteKind {
     PrePrepare,
     Prepare,
     Commit,
@@ -12,9 +14,9 @@ pub enum Kind {
     NewView,
 }
 
-impl Kind {
-    /// What it is called to vote twice for one view and number.
-    pub const fn twice(self) -> EvidenceKind {
+impl VoteKind {
+    /// The kind of evidence for two different votes of this kind in one view and at one sequence number.
+    pub const fn equivocation(self) -> EvidenceKind {
         match self {
             Self::PrePrepare => EvidenceKind::TwoPrePrepares,
             Self::Prepare => EvidenceKind::TwoPrepares,
@@ -23,51 +25,51 @@ impl Kind {
     }
 }
 
-/// Something that a replica signs at most once.
+/// A statement that a replica may sign with only one digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Vote {
-    pub kind: Kind,
+    pub kind: VoteKind,
     /// 0 for checkpoints.
     pub view: View,
-    /// 0 for view-changes and new-views.
+    /// 0 for view-change and new-view messages.
     pub sequence: SequenceNumber,
-    /// Of the batch, the state, or the whole message.
+    /// The digest of the batch, the state or the whole message.
     pub digest: Digest,
 }
 
 impl Vote {
-    pub const fn new(kind: Kind, view: View, sequence: SequenceNumber, digest: Digest) -> Self {
+    pub const fn new(kind: VoteKind, view: View, sequence: SequenceNumber, digest: Digest) -> Self {
         Self { kind, view, sequence, digest }
     }
 
-    /// A message that is signed as a whole: its signature tells it from any other one.
-    pub fn whole<T>(kind: Kind, view: View, message: &Signed<T>) -> Self {
+    /// The vote for a message that is signed as a whole. Its signature identifies it.
+    pub fn whole<T>(kind: VoteKind, view: View, message: &Signed<T>) -> Self {
         let digest = Digest::of("whole", &[message.signature().as_bytes()]);
         Self { kind, view, sequence: SequenceNumber::GENESIS, digest }
     }
 
-    /// The votes of `id` in a message that it sends.
+    /// The votes of replica `id` in a message that it sends.
     pub fn in_message(message: &Message, id: u32) -> Vec<Self> {
         match message {
             Message::PrePrepare { header, .. } if header.replica.0 == id => {
-                vec![Self::new(Kind::PrePrepare, header.view, header.sequence, header.digest)]
+                vec![Self::new(VoteKind::PrePrepare, header.view, header.sequence, header.digest)]
             }
-            Message::Prepare { prepare, .. } => vec![Self::new(Kind::Prepare, prepare.view, prepare.sequence, prepare.digest)],
-            Message::Commit(commit) => vec![Self::new(Kind::Commit, commit.view, commit.sequence, commit.digest)],
+            Message::Prepare { prepare, .. } => vec![Self::new(VoteKind::Prepare, prepare.view, prepare.sequence, prepare.digest)],
+            Message::Commit(commit) => vec![Self::new(VoteKind::Commit, commit.view, commit.sequence, commit.digest)],
             Message::Checkpoint(checkpoint) => {
-                vec![Self::new(Kind::Checkpoint, View(0), checkpoint.sequence, checkpoint.digest)]
+                vec![Self::new(VoteKind::Checkpoint, View(0), checkpoint.sequence, checkpoint.digest)]
             }
-            Message::ViewChange(change) => vec![Self::whole(Kind::ViewChange, change.view, change)],
+            Message::ViewChange(change) => vec![Self::whole(VoteKind::ViewChange, change.view, change)],
             Message::NewView(new_view) if new_view.replica.0 == id => {
                 let headers = new_view.pre_prepares.iter();
-                let headers = headers.map(|header| Self::new(Kind::PrePrepare, header.view, header.sequence, header.digest));
-                headers.chain([Self::whole(Kind::NewView, new_view.view, new_view)]).collect()
+                let headers = headers.map(|header| Self::new(VoteKind::PrePrepare, header.view, header.sequence, header.digest));
+                headers.chain([Self::whole(VoteKind::NewView, new_view.view, new_view)]).collect()
             }
             _ => Vec::new(),
         }
     }
 
-    /// Who signed a message, and what, if it is signed by a replica.
+    /// The votes in a message, each with its signer.
     pub fn signed_in(message: &Message) -> Vec<(u32, Self)> {
         let by = |id: u32| Self::in_message(message, id).into_iter().map(move |vote| (id, vote)).collect();
         match message {
@@ -81,13 +83,13 @@ impl Vote {
         }
     }
 
-    /// A vote in agreement, of a view and number.
+    /// Whether this is a pre-prepare, prepare or commit.
     pub const fn is_agreement(&self) -> bool {
-        matches!(self.kind, Kind::PrePrepare | Kind::Prepare | Kind::Commit)
+        matches!(self.kind, VoteKind::PrePrepare | VoteKind::Prepare | VoteKind::Commit)
     }
 
-    /// An own new-view opens its view.
+    /// Whether this is the new-view message that opens `view`.
     pub fn opens(&self, view: View) -> bool {
-        self.kind == Kind::NewView && self.view == view
+        self.kind == VoteKind::NewView && self.view == view
     }
 }
