@@ -75,8 +75,9 @@ fn document() -> String {
     let section = |structure, table, defaults| Section::new(config, structure, table, defaults).rows();
     let of_genesis = |structure, table, defaults| Section::new(genesis, structure, table, defaults).rows();
     [
-        "# Configuration reference\n\nThis page is generated from doc comments by `tests/tests/configuration.rs`; edit those, not this \
-         file.\nUnknown settings are refused, with their line number. Durations are written as `500ms`, `10s` or `2m`.\n\n"
+        "# Configuration reference\n\nThis page is generated from doc comments by `tests/tests/configuration.rs`; edit those, \
+         not this file.\nUnknown settings are refused, with their line number. \
+         Durations are written as `500ms`, `10s` or `2m`.\n\n"
             .to_owned(),
         "## A replica's `config.toml`\n\nThese settings are local to one replica. A setting without a default is required, unless \
          its description says otherwise.\n\n"

@@ -73,7 +73,7 @@ impl Store {
         certificate
     }
 
-    /// Executes small batches up to the next checkpoint. Returns the times of the ordinary batches, that of the last, and the digest.
+    /// Executes small batches up to a checkpoint. Returns the times of the ordinary batches and of the last one, and the digest.
     fn reach_checkpoint(&mut self, random: &mut Rng) -> (Vec<Duration>, Duration, Digest) {
         let mut pauses = Vec::new();
         loop {
