@@ -54,7 +54,7 @@ pub async fn wait_for_finding(home: &Path, code: &str, id: Option<ReplicaId>, wo
     eventually(&format!("the finding {code} for {id:?} with {words:?}"), async || {
         let diagnosis = diagnosis(home).await;
         println!("{diagnosis}");
-        diagnosis["findings"].as_array().unwrap().iter().any(&matches).then_some(())
+        diagnosis["findings"].as_array().unwrap().iter().any(matches).then_some(())
     })
     .await;
 }
