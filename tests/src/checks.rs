@@ -49,8 +49,7 @@ impl Network {
 
     /// The number of inputs that a replica has refused for `reason`.
     pub async fn refusal_count(&self, client: &Client, replica: ReplicaId, reason: &str) -> u64 {
-        let reports = self.reports(client).await;
-        count_of(reports.get(&replica).unwrap_or_else(|| panic!("replica {replica} does not respond")), reason)
+        self.wait_for_report(client, replica, "responds", |report| Some(count_of(report, reason))).await
     }
 
     /// Waits until a replica's refusal count for `reason` exceeds `before`.

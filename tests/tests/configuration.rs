@@ -88,7 +88,8 @@ fn document() -> String {
         "## A client's `config.toml`\n\n".to_owned(),
         Section::new("crates/cli/src/testnet.rs", "ClientConfig", "", none()).rows(),
         "## `genesis.toml`\n\nAll replicas and clients share this file, and its hash is the cluster id. Create it with \
-         `pbft genesis add` and `pbft genesis finalise`.\n\n".to_owned(),
+         `pbft genesis add` and `pbft genesis finalise`.\n\n"
+            .to_owned(),
         of_genesis("Genesis", "", none()),
         of_genesis("Parameters", "parameters", defaults(&Parameters::default())),
         of_genesis("ServiceParameters", "service", defaults(&ServiceParameters::default())),

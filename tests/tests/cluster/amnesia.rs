@@ -174,7 +174,7 @@ async fn r16_an_old_copy_of_the_disk_halts_the_replica_before_it_votes() {
     assert_eq!(network.wait_for_report(&observer, id, "is halted", alarm).await, alarm_text);
     network.kill(id);
     let (code, message) = run_to_exit(with_home(&network.home(id), pbftd(), &["repair", "--from-certificate"])).await;
-    assert_eq!((code, message.contains("a certified state does not heal this")), (NO, true), "{message}");
+    assert_eq!((code, message.contains("a repair cannot fix this")), (NO, true), "{message}");
     load.wait_for_answers(40).await;
     let history = load.finish().await;
     let honest = others(&network, id);

@@ -1,6 +1,6 @@
 //! The programs of the last release together with this build. `.ci/deep upgrade` builds them and sets `PBFT_RELEASED`.
 
-use crate::{OBSERVER, all_is_well};
+use crate::{OBSERVER, assert_healthy};
 use pbft_tests::{Load, Network, Plan, eventually};
 use std::path::Path;
 use std::process::Command;
@@ -60,6 +60,6 @@ async fn a_released_cluster_upgrades_one_replica_at_a_time_under_load() {
         network.start_and_wait(&observer, id).await;
     }
     load.wait_for_answers(100).await;
-    all_is_well(&network, &observer, load.finish().await).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
     network.audit_journals();
 }
