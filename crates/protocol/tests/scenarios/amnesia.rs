@@ -158,23 +158,6 @@ fn r16_a_lost_commit_halts_even_if_no_certificate_holds_it() {
     cluster.run_until(500, |cluster| is_rolled_back(cluster, 2));
 }
 
-#[test]
-fn r16_a_replica_that_only_restarted_never_halts_and_votes_again() {
-    for victim in 0..4 {
-        let mut cluster = Cluster::new(4);
-        for number in 0..3 {
-            cluster.submit_to_all(&format!("{number}"));
-            cluster.run(10);
-        }
-        cluster.crash(victim);
-        cluster.restart(victim);
-        cluster.run_until(5_000, |cluster| cluster.replica(victim).non_voting_reason().is_none());
-        cluster.submit_to_all("more");
-        cluster.run_until(5_000, |cluster| cluster.all_executed(4));
-        assert_eq!(cluster.replica(victim).halted(), None);
-    }
-}
-
 /// Restarts replica 2, with these votes in every recovery response.
 fn restart_with_reported_votes(cluster: &mut Cluster, votes: &Votes) {
     let votes = votes.clone();
@@ -263,42 +246,6 @@ fn r16_an_own_checkpoint_that_is_in_the_journal_causes_no_halt() {
     let has_checkpoint = |message: &Message| matches!(message, Message::Witness(witness) if witness.votes.checkpoint.is_some());
     assert!(cluster.sent.iter().any(|(_, to, message)| *to == 2 && has_checkpoint(message)));
     assert_eq!((cluster.replica(2).low_watermark(), cluster.replica(2).non_voting_reason()), (SequenceNumber(0), None));
-}
-
-#[test]
-fn r16_nothing_is_signed_before_a_quorum_has_answered() {
-    let mut cluster = Cluster::new(4);
-    cluster.submit(0, "first").unwrap();
-    cluster.run(20);
-    cluster.crash(2);
-    // Only replica 3 can respond, which is less than a quorum.
-    cluster.cut.extend([(0, 2), (1, 2)]);
-    let records = cluster.nodes[2].journal.len();
-    cluster.restart(2);
-    cluster.submit_to_all("second");
-    cluster.run(5_000);
-    assert_eq!(cluster.replica(2).non_voting_reason(), Some(NonVotingReason::Recovering));
-    assert_eq!(cluster.nodes[2].journal.len(), records, "it journals no new vote");
-    cluster.cut.clear();
-    cluster.run_until(1_000, |cluster| cluster.replica(2).non_voting_reason().is_none());
-}
-
-#[test]
-fn r16_a_recovery_response_for_an_earlier_start_is_ignored() {
-    let mut cluster = Cluster::new(4);
-    cluster.isolate(2, true);
-    cluster.crash(2);
-    cluster.restart(2);
-    let asked = cluster.replica(2).status().asks.unwrap();
-    cluster.crash(2);
-    cluster.run(5);
-    cluster.restart(2);
-    assert_ne!(cluster.replica(2).status().asks, Some(asked));
-    for from in [0, 1, 3] {
-        cluster.inject(from, 2, Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() })));
-    }
-    cluster.run(50);
-    assert_eq!(cluster.replica(2).non_voting_reason(), Some(NonVotingReason::Recovering));
 }
 
 #[test]

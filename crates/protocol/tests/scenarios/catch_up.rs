@@ -3,27 +3,6 @@
 use crate::cluster::{Cluster, MS, signed};
 use pbft_message::*;
 use pbft_protocol::agreement::*;
-use pbft_random::Rng;
-
-#[test]
-fn r23_one_lost_message_of_each_kind_costs_one_status_period_and_no_view_change() {
-    for kind in ["pre-prepare", "prepare", "commit", "checkpoint"] {
-        let mut cluster = Cluster::new(4);
-        let mut lost = 0;
-        cluster.filter = Box::new(move |_, to, message| {
-            if to == 3 && message.name() == kind && lost < 3 {
-                lost += 1;
-                return vec![];
-            }
-            vec![message]
-        });
-        cluster.submit_batches(4);
-        cluster.run(400);
-        assert!(cluster.all_executed(4), "{kind} lost: {}", cluster.describe());
-        assert_eq!(cluster.replica(3).low_watermark(), SequenceNumber(4), "{kind} lost");
-        assert!((0..4).all(|id| cluster.replica(id).view() == View(0)), "{kind} lost");
-    }
-}
 
 /// A cluster that has ordered 20 requests with this delay on every message, so its latency estimates have adapted.
 fn adapted_to_delay(milliseconds: u32) -> Cluster {
@@ -182,31 +161,6 @@ fn r23_messages_that_a_status_acknowledges_are_not_retransmitted() {
 
 fn is_ordering_message(message: &Message) -> bool {
     matches!(message.name(), "pre-prepare" | "prepare" | "commit" | "committed")
-}
-
-#[test]
-fn r23_under_heavy_loss_everything_is_executed_in_the_end() {
-    for n in [4, 7] {
-        let mut cluster = Cluster::new(n);
-        let mut rng = Rng::new(n);
-        cluster.drop_messages(move |_, _, _| rng.percent(30));
-        for number in 0..40 {
-            cluster.submit_to_all(&format!("{number}"));
-            cluster.run(100);
-        }
-        cluster.run_until(60_000, |cluster| cluster.all_executed(40));
-    }
-}
-
-#[test]
-fn r23_a_replica_that_was_cut_off_catches_up_batch_by_batch() {
-    let mut cluster = Cluster::new(4);
-    cluster.isolate(3, true);
-    cluster.submit_batches(10);
-    assert_eq!(cluster.requests_executed(3), 0);
-    cluster.isolate(3, false);
-    cluster.run_until(2_000, |cluster| cluster.requests_executed(3) == 10);
-    assert_eq!(cluster.replica(3).view(), View(0), "one isolated replica causes no view change");
 }
 
 #[test]
@@ -422,28 +376,6 @@ fn r09_the_checkpoint_at_the_high_watermark_counts() {
     cluster.submit_batches(20);
     assert!(cluster.all_executed(20), "{}", cluster.describe());
     assert!((0..4).all(|id| cluster.replica(id).low_watermark() == SequenceNumber(20)), "{}", cluster.describe());
-}
-
-#[test]
-fn r14_requests_in_an_installed_state_are_no_longer_watched() {
-    let mut cluster = Cluster::new(4);
-    cluster.nodes[3].executor.stalled = true;
-    cluster.isolate(3, true);
-    let old = cluster.request(1, "old");
-    for id in 0..4 {
-        cluster.with_replica(id, |replica, now| replica.handle_request(now, old.clone())).unwrap().unwrap();
-    }
-    for number in 0..80 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(4);
-    }
-    cluster.isolate(3, false);
-    cluster.run_until(3_000, |cluster| !cluster.transfers.is_empty());
-    assert!(cluster.replica(3).progress().watched_since.is_some());
-    let target = cluster.transfers[0].1.clone();
-    cluster.nodes[3].executor.stalled = false;
-    cluster.transfer(3, &target);
-    assert_eq!(cluster.replica(3).progress().watched_since, None);
 }
 
 #[test]

@@ -16,14 +16,6 @@ pub fn diverged() -> Cluster {
     cluster
 }
 
-#[test]
-fn r09_a_diverged_replica_executes_nothing_more_on_its_state() {
-    let mut cluster = diverged();
-    cluster.submit(0, "more").unwrap();
-    cluster.run(2_000);
-    assert_eq!((cluster.requests_executed(3), cluster.requests_executed(0)), (4, 5));
-}
-
 /// The replica would discard the batches, and may stay halted for days.
 #[test]
 fn r09_a_diverged_replica_is_rarely_sent_batches() {

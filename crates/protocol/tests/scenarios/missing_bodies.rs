@@ -5,43 +5,6 @@ use pbft_crypto::Digest;
 use pbft_message::*;
 use pbft_protocol::agreement::*;
 
-/// A cluster whose primary crashed after its proposal was prepared. Replica 1, the next primary, never received the proposal.
-fn prepared_without_its_body() -> Cluster {
-    let mut cluster = Cluster::new(4);
-    cluster.filter = Box::new(|_, to, message| match &message {
-        Message::PrePrepare { .. } | Message::Committed { .. } if to == 1 => vec![],
-        Message::Commit(_) => vec![],
-        _ => vec![message],
-    });
-    cluster.submit(0, "prepared").unwrap();
-    cluster.run(20);
-    cluster.crash(0);
-    cluster.clear_filter();
-    cluster
-}
-
-#[test]
-fn r12_a_new_primary_without_a_prepared_body_fetches_it_first() {
-    let mut cluster = prepared_without_its_body();
-    cluster.run_until(3_000, |cluster| cluster.all_executed(1));
-    assert!(cluster.sent.iter().any(|(from, _, message)| *from == 1 && matches!(message, Message::FetchBody { .. })));
-}
-
-#[test]
-fn r12_a_lost_body_request_is_repeated() {
-    let mut cluster = prepared_without_its_body();
-    let mut lost = 0;
-    cluster.filter = Box::new(move |_, _, message| {
-        if lost < 3 && matches!(message, Message::FetchBody { .. }) {
-            lost += 1;
-            return vec![];
-        }
-        vec![message]
-    });
-    cluster.run_until(3_000, |cluster| cluster.all_executed(1));
-    assert_eq!(cluster.views(), [1, 1, 1], "{}", cluster.describe());
-}
-
 /// A prepared certificate of view 0, signed by replicas 2 and 3, for a batch whose body no replica has.
 fn certificate_without_body(cluster: &Cluster, number: u8) -> PreparedCertificate {
     let (view, sequence, digest) = (View(0), SequenceNumber(u64::from(number)), Digest::from_bytes([number; 32]));

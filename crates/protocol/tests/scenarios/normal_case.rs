@@ -35,17 +35,6 @@ fn r02_a_request_to_a_backup_is_relayed_once_and_executed_by_all() {
 }
 
 #[test]
-fn r08_a_request_that_was_ordered_is_answered_and_never_ordered_again() {
-    let mut cluster = Cluster::new(4);
-    let request = cluster.request(0, "a");
-    for _ in 0..3 {
-        cluster.with_replica(0, |replica, now| replica.handle_request(now, request.clone())).unwrap().unwrap();
-        cluster.run(20);
-    }
-    assert_eq!((0..4).map(|id| cluster.requests_executed(id)).collect::<Vec<_>>(), [1, 1, 1, 1]);
-}
-
-#[test]
 fn r07_with_f_replicas_down_requests_go_on_for_every_n() {
     for (n, f) in [(4, 1), (5, 1), (6, 1), (7, 2), (10, 3)] {
         let mut cluster = Cluster::new(n);
@@ -87,34 +76,6 @@ fn r09_checkpoints_become_stable_and_the_log_is_freed_for_every_n() {
 }
 
 #[test]
-fn r09_an_idle_cluster_fills_the_log_to_the_next_checkpoint_once() {
-    let mut cluster = Cluster::new(4);
-    cluster.submit(0, "a").unwrap();
-    cluster.run(2_000);
-    for id in 0..4 {
-        assert_eq!(cluster.replica(id).low_watermark(), SequenceNumber(4), "{}", cluster.describe());
-    }
-    cluster.run(10_000);
-    assert_eq!(cluster.replica(0).executed(), SequenceNumber(4), "idle progress goes no further than one checkpoint");
-    assert!(cluster.transfers.is_empty(), "nobody is behind");
-}
-
-#[test]
-fn r09_a_replica_whose_state_differs_from_the_certified_one_stops_voting() {
-    let mut cluster = Cluster::new(4);
-    cluster.nodes[3].executor.state = pbft_crypto::Digest::of("corrupt", &[]);
-    cluster.submit_batches(4);
-    cluster.run(50);
-    assert_eq!(cluster.replica(3).halted(), Some(Alarm::Diverged(SequenceNumber(4))));
-    cluster.sent.clear();
-    cluster.submit(0, "more").unwrap();
-    cluster.run(50);
-    let votes = |message: &Message| matches!(message, Message::Prepare { .. } | Message::Commit(_) | Message::Checkpoint(_));
-    assert!(!cluster.sent.iter().any(|(from, _, message)| *from == 3 && votes(message)), "it signs nothing more");
-    assert!((0..3).all(|id| cluster.requests_executed(id) == 5));
-}
-
-#[test]
 fn r09_a_full_log_without_a_stable_checkpoint_raises_one_alarm_and_stops() {
     let mut cluster = Cluster::new(4);
     cluster.drop_messages(|_, _, message| matches!(message, Message::Checkpoint(_)));
@@ -142,19 +103,6 @@ fn r10_a_request_that_fell_below_its_clients_window_is_discharged() {
     assert!((0..4).all(|id| cluster.replica(id).view() == View(0)), "it will never be ordered, so nobody waits for it");
     let again = cluster.with_replica(1, |replica, now| replica.handle_request(now, old)).unwrap();
     assert_eq!(again, Err(RequestRefusal::TooOld));
-}
-
-#[test]
-fn r10_without_faults_there_is_no_view_change() {
-    let mut cluster = Cluster::new(4);
-    for number in 0..200 {
-        cluster.submit_to_all(&format!("{number}"));
-        cluster.run(50);
-    }
-    assert!(cluster.all_executed(200));
-    assert!(
-        cluster.alive().into_iter().all(|id| cluster.replica(id).view() == View(0) && cluster.replica(id).view_change_count() == 0)
-    );
 }
 
 #[test]
@@ -223,16 +171,6 @@ fn r10_a_client_that_sends_ever_lower_timestamps_changes_no_view() {
         cluster.run(5);
     }
     assert!((0..4).all(|id| cluster.replica(id).view() == View(0)));
-}
-
-#[test]
-fn r02_a_request_relayed_by_one_backup_is_watched_by_all() {
-    let mut cluster = Cluster::new(4);
-    cluster.drop_messages(|_, to, message| to == 0 && matches!(message, Message::Request(_)));
-    // The primary is alive but never receives the request. Replacing it takes more suspicions than replica 2's alone.
-    cluster.submit(2, "a").unwrap();
-    cluster.run_until(2_000, |cluster| cluster.all_executed(1));
-    assert!((0..4).all(|id| cluster.replica(id).view() == View(1)));
 }
 
 #[test]

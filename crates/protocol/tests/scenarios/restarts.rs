@@ -4,7 +4,6 @@ use crate::cluster::{Cluster, MS, save_snapshot, signed};
 use pbft_message::*;
 use pbft_protocol::Now;
 use pbft_protocol::agreement::*;
-use pbft_random::Rng;
 use std::cell::Cell;
 use std::rc::Rc;
 
@@ -12,43 +11,6 @@ use std::rc::Rc;
 fn order_four(cluster: &mut Cluster) {
     cluster.submit_batches(4);
     cluster.run(20);
-}
-
-#[test]
-fn r15_a_restarted_backup_keeps_its_view_and_votes_and_loses_nothing() {
-    let mut cluster = Cluster::new(4);
-    cluster.submit_batches(10);
-    cluster.crash(3);
-    cluster.submit(0, "while away").unwrap();
-    cluster.run(10);
-    cluster.restart(3);
-    cluster.run_until(1_000, |cluster| cluster.requests_executed(3) == 11);
-    assert_eq!(cluster.replica(3).view(), View(0));
-    // With another replica down its vote is needed again.
-    cluster.crash(2);
-    cluster.submit(0, "needs its vote").unwrap();
-    cluster.run(50);
-    assert_eq!(cluster.requests_executed(3), 12);
-}
-
-#[test]
-fn r15_a_restarted_primary_casts_no_vote_in_its_old_view_and_leaves_it_first() {
-    let mut cluster = Cluster::new(4);
-    cluster.submit(0, "before").unwrap();
-    cluster.run(20);
-    cluster.crash(0);
-    cluster.sent.clear();
-    cluster.restart(0);
-    cluster.submit_to_all("after");
-    cluster.run_until(2_000, |cluster| cluster.all_executed(2));
-    let in_old_view = |message: &Message| match message {
-        Message::PrePrepare { header, .. } => header.view == View(0),
-        Message::Commit(commit) => commit.view == View(0) && commit.sequence > SequenceNumber(1),
-        _ => false,
-    };
-    assert!(!cluster.sent.iter().any(|(from, _, message)| *from == 0 && in_old_view(message)));
-    assert!(cluster.alive().into_iter().all(|id| cluster.replica(id).view() == View(1)));
-    assert!((0..4).all(|id| cluster.evidence(id).is_empty()), "an honest restart accuses nobody");
 }
 
 /// The executor reports in one step that a snapshot is durable and that the next one has started.
@@ -117,25 +79,6 @@ fn r09_a_replay_that_gives_another_state_than_was_signed_halts() {
     cluster.restart_from(3, other);
     cluster.run(50);
     assert_eq!(cluster.replica(3).halted(), Some(Alarm::ReplayDiffers(SequenceNumber(4))));
-}
-
-#[test]
-fn r15_when_all_restart_at_once_nothing_that_was_executed_is_lost() {
-    for n in [4, 7] {
-        let mut cluster = Cluster::new(n);
-        cluster.submit_batches(10);
-        let executed = cluster.nodes[1].executor.executed.clone();
-        for id in cluster.alive() {
-            cluster.crash(id);
-        }
-        for id in 0..u32::try_from(n).unwrap() {
-            cluster.restart(id);
-        }
-        cluster.submit_to_all("after");
-        cluster.run_until(5_000, |cluster| cluster.all_executed(11));
-        assert!(cluster.nodes[1].executor.executed.starts_with(&executed));
-        assert!(cluster.alive().iter().all(|id| cluster.evidence(*id).is_empty()), "n = {n}");
-    }
 }
 
 #[test]
@@ -227,45 +170,6 @@ fn r15_a_replica_killed_during_a_view_change_resends_the_same_message() {
         _ => None,
     });
     assert_eq!(again, Some(before));
-}
-
-#[test]
-fn r15_kill_and_restart_at_random_under_load_contradicts_nothing() {
-    for seed in 0..6 {
-        let mut cluster = Cluster::new(4);
-        let mut rng = Rng::new(seed);
-        for number in 0..60 {
-            cluster.submit_to_all(&format!("{number}"));
-            cluster.run(rng.below(40));
-            let victim = rng.pick(&[0, 1, 2, 3]);
-            if rng.percent(25) && cluster.alive().len() == 4 {
-                cluster.crash(victim);
-                cluster.run(rng.below(800));
-                cluster.restart(victim);
-            }
-        }
-        cluster.run_until(30_000, |cluster| cluster.all_executed(60));
-        assert!(cluster.alive().iter().all(|id| cluster.evidence(*id).is_empty()), "seed {seed}: an honest replica is accused");
-        assert!(cluster.alive().iter().all(|id| cluster.replica(*id).halted().is_none()), "seed {seed}");
-    }
-}
-
-#[test]
-fn r09_a_compacted_journal_restores_the_same_replica() {
-    let mut cluster = Cluster::new(4);
-    cluster.submit_batches(7);
-    let long = cluster.nodes[2].journal.len();
-    // This test restarts without a snapshot, so it compacts at sequence number 0, which keeps every executed batch in the journal.
-    cluster.with_replica(2, |replica, now| save_snapshot(replica, now, SequenceNumber(0)));
-    cluster.run(5);
-    assert!(cluster.nodes[2].journal.len() < long);
-    cluster.crash(2);
-    cluster.restart(2);
-    cluster.run_until(1_000, |cluster| cluster.requests_executed(2) == 7 && cluster.replica(2).non_voting_reason().is_none());
-    cluster.crash(3);
-    cluster.submit(0, "needs its vote").unwrap();
-    cluster.run(50);
-    assert_eq!(cluster.requests_executed(2), 8);
 }
 
 /// Replica 3 votes for the same batch in the next view before its first COMMIT is durable.

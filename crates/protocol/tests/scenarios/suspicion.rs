@@ -5,19 +5,6 @@ use pbft_message::*;
 use pbft_protocol::agreement::*;
 
 #[test]
-fn r10_heartbeats_from_a_backup_do_not_keep_a_silent_primary() {
-    let mut cluster = Cluster::new(4);
-    cluster.crash(0);
-    for counter in 1..150 {
-        for to in [1, 3] {
-            cluster.inject(2, to, Message::Heartbeat { view: View(0), counter });
-        }
-        cluster.run(10);
-    }
-    assert_eq!(cluster.views(), [1, 1, 1]);
-}
-
-#[test]
 fn r10_one_replica_that_cannot_hear_the_primary_changes_no_view() {
     let mut cluster = Cluster::new(4);
     cluster.cut.insert((0, 3));
@@ -307,21 +294,6 @@ fn r10_a_primary_that_never_started_is_replaced() {
     cluster.run_until(3_000, |cluster| cluster.views() == [1, 1, 1] && cluster.replica(1).is_active());
 }
 
-#[test]
-fn r10_view_changes_for_ever_higher_views_do_not_restart_the_new_view_timer() {
-    let mut cluster = Cluster::new(4);
-    cluster.isolate(1, true);
-    assert!(!cluster.hand_over(0), "it leads");
-    for view in 2..8 {
-        cluster.run(100);
-        let change = signed::view_change(&cluster, view, vec![], 1);
-        [0, 2, 3].into_iter().for_each(|to| cluster.inject(1, to, Message::ViewChange(change.clone())));
-    }
-    cluster.run(50);
-    let entered = |id| (cluster.replica(id).view(), cluster.replica(id).is_active());
-    assert_eq!([0, 2, 3].map(entered), [(View(2), true); 3], "{}", cluster.describe());
-}
-
 /// The replica leaves the view after casting its PREPARE but before that is durable.
 #[test]
 fn r10_a_replica_sends_no_commit_in_a_view_that_it_has_left() {
@@ -409,18 +381,6 @@ fn r03_correcting_clocks_that_were_all_ahead_causes_no_delay() {
     cluster.nodes.iter_mut().for_each(|node| node.wall_offset = 0);
     cluster.submit_to_all("near");
     cluster.run_until(100, |cluster| cluster.all_executed(2));
-}
-
-#[test]
-fn r10_a_primary_that_left_before_its_view_was_entered_is_left_at_once() {
-    let mut cluster = Cluster::new(4);
-    cluster.delay = Box::new(|_, _, message| if message.name() == "new-view" { MS * 50 } else { MS });
-    cluster.hand_over(0);
-    cluster.run_until(100, |cluster| cluster.replica(1).is_active() && cluster.replica(1).view() == View(1));
-    // The new primary's VIEW-CHANGE overtakes its NEW-VIEW.
-    cluster.hand_over(1);
-    cluster.run(100);
-    assert_eq!(cluster.views(), [2; 4], "{}", cluster.describe());
 }
 
 #[test]

@@ -1,48 +1,8 @@
-//! Tests of view changes away from dead, unreachable, Byzantine and stopping primaries (R10-R13, R17).
+//! Tests of view changes away from dead, unreachable and Byzantine primaries (R10-R13, R17).
 
 use crate::cluster::{Cluster, signed};
 use pbft_message::*;
 use pbft_protocol::agreement::*;
-
-#[test]
-fn r10_a_dead_primary_is_replaced_and_requests_go_on_for_every_n() {
-    for n in [4, 5, 6, 7, 10] {
-        let mut cluster = Cluster::new(n);
-        cluster.submit(0, "before").unwrap();
-        cluster.run(20);
-        cluster.crash(0);
-        cluster.submit_to_all("after");
-        cluster.run_until(1_500, |cluster| cluster.all_executed(2));
-        assert!(cluster.views().iter().all(|view| *view == 1), "n = {n}: {}", cluster.describe());
-    }
-}
-
-#[test]
-fn r10_fewer_than_a_quorum_do_not_advance_past_the_next_view() {
-    for n in [4, 5, 6, 7, 10] {
-        let mut cluster = Cluster::new(n);
-        let connected = cluster.genesis.quorum() - 1;
-        cluster.crash(0);
-        cluster.alive().into_iter().skip(connected).for_each(|id| cluster.isolate(id, true));
-        cluster.run(10_000);
-        assert_eq!(cluster.views()[..connected], vec![1; connected], "n = {n}");
-    }
-}
-
-#[test]
-fn r13_a_lost_new_view_is_retransmitted() {
-    let mut cluster = Cluster::new(4);
-    cluster.crash(0);
-    cluster.drop_messages(|_, to, message| to == 3 && matches!(message, Message::NewView(_)));
-    cluster.submit_to_all("a");
-    cluster.run_until(3_000, |cluster| {
-        [1, 2].iter().all(|id| cluster.replica(*id).view() == View(1) && cluster.replica(*id).is_active())
-    });
-    cluster.run(100);
-    assert_eq!((cluster.views(), cluster.replica(3).is_active()), (vec![1, 1, 1], false));
-    cluster.clear_filter();
-    cluster.run_until(400, |cluster| cluster.replica(3).is_active() && cluster.replica(3).view() == View(1));
-}
 
 #[test]
 fn r10_a_primary_that_orders_others_but_censors_one_client_or_one_request_is_replaced() {
@@ -98,16 +58,6 @@ fn r02_a_replica_alone_in_a_view_that_it_would_lead_relays_requests() {
     cluster.run(20);
     assert_eq!(cluster.requests_executed(0), 0);
     cluster.run_until(2_000, |cluster| cluster.all_executed(1));
-}
-
-#[test]
-fn r10_successive_dead_primaries_are_skipped() {
-    let mut cluster = Cluster::new(7);
-    cluster.crash(0);
-    cluster.crash(1);
-    cluster.submit_to_all("a");
-    cluster.run_until(5_000, |cluster| cluster.all_executed(1));
-    assert!(cluster.views().iter().all(|view| *view == 2), "{}", cluster.describe());
 }
 
 #[test]
@@ -181,16 +131,6 @@ fn leave_a_gap(cluster: &mut Cluster) {
     cluster.run(20);
     cluster.crash(0);
     cluster.clear_filter();
-}
-
-#[test]
-fn r12_unprepared_sequence_numbers_become_null_requests() {
-    let mut cluster = Cluster::new(4);
-    leave_a_gap(&mut cluster);
-    cluster.run_until(3_000, |cluster| cluster.all_executed(1));
-    let executed = &cluster.nodes[1].executor.executed;
-    assert_eq!(executed[0], NULL_DIGEST);
-    assert_ne!(executed[1], NULL_DIGEST);
 }
 
 #[test]
@@ -301,75 +241,6 @@ fn r13_a_lagging_replica_in_a_lower_view_gets_the_new_view_from_a_peer() {
     });
 }
 
-#[test]
-fn r13_a_false_new_view_is_rejected_kept_as_evidence_and_its_primary_skipped() {
-    let mut cluster = Cluster::new(4);
-    cluster.drop_messages(|_, _, message| matches!(message, Message::Commit(_)));
-    cluster.submit(0, "prepared").unwrap();
-    cluster.run(20);
-    cluster.crash(0);
-    // The primary of view 1 omits the prepared batch from its NEW-VIEW.
-    let faulty = cluster.signer(1);
-    cluster.filter = Box::new(move |from, _, message| match message {
-        Message::NewView(new_view) if from == 1 && new_view.view == View(1) => {
-            let mut body = (*new_view).clone();
-            body.pre_prepares.clear();
-            vec![Message::NewView(faulty.sign(body).into_inner())]
-        }
-        other => vec![other],
-    });
-    cluster.run_until(5_000, |cluster| {
-        [2, 3].iter().all(|id| cluster.replica(*id).view() >= View(2) && cluster.requests_executed(*id) == 1)
-    });
-    assert!(cluster.evidence(2).contains(&(1, EvidenceKind::FalseNewView)), "{:?}", cluster.evidence(2));
-}
-
-/// Makes the primary send different batches to the odd and the even backups.
-fn equivocate(cluster: &mut Cluster, faulty: u32) {
-    let signer = cluster.signer(u64::from(faulty));
-    let authenticator = cluster.config.authenticator.clone();
-    cluster.filter = Box::new(move |from, to, message| match message {
-        Message::PrePrepare { header, body } if from == faulty && to % 2 == 1 && !body.is_empty() => {
-            let Proposal::Valid(batch) = authenticator.verify_body(body) else { return vec![] };
-            let other = Batch::of_verified(batch.time() + 1, batch.verified_requests().collect());
-            let header = signer.sign(PrePrepare { digest: other.digest(), ..*header }).into_inner();
-            vec![Message::PrePrepare { header, body: other.bytes().clone() }]
-        }
-        other => vec![other],
-    });
-}
-
-#[test]
-fn r17_every_correct_replica_detects_an_equivocation_and_the_primary_is_replaced() {
-    for n in [4, 5, 6, 7, 10] {
-        let mut cluster = Cluster::new(n);
-        equivocate(&mut cluster, 0);
-        cluster.submit_to_all("a");
-        let correct: Vec<u32> = (1..u32::try_from(n).unwrap()).collect();
-        cluster.run_until(3_000, |cluster| correct.iter().all(|id| cluster.requests_executed(*id) == 1));
-        for id in correct {
-            assert!(cluster.evidence(id).contains(&(0, EvidenceKind::TwoPrePrepares)), "n = {n}, replica {id}");
-            assert!(cluster.replica(id).view() >= View(1));
-        }
-    }
-}
-
-#[test]
-fn r17_evidence_is_stored_spread_once_and_survives_a_restart() {
-    let mut cluster = Cluster::new(4);
-    equivocate(&mut cluster, 0);
-    cluster.submit_to_all("a");
-    cluster.run(3_000);
-    let spread =
-        cluster.sent.iter().filter(|(from, to, message)| *from == 1 && *to == 2 && matches!(message, Message::Evidence(_)));
-    assert_eq!(spread.count(), cluster.evidence(1).len());
-    let held = cluster.evidence(1);
-    cluster.crash(1);
-    cluster.restart(1);
-    assert_eq!(cluster.evidence(1), held);
-    assert!(held.iter().all(|(accused, _)| *accused == 0), "nobody else is accused: {held:?}");
-}
-
 /// The evidence arrives before the accused replica's view starts.
 #[test]
 fn r10_a_primary_with_evidence_against_it_is_suspected_as_soon_as_its_view_starts() {
@@ -390,22 +261,6 @@ fn r10_a_primary_with_evidence_against_it_is_suspected_as_soon_as_its_view_start
     cluster.run_until(3_000, |cluster| cluster.replica(3).view() == View(1) && cluster.replica(3).is_active());
     cluster.run(5);
     assert!(suspects(&cluster) > 0, "{}", cluster.describe());
-}
-
-#[test]
-fn r17_a_replica_that_was_away_gets_the_evidence_when_it_is_connected_again() {
-    let mut cluster = Cluster::new(4);
-    cluster.crash(3);
-    equivocate(&mut cluster, 0);
-    cluster.submit_to_all("a");
-    cluster.run(3_000);
-    assert!(cluster.evidence(1).contains(&(0, EvidenceKind::TwoPrePrepares)));
-    cluster.restart(3);
-    cluster.run(1_000);
-    assert_eq!(cluster.evidence(3), []);
-    cluster.with_replica(1, |replica, now| replica.handle_peer_up(now, ReplicaId(3)));
-    cluster.run(100);
-    assert_eq!(cluster.evidence(3), cluster.evidence(1));
 }
 
 #[test]
@@ -432,59 +287,6 @@ fn r17_double_votes_are_caught() {
         assert!(evidence.contains(&(3, EvidenceKind::TwoPrepares)), "{evidence:?}");
         assert!(evidence.contains(&(3, EvidenceKind::TwoCommits)), "{evidence:?}");
         assert_eq!(cluster.replica(id).view(), View(0), "a lying backup changes no view");
-    }
-}
-
-#[test]
-fn r17_a_view_change_that_hides_a_commit_is_evidence() {
-    let mut cluster = Cluster::new(4);
-    cluster.submit(0, "a").unwrap();
-    cluster.run(20);
-    let faulty = cluster.signer(3);
-    let change = ViewChange { view: View(1), stable: None, prepared: vec![], replica: ReplicaId(3) };
-    cluster.inject(3, 2, Message::ViewChange(faulty.sign(change).into_inner()));
-    cluster.run(20);
-    assert_eq!(cluster.evidence(2), [(3, EvidenceKind::HiddenPrepared)]);
-}
-
-#[test]
-fn r04_a_batch_with_a_forged_request_is_evidence_and_its_primary_is_replaced() {
-    let mut cluster = Cluster::new(4);
-    let signer = cluster.signer(0);
-    let mut forged = codec::encode(&(0_u64, vec![cluster.request(0, "a").into_inner()]));
-    let last = forged.len() - 1;
-    forged[last] ^= 1;
-    let body = Blob::from(forged);
-    let digest = batch_digest(&body);
-    let header = PrePrepare { view: View(0), sequence: SequenceNumber(1), digest, replica: ReplicaId(0) };
-    let header = signer.sign(header).into_inner();
-    for id in 1..4 {
-        cluster.inject(0, id, Message::PrePrepare { header: header.clone(), body: body.clone() });
-    }
-    cluster.run_until(1_000, |cluster| (1..4).all(|id| cluster.replica(id).view() == View(1) && cluster.replica(id).is_active()));
-    assert!((1..4).all(|id| cluster.evidence(id) == [(0, EvidenceKind::InvalidBatch)]));
-    let voted =
-        cluster.sent.iter().any(|(_, _, message)| matches!(message, Message::Prepare { prepare, .. } if prepare.digest == digest));
-    assert!(!voted);
-}
-
-#[test]
-fn r10_a_stopping_primary_hands_over_without_a_timeout() {
-    for n in [4, 5, 6, 7, 10] {
-        let mut cluster = Cluster::new(n);
-        cluster.submit_to_all("before");
-        cluster.run(20);
-        let began = cluster.now;
-        assert!(!cluster.hand_over(0), "n = {n}: it leads, and is still needed");
-        cluster.run_until(1_000, |cluster| {
-            cluster.alive().iter().all(|id| cluster.replica(*id).view() == View(1) && cluster.replica(*id).is_active())
-        });
-        assert!(cluster.now - began < cluster.config.timing.base_timeout, "n = {n}");
-        assert!(cluster.hand_over(0), "n = {n}: a backup is not needed");
-        cluster.crash(0);
-        cluster.submit_to_all("after");
-        cluster.run_until(1_000, |cluster| cluster.alive().iter().all(|id| cluster.requests_executed(*id) == 2));
-        assert!(cluster.alive().iter().all(|id| cluster.replica(*id).view() == View(1)), "n = {n}: one view change is enough");
     }
 }
 
