@@ -1,6 +1,6 @@
 //! Tests of strategies that falsify client replies and state transfer replies.
 
-use crate::world::{Liar, World, digest, id};
+use crate::world::{Liar, World, digest, id, setup};
 use pbft_byzantine::Strategy;
 use pbft_message::*;
 use pbft_protocol::Outgoing;
@@ -83,8 +83,7 @@ fn other_strategies_leave_replies_unchanged() {
 
 #[test]
 fn a_state_transfer_poisoner_sends_every_kind_of_bad_reply_and_some_correct_ones() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::StateTransferPoisoner, id(1));
+    let (_, mut liar) = setup(4, Strategy::StateTransferPoisoner, id(1));
     let sequence = SequenceNumber(4);
     let chunk = Blob::from(b"the honest bytes".as_slice());
     let piece = ChunkPiece { index: 2, offset: 0, size: chunk.len() as u64, bytes: chunk.clone() };

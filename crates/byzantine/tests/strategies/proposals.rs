@@ -1,6 +1,6 @@
 //! Tests of strategies that alter a primary's proposals.
 
-use crate::world::{Liar, World, digest, id, status};
+use crate::world::{Liar, World, digest, id, setup, status};
 use pbft_byzantine::Strategy;
 use pbft_crypto::Digest;
 use pbft_message::*;
@@ -29,8 +29,7 @@ fn requests(proposal: &Proposal) -> Vec<ClientId> {
 
 #[test]
 fn an_equivocator_proposes_two_valid_batches_and_votes_for_both() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::Equivocate, PRIMARY);
+    let (world, mut liar) = setup(4, Strategy::Equivocate, PRIMARY);
     let proposal = world.pre_prepare(0, 1, &world.batch(&[0, 1]));
     assert_eq!(liar.sends_to(id(2), &proposal), std::slice::from_ref(&proposal));
     let sent = liar.sends_to(id(1), &proposal);
@@ -47,8 +46,7 @@ fn an_equivocator_proposes_two_valid_batches_and_votes_for_both() {
 
 #[test]
 fn a_belated_primary_sends_one_backup_a_conflicting_proposal_after_execution() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::Belated, PRIMARY);
+    let (world, mut liar) = setup(4, Strategy::Belated, PRIMARY);
     let proposal = world.pre_prepare(0, 1, &world.batch(&[0]));
     let others = world.others(PRIMARY);
     let (sent, left_out): (Vec<_>, Vec<_>) = others.into_iter().partition(|to| liar.sends_to(*to, &proposal) == [proposal.clone()]);
@@ -67,8 +65,7 @@ fn a_belated_primary_sends_one_backup_a_conflicting_proposal_after_execution() {
 
 #[test]
 fn a_second_equivocator_votes_for_whatever_each_replica_prepared() {
-    let world = World::of(7);
-    let mut liar = Liar::new(&world, Strategy::Equivocate, id(1));
+    let (world, mut liar) = setup(7, Strategy::Equivocate, id(1));
     let (one, other) = (digest("one"), digest("other"));
     let own = world.prepare(0, 1, other, id(1));
     assert_eq!(liar.sends_to(id(2), &own), [], "it waits for what replica 2 prepared");
@@ -84,8 +81,7 @@ fn a_second_equivocator_votes_for_whatever_each_replica_prepared() {
 
 #[test]
 fn a_slow_primary_delays_proposals_but_not_heartbeats() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::SlowPrimary, PRIMARY);
+    let (world, mut liar) = setup(4, Strategy::SlowPrimary, PRIMARY);
     let proposal = world.pre_prepare(0, 1, &world.batch(&[0]));
     assert_eq!(liar.sends_to(id(1), &proposal), []);
     liar.now = Duration::from_millis(200);
@@ -98,8 +94,7 @@ fn a_slow_primary_delays_proposals_but_not_heartbeats() {
 
 #[test]
 fn a_censor_leaves_one_client_out_and_serves_the_others() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::Censor, PRIMARY);
+    let (world, mut liar) = setup(4, Strategy::Censor, PRIMARY);
     let sent = liar.sends_to(id(1), &world.pre_prepare(0, 1, &world.batch(&[0, 1, 2])));
     let (header, body) = valid(&world, &sent[0]);
     let left = requests(&body);
@@ -117,8 +112,7 @@ fn a_censor_leaves_one_client_out_and_serves_the_others() {
 
 #[test]
 fn a_hole_maker_skips_sequence_numbers() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::HoleMaker, PRIMARY);
+    let (world, mut liar) = setup(4, Strategy::HoleMaker, PRIMARY);
     let mut proposed = |sequence| {
         let sent = liar.sends_to(id(1), &world.pre_prepare(0, sequence, &world.batch(&[0])));
         valid(&world, &sent[0]).0.sequence.0
@@ -128,33 +122,21 @@ fn a_hole_maker_skips_sequence_numbers() {
 
 #[test]
 fn a_window_racer_proposes_at_the_end_of_the_window_and_beyond() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::WindowRacer, PRIMARY);
+    let (world, mut liar) = setup(4, Strategy::WindowRacer, PRIMARY);
     let proposed = |liar: &mut Liar, sequence| -> Vec<u64> {
         let sent = liar.sends_to(id(1), &world.pre_prepare(0, sequence, &world.batch(&[0])));
         sent.iter().map(|message| valid(&world, message).0.sequence.0).collect()
     };
     assert_eq!(proposed(&mut liar, 1), [1, 16, 17, u64::MAX]);
     assert_eq!(proposed(&mut liar, 2), [2]);
-    let status = Status {
-        asks: None,
-        votes: true,
-        view: View(0),
-        active: true,
-        low_watermark: SequenceNumber(4),
-        executed: SequenceNumber(4),
-        oldest_served: SequenceNumber(1),
-        prepared: vec![],
-        committed: vec![],
-    };
-    liar.sends_to(id(1), &Message::Status(status));
+    let Message::Status(status) = status(0, 4) else { unreachable!() };
+    liar.sends_to(id(1), &Message::Status(Status { low_watermark: SequenceNumber(4), ..status }));
     assert_eq!(proposed(&mut liar, 5), [5, 20, 21, u64::MAX]);
 }
 
 #[test]
 fn a_body_withholder_proposes_to_a_weak_quorum_at_most_and_serves_no_body() {
-    let world = World::of(7);
-    let mut liar = Liar::new(&world, Strategy::BodyWithholder, PRIMARY);
+    let (world, mut liar) = setup(7, Strategy::BodyWithholder, PRIMARY);
     let batch = world.batch(&[0]);
     let mut sent = |view| -> usize {
         let proposal = world.pre_prepare(view, 1, &batch);
@@ -167,8 +149,7 @@ fn a_body_withholder_proposes_to_a_weak_quorum_at_most_and_serves_no_body() {
 
 #[test]
 fn a_poisoned_batch_matches_its_header_and_is_invalid_for_all() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::PoisonBatch, PRIMARY);
+    let (world, mut liar) = setup(4, Strategy::PoisonBatch, PRIMARY);
     let proposal = world.pre_prepare(0, 1, &world.batch(&[0, 1, 2]));
     let sent = liar.sends_to(id(1), &proposal);
     assert_eq!(liar.sends_to(id(2), &proposal), sent);
@@ -180,8 +161,7 @@ fn a_poisoned_batch_matches_its_header_and_is_invalid_for_all() {
 
 #[test]
 fn a_split_commit_reaches_one_replica_and_then_goes_silent() {
-    let world = World::of(7);
-    let mut liar = Liar::new(&world, Strategy::SplitCommit, PRIMARY);
+    let (world, mut liar) = setup(7, Strategy::SplitCommit, PRIMARY);
     let batch = world.batch(&[0]);
     let mut reached = |message: &Message| -> Vec<ReplicaId> {
         let others = world.others(PRIMARY).into_iter();
@@ -245,8 +225,7 @@ fn a_usurper_proposes_for_another_primary_and_prepares_as_primary() {
 
 #[test]
 fn a_time_racer_proposes_valid_batches_with_future_times() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::TimeRacer, PRIMARY);
+    let (world, mut liar) = setup(4, Strategy::TimeRacer, PRIMARY);
     let times = (1..40).map(|sequence| {
         let proposal = world.pre_prepare(0, sequence, &world.batch(&[0]));
         let sent = liar.sends_to(id(1), &proposal);
@@ -274,8 +253,7 @@ fn proposed(world: &World, liar: &mut Liar) -> Vec<Batch> {
 
 #[test]
 fn r08_a_reorderer_adds_duplicate_requests_to_its_batches() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::Reorderer, PRIMARY);
+    let (world, mut liar) = setup(4, Strategy::Reorderer, PRIMARY);
     let relayed = world.request(7, 1);
     assert_eq!(liar.receives(id(1), &Message::Request(relayed.clone())), []);
     let batches = proposed(&world, &mut liar);
@@ -293,8 +271,7 @@ fn r08_a_reorderer_adds_duplicate_requests_to_its_batches() {
 
 #[test]
 fn r08_a_stranger_copies_a_request_under_an_unknown_key() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::Stranger, PRIMARY);
+    let (world, mut liar) = setup(4, Strategy::Stranger, PRIMARY);
     for batch in proposed(&world, &mut liar) {
         let [known, strange] = batch.requests() else { panic!("{batch:?} has other requests") };
         assert_eq!((known.timestamp, &known.operations), (strange.timestamp, &strange.operations));
@@ -304,8 +281,7 @@ fn r08_a_stranger_copies_a_request_under_an_unknown_key() {
 
 #[test]
 fn r04_a_malformed_batch_is_invalid_but_matches_its_header() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::MalformedBatch, PRIMARY);
+    let (world, mut liar) = setup(4, Strategy::MalformedBatch, PRIMARY);
     let mut reasons = BTreeSet::new();
     for sequence in 1..=60 {
         let sent = liar.sends_to(id(1), &world.pre_prepare(0, sequence, &world.batch(&[0])));

@@ -1,6 +1,6 @@
 //! Tests of strategies that drop, replay or flood messages, or falsify their status.
 
-use crate::world::{Liar, World, digest, id};
+use crate::world::{Liar, World, digest, id, setup};
 use pbft_byzantine::Strategy;
 use pbft_message::*;
 use std::collections::BTreeSet;
@@ -10,8 +10,7 @@ const OWN: ReplicaId = ReplicaId(1);
 
 #[test]
 fn a_selective_sender_reaches_a_changing_set_smaller_than_a_quorum() {
-    let world = World::of(7);
-    let mut liar = Liar::new(&world, Strategy::SelectiveSender, OWN);
+    let (world, mut liar) = setup(7, Strategy::SelectiveSender, OWN);
     let vote = world.commit(0, 1, digest("one"), OWN);
     let mut listeners = BTreeSet::new();
     let mut counts = BTreeSet::new();
@@ -27,8 +26,7 @@ fn a_selective_sender_reaches_a_changing_set_smaller_than_a_quorum() {
 
 #[test]
 fn a_replayer_resends_old_messages_some_signed_for_another_domain() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::Replayer, OWN);
+    let (world, mut liar) = setup(4, Strategy::Replayer, OWN);
     let received: Vec<Message> = (1..=20).map(|number| world.commit(0, number, digest("one"), id(3))).collect();
     for message in &received {
         assert_eq!(liar.receives(id(3), message), [], "it never replays on receipt");
@@ -98,8 +96,7 @@ fn status() -> Status {
 
 #[test]
 fn r23_a_status_liar_falsifies_every_status_and_suspects_primaries() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::StatusLiar, OWN);
+    let (_, mut liar) = setup(4, Strategy::StatusLiar, OWN);
     let (mut lies, mut suspicions) = (0, 0);
     for _ in 0..100 {
         let sent = liar.sends_to(id(2), &Message::Status(status()));
@@ -114,8 +111,7 @@ fn r23_a_status_liar_falsifies_every_status_and_suspects_primaries() {
 
 #[test]
 fn r19_a_flooder_repeats_statuses_and_body_requests() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::Flooder, OWN);
+    let (world, mut liar) = setup(4, Strategy::Flooder, OWN);
     let sent = liar.sends_to(id(2), &Message::Status(status()));
     assert_eq!((sent.len(), &sent[0]), (11, &Message::Status(status())));
     assert!(sent[1..].iter().all(|one| matches!(one, Message::Status(empty) if empty.executed == SequenceNumber(0))));

@@ -1,6 +1,6 @@
 //! Tests of strategies that attack view changes.
 
-use crate::world::{Liar, World, digest, id, status};
+use crate::world::{Liar, World, digest, id, setup, status};
 use pbft_byzantine::Strategy;
 use pbft_message::*;
 use std::collections::BTreeSet;
@@ -134,8 +134,7 @@ fn r13_a_new_view_liar_is_refuted_by_its_own_view_changes() {
 
 #[test]
 fn a_new_view_splitter_sends_a_conflicting_proposal_before_the_view_starts() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::NewViewSplitter, OWN);
+    let (world, mut liar) = setup(4, Strategy::NewViewSplitter, OWN);
     let batch = world.batch(&[0, 1]);
     liar.receives(id(0), &world.pre_prepare(0, 3, &batch));
     let change = Message::ViewChange(world.view_change(1, None, &[], OWN));
@@ -149,8 +148,7 @@ fn a_new_view_splitter_sends_a_conflicting_proposal_before_the_view_starts() {
 
 #[test]
 fn a_new_view_splitter_sends_two_different_valid_new_views() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::NewViewSplitter, OWN);
+    let (world, mut liar) = setup(4, Strategy::NewViewSplitter, OWN);
     let change = |replica: u32, prepared: &[u64]| world.view_change(1, None, prepared, id(replica));
     let (own, first, second, third) = (change(1, &[1, 2]), change(0, &[]), change(2, &[1]), change(3, &[]));
     for late in [&first, &second, &third] {
@@ -177,8 +175,7 @@ fn a_new_view_splitter_sends_two_different_valid_new_views() {
 
 #[test]
 fn a_view_change_spammer_reaches_a_million_views_ahead_a_few_messages_at_a_time() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::ViewChangeSpammer, OWN);
+    let (world, mut liar) = setup(4, Strategy::ViewChangeSpammer, OWN);
     let heartbeat = Message::Heartbeat { view: View(5), counter: 1 };
     let mut views = Vec::new();
     for turn in 0..20 {
@@ -233,8 +230,7 @@ fn r12_a_new_view_forger_cycles_through_eight_invalid_new_views() {
 
 #[test]
 fn a_deserter_abandons_its_proposal_and_later_reports_it_as_prepared() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::Deserter, id(0));
+    let (world, mut liar) = setup(4, Strategy::Deserter, id(0));
     let batch = world.batch(&[0]);
     let sent = liar.sends_to(id(2), &world.pre_prepare(0, 1, &batch));
     let [last, Message::ViewChange(left)] = &sent[..] else { panic!("{sent:?}") };

@@ -1,6 +1,6 @@
 //! Tests of strategies that falsify votes, checkpoints, certificates and evidence.
 
-use crate::world::{Liar, World, digest, id, status};
+use crate::world::{Liar, World, digest, id, setup, status};
 use pbft_byzantine::Strategy;
 use pbft_message::*;
 use std::collections::BTreeSet;
@@ -10,8 +10,7 @@ const OWN: ReplicaId = ReplicaId(1);
 
 #[test]
 fn a_double_voter_invents_a_second_digest() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::DoubleVote, OWN);
+    let (world, mut liar) = setup(4, Strategy::DoubleVote, OWN);
     for vote in [world.prepare(0, 1, digest("one"), OWN), world.commit(0, 1, digest("one"), OWN)] {
         let sent = liar.sends_to(id(3), &vote);
         assert_eq!((sent.len(), &sent[0]), (2, &vote));
@@ -22,8 +21,7 @@ fn a_double_voter_invents_a_second_digest() {
 
 #[test]
 fn a_double_voter_votes_for_both_proposals_of_a_lying_primary() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::DoubleVote, OWN);
+    let (world, mut liar) = setup(4, Strategy::DoubleVote, OWN);
     let (batch, other) = (world.batch(&[0]), world.batch(&[1]));
     let votes = |digest| [world.prepare(0, 1, digest, OWN), world.commit(0, 1, digest, OWN)];
     let ([prepare, commit], [second_prepare, second_commit]) = (votes(batch.digest()), votes(other.digest()));
@@ -41,8 +39,7 @@ fn a_double_voter_votes_for_both_proposals_of_a_lying_primary() {
 
 #[test]
 fn a_double_voter_ignores_a_digest_that_the_primary_did_not_sign() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::DoubleVote, OWN);
+    let (world, mut liar) = setup(4, Strategy::DoubleVote, OWN);
     liar.sends_to(id(2), &world.prepare(0, 1, digest("one"), OWN));
     liar.receives(id(0), &world.pre_prepare(0, 1, &world.batch(&[0])));
     let Message::Prepare { pre_prepare, .. } = world.prepare(0, 1, digest("one"), id(3)) else { unreachable!() };
@@ -70,8 +67,7 @@ fn checkpoint_liars_sign_the_same_false_digests_for_current_and_future_checkpoin
 
 #[test]
 fn a_small_scope_mutator_alters_one_field_of_some_votes() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::SmallScopeMutator, OWN);
+    let (world, mut liar) = setup(4, Strategy::SmallScopeMutator, OWN);
     let vote = world.prepare(2, 5, digest("one"), OWN);
     let fields = |message: &Message| match message {
         Message::Prepare { prepare, .. } => **prepare,
@@ -97,8 +93,7 @@ fn a_small_scope_mutator_alters_one_field_of_some_votes() {
 
 #[test]
 fn r06_no_certificate_of_a_certificate_forger_is_valid() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::CertificateForger, OWN);
+    let (world, mut liar) = setup(4, Strategy::CertificateForger, OWN);
     let batch = world.batch(&[0]);
     let prepare = |backup| world.prepare(0, 1, batch.digest(), id(backup));
     // The forgery must be rejected for its signatures and for nothing else.
@@ -152,8 +147,7 @@ fn r01_a_bad_signer_corrupts_half_of_its_signatures() {
 
 #[test]
 fn r17_a_false_witness_sends_only_invalid_evidence_and_forged_votes() {
-    let world = World::of(4);
-    let mut liar = Liar::new(&world, Strategy::FalseWitness, OWN);
+    let (world, mut liar) = setup(4, Strategy::FalseWitness, OWN);
     let honest = |sender| world.view_change(2, None, &[1, 2], id(sender));
     for sequence in [1, 2] {
         liar.receives(id(0), &world.pre_prepare(0, sequence, &world.batch(&[sequence])));

@@ -162,6 +162,13 @@ pub fn status(view: u64, executed: u64) -> Message {
     })
 }
 
+/// A cluster of `replicas`, and a driver for replica `own` with this strategy.
+pub fn setup(replicas: u64, strategy: Strategy, own: ReplicaId) -> (World, Liar) {
+    let world = World::of(replicas);
+    let liar = Liar::new(&world, strategy, own);
+    (world, liar)
+}
+
 /// Drives a strategy's hook with a manual clock.
 pub struct Liar {
     outbound: Outbound,

@@ -49,6 +49,13 @@ fn submit(session: &mut Session, now: Duration) -> Signed<Request> {
     sent.remove(0).1
 }
 
+/// A session in a cluster of `n` replicas, and a request that it sent to the primary at time 0.
+fn with_request(n: u8) -> (Session, Signed<Request>) {
+    let mut session = session(n);
+    let request = submit(&mut session, ms(0));
+    (session, request)
+}
+
 /// Drains the queued requests, each with its recipient.
 fn sent(session: &mut Session) -> Vec<(u32, Signed<Request>)> {
     let mut sent = Vec::new();
@@ -123,8 +130,7 @@ fn refused(request: &Signed<Request>, refusal: RequestRefusal) -> Completed {
 #[test]
 fn r02_matching_wrong_replies_from_f_replicas_are_never_accepted() {
     for (n, f) in [(4, 1), (5, 1), (6, 1), (7, 2), (10, 3)] {
-        let mut session = session(n);
-        let request = submit(&mut session, ms(0));
+        let (mut session, request) = with_request(n);
         for faulty in 0..f {
             let wrong = reply(&session, &request, 0, b"wrong");
             assert_eq!(receive(&mut session, faulty, wrong), None);
@@ -141,8 +147,7 @@ fn r02_matching_wrong_replies_from_f_replicas_are_never_accepted() {
 
 #[test]
 fn r02_replies_must_match_in_everything_but_the_view() {
-    let mut session = session(4);
-    let request = submit(&mut session, ms(0));
+    let (mut session, request) = with_request(4);
     let correct = reply(&session, &request, 3, b"correct");
     assert_eq!(receive(&mut session, 0, correct.clone()), None);
     let elsewhere = Reply { sequence: SequenceNumber(8), ..correct.clone() };
@@ -154,8 +159,7 @@ fn r02_replies_must_match_in_everything_but_the_view() {
 
 #[test]
 fn r02_replies_of_one_replica_count_once() {
-    let mut session = session(4);
-    let request = submit(&mut session, ms(0));
+    let (mut session, request) = with_request(4);
     let wrong = reply(&session, &request, 0, b"wrong");
     for _ in 0..10 {
         assert_eq!(receive(&mut session, 3, wrong.clone()), None);
@@ -168,8 +172,7 @@ fn r02_replies_of_one_replica_count_once() {
 
 #[test]
 fn r02_a_later_answer_does_not_cancel_a_replicas_earlier_one() {
-    let mut session = session(4);
-    let request = submit(&mut session, ms(0));
+    let (mut session, request) = with_request(4);
     let correct = reply(&session, &request, 0, b"correct");
     let gone = Reply { outcome: Outcome::ExecutedResultGone, ..correct.clone() };
     assert_eq!(receive(&mut session, 0, correct.clone()), None);
@@ -180,8 +183,7 @@ fn r02_a_later_answer_does_not_cancel_a_replicas_earlier_one() {
 
 #[test]
 fn r19_answers_stored_per_replica_are_bounded() {
-    let mut session = session(4);
-    let request = submit(&mut session, ms(0));
+    let (mut session, request) = with_request(4);
     let correct = reply(&session, &request, 0, b"correct");
     assert_eq!(receive(&mut session, 1, correct.clone()), None);
     for wrong in 0_u64..100 {
@@ -195,8 +197,7 @@ fn r19_answers_stored_per_replica_are_bounded() {
 
 #[test]
 fn r02_replies_to_another_request_are_ignored() {
-    let mut session = session(4);
-    let request = submit(&mut session, ms(0));
+    let (mut session, request) = with_request(4);
     let correct = reply(&session, &request, 0, b"correct");
     for from in 0..4 {
         let timestamp = Reply { timestamp: Timestamp(correct.timestamp.0 + 1), ..correct.clone() };
@@ -213,8 +214,7 @@ fn r02_replies_to_another_request_are_ignored() {
 
 #[test]
 fn r08_a_timestamp_that_weak_quorum_replicas_remember_for_another_request_is_reused() {
-    let mut session = session(4);
-    let request = submit(&mut session, ms(0));
+    let (mut session, request) = with_request(4);
     let other = Reply { request: Digest::from_bytes([1; 32]), ..reply(&session, &request, 0, b"of the other") };
     assert_eq!(receive(&mut session, 0, other.clone()), None);
     assert_eq!(receive(&mut session, 0, other.clone()), None, "one replica counts once");
@@ -223,11 +223,9 @@ fn r08_a_timestamp_that_weak_quorum_replicas_remember_for_another_request_is_reu
 
 #[test]
 fn r02_a_single_refusal_is_not_accepted_but_triggers_a_broadcast() {
-    let mut session = session(4);
-    let request = submit(&mut session, ms(0));
+    let (mut session, request) = with_request(4);
     assert_eq!(receive_refusal(&mut session, ms(5), 0, &request, RequestRefusal::UnknownClient), None);
-    let all: Vec<_> = (0..4).map(|replica| (replica, request.clone())).collect();
-    assert_eq!(sent(&mut session), all);
+    assert_eq!(sent(&mut session), [0, 1, 2, 3].map(|replica| (replica, request.clone())));
     assert_eq!(receive_refusal(&mut session, ms(6), 0, &request, RequestRefusal::UnknownClient), None);
     assert_eq!(receive_refusal(&mut session, ms(7), 1, &request, RequestRefusal::TooOld), None, "another reason does not add up");
     assert_eq!(receivers(&mut session), [0; 0], "a second refusal sends nothing");
@@ -238,8 +236,7 @@ fn r02_a_single_refusal_is_not_accepted_but_triggers_a_broadcast() {
 
 #[test]
 fn r02_the_refusal_of_weak_quorum_replicas_is_final() {
-    let mut session = session(7);
-    let request = submit(&mut session, ms(0));
+    let (mut session, request) = with_request(7);
     assert_eq!(receive_refusal(&mut session, ms(1), 0, &request, RequestRefusal::TooOld), None);
     assert_eq!(receive_refusal(&mut session, ms(1), 6, &request, RequestRefusal::TooOld), None);
     let end = receive_refusal(&mut session, ms(1), 3, &request, RequestRefusal::TooOld);
@@ -250,8 +247,7 @@ fn r02_the_refusal_of_weak_quorum_replicas_is_final() {
 
 #[test]
 fn r08_an_ordered_refusal_and_a_lost_result_are_accepted_like_results() {
-    let mut session = session(4);
-    let request = submit(&mut session, ms(0));
+    let (mut session, request) = with_request(4);
     let outcome = Outcome::Refused(RequestRefusal::TimestampReused);
     let no_op = Reply { outcome, ..reply(&session, &request, 0, b"") };
     assert_eq!(receive(&mut session, 0, no_op.clone()), None);
@@ -266,8 +262,7 @@ fn r08_an_ordered_refusal_and_a_lost_result_are_accepted_like_results() {
 
 #[test]
 fn r02_f_faulty_replicas_cannot_raise_the_presumed_view() {
-    let mut session = session(7);
-    let request = submit(&mut session, ms(0));
+    let (mut session, request) = with_request(7);
     let mut report = |from, view| {
         let other = Reply { timestamp: Timestamp(1), ..reply(&session, &request, view, b"") };
         receive(&mut session, from, other);
@@ -297,7 +292,7 @@ fn r02_an_unanswered_request_is_rebroadcast_with_backoff() {
         assert_eq!(receivers(&mut session), [0; 0], "the deadline has not passed");
         assert_eq!(session.poll_timeout(), Some(due));
         session.handle_timeout(due);
-        let all: Vec<_> = (0..4).map(|replica| (replica, request.clone())).collect();
+        let all = [0, 1, 2, 3].map(|replica| (replica, request.clone()));
         assert_eq!(sent(&mut session), all, "the same request, signature and timestamp");
         now = due;
     }
@@ -344,8 +339,7 @@ fn r02_the_timer_of_a_completed_request_fires_at_most_once_and_sends_nothing() {
     let due = session.poll_timeout().unwrap();
     assert!(due > ms(200) + ms(300) * 3 / 4 && due <= ms(500), "{due:?} is not the second request's deadline");
     session.handle_timeout(due);
-    let all: Vec<_> = (0..4).map(|replica| (replica, second.clone())).collect();
-    assert_eq!(sent(&mut session), all);
+    assert_eq!(sent(&mut session), [0, 1, 2, 3].map(|replica| (replica, second.clone())));
 }
 
 #[test]
@@ -468,8 +462,7 @@ fn r02_a_request_over_a_genesis_limit_is_refused_before_it_is_sent() {
 
 #[test]
 fn r19_busy_is_never_final_and_pauses_only_its_sender() {
-    let mut session = session(4);
-    let request = submit(&mut session, ms(0));
+    let (mut session, request) = with_request(4);
     let timer = session.poll_timeout().unwrap();
     let busy = |retry_after_ms| RequestRefusal::Busy { retry_after_ms };
     for from in [0, 1, 2, 3] {
@@ -528,8 +521,7 @@ fn r02_pipelined_requests_complete_in_any_order() {
 
 #[test]
 fn r02_a_resubmitted_request_goes_to_all_with_its_old_timestamp() {
-    let mut session = session(4);
-    let request = submit(&mut session, ms(0));
+    let (mut session, request) = with_request(4);
     assert_eq!(session.resubmit(ms(0), request.clone()), Err(SubmitError::AlreadyInFlight(request.timestamp)));
     session.abandon(request.client, request.timestamp);
     let correct = reply(&session, &request, 0, b"correct");
@@ -539,8 +531,7 @@ fn r02_a_resubmitted_request_goes_to_all_with_its_old_timestamp() {
     let again = session.sign(request.timestamp, vec![Blob::from(&b"put"[..])]).unwrap();
     assert_eq!(again, request);
     session.resubmit(ms(0), again).unwrap();
-    let all: Vec<_> = (0..4).map(|replica| (replica, request.clone())).collect();
-    assert_eq!(sent(&mut session), all);
+    assert_eq!(sent(&mut session), [0, 1, 2, 3].map(|replica| (replica, request.clone())));
     assert_eq!(receive(&mut session, 0, correct.clone()), None);
     assert_eq!(receive(&mut session, 1, correct), Some(accepted(&request, b"correct")));
 }
@@ -561,8 +552,7 @@ fn a_request_of_another_client_gets_its_refusal() {
 
 #[test]
 fn a_new_connection_gets_the_requests_addressed_to_its_replica() {
-    let mut session = session(4);
-    let request = submit(&mut session, ms(0));
+    let (mut session, request) = with_request(4);
     session.handle_connected(ReplicaId(1));
     assert_eq!(receivers(&mut session), [0; 0]);
     session.handle_connected(ReplicaId(0));

@@ -33,19 +33,26 @@ fn one_executed_and_a_view_change() -> (Cluster, Digest) {
 }
 
 fn restart(cluster: &mut Cluster, id: u32) {
-    cluster.crash(id);
-    cluster.restart(id);
+    cluster.reboot(id);
     cluster.run(100);
 }
 
 /// Restarts the observer and gives it a quorum of empty recovery responses, and nothing else.
 fn restart_alone(cluster: &mut Cluster) {
-    cluster.crash(OBSERVER);
-    cluster.restart(OBSERVER);
+    cluster.reboot(OBSERVER);
     let asked = cluster.replica(OBSERVER).status().asks.unwrap();
     for from in [0, 1] {
         deliver(cluster, from, Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() })));
     }
+}
+
+/// Makes the observer leave `view`, by giving it a weak quorum of suspicions.
+fn leave_view(cluster: &mut Cluster, view: u64) {
+    cluster.with_replica(OBSERVER, |replica, now| {
+        for from in [0, 1] {
+            replica.handle_message(now, ReplicaId(from), VerifiedMessage::Suspect { view: View(view) }).unwrap();
+        }
+    });
 }
 
 /// A backup other than the observer whose commit is in the observer's commit certificate.
@@ -66,20 +73,19 @@ fn deliver(cluster: &mut Cluster, from: u32, message: Message) {
 /// Asserts that the observer holds exactly this evidence, journaled it once and sent it once to each peer, and that all peers
 /// hold it. Repeating the second message must change nothing.
 fn assert_caught(mut cluster: Cluster, faulty: u32, kind: EvidenceKind, second: (u32, Message), case: &str) {
-    let held = |cluster: &Cluster, id: u32| cluster.evidence(id);
     cluster.run(20);
-    assert_eq!(held(&cluster, OBSERVER), [(faulty, kind)], "{case}");
+    assert_eq!(cluster.evidence(OBSERVER), [(faulty, kind)], "{case}");
     let (from, message) = second;
     deliver(&mut cluster, from, message);
     cluster.run(20);
-    assert_eq!(held(&cluster, OBSERVER), [(faulty, kind)], "{case}");
+    assert_eq!(cluster.evidence(OBSERVER), [(faulty, kind)], "{case}");
     let journal = &cluster.nodes[OBSERVER as usize].journal;
     assert_eq!(journal.iter().filter(|record| matches!(record, Record::Evidence(_))).count(), 1, "{case}");
     for id in (0..4).filter(|id| *id != OBSERVER) {
-        assert!(held(&cluster, id).contains(&(faulty, kind)), "{case}: {id} did not get the evidence");
-        let is_evidence_for_peer =
-            |(from, to, message): &&(u32, u32, Message)| (*from, *to) == (OBSERVER, id) && matches!(message, Message::Evidence(_));
-        assert_eq!(cluster.sent.iter().filter(is_evidence_for_peer).count(), 1, "{case}");
+        assert!(cluster.evidence(id).contains(&(faulty, kind)), "{case}: {id} did not get the evidence");
+        let copies =
+            cluster.count_sent(|from, to, message| (from, to) == (OBSERVER, id) && matches!(message, Message::Evidence(_)));
+        assert_eq!(copies, 1, "{case}");
     }
     let authenticator = cluster.config.authenticator.clone();
     for piece in cluster.replica(OBSERVER).evidence() {
@@ -88,30 +94,24 @@ fn assert_caught(mut cluster: Cluster, faulty: u32, kind: EvidenceKind, second: 
     }
 }
 
+/// Delivers an offending message from the faulty replica, and asserts that it is caught.
+fn offend(mut cluster: Cluster, faulty: u32, kind: EvidenceKind, message: Message, case: &str) {
+    deliver(&mut cluster, faulty, message.clone());
+    assert_caught(cluster, faulty, kind, (faulty, message), case);
+}
+
 #[test]
 fn r17_two_pre_prepares_are_caught_wherever_the_first_one_is_held() {
     let kind = EvidenceKind::TwoPrePrepares;
-    let (mut cluster, _) = one_executed();
-    let (_, offending) = proposal(&mut cluster, 0, "other");
-    deliver(&mut cluster, 0, offending.clone());
-    assert_caught(cluster, 0, kind, (0, offending), "the first is in the log");
-
-    let (mut cluster, _) = one_executed();
-    restart(&mut cluster, OBSERVER);
-    let (_, offending) = proposal(&mut cluster, 0, "other");
-    deliver(&mut cluster, 0, offending.clone());
-    assert_caught(cluster, 0, kind, (0, offending), "the first is in the log after a restart");
-
-    let (mut cluster, _) = one_executed_and_a_view_change();
-    let (_, offending) = proposal(&mut cluster, 0, "other");
-    deliver(&mut cluster, 0, offending.clone());
-    assert_caught(cluster, 0, kind, (0, offending), "the first is in a certificate after the view changed");
-
-    let (mut cluster, _) = one_executed_and_a_view_change();
-    restart(&mut cluster, OBSERVER);
-    let (_, offending) = proposal(&mut cluster, 0, "other");
-    deliver(&mut cluster, 0, offending.clone());
-    assert_caught(cluster, 0, kind, (0, offending), "the same after a restart");
+    for (changes_view, restarts) in [(false, false), (false, true), (true, false), (true, true)] {
+        // The first is in the log, or in a certificate once the view has changed.
+        let (mut cluster, _) = if changes_view { one_executed_and_a_view_change() } else { one_executed() };
+        if restarts {
+            restart(&mut cluster, OBSERVER);
+        }
+        let (_, offending) = proposal(&mut cluster, 0, "other");
+        offend(cluster, 0, kind, offending, &format!("view change: {changes_view}, restart: {restarts}"));
+    }
 
     let (mut cluster, digest) = one_executed_and_a_view_change();
     let (_, offending) = proposal(&mut cluster, 1, "other");
@@ -190,11 +190,7 @@ fn r17_two_pre_prepares_are_caught_when_a_view_change_or_new_view_brings_the_sec
     // A proposal for view 1 arrives before a NEW-VIEW whose pre-prepares contradict it.
     let mut cluster = Cluster::new(4);
     cluster.isolate(OBSERVER, true);
-    cluster.with_replica(OBSERVER, |replica, now| {
-        for from in [0, 1] {
-            replica.handle_message(now, ReplicaId(from), VerifiedMessage::Suspect { view: View(0) }).unwrap();
-        }
-    });
+    leave_view(&mut cluster, 0);
     assert_eq!(cluster.replica(OBSERVER).view(), View(1));
     let (_, early) = proposal(&mut cluster, 1, "other");
     deliver(&mut cluster, 1, early);
@@ -212,10 +208,9 @@ fn r17_two_prepares_are_caught_wherever_the_first_one_is_held() {
         prepare: prepare(cluster, 0, other_digest(), 1),
         pre_prepare: header(cluster, 0, ONE, digest).signature(),
     };
-    let (mut cluster, digest) = one_executed();
+    let (cluster, digest) = one_executed();
     let offending = conflicting_vote(&cluster, digest);
-    deliver(&mut cluster, 1, offending.clone());
-    assert_caught(cluster, 1, kind, (1, offending), "the first is in the log");
+    offend(cluster, 1, kind, offending, "the first is in the log");
 
     let mut cluster = Cluster::new(4);
     let offending = conflicting_vote(&cluster, Digest::ZERO);
@@ -227,13 +222,11 @@ fn r17_two_prepares_are_caught_wherever_the_first_one_is_held() {
     let (mut cluster, digest) = one_executed();
     restart(&mut cluster, OBSERVER);
     let offending = conflicting_vote(&cluster, digest);
-    deliver(&mut cluster, 1, offending.clone());
-    assert_caught(cluster, 1, kind, (1, offending), "the first is in the certificate of the restarted replica");
+    offend(cluster, 1, kind, offending, "the first is in the certificate of the restarted replica");
 
-    let (mut cluster, digest) = one_executed_and_a_view_change();
+    let (cluster, digest) = one_executed_and_a_view_change();
     let offending = conflicting_vote(&cluster, digest);
-    deliver(&mut cluster, 1, offending.clone());
-    assert_caught(cluster, 1, kind, (1, offending), "the first is in a view-change, and its view was left");
+    offend(cluster, 1, kind, offending, "the first is in a view-change, and its view was left");
 
     let (mut cluster, digest) = one_executed();
     let offending = conflicting_vote(&cluster, digest);
@@ -241,18 +234,16 @@ fn r17_two_prepares_are_caught_wherever_the_first_one_is_held() {
     let own = prepared(&cluster, 0, digest, &[1, 3]);
     let change = Message::ViewChange(view_change(&cluster, 1, vec![own], 3));
     deliver(&mut cluster, 3, change);
-    deliver(&mut cluster, 1, offending.clone());
-    assert_caught(cluster, 1, kind, (1, offending), "the first is in another replica's view-change");
+    offend(cluster, 1, kind, offending, "the first is in another replica's view-change");
 }
 
 #[test]
 fn r17_two_commits_are_caught_wherever_the_first_one_is_held() {
     let kind = EvidenceKind::TwoCommits;
     let conflicting_vote = |cluster: &Cluster, faulty: u32| Message::Commit(commit(cluster, 0, other_digest(), faulty));
-    let (mut cluster, _) = one_executed();
+    let (cluster, _) = one_executed();
     let offending = conflicting_vote(&cluster, 3);
-    deliver(&mut cluster, 3, offending.clone());
-    assert_caught(cluster, 3, kind, (3, offending), "the first is in the log");
+    offend(cluster, 3, kind, offending, "the first is in the log");
 
     let mut cluster = Cluster::new(4);
     let offending = conflicting_vote(&cluster, 3);
@@ -265,14 +256,12 @@ fn r17_two_commits_are_caught_wherever_the_first_one_is_held() {
     restart(&mut cluster, OBSERVER);
     let faulty = certified_committer(&cluster);
     let offending = conflicting_vote(&cluster, faulty);
-    deliver(&mut cluster, faulty, offending.clone());
-    assert_caught(cluster, faulty, kind, (faulty, offending), "the first is in the commit certificate of the restarted replica");
+    offend(cluster, faulty, kind, offending, "the first is in the commit certificate of the restarted replica");
 
-    let (mut cluster, _) = one_executed_and_a_view_change();
+    let (cluster, _) = one_executed_and_a_view_change();
     let faulty = certified_committer(&cluster);
     let offending = conflicting_vote(&cluster, faulty);
-    deliver(&mut cluster, faulty, offending.clone());
-    assert_caught(cluster, faulty, kind, (faulty, offending), "the view was left");
+    offend(cluster, faulty, kind, offending, "the view was left");
 
     let mut cluster = Cluster::new(4);
     let offending = conflicting_vote(&cluster, 3);
@@ -344,11 +333,7 @@ fn r17_two_new_views_are_caught_wherever_the_first_one_is_held() {
 
     let mut cluster = Cluster::new(4);
     deliver(&mut cluster, 1, first.clone());
-    cluster.with_replica(OBSERVER, |replica, now| {
-        for from in [0, 1] {
-            replica.handle_message(now, ReplicaId(from), VerifiedMessage::Suspect { view: View(1) }).unwrap();
-        }
-    });
+    leave_view(&mut cluster, 1);
     assert!(!cluster.replica(OBSERVER).is_active() && cluster.replica(OBSERVER).view() == View(2));
     deliver(&mut cluster, 1, second.clone());
     assert_eq!(cluster.evidence(OBSERVER), [(1, kind)], "the view of both is left");
@@ -357,7 +342,7 @@ fn r17_two_new_views_are_caught_wherever_the_first_one_is_held() {
     [(1, first.clone()), (3, of(&cluster, 3, [0, 1, 3]))]
         .into_iter()
         .for_each(|(from, opened)| deliver(&mut cluster, from, opened));
-    assert!(cluster.replica(OBSERVER).is_active() && cluster.replica(OBSERVER).view() == View(3));
+    assert!(cluster.entered([OBSERVER], 3));
     deliver(&mut cluster, 1, second.clone());
     assert_eq!(cluster.evidence(OBSERVER), [(1, kind)], "a higher view is entered");
 
@@ -373,10 +358,9 @@ fn r17_two_new_views_are_caught_wherever_the_first_one_is_held() {
 fn r17_a_view_change_that_hides_a_commit_is_caught_wherever_both_are_held() {
     let kind = EvidenceKind::HiddenPrepared;
     let hiding = |cluster: &Cluster, id: u32| view_change(cluster, 1, vec![], id);
-    let (mut cluster, _) = one_executed();
+    let (cluster, _) = one_executed();
     let change = Message::ViewChange(hiding(&cluster, 3));
-    deliver(&mut cluster, 3, change.clone());
-    assert_caught(cluster, 3, kind, (3, change), "the commit is in the log");
+    offend(cluster, 3, kind, change, "the commit is in the log");
 
     let (mut cluster, _) = one_executed();
     restart(&mut cluster, OBSERVER);
@@ -447,8 +431,7 @@ fn r17_an_invalid_batch_is_evidence_in_any_view_and_at_any_sequence_number() {
     for (sequence, case) in [(2, "in the window"), (1_000_000, "beyond the window")] {
         let (mut cluster, _) = one_executed();
         let offending = at(&mut cluster, sequence);
-        deliver(&mut cluster, 0, offending.clone());
-        assert_caught(cluster, 0, kind, (0, offending), case);
+        offend(cluster, 0, kind, offending, case);
     }
     let (mut cluster, _) = one_executed_and_a_view_change();
     let offending = at(&mut cluster, 3);
@@ -466,10 +449,9 @@ fn r17_a_false_new_view_is_evidence_in_any_view() {
         Message::NewView(signed_new_view(cluster, view, changes, invented))
     };
     // Nothing may be committed, or the empty VIEW-CHANGE messages would be evidence themselves.
-    let mut cluster = Cluster::new(4);
+    let cluster = Cluster::new(4);
     let offending = false_new_view(&cluster, 5);
-    deliver(&mut cluster, 1, offending.clone());
-    assert_caught(cluster, 1, kind, (1, offending), "for a future view");
+    offend(cluster, 1, kind, offending, "for a future view");
 
     let mut cluster = Cluster::new(4);
     let genuine = Message::NewView(new_view(&cluster, 5, (0..3).map(|id| view_change(&cluster, 5, vec![], id)).collect()));
@@ -557,8 +539,7 @@ fn r17_two_votes_are_caught_even_if_the_log_does_not_store_the_first() {
     let half = |cluster: &Cluster, digest| prepare_message(cluster, 5, digest, 3);
     let (first, second) = (half(&cluster, Digest::of("one", &[])), half(&cluster, other_digest()));
     deliver(&mut cluster, 3, first);
-    deliver(&mut cluster, 3, second.clone());
-    assert_caught(cluster, 3, EvidenceKind::TwoPrepares, (3, second), "both are of a view that nobody is in");
+    offend(cluster, 3, EvidenceKind::TwoPrepares, second, "both are of a view that nobody is in");
 
     let (mut cluster, _) = one_executed();
     let (first, second) = (half(&cluster, Digest::of("one", &[])), half(&cluster, other_digest()));
@@ -567,15 +548,13 @@ fn r17_two_votes_are_caught_even_if_the_log_does_not_store_the_first() {
         let (one, _) = pairs(&cluster, 0, SequenceNumber(1_000_000 + sequence));
         deliver(&mut cluster, 3, one);
     }
-    deliver(&mut cluster, 3, second.clone());
-    assert_caught(cluster, 3, EvidenceKind::TwoPrepares, (3, second), "many other votes arrived in between");
+    offend(cluster, 3, EvidenceKind::TwoPrepares, second, "many other votes arrived in between");
 }
 
 #[test]
 fn r17_two_votes_are_caught_during_recovery() {
     let (mut cluster, _) = one_executed();
-    cluster.crash(OBSERVER);
-    cluster.restart(OBSERVER);
+    cluster.reboot(OBSERVER);
     let (first, second) =
         (prepare_message(&cluster, 0, Digest::of("one", &[]), 3), prepare_message(&cluster, 0, other_digest(), 3));
     deliver(&mut cluster, 3, first);
@@ -592,6 +571,5 @@ fn r17_two_view_changes_below_the_highest_are_caught() {
     let first = Message::ViewChange(view_change(&cluster, 4, vec![prepared(&cluster, 0, digest, &[1, 2])], 3));
     let second = Message::ViewChange(view_change(&cluster, 4, vec![prepared(&cluster, 0, digest, &[2, 3])], 3));
     deliver(&mut cluster, 3, first);
-    deliver(&mut cluster, 3, second.clone());
-    assert_caught(cluster, 3, EvidenceKind::TwoViewChanges, (3, second), "both are below its highest");
+    offend(cluster, 3, EvidenceKind::TwoViewChanges, second, "both are below its highest");
 }

@@ -22,7 +22,7 @@ fn is_vote(message: &Message) -> bool {
 }
 
 pub fn votes_sent_by(cluster: &Cluster, id: u32) -> usize {
-    cluster.sent.iter().filter(|(from, _, message)| *from == id && is_vote(message)).count()
+    cluster.count_sent(|from, _, message| from == id && is_vote(message))
 }
 
 /// A cluster in which replica 2 has voted and then restarted with only the first `keep(journal)` records.
@@ -39,6 +39,15 @@ fn rolled_back(keep: impl Fn(&[Record]) -> usize) -> Cluster {
 
 fn is_rolled_back(cluster: &Cluster, id: u32) -> bool {
     matches!(cluster.replica(id).halted(), Some(Alarm::RolledBack(_)))
+}
+
+/// Restarts a replica without the first lost record and all later ones, and waits for it to halt.
+fn assert_halts_without(cluster: &mut Cluster, id: u32, is_lost: fn(&Record) -> bool) {
+    let journal = &mut cluster.nodes[id as usize].journal;
+    journal.truncate(journal.iter().position(is_lost).unwrap());
+    cluster.sent.clear();
+    cluster.reboot(id);
+    cluster.run_until(500, |cluster| is_rolled_back(cluster, id));
 }
 
 #[test]
@@ -67,16 +76,8 @@ fn r16_a_lost_vote_of_any_kind_halts() {
 fn r16_a_lost_view_change_halts() {
     let mut cluster = Cluster::new(4);
     cluster.crash(0);
-    cluster.run_until(3_000, |cluster| {
-        cluster.alive().iter().all(|id| cluster.replica(*id).is_active() && cluster.replica(*id).view() == View(1))
-    });
-    cluster.crash(2);
-    let journal = &mut cluster.nodes[2].journal;
-    let length = journal.iter().position(|record| matches!(record, Record::ViewChange(_))).unwrap();
-    journal.truncate(length);
-    cluster.sent.clear();
-    cluster.restart(2);
-    cluster.run_until(500, |cluster| is_rolled_back(cluster, 2));
+    cluster.run_until(3_000, |cluster| cluster.entered(cluster.alive(), 1));
+    assert_halts_without(&mut cluster, 2, |record| matches!(record, Record::ViewChange(_)));
     assert_eq!(votes_sent_by(&cluster, 2), 0);
 }
 
@@ -84,15 +85,9 @@ fn r16_a_lost_view_change_halts() {
 fn r16_a_lost_new_view_halts_its_primary() {
     let mut cluster = Cluster::new(4);
     cluster.crash(0);
-    cluster.run_until(3_000, |cluster| cluster.replica(1).is_active() && cluster.replica(1).view() == View(1));
+    cluster.run_until(3_000, |cluster| cluster.entered([1], 1));
     cluster.run(20);
-    cluster.crash(1);
-    let journal = &mut cluster.nodes[1].journal;
-    let length = journal.iter().position(|record| matches!(record, Record::NewView(_))).unwrap();
-    journal.truncate(length);
-    cluster.sent.clear();
-    cluster.restart(1);
-    cluster.run_until(500, |cluster| is_rolled_back(cluster, 1));
+    assert_halts_without(&mut cluster, 1, |record| matches!(record, Record::NewView(_)));
     assert!(!cluster.sent.iter().any(|(from, _, message)| *from == 1 && matches!(message, Message::NewView(_))));
 }
 
@@ -104,10 +99,7 @@ fn r16_a_lost_checkpoint_halts_even_if_all_votes_are_below_the_low_watermark() {
     cluster.crash(2);
     cluster.nodes[2].journal.clear();
     // The others restart too, so they know replica 2's prepares and commits only from their certificates.
-    for id in [0, 1, 3] {
-        cluster.crash(id);
-        cluster.restart(id);
-    }
+    [0, 1, 3].into_iter().for_each(|id| cluster.reboot(id));
     cluster.run(300);
     cluster.sent.clear();
     cluster.restart(2);
@@ -129,10 +121,7 @@ fn r16_a_lost_prepare_halts_even_if_only_prepared_certificates_hold_it() {
     cluster.crash(2);
     cluster.nodes[2].journal.clear();
     cluster.drop_messages(|_, _, message| message.name() == "prepare");
-    for id in [0, 1, 3] {
-        cluster.crash(id);
-        cluster.restart(id);
-    }
+    [0, 1, 3].into_iter().for_each(|id| cluster.reboot(id));
     cluster.restart(2);
     cluster.run_until(500, |cluster| is_rolled_back(cluster, 2));
 }
@@ -150,12 +139,7 @@ fn r16_a_lost_commit_halts_even_if_no_certificate_holds_it() {
         let Record::Committed(certificate) = record else { continue };
         assert!(certificate.commits.iter().all(|(signer, _)| *signer != ReplicaId(2)));
     }
-    cluster.crash(2);
-    let journal = &mut cluster.nodes[2].journal;
-    let length = journal.iter().position(|record| matches!(record, Record::Commit(_))).unwrap();
-    journal.truncate(length);
-    cluster.restart(2);
-    cluster.run_until(500, |cluster| is_rolled_back(cluster, 2));
+    assert_halts_without(&mut cluster, 2, |record| matches!(record, Record::Commit(_)));
 }
 
 /// Restarts replica 2, with these votes in every recovery response.
@@ -228,10 +212,7 @@ fn r16_own_votes_at_or_below_the_low_watermark_cause_no_halt() {
 /// A cluster in which replica 2 crashed after sending its CHECKPOINT for 4. The others' were dropped, so it is not stable.
 fn crashed_after_own_checkpoint() -> Cluster {
     let mut cluster = Cluster::new(4);
-    cluster.filter = Box::new(|from, _, message| match message {
-        Message::Checkpoint(_) if from != 2 => vec![],
-        _ => vec![message],
-    });
+    cluster.drop_messages(|from, _, message| from != 2 && matches!(message, Message::Checkpoint(_)));
     cluster.submit_batches(4);
     cluster.crash(2);
     cluster
@@ -252,13 +233,8 @@ fn r16_an_own_checkpoint_that_is_in_the_journal_causes_no_halt() {
 fn r17_evidence_is_accepted_during_recovery() {
     let mut cluster = Cluster::new(4);
     cluster.isolate(2, true);
-    cluster.crash(2);
-    cluster.restart(2);
-    let prepare = |text: &str| {
-        let digest = Digest::of(text, &[]);
-        let prepare = Prepare { view: View(0), sequence: SequenceNumber(1), digest, replica: ReplicaId(3) };
-        cluster.signer(3).sign(prepare).into_inner()
-    };
+    cluster.reboot(2);
+    let prepare = |text: &str| signed::prepare(&cluster, 0, Digest::of(text, &[]), 3);
     let evidence = Evidence::Prepares(prepare("one"), prepare("other"));
     cluster.inject(0, 2, Message::Evidence(evidence));
     cluster.run(50);
@@ -273,7 +249,7 @@ fn r16_a_recovering_replica_does_not_suspect_the_primary() {
     cluster.cut.extend([(0, 2), (1, 2)]);
     cluster.restart(2);
     let request = cluster.request(0, "waits here");
-    cluster.with_replica(2, |replica, now| replica.handle_request(now, request)).unwrap().unwrap();
+    cluster.send_request(2, &request).unwrap();
     cluster.run(3_000);
     cluster.cut.clear();
     cluster.sent.clear();
@@ -287,9 +263,7 @@ fn r16_a_full_cluster_restart_costs_one_view_change() {
     let mut cluster = Cluster::new(4);
     cluster.submit(0, "first").unwrap();
     cluster.run(50);
-    for id in 0..4 {
-        cluster.crash(id);
-    }
+    (0..4).for_each(|id| cluster.crash(id));
     (0..4).for_each(|id| cluster.restart(id));
     cluster.submit_to_all("second");
     cluster.run_until(2_000, |cluster| cluster.all_executed(2));
@@ -316,8 +290,7 @@ fn r16_a_learner_follows_and_never_votes_even_as_the_next_primary() {
     // It remains a learner across journal compaction and a restart.
     cluster.with_replica(1, |replica, now| save_snapshot(replica, now, SequenceNumber(0)));
     cluster.run(50);
-    cluster.crash(1);
-    cluster.restart(1);
+    cluster.reboot(1);
     cluster.submit_to_all("more");
     cluster.run_until(20_000, |cluster| cluster.all_executed(5));
     assert_eq!((cluster.replica(1).non_voting_reason(), votes_sent_by(&cluster, 1)), (Some(NonVotingReason::Learner), 0));
@@ -361,15 +334,13 @@ fn r16_a_rollback_halt_survives_restarts_and_compaction() {
     assert_eq!(cluster.count_events(2, |event| matches!(event, Event::Alarm(Alarm::RolledBack(_)))), 1);
     cluster.run(20);
     cluster.isolate(2, true);
-    cluster.crash(2);
-    cluster.restart(2);
+    cluster.reboot(2);
     assert!(is_rolled_back(&cluster, 2), "the halt comes from the journal, not from a peer");
     cluster.with_replica(2, |replica, now| replica.handle_diverged(now, SequenceNumber(8)));
     assert!(is_rolled_back(&cluster, 2), "a repairable alarm does not replace a rollback");
     cluster.with_replica(2, |replica, now| save_snapshot(replica, now, SequenceNumber(0)));
     cluster.run(20);
-    cluster.crash(2);
-    cluster.restart(2);
+    cluster.reboot(2);
     assert!(is_rolled_back(&cluster, 2));
 }
 
@@ -389,8 +360,7 @@ fn r16_a_peer_that_connects_after_recovery_is_asked_too() {
 #[test]
 fn r16_recovery_completes_once_however_many_peers_respond() {
     let mut cluster = Cluster::new(7);
-    cluster.crash(6);
-    cluster.restart(6);
+    cluster.reboot(6);
     cluster.run(2_000);
     assert_eq!(cluster.count_events(6, |event| *event == Event::Recovered), 1);
 }

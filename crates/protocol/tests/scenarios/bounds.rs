@@ -16,8 +16,7 @@ fn with_little_memory(replicas: &[u32]) -> Cluster {
         Cluster::with(4, Parameters { max_request_bytes: 9 << 10, max_batch_bytes: 16 << 10, ..Parameters::default() });
     cluster.config.limits.body_bytes = BODY_BYTES;
     for id in replicas {
-        cluster.crash(*id);
-        cluster.restart(*id);
+        cluster.reboot(*id);
     }
     cluster.run_until(2_000, |cluster| (0..4).all(|id| cluster.replica(id).non_voting_reason().is_none()));
     cluster
@@ -44,10 +43,7 @@ fn r19_backups_stay_within_their_body_limit_when_the_primary_proposes_more() {
 fn r19_conflicting_bodies_for_executed_sequence_numbers_stay_within_the_limit() {
     let mut cluster = with_little_memory(&[3]);
     // Replica 3 sees no proposals or votes, and learns the committed batches by catching up.
-    cluster.filter = Box::new(|_, to, message| match message.name() {
-        "pre-prepare" | "prepare" | "commit" if to == 3 => vec![],
-        _ => vec![message],
-    });
+    cluster.drop_messages(|_, to, message| to == 3 && matches!(message.name(), "pre-prepare" | "prepare" | "commit"));
     cluster.submit_batches(20);
     cluster.run_until(2_000, |cluster| cluster.requests_executed(3) == 20);
     for sequence in 1..=20 {
@@ -104,7 +100,7 @@ fn r23_a_stray_vote_causes_no_extra_status_messages() {
         cluster.run(1_000);
         cluster.sent.clear();
         cluster.run(5_000);
-        cluster.sent.iter().filter(|(from, _, message)| *from < 3 && message.name() == "status").count()
+        cluster.count_sent(|from, _, message| from < 3 && message.name() == "status")
     };
     assert_eq!(statuses(true), statuses(false));
 }

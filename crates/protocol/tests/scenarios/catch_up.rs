@@ -24,7 +24,7 @@ fn order_one_by_one(cluster: &mut Cluster, numbers: std::ops::RangeInclusive<usi
 fn r23_a_slow_network_causes_no_needless_retransmissions() {
     let mut cluster = adapted_to_delay(40);
     order_one_by_one(&mut cluster, 21..=30);
-    let count = |kind| cluster.sent.iter().filter(|(_, _, message)| message.name() == kind).count();
+    let count = |kind| cluster.count_sent(|_, _, message| message.name() == kind);
     assert_eq!(["pre-prepare", "prepare", "commit", "committed"].map(count), [30, 90, 120, 0]);
 }
 
@@ -37,10 +37,7 @@ fn r23_a_lost_message_on_a_slow_network_causes_no_suspicion() {
         cluster.crash(3);
         cluster.run(pause);
         let mut is_first = true;
-        cluster.filter = Box::new(move |_, to, message| {
-            let is_lost = to == 1 && message.name() == kind && std::mem::take(&mut is_first);
-            if is_lost { vec![] } else { vec![message] }
-        });
+        cluster.drop_messages(move |_, to, message| to == 1 && message.name() == kind && std::mem::take(&mut is_first));
         cluster.submit_to_all("one more");
         cluster.run(1000);
         let is_suspected = cluster.sent.iter().any(|(_, _, message)| matches!(message, Message::Suspect { .. }));
@@ -55,22 +52,12 @@ fn r23_a_large_proposal_is_not_retransmitted_while_it_may_be_in_transit() {
     cluster.delay = Box::new(|_, _, message| if matches!(message, Message::PrePrepare { .. }) { 400 * MS } else { MS });
     cluster.submit_to_all(&"large".repeat(200_000));
     cluster.run_until(450, |cluster| cluster.all_executed(1));
-    let proposals = |cluster: &Cluster, to| {
-        cluster
-            .sent
-            .iter()
-            .filter(|(_, receiver, message)| *receiver == to && matches!(message, Message::PrePrepare { .. }))
-            .count()
-    };
-    assert_eq!([1, 2, 3].map(|to| proposals(&cluster, to)), [1; 3]);
+    let proposals = |id| cluster.count_sent(|_, to, message| to == id && message.name() == "pre-prepare");
+    assert_eq!([1, 2, 3].map(proposals), [1; 3]);
 
     // A proposal that is overdue is retransmitted.
-    let mut first = true;
-    cluster.filter = Box::new(move |_, to, message| {
-        let lost = first && to == 1 && matches!(message, Message::PrePrepare { .. });
-        first &= !lost;
-        if lost { vec![] } else { vec![message] }
-    });
+    let mut is_first = true;
+    cluster.drop_messages(move |_, to, message| to == 1 && message.name() == "pre-prepare" && std::mem::take(&mut is_first));
     cluster.submit(0, &"lost".repeat(200_000)).unwrap();
     cluster.run_until(2_000, |cluster| cluster.all_executed(2));
     assert_eq!(cluster.views(), [0; 4]);
@@ -114,18 +101,18 @@ fn r23_large_view_changes_and_new_views_are_not_sent_again_with_every_status() {
     let mut cluster = Cluster::with(10, Parameters { checkpoint_interval: 128, log_window: 256, ..Parameters::default() });
     cluster.submit_batches(70);
     let copies = |cluster: &Cluster, link: (u32, u32), name| {
-        cluster.sent.iter().filter(|(from, to, message)| (*from, *to) == link && message.name() == name).count()
+        cluster.count_sent(|from, to, message| (from, to) == link && message.name() == name)
     };
     cluster.drop_messages(|from, to, message| (from, to, message.name()) == (1, 9, "new-view"));
     cluster.delay = Box::new(|_, _, message| if message.name() == "view-change" { MS * 220 } else { MS });
     cluster.crash(0);
-    cluster.run_until(2_000, |cluster| cluster.replica(2).view() == View(1) && cluster.replica(2).is_active());
+    cluster.run_until(2_000, |cluster| cluster.entered([2], 1));
     assert_eq!(copies(&cluster, (2, 3), "view-change"), 1);
     cluster.run(120);
     assert_eq!(copies(&cluster, (2, 9), "new-view"), 0, "the primary's copy may be in transit");
     cluster.run(120);
     assert_eq!(copies(&cluster, (2, 9), "new-view"), 1);
-    assert!(cluster.replica(9).is_active() && cluster.replica(9).view() == View(1), "{}", cluster.describe());
+    assert!(cluster.entered([9], 1), "{}", cluster.describe());
 }
 
 /// A recovering replica would drop the batches, while the sender would count them as delivered.
@@ -140,7 +127,7 @@ fn r23_a_recovering_replica_is_sent_no_batches() {
     });
     cluster.isolate(3, false);
     cluster.run(1000);
-    let got = |name: &str| cluster.sent.iter().filter(|(_, to, message)| *to == 3 && message.name() == name).count();
+    let got = |name: &str| cluster.count_sent(|_, to, message| to == 3 && message.name() == name);
     assert!(got("witness") > 0);
     assert_eq!(got("committed"), 0);
 }
@@ -153,10 +140,10 @@ fn r23_messages_that_a_status_acknowledges_are_not_retransmitted() {
     cluster.run(20);
     let Status { prepared, committed, low_watermark, .. } = cluster.replica(1).status();
     assert_eq!((low_watermark, prepared, committed), (SequenceNumber(0), vec![3, 0], vec![3, 0]));
-    let before = cluster.sent.iter().filter(|(_, _, message)| is_ordering_message(message)).count();
+    let before = cluster.count_sent(|_, _, message| is_ordering_message(message));
     cluster.run(350);
-    assert!(cluster.sent.iter().filter(|(_, _, message)| matches!(message, Message::Status(_))).count() > 12);
-    assert_eq!(cluster.sent.iter().filter(|(_, _, message)| is_ordering_message(message)).count(), before);
+    assert!(cluster.count_sent(|_, _, message| matches!(message, Message::Status(_))) > 12);
+    assert_eq!(cluster.count_sent(|_, _, message| is_ordering_message(message)), before);
 }
 
 fn is_ordering_message(message: &Message) -> bool {
@@ -207,10 +194,7 @@ fn fetching() -> Cluster {
 fn r14_batches_ordered_during_a_transfer_are_kept_and_the_target_stays() {
     let mut cluster = fetching();
     // Advance far beyond the batches that the peers retain.
-    for number in 80..160 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(50);
-    }
+    cluster.submit_spaced(80, 50, "");
     assert_eq!(cluster.replica(3).low_watermark(), SequenceNumber(160));
     assert_eq!(cluster.replica(3).executed(), SequenceNumber(0));
     let [(3, target)] = &cluster.transfers[..] else { panic!("{} transfers", cluster.transfers.len()) };
@@ -228,10 +212,7 @@ fn r14_a_stalled_transfer_switches_to_a_newer_state() {
     let stalled = |cluster: &mut Cluster| cluster.with_replica(3, |replica, now| replica.handle_transfer_stalled(now));
     stalled(&mut cluster);
     assert_eq!(cluster.transfers.len(), 1, "there is no newer one");
-    for number in 80..90 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(50);
-    }
+    cluster.submit_spaced(10, 50, "");
     stalled(&mut cluster);
     let targets: Vec<_> = cluster.transfers.iter().map(|(_, target)| target.sequence).collect();
     assert_eq!(targets, [SequenceNumber(80), cluster.replica(3).low_watermark()]);
@@ -306,10 +287,7 @@ fn r19_a_replica_that_catches_up_frees_what_it_has_executed() {
     let mut cluster = Cluster::new(4);
     cluster.crash(3);
     let large = "x".repeat(8 << 10);
-    for number in 0..12 {
-        cluster.submit(0, &format!("{number}{large}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_spaced(12, 10, &large);
     cluster.config.limits.body_bytes = 48 << 10;
     cluster.restart(3);
     // Four batches fit at a time. The rejected ones are sent again after four status periods.
@@ -323,10 +301,7 @@ fn r19_a_replica_without_bodies_keeps_certificates_for_one_window_only() {
     let mut cluster = Cluster::new(4);
     cluster.crash(3);
     // Replica 3 receives votes, but no body and no status that would start a state transfer.
-    cluster.filter = Box::new(|_, to, message| match message.name() {
-        "pre-prepare" | "body" | "committed" | "status" if to == 3 => vec![],
-        _ => vec![message],
-    });
+    cluster.drop_messages(|_, to, message| to == 3 && matches!(message.name(), "pre-prepare" | "body" | "committed" | "status"));
     cluster.restart(3);
     cluster.run_until(300, |cluster| cluster.replica(3).non_voting_reason().is_none());
     cluster.submit_batches(80);
@@ -369,10 +344,7 @@ fn r19_a_status_with_bitmaps_longer_than_the_log_window_is_rejected() {
 fn r09_the_checkpoint_at_the_high_watermark_counts() {
     let mut cluster = Cluster::new(4);
     // No earlier checkpoint becomes stable.
-    cluster.filter = Box::new(|_, _, message| match &message {
-        Message::Checkpoint(checkpoint) if checkpoint.sequence < SequenceNumber(16) => vec![],
-        _ => vec![message],
-    });
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Checkpoint(checkpoint) if checkpoint.sequence.0 < 16));
     cluster.submit_batches(20);
     assert!(cluster.all_executed(20), "{}", cluster.describe());
     assert!((0..4).all(|id| cluster.replica(id).low_watermark() == SequenceNumber(20)), "{}", cluster.describe());

@@ -16,6 +16,13 @@ pub fn diverged() -> Cluster {
     cluster
 }
 
+#[test]
+fn r09_a_replica_that_stopped_voting_does_not_vote_again_after_a_restart() {
+    let mut cluster = diverged();
+    cluster.reboot(3);
+    assert_eq!(cluster.replica(3).halted(), Some(Alarm::Diverged(SequenceNumber(4))));
+}
+
 /// The replica would discard the batches, and may stay halted for days.
 #[test]
 fn r09_a_diverged_replica_is_rarely_sent_batches() {
@@ -24,18 +31,24 @@ fn r09_a_diverged_replica_is_rarely_sent_batches() {
     cluster.run(2_000);
     cluster.sent.clear();
     cluster.run(60_000);
-    let served = cluster.sent.iter().filter(|(_, to, message)| *to == 3 && message.name() == "committed").count();
+    let served = cluster.count_sent(|_, to, message| to == 3 && message.name() == "committed");
     assert!((1..50).contains(&served), "{served}");
 }
 
-#[test]
-fn r09_a_repaired_replica_votes_again_once_a_certified_state_is_durable() {
+/// A cluster in which replica 3 is being repaired, and has installed the certified state but not yet saved it.
+fn installed() -> Cluster {
     let mut cluster = diverged();
     cluster.crash(3);
     cluster.nodes[3].journal.push(Record::Repair);
     cluster.sent.clear();
     cluster.restart(3);
     cluster.run_until(2_000, |cluster| cluster.replica(3).executed() == SequenceNumber(4));
+    cluster
+}
+
+#[test]
+fn r09_a_repaired_replica_votes_again_once_a_certified_state_is_durable() {
+    let mut cluster = installed();
     assert_eq!(cluster.replica(3).non_voting_reason(), Some(NonVotingReason::Repairing(Alarm::Diverged(SequenceNumber(4)))));
     assert_eq!(votes_sent_by(&cluster, 3), 0, "the state is not durable yet");
     cluster.with_replica(3, |replica, now| save_snapshot(replica, now, SequenceNumber(4)));
@@ -53,13 +66,8 @@ fn r09_a_repaired_replica_votes_again_once_a_certified_state_is_durable() {
 
 #[test]
 fn r09_a_repair_that_is_interrupted_goes_on_after_a_restart() {
-    let mut cluster = diverged();
-    cluster.crash(3);
-    cluster.nodes[3].journal.push(Record::Repair);
-    cluster.restart(3);
-    cluster.run_until(2_000, |cluster| cluster.replica(3).executed() == SequenceNumber(4));
-    cluster.crash(3);
-    cluster.restart(3);
+    let mut cluster = installed();
+    cluster.reboot(3);
     assert_eq!(cluster.replica(3).executed(), SequenceNumber(0), "nothing is replayed onto the old state");
     cluster.run_until(2_000, |cluster| cluster.replica(3).executed() == SequenceNumber(4));
     assert_eq!(cluster.replica(3).non_voting_reason(), Some(NonVotingReason::Repairing(Alarm::Diverged(SequenceNumber(4)))));
@@ -79,25 +87,16 @@ fn r09_a_repair_is_complete_if_its_certified_snapshot_was_durable_before_a_crash
 
 #[test]
 fn r09_a_divergence_during_a_repair_halts_again() {
-    let mut cluster = diverged();
-    cluster.crash(3);
-    cluster.nodes[3].journal.push(Record::Repair);
-    cluster.restart(3);
-    cluster.run_until(2_000, |cluster| cluster.replica(3).executed() == SequenceNumber(4));
+    let mut cluster = installed();
     cluster.with_replica(3, |replica, now| replica.handle_diverged(now, SequenceNumber(8)));
     cluster.with_replica(3, |replica, now| save_snapshot(replica, now, SequenceNumber(4)));
     cluster.run(50);
     assert_eq!(cluster.replica(3).non_voting_reason(), Some(NonVotingReason::Halted(Alarm::Diverged(SequenceNumber(8)))));
 }
 
-/// A cluster in which replica 3 has installed the certified state but not yet saved it.
+/// Like `installed`, after the recovery responses have arrived.
 fn repairing() -> Cluster {
-    let mut cluster = diverged();
-    cluster.crash(3);
-    cluster.nodes[3].journal.push(Record::Repair);
-    cluster.restart(3);
-    cluster.run_until(2_000, |cluster| cluster.replica(3).executed() == SequenceNumber(4));
-    // Wait for the recovery responses.
+    let mut cluster = installed();
     cluster.run(500);
     cluster
 }

@@ -83,10 +83,7 @@ fn r12_a_new_primary_needs_no_body_below_its_stable_checkpoint() {
         "view-change" => MS * 150,
         _ => MS,
     });
-    for number in 0..4 {
-        cluster.submit(0, &format!("{number}{}", "x".repeat(6 << 10))).unwrap();
-        cluster.run(5);
-    }
+    cluster.submit_spaced(4, 5, &"x".repeat(6 << 10));
     leave_view_zero(&mut cluster);
     assert_eq!(cluster.views(), [1; 3], "{}", cluster.describe());
 }
@@ -94,15 +91,11 @@ fn r12_a_new_primary_needs_no_body_below_its_stable_checkpoint() {
 #[test]
 fn r12_a_new_primary_stops_waiting_for_a_body_once_a_checkpoint_covers_it() {
     let mut cluster = Cluster::new(4);
-    cluster.filter = Box::new(|_, to, message| match message.name() {
-        "pre-prepare" | "prepare" | "commit" | "committed" | "body" | "checkpoint" if to == 1 => vec![],
-        _ => vec![message],
+    cluster.drop_messages(|_, to, message| {
+        to == 1 && matches!(message.name(), "pre-prepare" | "prepare" | "commit" | "committed" | "body" | "checkpoint")
     });
     cluster.delay = Box::new(|_, _, message| if message.name() == "checkpoint" { MS * 100 } else { MS });
-    for number in 0..4 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(5);
-    }
+    cluster.submit_spaced(4, 5, "");
     leave_view_zero(&mut cluster);
     assert_eq!(cluster.views(), [1; 3], "{}", cluster.describe());
 }

@@ -21,7 +21,7 @@ fn r02_a_request_to_a_backup_is_relayed_once_and_executed_by_all() {
     let mut cluster = Cluster::new(4);
     let request = cluster.request(0, "a");
     for _ in 0..2 {
-        cluster.with_replica(2, |replica, now| replica.handle_request(now, request.clone())).unwrap().unwrap();
+        cluster.send_request(2, &request).unwrap();
     }
     cluster.run(20);
     assert!(cluster.all_executed(1));
@@ -41,10 +41,7 @@ fn r07_with_f_replicas_down_requests_go_on_for_every_n() {
         for id in 0..f {
             cluster.crash(u32::try_from(n - 1 - id).unwrap());
         }
-        for number in 0..20 {
-            cluster.submit(0, &format!("{number}")).unwrap();
-            cluster.run(5);
-        }
+        cluster.submit_spaced(20, 5, "");
         cluster.run(50);
         assert!(cluster.all_executed(20), "n = {n}: {}", cluster.describe());
     }
@@ -92,16 +89,14 @@ fn r10_a_request_that_fell_below_its_clients_window_is_discharged() {
     let old = cluster.request(0, "too old");
     // The primary never receives that request, and orders four later ones from the same client.
     cluster.drop_messages(|_, to, message| to == 0 && matches!(message, Message::Request(_)));
-    for id in 1..4 {
-        cluster.with_replica(id, |replica, now| replica.handle_request(now, old.clone())).unwrap().unwrap();
-    }
+    (1..4).for_each(|id| cluster.send_request(id, &old).unwrap());
     for number in 0..4 {
         cluster.submit(0, &format!("{number}")).unwrap();
     }
     cluster.run(5_000);
     assert!(cluster.all_executed(4));
     assert!((0..4).all(|id| cluster.replica(id).view() == View(0)), "it will never be ordered, so nobody waits for it");
-    let again = cluster.with_replica(1, |replica, now| replica.handle_request(now, old)).unwrap();
+    let again = cluster.send_request(1, &old);
     assert_eq!(again, Err(RequestRefusal::TooOld));
 }
 
@@ -122,10 +117,7 @@ fn r07_a_slow_service_does_not_stall_voting() {
 fn r19_the_primary_proposes_no_further_than_its_own_execution_allows() {
     let mut cluster = Cluster::with(4, Parameters::default());
     cluster.nodes[0].executor.stalled = true;
-    for number in 0..200 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(5);
-    }
+    cluster.submit_spaced(200, 5, "");
     let lag = cluster.config.limits.execution_lag;
     assert_eq!(cluster.replica(1).executed(), SequenceNumber(lag));
 }
@@ -133,9 +125,7 @@ fn r19_the_primary_proposes_no_further_than_its_own_execution_allows() {
 #[test]
 fn r19_a_client_over_its_in_flight_limit_gets_busy() {
     let mut cluster = Cluster::with_limits(4, Parameters::default(), Limits { pipeline: 2, ..Limits::default() });
-    for id in 1..4 {
-        cluster.crash(id);
-    }
+    (1..4).for_each(|id| cluster.crash(id));
     let limit = cluster.genesis.parameters.requests_in_flight;
     // Two are proposed at once.
     for number in 0..limit + 2 {
@@ -149,10 +139,7 @@ fn r19_batches_that_fill_the_memory_before_a_checkpoint_do_not_stop_the_cluster(
     let limits = Limits { body_bytes: 64 << 10, ..Limits::default() };
     let mut cluster = Cluster::with_limits(4, Parameters::default(), limits);
     let large = "x".repeat(8 << 10);
-    for number in 0..60 {
-        cluster.submit(0, &format!("{number}{large}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_spaced(60, 10, &large);
     cluster.run(3_000);
     assert!(cluster.all_executed(60), "{}", cluster.describe());
     assert!((0..4).all(|id| cluster.replica(id).view() == View(0)));
@@ -165,8 +152,8 @@ fn r10_a_client_that_sends_ever_lower_timestamps_changes_no_view() {
         let request = cluster.request_at(0, 1_000 - number, "lower");
         let earlier = cluster.request_at(0, 999 - number, "lower");
         for id in 0..4 {
-            let _ = cluster.with_replica(id, |replica, now| replica.handle_request(now, request.clone()));
-            let _ = cluster.with_replica(id, |replica, now| replica.handle_request(now, earlier.clone()));
+            let _ = cluster.send_request(id, &request);
+            let _ = cluster.send_request(id, &earlier);
         }
         cluster.run(5);
     }
@@ -178,7 +165,7 @@ fn r19_a_primary_is_reminded_of_a_request_until_it_takes_it() {
     let mut cluster = Cluster::new(4);
     let request = cluster.request(0, "lost at first");
     cluster.drop_messages(|_, _, message| matches!(message, Message::Request(_)));
-    cluster.with_replica(3, |replica, now| replica.handle_request(now, request)).unwrap().unwrap();
+    cluster.send_request(3, &request).unwrap();
     // The reminder at half the timeout is lost too.
     cluster.run(400);
     cluster.clear_filter();
@@ -190,9 +177,7 @@ fn r19_a_primary_is_reminded_of_a_request_until_it_takes_it() {
 #[test]
 fn r19_a_relayed_request_is_not_refused_because_its_client_has_many_in_flight() {
     let mut cluster = Cluster::with(4, Parameters { requests_in_flight: 4, ..Parameters::default() });
-    for id in 2..4 {
-        cluster.crash(id);
-    }
+    (2..4).for_each(|id| cluster.crash(id));
     // Two are proposed at once.
     for number in 0..4 + 2 {
         cluster.submit(0, &format!("{number}")).unwrap();
@@ -210,7 +195,7 @@ fn r19_a_relayed_request_is_not_refused_because_its_client_has_many_in_flight() 
 fn r08_an_unauthorised_client_is_refused_at_admission() {
     let mut cluster = Cluster::new(4);
     let request = cluster.request(77, "a");
-    let refused = cluster.with_replica(0, |replica, now| replica.handle_request(now, request)).unwrap();
+    let refused = cluster.send_request(0, &request);
     assert_eq!(refused, Err(RequestRefusal::UnknownClient));
 }
 
@@ -244,47 +229,16 @@ fn r04_a_header_outside_the_watermarks_is_rejected() {
 #[test]
 fn r15_a_vote_is_not_sent_before_it_is_durable() {
     let mut cluster = Cluster::new(4);
-    let request = cluster.request(0, "a");
-    let now = pbft_protocol::Now { monotonic: cluster.now + MS, wall: 0 };
-    let mut primary = cluster.replica(0).clone();
-    primary.handle_request(now, request).unwrap();
-    let (at_once, _rest) = primary.poll_effects().split();
-    let proposal = at_once.into_iter().find_map(|action| match action {
-        Action::Broadcast(Message::PrePrepare { header, body }) => Some(Message::PrePrepare { header, body }),
-        _ => None,
-    });
-    let proposal = cluster.config.authenticator.verify_message(ReplicaId(0), proposal.unwrap()).unwrap();
-    let mut backup = cluster.replica(1).clone();
-    backup.handle_message(now, ReplicaId(0), proposal).unwrap();
-    let (at_once, rest) = backup.poll_effects().split();
-    let is_vote = |action: &Action| matches!(action, Action::Broadcast(Message::Prepare { .. }));
-    assert!(!at_once.iter().any(is_vote), "a prepare waits for the journal");
-    struct Written(Vec<&'static str>);
-    impl Persist for Written {
-        type Error = std::convert::Infallible;
-        fn append(&mut self, records: &[Record]) -> Result<usize, Self::Error> {
-            self.0 = records
-                .iter()
-                .map(|record| match record {
-                    Record::Body(_) => "body",
-                    Record::PrePrepare(_) => "pre-prepare",
-                    Record::Prepare(_) => "prepare",
-                    _ => "other",
-                })
-                .collect();
-            Ok(records.len())
-        }
-        fn begin_base(&mut self, _: &[Record]) -> Result<(), Self::Error> {
-            Ok(())
-        }
-        fn adopt_base(&mut self) -> Result<(), Self::Error> {
-            Ok(())
-        }
-    }
-    let mut written = Written(vec![]);
-    let Ok((after, _)) = rest.persist(&mut written);
-    assert_eq!(written.0, ["body", "pre-prepare", "prepare"]);
-    assert!(after.iter().any(is_vote));
+    cluster.nodes[1].sync = MS * 100;
+    let prepares = |cluster: &Cluster| cluster.count_sent(|from, _, message| from == 1 && message.name() == "prepare");
+    let before = cluster.nodes[1].journal.len();
+    cluster.submit(0, "a").unwrap();
+    // The proposal arrives after 1 ms.
+    cluster.run(100);
+    assert_eq!(prepares(&cluster), 0, "a prepare waits for the journal");
+    cluster.run(1);
+    assert!(matches!(cluster.nodes[1].journal[before..], [Record::Body(_), Record::PrePrepare(_), Record::Prepare(_)]));
+    assert!(prepares(&cluster) > 0);
 }
 
 #[test]
@@ -333,7 +287,7 @@ fn r06_the_own_commit_may_be_the_last_of_a_quorum() {
 }
 
 #[test]
-fn r06_a_commit_from_a_later_view_relimit_an_earlier_one_but_not_the_reverse() {
+fn r06_a_commit_from_a_later_view_replaces_an_earlier_one_but_not_the_reverse() {
     let mut cluster = Cluster::new(4);
     let [early, other] = ["early", "other"].map(|text| Digest::of(text, &[]));
     let commit = |cluster: &Cluster, view, digest| Message::Commit(signed::commit(cluster, view, digest, 1));
@@ -351,8 +305,7 @@ fn r06_a_commit_from_a_later_view_relimit_an_earlier_one_but_not_the_reverse() {
     assert_eq!(answer(2, early), Some(Rejection::ConflictingVote));
     // The commit that counts is the later one.
     for replica in [0, 2] {
-        let message = Message::Commit(signed::commit(&cluster, 2, other, replica));
-        cluster.inject(replica, 3, message);
+        cluster.inject(replica, 3, Message::Commit(signed::commit(&cluster, 2, other, replica)));
     }
     cluster.run(5);
     let committed = |record: &Record| matches!(record, Record::Committed(certificate) if certificate.digest == other);
@@ -377,10 +330,7 @@ fn r07_a_proposal_that_comes_after_its_commits_is_executed_at_once() {
 #[test]
 fn r06_a_proposal_that_contradicts_a_committed_batch_raises_an_alarm_and_gets_no_vote() {
     let mut cluster = Cluster::new(4);
-    cluster.filter = Box::new(|_, to, message| match &message {
-        Message::PrePrepare { .. } | Message::Body(_) if to == 3 => vec![],
-        _ => vec![message],
-    });
+    cluster.drop_messages(|_, to, message| to == 3 && matches!(message, Message::PrePrepare { .. } | Message::Body(_)));
     cluster.submit(0, "a").unwrap();
     cluster.run(10);
     let (_, other) = signed::proposal(&mut cluster, 0, "other");
@@ -420,8 +370,7 @@ fn r06_an_accepted_proposal_gets_no_commit_once_another_batch_is_known_committed
     assert_eq!(cluster.count_events(3, |event| matches!(event, Event::Alarm(_))), 0);
     send_later_commit(&mut cluster, 3);
     for from in [1, 2] {
-        let prepare = signed::prepare_message(&cluster, 0, digest, from);
-        cluster.inject(from, 3, prepare);
+        cluster.inject(from, 3, signed::prepare_message(&cluster, 0, digest, from));
     }
     cluster.run(10);
     assert_eq!(cluster.requests_executed(3), 1);
@@ -438,7 +387,7 @@ fn r06_a_primary_does_not_propose_at_a_sequence_number_committed_in_a_later_view
     assert_eq!(cluster.requests_executed(0), 1);
     cluster.submit(0, "another").unwrap();
     cluster.run(10);
-    assert!(cluster.replica(0).is_active() && cluster.replica(0).view() == View(0));
+    assert!(cluster.entered([0], 0));
     assert!(!cluster.nodes[0].journal.iter().any(|record| matches!(record, Record::PrePrepare(_))));
 }
 
@@ -446,19 +395,12 @@ fn r06_a_primary_does_not_propose_at_a_sequence_number_committed_in_a_later_view
 fn r19_a_backup_rejects_bodies_beyond_its_limit() {
     let mut cluster = Cluster::with(4, Parameters { checkpoint_interval: 64, ..Parameters::default() });
     cluster.config.limits.body_bytes = 40 << 10;
-    cluster.crash(3);
-    cluster.restart(3);
+    cluster.reboot(3);
     cluster.run_until(500, |cluster| cluster.replica(3).non_voting_reason().is_none());
     // Replica 3 receives only proposals, so it commits nothing and frees no body.
-    cluster.filter = Box::new(|_, to, message| match message.name() {
-        "prepare" | "commit" | "committed" | "body" if to == 3 => vec![],
-        _ => vec![message],
-    });
+    cluster.drop_messages(|_, to, message| to == 3 && matches!(message.name(), "prepare" | "commit" | "committed" | "body"));
     let large = "x".repeat(8 << 10);
-    for number in 0..12 {
-        cluster.submit(0, &format!("{number}{large}")).unwrap();
-        cluster.run(10);
-    }
+    cluster.submit_spaced(12, 10, &large);
     assert_eq!(cluster.requests_executed(0), 12);
     assert_eq!(cluster.replica(3).held().beyond(cluster.replica(3).bounds()), None);
     let full = cluster.rejections.iter().filter(|rejection| **rejection == (3, Rejection::LogFull)).count();

@@ -41,24 +41,19 @@ fn r18_the_delay_includes_the_time_to_replace_a_dead_primary() {
 fn progress_reports_the_primary_and_the_positions_of_this_replica_and_its_peers() {
     let mut cluster = Cluster::new(4);
     cluster.isolate(3, true);
-    for number in 0..3 {
-        cluster.submit_to_all(&number.to_string());
-        cluster.run(5);
-    }
+    cluster.submit_spaced_to_all(3, 5);
+    let report = |cluster: &mut Cluster, from, status| {
+        let message = VerifiedMessage::Status(status);
+        cluster.with_replica(3, |replica, now| replica.handle_message(now, ReplicaId(from), message)).unwrap().unwrap();
+    };
     // A single faulty replica claims to have executed much more.
     let status = Status { executed: SequenceNumber(1_000), ..cluster.replica(2).status() };
-    cluster
-        .with_replica(3, |replica, now| replica.handle_message(now, ReplicaId(2), VerifiedMessage::Status(status)))
-        .unwrap()
-        .unwrap();
+    report(&mut cluster, 2, status);
     let ahead = cluster.replica(3).progress();
     assert_eq!((ahead.executed, ahead.executed_elsewhere), (SequenceNumber(0), SequenceNumber(0)));
     let genuine = cluster.replica(1).status();
     assert_eq!(genuine.executed, SequenceNumber(3));
-    cluster
-        .with_replica(3, |replica, now| replica.handle_message(now, ReplicaId(1), VerifiedMessage::Status(genuine)))
-        .unwrap()
-        .unwrap();
+    report(&mut cluster, 1, genuine);
     let progress = cluster.replica(3).progress();
     assert_eq!((progress.primary, progress.view, progress.active), (ReplicaId(0), View(0), true));
     assert_eq!((progress.committed, progress.executed_elsewhere), (SequenceNumber(0), SequenceNumber(3)));
@@ -96,7 +91,7 @@ fn running_timers_are_reported_including_request_timers() {
     let before = of_requests(replica);
     cluster.run(5);
     let later = cluster.request(1, "waits for less");
-    cluster.with_replica(1, |replica, now| replica.handle_request(now, later)).unwrap().unwrap();
+    cluster.send_request(1, &later).unwrap();
     assert_eq!(of_requests(cluster.replica(1)), before);
 }
 
@@ -147,14 +142,8 @@ fn a_view_change_waits_for_view_changes_and_then_for_the_new_view() {
 #[test]
 fn a_full_log_waits_for_checkpoints() {
     let mut cluster = Cluster::new(4);
-    cluster.filter = Box::new(|_, _, message| match message {
-        Message::Checkpoint(_) => vec![],
-        message => vec![message],
-    });
-    for number in 0..40 {
-        cluster.submit_to_all(&number.to_string());
-        cluster.run(5);
-    }
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Checkpoint(_)));
+    cluster.submit_spaced_to_all(40, 5);
     let awaited = cluster.replica(0).progress().awaited;
     assert_eq!(awaited, Some(Awaited::Checkpoints(SequenceNumber(4), 1)));
 }

@@ -85,15 +85,13 @@ fn r09_a_replay_that_gives_another_state_than_was_signed_halts() {
 fn r15_a_replica_killed_between_a_certificate_and_its_body_fetches_the_body_after_the_restart() {
     let mut cluster = Cluster::new(4);
     // Replica 3 receives votes but no body.
-    cluster.filter = Box::new(|_, to, message| match &message {
-        Message::PrePrepare { .. } | Message::Body(_) | Message::Committed { .. } if to == 3 => vec![],
-        _ => vec![message],
+    cluster.drop_messages(|_, to, message| {
+        to == 3 && matches!(message, Message::PrePrepare { .. } | Message::Body(_) | Message::Committed { .. })
     });
     cluster.submit(0, "a").unwrap();
     cluster.run(30);
     assert!(cluster.nodes[3].journal.iter().any(|record| matches!(record, Record::Committed(_))));
-    cluster.crash(3);
-    cluster.restart(3);
+    cluster.reboot(3);
     cluster.clear_filter();
     cluster.run_until(300, |cluster| cluster.requests_executed(3) == 1);
 }
@@ -110,10 +108,7 @@ fn r15_executed_batches_replay_without_peers_even_if_the_first_body_came_late() 
         Message::Checkpoint(checkpoint) if to == 3 && checkpoint.sequence.0 > 8 && !open.get() => vec![],
         _ => vec![message],
     });
-    for number in 0..16 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(6);
-    }
+    cluster.submit_spaced(16, 6, "");
     let committed = |cluster: &Cluster| cluster.nodes[3].journal.iter().filter(|r| matches!(r, Record::Committed(_))).count();
     assert_eq!((committed(&cluster), cluster.requests_executed(3)), (16, 0), "{}", cluster.describe());
     let first = cluster.sent.iter().find_map(|(_, _, message)| match message {
@@ -132,18 +127,6 @@ fn r15_executed_batches_replay_without_peers_even_if_the_first_body_came_late() 
     cluster.restart(3);
     cluster.run(5);
     assert_eq!(cluster.requests_executed(3), 16);
-}
-
-#[test]
-fn r09_a_replica_that_stopped_voting_does_not_vote_again_after_a_restart() {
-    let mut cluster = Cluster::new(4);
-    cluster.nodes[3].executor.state = pbft_crypto::Digest::of("corrupt", &[]);
-    cluster.submit_batches(4);
-    cluster.run(50);
-    assert!(cluster.replica(3).halted().is_some());
-    cluster.crash(3);
-    cluster.restart(3);
-    assert_eq!(cluster.replica(3).halted(), Some(Alarm::Diverged(SequenceNumber(4))));
 }
 
 #[test]
@@ -181,8 +164,7 @@ fn r15_an_own_commit_counts_only_once_it_is_durable_for_its_view() {
     let (digest, proposal) = signed::proposal(&mut cluster, 0, "a");
     cluster.inject(0, 3, proposal);
     for from in [1, 2] {
-        let prepare = signed::prepare_message(&cluster, 0, digest, from);
-        cluster.inject(from, 3, prepare);
+        cluster.inject(from, 3, signed::prepare_message(&cluster, 0, digest, from));
     }
     cluster.run(50);
     let prepared = signed::prepared(&cluster, 0, digest, &[1, 2]);
@@ -237,8 +219,7 @@ fn r15_votes_that_reached_nobody_are_sent_again_after_a_restart() {
         cluster.submit(0, "a").unwrap();
         cluster.run(20);
         for id in 1..4 {
-            cluster.crash(id);
-            cluster.restart(id);
+            cluster.reboot(id);
         }
         cluster.clear_filter();
         cluster.run_until(450, |cluster| cluster.all_executed(1));
@@ -258,10 +239,7 @@ fn compaction_records(cluster: &mut Cluster, id: u32, snapshot: u64) -> Vec<Reco
 fn r09_compaction_keeps_all_votes_before_and_after_a_restart() {
     let mut cluster = Cluster::new(4);
     // Leave a checkpoint signed but not stable, and a view change started but not completed.
-    cluster.filter = Box::new(|_, _, message| match message {
-        Message::Checkpoint(_) | Message::NewView(_) => vec![],
-        _ => vec![message],
-    });
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Checkpoint(_) | Message::NewView(_)));
     order_four(&mut cluster);
     cluster.crash(0);
     cluster.run_until(2_000, |cluster| cluster.replica(2).view() == View(1));
@@ -275,8 +253,7 @@ fn r09_compaction_keeps_all_votes_before_and_after_a_restart() {
         assert_eq!(count(|record| matches!(record, Record::Prepare(_))), 4);
         assert_eq!(count(|record| matches!(record, Record::Commit(_))), 4);
         assert_eq!(count(|record| matches!(record, Record::Body(_))), 4);
-        cluster.crash(2);
-        cluster.restart(2);
+        cluster.reboot(2);
     }
 }
 
@@ -287,10 +264,7 @@ fn r09_the_journal_is_not_compacted_across_a_gap_in_the_log() {
     cluster.isolate(3, true);
     (0..5).for_each(|_| order_four(&mut cluster));
     cluster.isolate(3, false);
-    cluster.filter = Box::new(|_, to, message| {
-        let is_heard = to != 3 || matches!(message, Message::Stable(_) | Message::Commit(_));
-        is_heard.then_some(message).into_iter().collect()
-    });
+    cluster.drop_messages(|_, to, message| to == 3 && !matches!(message, Message::Stable(_) | Message::Commit(_)));
     cluster.run_until(500, |cluster| cluster.replica(3).low_watermark() == SequenceNumber(28));
     cluster.submit(0, "committed beyond the gap").unwrap();
     cluster.run(10);
@@ -322,8 +296,7 @@ fn r09_a_restarted_primary_signs_a_checkpoint_that_it_reached_during_recovery() 
     cluster.nodes[0].executor.stalled = true;
     cluster.submit_batches(4);
     assert_eq!((cluster.requests_executed(0), cluster.requests_executed(1)), (0, 4));
-    cluster.crash(0);
-    cluster.restart(0);
+    cluster.reboot(0);
     let stable = |cluster: &Cluster| [0, 1, 2].iter().all(|id| cluster.replica(*id).low_watermark() == SequenceNumber(4));
     cluster.run_until(3_000, stable);
 }
@@ -331,18 +304,14 @@ fn r09_a_restarted_primary_signs_a_checkpoint_that_it_reached_during_recovery() 
 #[test]
 fn r15_committed_reproposals_start_no_timer_after_a_restart() {
     let mut cluster = Cluster::new(4);
-    cluster.filter = Box::new(|_, _, message| match &message {
-        Message::Commit(commit) if commit.view == View(0) => vec![],
-        _ => vec![message],
-    });
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Commit(commit) if commit.view == View(0)));
     cluster.submit(0, "a").unwrap();
     cluster.run(10);
     cluster.hand_over(0);
     cluster.run(50);
     assert!(cluster.all_executed(1));
     assert_eq!((cluster.views(), cluster.replica(3).low_watermark()), (vec![1; 4], SequenceNumber(0)));
-    cluster.crash(3);
-    cluster.restart(3);
+    cluster.reboot(3);
     cluster.run_until(1_000, |cluster| cluster.replica(3).non_voting_reason().is_none());
     assert!(cluster.replica(3).timers().all(|(timer, _)| timer != Timer::Reproposed));
 }

@@ -15,11 +15,16 @@ fn left_for_slowness(cluster: &Cluster) -> bool {
     (1..4).filter(|id| cluster.count_events(*id, slow) == 1).count() >= cluster.genesis.weak_quorum()
 }
 
-/// Sends a new request to the backups only.
-fn ask_backups(cluster: &mut Cluster, client: u64) {
-    let request = cluster.request(client, "unfavoured");
-    for id in 1..4 {
-        let _ = cluster.with_replica(id, |replica, now| replica.handle_request(now, request.clone()));
+/// Delays relayed requests to the primary by 200 ms, while client 0 sends it bursts and client 1 reaches only the backups. The
+/// backups see client 0's requests if `known` is set.
+fn favour_one_client(cluster: &mut Cluster, known: bool, burst: usize) {
+    cluster.delay = Box::new(|_, to, message| if to == 0 && matches!(message, Message::Request(_)) { MS * 200 } else { MS });
+    for _ in 0..20 {
+        cluster.submit_as(1, 1..4, "unfavoured");
+        for _ in 0..10 {
+            (0..burst).for_each(|_| cluster.submit_as(0, if known { 0..4 } else { 0..1 }, "favoured"));
+            cluster.run(25);
+        }
     }
 }
 
@@ -98,20 +103,7 @@ fn r18_a_primary_that_lets_one_client_wait_while_it_serves_another_is_replaced()
         let limits = Limits { batch_requests, pipeline, ..Limits::default() };
         let parameters = Parameters { checkpoint_interval: 64, log_window: 256, ..Parameters::default() };
         let mut cluster = Cluster::with_limits(4, parameters, limits);
-        // Relayed requests reach the primary 200 ms late.
-        cluster.delay = Box::new(|_, to, message| if to == 0 && matches!(message, Message::Request(_)) { MS * 200 } else { MS });
-        for _ in 0..20 {
-            ask_backups(&mut cluster, 1);
-            for _ in 0..10 {
-                for _ in 0..burst {
-                    let request = cluster.request(0, "favoured");
-                    for id in if known { 0..4 } else { 0..1 } {
-                        let _ = cluster.with_replica(id, |replica, now| replica.handle_request(now, request.clone()));
-                    }
-                }
-                cluster.run(25);
-            }
-        }
+        favour_one_client(&mut cluster, known, burst);
         assert!(left_for_slowness(&cluster), "{known}, {batch_requests}, {burst}: {:?}", cluster.events);
     }
 }
@@ -122,11 +114,9 @@ fn r18_a_large_request_in_transit_is_not_blamed_on_the_primary_or_relayed_repeat
     let is_large = |message: &Message| matches!(message, Message::Request(request) if request.size() > 1 << 19);
     cluster.delay = Box::new(move |_, to, message| if to == 0 && is_large(message) { MS * 400 } else { MS });
     let large = cluster.request(1, &"large".repeat(200_000));
-    for id in 1..4 {
-        cluster.with_replica(id, |replica, now| replica.handle_request(now, large.clone())).unwrap().unwrap();
-    }
+    (1..4).for_each(|id| cluster.send_request(id, &large).unwrap());
     cluster.submit_batches(38);
-    let copies = cluster.sent.iter().filter(|(_, to, message)| *to == 0 && is_large(message)).count();
+    let copies = cluster.count_sent(|_, to, message| to == 0 && is_large(message));
     assert_eq!((cluster.views(), copies), (vec![0; 4], 9), "each backup sends a relay, a probe and a reminder");
 }
 
@@ -135,36 +125,15 @@ fn r18_a_large_request_in_transit_is_not_blamed_on_the_primary_or_relayed_repeat
 fn r18_a_colluding_client_cannot_hide_that_another_is_delayed() {
     // The backups may or may not see the favoured client's other requests.
     for known in [false, true] {
-        collude_with_the_primary(known);
+        let parameters = Parameters { requests_in_flight: 16, checkpoint_interval: 64, log_window: 256, ..Parameters::default() };
+        let mut cluster = Cluster::with(4, parameters);
+        let decoy = cluster.request_at(0, 1 << 40, "never proposed");
+        let never = Message::Request(decoy.clone().into_inner());
+        cluster.drop_messages(move |_, to, message| to == 0 && *message == never);
+        (1..4).for_each(|id| cluster.send_request(id, &decoy).unwrap());
+        favour_one_client(&mut cluster, known, 4);
+        assert!(left_for_slowness(&cluster), "{known}: {:?}", cluster.events);
     }
-}
-
-fn collude_with_the_primary(known: bool) {
-    let parameters = Parameters { requests_in_flight: 16, checkpoint_interval: 64, log_window: 256, ..Parameters::default() };
-    let mut cluster = Cluster::with(4, parameters);
-    let decoy = cluster.request_at(0, 1 << 40, "never proposed");
-    let never = decoy.clone().into_inner();
-    cluster.filter = Box::new(move |_, to, message| match message {
-        Message::Request(request) if to == 0 && request == never => vec![],
-        message => vec![message],
-    });
-    cluster.delay = Box::new(|_, to, message| if to == 0 && matches!(message, Message::Request(_)) { MS * 200 } else { MS });
-    for id in 1..4 {
-        cluster.with_replica(id, |replica, now| replica.handle_request(now, decoy.clone())).unwrap().unwrap();
-    }
-    for _ in 0..20 {
-        ask_backups(&mut cluster, 1);
-        for _ in 0..10 {
-            for _ in 0..4 {
-                let request = cluster.request(0, "favoured");
-                for id in if known { 0..4 } else { 0..1 } {
-                    let _ = cluster.with_replica(id, |replica, now| replica.handle_request(now, request.clone()));
-                }
-            }
-            cluster.run(25);
-        }
-    }
-    assert!(left_for_slowness(&cluster), "{known}: {:?}", cluster.events);
 }
 
 /// The allowed delay doubles with the timeout, so a delay that affects every primary does not cause endless view changes.
@@ -173,10 +142,7 @@ fn r18_a_delay_common_to_all_primaries_causes_few_view_changes() {
     // Use the long default checkpoint interval: a checkpoint without a view change would halve the timeout again.
     let mut cluster = Cluster::with(4, Parameters::default());
     cluster.delay = Box::new(|_, _, message| if matches!(message, Message::PrePrepare { .. }) { MS * 80 } else { MS });
-    for number in 0..100 {
-        cluster.submit_to_all(&format!("{number}"));
-        cluster.run(400);
-    }
+    cluster.submit_spaced_to_all(100, 400);
     assert!(cluster.all_executed(100), "{}", cluster.describe());
     let views: Vec<u64> = (0..4).map(|id| cluster.replica(id).view().0).collect();
     assert!(views.iter().all(|view| (1..=3).contains(view)), "{views:?}");
@@ -188,11 +154,8 @@ fn r18_a_flooding_client_that_sends_some_requests_only_to_backups_causes_no_view
     let parameters = Parameters { requests_in_flight: 4, checkpoint_interval: 64, log_window: 256, ..Parameters::default() };
     let mut cluster = Cluster::with(4, parameters);
     for _ in 0..100 {
-        ask_backups(&mut cluster, 0);
-        for _ in 0..4 {
-            let request = cluster.request(0, "in the way");
-            let _ = cluster.with_replica(0, |replica, now| replica.handle_request(now, request));
-        }
+        cluster.submit_as(0, 1..4, "unfavoured");
+        (0..4).for_each(|_| cluster.submit_as(0, [0], "in the way"));
         cluster.run(40);
     }
     assert!(is_first_view(&cluster), "{:?}", cluster.events);
@@ -215,10 +178,7 @@ fn r18_occasional_pauses_cause_no_view_change() {
 fn r18_a_network_that_is_slow_for_all_is_not_the_primarys_fault() {
     let mut cluster = Cluster::new(4);
     cluster.delay = Box::new(|_, _, _| MS * 60);
-    for number in 0..200 {
-        cluster.submit_to_all(&format!("{number}"));
-        cluster.run(20);
-    }
+    cluster.submit_spaced_to_all(200, 20);
     cluster.run(1_000);
     assert!(cluster.all_executed(200));
     assert!(is_first_view(&cluster), "{}", cluster.describe());
@@ -232,12 +192,7 @@ fn r18_queueing_delay_is_not_the_primarys_fault() {
     cluster.delay = Box::new(|_, _, _| MS * 5);
     for _ in 0..30 {
         for client in 0..2 {
-            for _ in 0..10 {
-                let request = cluster.request(client, "one of many");
-                for id in 0..4 {
-                    let _ = cluster.with_replica(id, |replica, now| replica.handle_request(now, request.clone()));
-                }
-            }
+            (0..10).for_each(|_| cluster.submit_as(client, 0..4, "one of many"));
         }
         cluster.run(100);
     }
@@ -270,10 +225,7 @@ fn r18_a_service_that_is_slow_for_all_is_not_the_primarys_fault() {
 fn r10_requests_that_wait_for_a_slow_service_cause_no_suspicion() {
     let mut cluster = Cluster::with_limits(4, Parameters::default(), Limits { execution_lag: 4, ..Limits::default() });
     (0..4).for_each(|id| cluster.nodes[id].executor.stalled = true);
-    for number in 0..10 {
-        cluster.submit_to_all(&format!("{number}"));
-        cluster.run(10);
-    }
+    cluster.submit_spaced_to_all(10, 10);
     // Wait for three timeouts.
     cluster.run(1_500);
     assert!(is_first_view(&cluster), "{:?}", cluster.events);
@@ -296,9 +248,7 @@ fn r10_a_slow_service_does_not_save_a_primary_that_serves_others_meanwhile() {
         cluster.drop_messages(|_, to, message| to == 0 && message.name() == "request");
         (0..3).for_each(|number| cluster.submit(0, &format!("before {number}")).unwrap());
         let left_out = cluster.request(1, "left out");
-        for id in 1..4 {
-            cluster.with_replica(id, |replica, now| replica.handle_request(now, left_out.clone())).unwrap().unwrap();
-        }
+        (1..4).for_each(|id| cluster.send_request(id, &left_out).unwrap());
         for number in 0..count {
             let _ = cluster.submit(0, &format!("{number}"));
             cluster.run(pause);
@@ -337,7 +287,7 @@ fn r18_a_request_that_the_primary_dropped_is_relayed_again_even_if_execution_lag
             vec![message]
         });
         let request = cluster.request(1, "refused");
-        cluster.with_replica(2, |replica, now| replica.handle_request(now, request)).unwrap().unwrap();
+        cluster.send_request(2, &request).unwrap();
         for _ in 0..40 {
             let _ = cluster.submit(0, "on and on");
             cluster.run(10);
@@ -351,7 +301,7 @@ fn r18_a_suspicion_of_slowness_is_withdrawn_when_the_cluster_is_idle() {
     let mut cluster = Cluster::new(4);
     cluster.drop_messages(|from, _, message| from == 3 && message.name() == "request");
     let request = cluster.request(1, "left out");
-    cluster.with_replica(3, |replica, now| replica.handle_request(now, request)).unwrap().unwrap();
+    cluster.send_request(3, &request).unwrap();
     for round in 0..50 {
         if round == 45 {
             cluster.clear_filter();

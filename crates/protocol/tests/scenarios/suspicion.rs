@@ -8,10 +8,7 @@ use pbft_protocol::agreement::*;
 fn r10_one_replica_that_cannot_hear_the_primary_changes_no_view() {
     let mut cluster = Cluster::new(4);
     cluster.cut.insert((0, 3));
-    for number in 0..20 {
-        cluster.submit_to_all(&format!("{number}"));
-        cluster.run(200);
-    }
+    cluster.submit_spaced_to_all(20, 200);
     assert_eq!(cluster.views(), [0, 0, 0, 0], "{}", cluster.describe());
     assert!(cluster.all_executed(20));
 }
@@ -42,22 +39,15 @@ fn r10_a_replica_that_fetches_a_state_catches_up_before_it_suspects() {
     cluster.nodes[3].executor.stalled = true;
     cluster.isolate(3, true);
     let old = cluster.request(1, "old");
-    let ask = |cluster: &mut Cluster, id| cluster.with_replica(id, |replica, now| replica.handle_request(now, old.clone()));
-    for id in 0..3 {
-        ask(&mut cluster, id).unwrap().unwrap();
-    }
-    for number in 0..40 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(4);
-    }
+    (0..3).for_each(|id| cluster.send_request(id, &old).unwrap());
+    cluster.submit_spaced(40, 4, "");
     cluster.isolate(3, false);
     cluster.run_until(3_000, |cluster| !cluster.transfers.is_empty());
-    ask(&mut cluster, 3).unwrap().unwrap();
+    cluster.send_request(3, &old).unwrap();
     // The timeout is 500 ms.
     cluster.run(900);
-    let suspects =
-        cluster.sent.iter().filter(|(from, _, message)| *from == 3 && matches!(message, Message::Suspect { .. })).count();
-    assert_eq!(suspects, 0, "{}", cluster.describe());
+    let suspects = |cluster: &Cluster| cluster.count_sent(|from, _, message| from == 3 && message.name() == "suspect");
+    assert_eq!(suspects(&cluster), 0, "{}", cluster.describe());
     // It does not suspect while the others make progress either.
     for number in 0..30 {
         cluster.submit(0, &format!("more {number}")).unwrap();
@@ -65,9 +55,7 @@ fn r10_a_replica_that_fetches_a_state_catches_up_before_it_suspects() {
     }
     assert_eq!(cluster.replica(3).progress().suspicion, None, "{}", cluster.describe());
     // The grace period ends once the others stop and the transfer is still stalled.
-    cluster.run_until(2_000, |cluster| {
-        cluster.sent.iter().any(|(from, _, message)| *from == 3 && matches!(message, Message::Suspect { .. }))
-    });
+    cluster.run_until(2_000, |cluster| suspects(cluster) > 0);
 }
 
 #[test]
@@ -82,9 +70,7 @@ fn r10_a_replica_that_lacks_only_a_stable_certificate_defers_suspicion_once() {
     cluster.submit_batches(4);
     cluster.run(200);
     let left_out = cluster.request(1, "left out");
-    for id in 1..4 {
-        cluster.with_replica(id, |replica, now| replica.handle_request(now, left_out.clone())).unwrap().unwrap();
-    }
+    (1..4).for_each(|id| cluster.send_request(id, &left_out).unwrap());
     for number in 0..10 {
         let _ = cluster.submit(0, &format!("others go on {number}"));
         cluster.run(250);
@@ -101,8 +87,7 @@ fn behind() -> Cluster {
 }
 
 fn fall_behind(cluster: &mut Cluster, primary: u32) {
-    cluster.filter =
-        Box::new(|_, to, message| if to != 3 || matches!(message.name(), "status" | "heartbeat") { vec![message] } else { vec![] });
+    cluster.drop_messages(|_, to, message| to == 3 && !matches!(message.name(), "status" | "heartbeat"));
     for number in 0..4 {
         cluster.submit(primary, &format!("{number}")).unwrap();
         cluster.run(10);
@@ -114,7 +99,7 @@ fn fall_behind(cluster: &mut Cluster, primary: u32) {
 fn enter_view_one(cluster: &mut Cluster) {
     cluster.clear_filter();
     cluster.hand_over(0);
-    cluster.run_until(100, |cluster| (0..4).all(|id| cluster.replica(id).view() == View(1) && cluster.replica(id).is_active()));
+    cluster.run_until(100, |cluster| cluster.entered(0..4, 1));
 }
 
 #[test]
@@ -131,11 +116,7 @@ fn r10_a_lagging_replica_catches_up_before_it_suspects() {
 #[test]
 fn r10_a_replica_below_its_low_watermark_catches_up_before_it_suspects() {
     let mut cluster = Cluster::new(4);
-    cluster.filter = Box::new(|_, to, message| match message {
-        Message::Stable(_) | Message::Status(_) | Message::Heartbeat { .. } => vec![message],
-        _ if to == 3 => vec![],
-        _ => vec![message],
-    });
+    cluster.drop_messages(|_, to, message| to == 3 && !matches!(message.name(), "stable" | "status" | "heartbeat"));
     cluster.submit_batches(10);
     cluster.run_until(1_000, |cluster| cluster.replica(3).low_watermark() == SequenceNumber(8));
     cluster.submit(3, "b").unwrap();
@@ -171,10 +152,7 @@ fn r10_a_running_catch_up_grace_period_ends_with_its_view() {
     let mut cluster = behind();
     cluster.submit(3, "b").unwrap();
     cluster.run_until(800, catches_up);
-    cluster.filter = Box::new(|_, to, message| match message {
-        Message::Suspect { .. } | Message::ViewChange(_) if to == 3 => vec![],
-        other => vec![other],
-    });
+    cluster.drop_messages(|_, to, message| to == 3 && matches!(message, Message::Suspect { .. } | Message::ViewChange(_)));
     cluster.hand_over(0);
     cluster.run_until(100, |cluster| cluster.replica(3).view() == View(1));
     assert!(!catches_up(&cluster));
@@ -257,9 +235,7 @@ fn r10_the_timeout_doubles_with_each_view_and_halves_with_each_quiet_checkpoint(
 fn r10_a_suspicion_is_repeated_while_it_lasts_and_withdrawn_when_it_ends() {
     let mut cluster = Cluster::new(4);
     cluster.cut.insert((0, 3));
-    let suspicions = |cluster: &Cluster| {
-        cluster.sent.iter().filter(|(from, to, message)| (*from, *to, message.name()) == (3, 1, "suspect")).count()
-    };
+    let suspicions = |cluster: &Cluster| cluster.count_sent(|from, to, message| (from, to, message.name()) == (3, 1, "suspect"));
     cluster.run_until(1_000, |cluster| suspicions(cluster) == 1);
     cluster.run_until(300, |cluster| suspicions(cluster) == 2);
     cluster.run_until(300, |cluster| suspicions(cluster) == 3);
@@ -285,12 +261,8 @@ fn r10_a_replica_joins_the_lowest_view_of_a_weak_quorum() {
 #[test]
 fn r10_a_primary_that_never_started_is_replaced() {
     let mut cluster = Cluster::new(4);
-    for id in 0..4 {
-        cluster.crash(id);
-    }
-    for id in 1..4 {
-        cluster.restart(id);
-    }
+    (0..4).for_each(|id| cluster.crash(id));
+    (1..4).for_each(|id| cluster.restart(id));
     cluster.run_until(3_000, |cluster| cluster.views() == [1, 1, 1] && cluster.replica(1).is_active());
 }
 
@@ -422,10 +394,7 @@ fn r10_an_equivocating_primary_is_replaced_even_if_the_evidence_store_is_full() 
 #[test]
 fn r10_a_primary_that_dies_right_after_its_new_view_is_left_without_requests() {
     let mut cluster = Cluster::new(4);
-    cluster.filter = Box::new(|from, _, message| match message {
-        Message::Heartbeat { .. } if from == 1 => vec![],
-        message => vec![message],
-    });
+    cluster.drop_messages(|from, _, message| from == 1 && matches!(message, Message::Heartbeat { .. }));
     cluster.crash(0);
     cluster.run_until(5_000, |cluster| cluster.views().iter().all(|view| *view >= 2));
 }
@@ -445,7 +414,7 @@ fn r02_backups_get_a_clients_requests_one_at_a_time_and_none_can_be_censored() {
     };
     cluster.drop_messages(move |_, to, message| to == 0 && timestamp(message) == Some(3));
     for request in requests {
-        cluster.with_replica(2, |replica, now| replica.handle_request(now, request)).unwrap().unwrap();
+        cluster.send_request(2, &request).unwrap();
     }
     assert_eq!((relayed(&cluster, 0), relayed(&cluster, 3)), (vec![1, 2], vec![1]));
     cluster.run(50);
@@ -462,9 +431,9 @@ fn r19_a_request_is_relayed_to_all_once_even_if_it_repeatedly_becomes_the_lowest
     cluster.drop_messages(move |_, to, message| to == 0 && is_parked(message));
     for timestamp in [100, 1, 2, 3] {
         let request = cluster.request_at(0, timestamp, "to one backup");
-        cluster.with_replica(2, |replica, now| replica.handle_request(now, request)).unwrap().unwrap();
+        cluster.send_request(2, &request).unwrap();
         cluster.run(20);
     }
     assert!(cluster.all_executed(3));
-    assert_eq!(cluster.sent.iter().filter(|(_, to, message)| *to == 3 && is_parked(message)).count(), 1);
+    assert_eq!(cluster.count_sent(|_, to, message| to == 3 && is_parked(message)), 1);
 }

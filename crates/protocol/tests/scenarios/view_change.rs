@@ -16,18 +16,12 @@ fn censor(favoured: u64) {
     let mut cluster = Cluster::new(4);
     let victim = cluster.request(1, "censored");
     // The primary never gets to see the victim's request, and so never proposes it.
-    cluster.filter = Box::new(|_, to, message| {
-        let censored = matches!(&message, Message::Request(request) if to == 0 && request.operations.each().eq([b"censored"]));
-        if censored { vec![] } else { vec![message] }
-    });
-    for id in 1..4 {
-        cluster.with_replica(id, |replica, now| replica.handle_request(now, victim.clone())).unwrap().unwrap();
-    }
+    cluster.drop_messages(
+        |_, to, message| matches!(message, Message::Request(request) if to == 0 && request.operations.each().eq([b"censored"])),
+    );
+    (1..4).for_each(|id| cluster.send_request(id, &victim).unwrap());
     for number in 0..12 {
-        let request = cluster.request(favoured, &format!("{number}"));
-        for id in [0, 3] {
-            let _ = cluster.with_replica(id, |replica, now| replica.handle_request(now, request.clone()));
-        }
+        cluster.submit_as(favoured, [0, 3], &format!("{number}"));
         cluster.run(50);
     }
     assert!(cluster.views().iter().all(|view| *view >= 1), "within the timeout: {}", cluster.describe());
@@ -40,20 +34,19 @@ fn censor(favoured: u64) {
 fn r02_a_replica_alone_in_a_view_that_it_would_lead_relays_requests() {
     let mut cluster = Cluster::new(5);
     for from in [0, 3] {
-        let change = signed::view_change(&cluster, 2, vec![], from);
-        cluster.inject(from, 2, Message::ViewChange(change));
+        cluster.inject(from, 2, Message::ViewChange(signed::view_change(&cluster, 2, vec![], from)));
     }
     cluster.run_until(500, |cluster| cluster.replica(2).view() == View(2) && !cluster.replica(2).is_active());
     // The first relay is lost.
     cluster.drop_messages(|from, _, message| from == 2 && matches!(message, Message::Request(_)));
     let request = cluster.request(0, "a");
-    cluster.with_replica(2, |replica, now| replica.handle_request(now, request.clone())).unwrap().unwrap();
+    cluster.send_request(2, &request).unwrap();
     cluster.run(20);
     assert_eq!(cluster.requests_executed(0), 0);
     cluster.clear_filter();
     // Only a timer repeats the relay, so a client's retransmissions cannot make the replica flood its peers.
     for _ in 0..100 {
-        cluster.with_replica(2, |replica, now| replica.handle_request(now, request.clone())).unwrap().unwrap();
+        cluster.send_request(2, &request).unwrap();
     }
     cluster.run(20);
     assert_eq!(cluster.requests_executed(0), 0);
@@ -75,14 +68,10 @@ fn r10_replicas_follow_one_that_has_moved_on_to_a_higher_view() {
 #[test]
 fn r10_views_converge_after_a_total_partition_heals() {
     let mut cluster = Cluster::new(4);
-    for id in 0..4 {
-        cluster.isolate(id, true);
-    }
+    (0..4).for_each(|id| cluster.isolate(id, true));
     cluster.submit_to_all("a");
     cluster.run(20_000);
-    for id in 0..4 {
-        cluster.isolate(id, false);
-    }
+    (0..4).for_each(|id| cluster.isolate(id, false));
     cluster.run_until(10_000, |cluster| cluster.all_executed(1));
 }
 
@@ -160,13 +149,10 @@ fn r23_lost_votes_for_a_reproposed_batch_are_retransmitted() {
         Message::Prepare { .. } if to == 3 => vec![],
         _ => vec![message],
     });
-    cluster.run_until(3_000, |cluster| cluster.replica(3).view() == View(1) && cluster.replica(3).is_active());
+    cluster.run_until(3_000, |cluster| cluster.entered([3], 1));
     cluster.run(50);
     assert!(!cluster.all_executed(1));
-    cluster.filter = Box::new(|_, _, message| match &message {
-        Message::Commit(commit) if commit.view == View(0) => vec![],
-        _ => vec![message],
-    });
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Commit(commit) if commit.view == View(0)));
     cluster.run_until(300, |cluster| cluster.all_executed(1));
     assert_eq!(cluster.views(), [1, 1, 1]);
 }
@@ -182,7 +168,7 @@ fn r03_a_reproposed_batch_is_not_parked_for_its_time() {
     cluster.run(20);
     cluster.crash(0);
     cluster.clear_filter();
-    cluster.run_until(2_000, |cluster| cluster.replica(3).view() == View(1) && cluster.replica(3).is_active());
+    cluster.run_until(2_000, |cluster| cluster.entered([3], 1));
     assert_eq!(cluster.requests_executed(3), 0);
     cluster.run_until(20, |cluster| cluster.all_executed(1));
 }
@@ -190,10 +176,7 @@ fn r03_a_reproposed_batch_is_not_parked_for_its_time() {
 #[test]
 fn r13_a_batch_that_was_executed_is_not_executed_again_in_the_new_view() {
     let mut cluster = Cluster::new(4);
-    for number in 0..3 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(20);
-    }
+    cluster.submit_spaced(3, 20, "");
     cluster.crash(0);
     cluster.submit_to_all("after");
     cluster.run_until(2_000, |cluster| cluster.all_executed(4));
@@ -204,9 +187,7 @@ fn r13_a_batch_that_was_executed_is_not_executed_again_in_the_new_view() {
 fn r13_a_replayed_new_view_of_a_lower_view_changes_nothing() {
     let mut cluster = Cluster::new(7);
     cluster.crash(0);
-    cluster.run_until(3_000, |cluster| {
-        cluster.alive().iter().all(|id| cluster.replica(*id).is_active() && cluster.replica(*id).view() == View(1))
-    });
+    cluster.run_until(3_000, |cluster| cluster.entered(cluster.alive(), 1));
     let old = cluster.sent.iter().find_map(|(_, _, message)| match message {
         Message::NewView(new_view) => Some(Message::NewView(new_view.clone())),
         _ => None,
@@ -236,9 +217,7 @@ fn r13_a_lagging_replica_in_a_lower_view_gets_the_new_view_from_a_peer() {
     cluster.submit_to_all("a");
     cluster.run_until(3_000, |cluster| (1..6).all(|id| cluster.requests_executed(id) == 1));
     cluster.isolate(6, false);
-    cluster.run_until(2_000, |cluster| {
-        cluster.replica(6).view() == View(1) && cluster.replica(6).is_active() && cluster.requests_executed(6) == 1
-    });
+    cluster.run_until(2_000, |cluster| cluster.entered([6], 1) && cluster.requests_executed(6) == 1);
 }
 
 /// The evidence arrives before the accused replica's view starts.
@@ -255,10 +234,10 @@ fn r10_a_primary_with_evidence_against_it_is_suspected_as_soon_as_its_view_start
     assert_eq!(cluster.evidence(3), [(1, EvidenceKind::TwoPrePrepares)]);
     cluster.cut.clear();
     let suspects = |cluster: &Cluster| {
-        cluster.sent.iter().filter(|(from, _, message)| *from == 3 && matches!(message, Message::Suspect { view: View(1) })).count()
+        cluster.count_sent(|from, _, message| from == 3 && matches!(message, Message::Suspect { view: View(1) }))
     };
     cluster.crash(0);
-    cluster.run_until(3_000, |cluster| cluster.replica(3).view() == View(1) && cluster.replica(3).is_active());
+    cluster.run_until(3_000, |cluster| cluster.entered([3], 1));
     cluster.run(5);
     assert!(suspects(&cluster) > 0, "{}", cluster.describe());
 }
@@ -300,7 +279,7 @@ fn r10_a_view_that_never_commits_its_reproposals_is_left() {
     // Long enough for the primary to fill the log to the next checkpoint.
     cluster.run(700);
     cluster.hand_over(0);
-    cluster.run_until(300, |cluster| (0..4).all(|id| cluster.replica(id).is_active() && cluster.replica(id).view() == View(1)));
+    cluster.run_until(300, |cluster| cluster.entered(0..4, 1));
     assert_eq!((cluster.replica(1).executed(), cluster.replica(1).progress().watched_since), (SequenceNumber(1), None));
     cluster.run_until(1_000, |cluster| cluster.views() == [2, 2, 2, 2]);
 }
@@ -320,12 +299,8 @@ fn r09_a_new_primary_without_work_fills_the_log_to_the_next_checkpoint() {
 fn r13_a_view_that_reproposes_committed_batches_is_not_left() {
     let mut cluster = Cluster::new(4);
     cluster.config.timing.idle_checkpoint = std::time::Duration::from_secs(60);
-    for id in 0..4 {
-        cluster.crash(id);
-    }
-    for id in 0..4 {
-        cluster.restart(id);
-    }
+    (0..4).for_each(|id| cluster.crash(id));
+    (0..4).for_each(|id| cluster.restart(id));
     cluster.run(1_000);
     cluster.submit_to_all("a");
     cluster.run_until(2_000, |cluster| cluster.all_executed(1));

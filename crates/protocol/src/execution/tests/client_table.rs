@@ -171,7 +171,7 @@ fn r08_the_table_round_trips_and_malformed_chunks_are_rejected() {
     let moved = error(&|chunks| chunks.swap(full, target));
     assert!(matches!(moved, Some(ClientTableError::WrongChunk { .. })), "{moved:?}");
     // The number of requests follows the frame length, the client id and the client's status.
-    let count = 8 + 32 + codec::encode(&restored.standing(client(0)).unwrap()).len();
+    let count = 8 + 32 + codec::encode(&restored.status(client(0)).unwrap()).len();
     assert!(matches!(error(&|chunks| chunks[full][count] = 5), Some(ClientTableError::TooManyRequests { .. })));
 }
 

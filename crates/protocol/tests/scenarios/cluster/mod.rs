@@ -61,20 +61,12 @@ pub struct ChainExecutor {
     pub executed: Vec<Digest>,
     pub state: Digest,
     windows: BTreeMap<ClientId, RequestWindow>,
-    saved: BTreeMap<u64, ChainSnapshot>,
+    /// A copy of the executor at each checkpoint.
+    saved: BTreeMap<u64, Self>,
     /// While set, batches queue up and state transfers do not complete.
     pub stalled: bool,
     waiting: Vec<Ordered>,
     pub requests: Vec<(ClientId, Timestamp)>,
-}
-
-/// The executor's state at a checkpoint.
-#[derive(Clone)]
-struct ChainSnapshot {
-    executed: Vec<Digest>,
-    state: Digest,
-    windows: BTreeMap<ClientId, RequestWindow>,
-    requests: Vec<(ClientId, Timestamp)>,
 }
 
 enum Scheduled {
@@ -165,13 +157,9 @@ impl ChainExecutor {
         if !ordered.sequence.0.is_multiple_of(interval) {
             return None;
         }
-        let saved = ChainSnapshot {
-            executed: self.executed.clone(),
-            state: self.state,
-            windows: self.windows.clone(),
-            requests: self.requests.clone(),
-        };
-        self.saved.insert(ordered.sequence.0, saved);
+        let mut saved = std::mem::take(&mut self.saved);
+        saved.insert(ordered.sequence.0, self.clone());
+        self.saved = saved;
         Some(self.state)
     }
 }
@@ -252,6 +240,11 @@ impl Cluster {
         self.alive().into_iter().map(|id| self.replica(id).view().0).collect()
     }
 
+    /// Whether all of these replicas are active in `view`.
+    pub fn entered(&self, ids: impl IntoIterator<Item = u32>, view: u64) -> bool {
+        ids.into_iter().map(|id| self.replica(id)).all(|replica| replica.is_active() && replica.view() == View(view))
+    }
+
     /// Calls `act` on a replica and carries out the resulting effects. Returns `None` if the replica is down.
     pub fn with_replica<R>(&mut self, id: u32, act: impl FnOnce(&mut Replica, Now) -> R) -> Option<R> {
         let now = self.clock(self.nodes[id as usize].wall_offset);
@@ -322,7 +315,7 @@ impl Cluster {
         let saved = self.nodes.iter().find_map(|node| {
             node.executor.saved.get(&certificate.sequence.0).filter(|saved| saved.state == certificate.digest).cloned()
         });
-        let Some(ChainSnapshot { executed, state, windows, requests }) = saved else { return };
+        let Some(ChainExecutor { executed, state, windows, requests, .. }) = saved else { return };
         let executor = &mut self.nodes[id as usize].executor;
         executor.executed = executed;
         executor.state = state;
@@ -442,6 +435,12 @@ impl Cluster {
         node.executor = ChainExecutor::new(&self.genesis);
     }
 
+    /// Kills a replica and restarts it at once.
+    pub fn reboot(&mut self, id: u32) {
+        self.crash(id);
+        self.restart(id);
+    }
+
     /// Restarts a replica from its journal.
     pub fn restart(&mut self, id: u32) {
         self.restart_from(id, ChainExecutor::new(&self.genesis));
@@ -499,26 +498,52 @@ impl Cluster {
         request
     }
 
+    /// Sends a request to one running replica.
+    pub fn send_request(&mut self, to: u32, request: &Verified<Signed<Request>>) -> Result<(), RequestRefusal> {
+        self.with_replica(to, |replica, now| replica.handle_request(now, request.clone())).unwrap()
+    }
+
     /// Sends a new request of client 0 to one replica.
     pub fn submit(&mut self, to: u32, text: &str) -> Result<(), RequestRefusal> {
         let request = self.request(0, text);
-        self.with_replica(to, |replica, now| replica.handle_request(now, request)).unwrap()
+        self.send_request(to, &request)
     }
 
-    /// Sends `count` requests to replica 0, 10 ms apart, so that each gets a batch of its own.
-    pub fn submit_batches(&mut self, count: usize) {
-        for number in 0..count {
-            self.submit(0, &number.to_string()).unwrap();
-            self.run(10);
-        }
+    /// Sends a new request of `client` to several replicas, and ignores their refusals.
+    pub fn submit_as(&mut self, client: u64, to: impl IntoIterator<Item = u32>, text: &str) {
+        let request = self.request(client, text);
+        to.into_iter().for_each(|id| _ = self.send_request(id, &request));
     }
 
     /// Sends a new request of client 0 to all replicas, as a client does after a timeout.
     pub fn submit_to_all(&mut self, text: &str) {
-        let request = self.request(0, text);
-        for id in self.alive() {
-            let _ = self.with_replica(id, |replica, now| replica.handle_request(now, request.clone()));
+        self.submit_as(0, self.alive(), text);
+    }
+
+    /// Sends `count` requests to replica 0, 10 ms apart, so that each gets a batch of its own.
+    pub fn submit_batches(&mut self, count: usize) {
+        self.submit_spaced(count, 10, "");
+    }
+
+    /// Sends `count` requests to replica 0, and runs for `milliseconds` after each. Each holds its number and `padding`.
+    pub fn submit_spaced(&mut self, count: usize, milliseconds: u64, padding: &str) {
+        for number in 0..count {
+            self.submit(0, &format!("{number}{padding}")).unwrap();
+            self.run(milliseconds);
         }
+    }
+
+    /// Sends `count` requests to all replicas, and runs for `milliseconds` after each.
+    pub fn submit_spaced_to_all(&mut self, count: usize, milliseconds: u64) {
+        for number in 0..count {
+            self.submit_to_all(&number.to_string());
+            self.run(milliseconds);
+        }
+    }
+
+    /// The number of sent messages for which `wanted(from, to, message)` holds.
+    pub fn count_sent(&self, wanted: impl Fn(u32, u32, &Message) -> bool) -> usize {
+        self.sent.iter().filter(|(from, to, message)| wanted(*from, *to, message)).count()
     }
 
     /// The number of requests that a replica executed.

@@ -133,15 +133,12 @@ fn r10_ordered_requests_leave_the_pool() {
     fixture.take_all(&[(0, 1), (0, 2), (1, 1)]);
     let size = fixture.request(0, 1, &[0; 10]).size();
     assert_eq!(fixture.waiting(), (2, 3, 3 * size));
-    let batch = fixture.batch(&[(0, 1)]);
-    fixture.requests.ordered(&batch, ms(1));
+    fixture.requests.ordered(&fixture.batch(&[(0, 1)]), ms(1));
     assert_eq!(fixture.waiting(), (2, 2, 2 * size));
-    let batch = fixture.batch(&[(1, 1)]);
-    fixture.requests.ordered(&batch, ms(1));
+    fixture.requests.ordered(&fixture.batch(&[(1, 1)]), ms(1));
     assert_eq!(fixture.waiting(), (1, 1, size));
     assert_eq!(fixture.next_batch(10), [(0, 2)]);
-    let batch = fixture.batch(&[(0, 2)]);
-    fixture.requests.ordered(&batch, ms(1));
+    fixture.requests.ordered(&fixture.batch(&[(0, 2)]), ms(1));
     assert_eq!(fixture.waiting(), (0, 0, 0));
     assert!(fixture.requests.waiting.is_empty(), "no entry remains for a client without waiting requests");
     let again = fixture.request(0, 2, &[0; 10]);
@@ -152,8 +149,7 @@ fn r10_ordered_requests_leave_the_pool() {
 fn r10_requests_in_a_proposal_are_not_proposed_again() {
     let mut fixture = Fixture::new();
     fixture.take_all(&[(0, 1), (0, 2), (1, 1), (2, 1)]);
-    let batch = fixture.batch(&[(0, 1), (1, 1), (1, 7)]);
-    fixture.requests.proposed(&batch, ms(1));
+    fixture.requests.proposed(&fixture.batch(&[(0, 1), (1, 1), (1, 7)]), ms(1));
     assert_eq!(fixture.waiting().0, 2);
     assert!(!fixture.requests.is_unproposed(fixture.id(0), Timestamp(1)));
     assert!(fixture.requests.is_unproposed(fixture.id(0), Timestamp(2)));
@@ -169,11 +165,9 @@ fn r19_unproposed_requests_are_counted() {
     assert_eq!(unproposed(&fixture), (6, 6 * size));
     fixture.next_batch(1);
     assert_eq!(unproposed(&fixture), (5, 5 * size));
-    let batch = fixture.batch(&[(0, 1), (1, 1), (2, 1)]);
-    fixture.requests.proposed(&batch, ms(1));
+    fixture.requests.proposed(&fixture.batch(&[(0, 1), (1, 1), (2, 1)]), ms(1));
     assert_eq!(unproposed(&fixture), (3, 3 * size), "one of them was already proposed");
-    let batch = fixture.batch(&[(0, 1), (0, 2)]);
-    fixture.requests.ordered(&batch, ms(2));
+    fixture.requests.ordered(&fixture.batch(&[(0, 1), (0, 2)]), ms(2));
     assert_eq!(unproposed(&fixture), (2, 2 * size));
     fixture.requests.requeue(ms(3));
     assert_eq!((unproposed(&fixture).0, fixture.requests.count()), (4, 4));
@@ -237,11 +231,9 @@ fn r10_the_timer_follows_the_lowest_watched_request() {
         fixture.take(&request, at, true).unwrap();
     }
     assert_eq!(fixture.requests.watched_since(), Some(ms(2)), "the lowest is not watched");
-    let batch = fixture.batch(&[(0, 2)]);
-    fixture.requests.ordered(&batch, ms(5));
+    fixture.requests.ordered(&fixture.batch(&[(0, 2)]), ms(5));
     assert_eq!(fixture.requests.watched_since(), Some(ms(5)));
-    let batch = fixture.batch(&[(0, 3)]);
-    fixture.requests.ordered(&batch, ms(6));
+    fixture.requests.ordered(&fixture.batch(&[(0, 3)]), ms(6));
     assert_eq!(fixture.requests.watched_since(), None);
 }
 
