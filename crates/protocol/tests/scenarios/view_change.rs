@@ -1,48 +1,8 @@
-//! Tests of view changes away from dead, unreachable, Byzantine and stopping primaries (R10-R13, R17).
+//! Tests of view changes away from dead, unreachable and Byzantine primaries (R10-R13, R17).
 
 use crate::cluster::{Cluster, signed};
 use pbft_message::*;
 use pbft_protocol::agreement::*;
-
-#[test]
-fn r10_a_dead_primary_is_replaced_and_requests_go_on_for_every_n() {
-    for n in [4, 5, 6, 7, 10] {
-        let mut cluster = Cluster::new(n);
-        cluster.submit(0, "before").unwrap();
-        cluster.run(20);
-        cluster.crash(0);
-        cluster.submit_to_all("after");
-        cluster.run_until(1_500, |cluster| cluster.all_executed(2));
-        assert!(cluster.views().iter().all(|view| *view == 1), "n = {n}: {}", cluster.describe());
-    }
-}
-
-#[test]
-fn r10_fewer_than_a_quorum_do_not_advance_past_the_next_view() {
-    for n in [4, 5, 6, 7, 10] {
-        let mut cluster = Cluster::new(n);
-        let connected = cluster.genesis.quorum() - 1;
-        cluster.crash(0);
-        cluster.alive().into_iter().skip(connected).for_each(|id| cluster.isolate(id, true));
-        cluster.run(10_000);
-        assert_eq!(cluster.views()[..connected], vec![1; connected], "n = {n}");
-    }
-}
-
-#[test]
-fn r13_a_lost_new_view_is_retransmitted() {
-    let mut cluster = Cluster::new(4);
-    cluster.crash(0);
-    cluster.drop_messages(|_, to, message| to == 3 && matches!(message, Message::NewView(_)));
-    cluster.submit_to_all("a");
-    cluster.run_until(3_000, |cluster| {
-        [1, 2].iter().all(|id| cluster.replica(*id).view() == View(1) && cluster.replica(*id).is_active())
-    });
-    cluster.run(100);
-    assert_eq!((cluster.views(), cluster.replica(3).is_active()), (vec![1, 1, 1], false));
-    cluster.clear_filter();
-    cluster.run_until(400, |cluster| cluster.replica(3).is_active() && cluster.replica(3).view() == View(1));
-}
 
 #[test]
 fn r10_a_primary_that_orders_others_but_censors_one_client_or_one_request_is_replaced() {
@@ -56,18 +16,12 @@ fn censor(favoured: u64) {
     let mut cluster = Cluster::new(4);
     let victim = cluster.request(1, "censored");
     // The primary never gets to see the victim's request, and so never proposes it.
-    cluster.filter = Box::new(|_, to, message| {
-        let censored = matches!(&message, Message::Request(request) if to == 0 && request.operations.each().eq([b"censored"]));
-        if censored { vec![] } else { vec![message] }
-    });
-    for id in 1..4 {
-        cluster.with_replica(id, |replica, now| replica.handle_request(now, victim.clone())).unwrap().unwrap();
-    }
+    cluster.drop_messages(
+        |_, to, message| matches!(message, Message::Request(request) if to == 0 && request.operations.each().eq([b"censored"])),
+    );
+    (1..4).for_each(|id| cluster.send_request(id, &victim).unwrap());
     for number in 0..12 {
-        let request = cluster.request(favoured, &format!("{number}"));
-        for id in [0, 3] {
-            let _ = cluster.with_replica(id, |replica, now| replica.handle_request(now, request.clone()));
-        }
+        cluster.submit_as(favoured, [0, 3], &format!("{number}"));
         cluster.run(50);
     }
     assert!(cluster.views().iter().all(|view| *view >= 1), "within the timeout: {}", cluster.describe());
@@ -80,34 +34,23 @@ fn censor(favoured: u64) {
 fn r02_a_replica_alone_in_a_view_that_it_would_lead_relays_requests() {
     let mut cluster = Cluster::new(5);
     for from in [0, 3] {
-        let change = signed::view_change(&cluster, 2, vec![], from);
-        cluster.inject(from, 2, Message::ViewChange(change));
+        cluster.inject(from, 2, Message::ViewChange(signed::view_change(&cluster, 2, vec![], from)));
     }
     cluster.run_until(500, |cluster| cluster.replica(2).view() == View(2) && !cluster.replica(2).is_active());
     // The first relay is lost.
     cluster.drop_messages(|from, _, message| from == 2 && matches!(message, Message::Request(_)));
     let request = cluster.request(0, "a");
-    cluster.with_replica(2, |replica, now| replica.handle_request(now, request.clone())).unwrap().unwrap();
+    cluster.send_request(2, &request).unwrap();
     cluster.run(20);
     assert_eq!(cluster.requests_executed(0), 0);
     cluster.clear_filter();
     // Only a timer repeats the relay, so a client's retransmissions cannot make the replica flood its peers.
     for _ in 0..100 {
-        cluster.with_replica(2, |replica, now| replica.handle_request(now, request.clone())).unwrap().unwrap();
+        cluster.send_request(2, &request).unwrap();
     }
     cluster.run(20);
     assert_eq!(cluster.requests_executed(0), 0);
     cluster.run_until(2_000, |cluster| cluster.all_executed(1));
-}
-
-#[test]
-fn r10_successive_dead_primaries_are_skipped() {
-    let mut cluster = Cluster::new(7);
-    cluster.crash(0);
-    cluster.crash(1);
-    cluster.submit_to_all("a");
-    cluster.run_until(5_000, |cluster| cluster.all_executed(1));
-    assert!(cluster.views().iter().all(|view| *view == 2), "{}", cluster.describe());
 }
 
 #[test]
@@ -125,14 +68,10 @@ fn r10_replicas_follow_one_that_has_moved_on_to_a_higher_view() {
 #[test]
 fn r10_views_converge_after_a_total_partition_heals() {
     let mut cluster = Cluster::new(4);
-    for id in 0..4 {
-        cluster.isolate(id, true);
-    }
+    (0..4).for_each(|id| cluster.isolate(id, true));
     cluster.submit_to_all("a");
     cluster.run(20_000);
-    for id in 0..4 {
-        cluster.isolate(id, false);
-    }
+    (0..4).for_each(|id| cluster.isolate(id, false));
     cluster.run_until(10_000, |cluster| cluster.all_executed(1));
 }
 
@@ -184,16 +123,6 @@ fn leave_a_gap(cluster: &mut Cluster) {
 }
 
 #[test]
-fn r12_unprepared_sequence_numbers_become_null_requests() {
-    let mut cluster = Cluster::new(4);
-    leave_a_gap(&mut cluster);
-    cluster.run_until(3_000, |cluster| cluster.all_executed(1));
-    let executed = &cluster.nodes[1].executor.executed;
-    assert_eq!(executed[0], NULL_DIGEST);
-    assert_ne!(executed[1], NULL_DIGEST);
-}
-
-#[test]
 fn r23_a_lagging_replica_catches_up_on_null_requests_too() {
     let mut cluster = Cluster::new(7);
     cluster.isolate(6, true);
@@ -220,13 +149,10 @@ fn r23_lost_votes_for_a_reproposed_batch_are_retransmitted() {
         Message::Prepare { .. } if to == 3 => vec![],
         _ => vec![message],
     });
-    cluster.run_until(3_000, |cluster| cluster.replica(3).view() == View(1) && cluster.replica(3).is_active());
+    cluster.run_until(3_000, |cluster| cluster.entered([3], 1));
     cluster.run(50);
     assert!(!cluster.all_executed(1));
-    cluster.filter = Box::new(|_, _, message| match &message {
-        Message::Commit(commit) if commit.view == View(0) => vec![],
-        _ => vec![message],
-    });
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Commit(commit) if commit.view == View(0)));
     cluster.run_until(300, |cluster| cluster.all_executed(1));
     assert_eq!(cluster.views(), [1, 1, 1]);
 }
@@ -242,7 +168,7 @@ fn r03_a_reproposed_batch_is_not_parked_for_its_time() {
     cluster.run(20);
     cluster.crash(0);
     cluster.clear_filter();
-    cluster.run_until(2_000, |cluster| cluster.replica(3).view() == View(1) && cluster.replica(3).is_active());
+    cluster.run_until(2_000, |cluster| cluster.entered([3], 1));
     assert_eq!(cluster.requests_executed(3), 0);
     cluster.run_until(20, |cluster| cluster.all_executed(1));
 }
@@ -250,10 +176,7 @@ fn r03_a_reproposed_batch_is_not_parked_for_its_time() {
 #[test]
 fn r13_a_batch_that_was_executed_is_not_executed_again_in_the_new_view() {
     let mut cluster = Cluster::new(4);
-    for number in 0..3 {
-        cluster.submit(0, &format!("{number}")).unwrap();
-        cluster.run(20);
-    }
+    cluster.submit_spaced(3, 20, "");
     cluster.crash(0);
     cluster.submit_to_all("after");
     cluster.run_until(2_000, |cluster| cluster.all_executed(4));
@@ -264,9 +187,7 @@ fn r13_a_batch_that_was_executed_is_not_executed_again_in_the_new_view() {
 fn r13_a_replayed_new_view_of_a_lower_view_changes_nothing() {
     let mut cluster = Cluster::new(7);
     cluster.crash(0);
-    cluster.run_until(3_000, |cluster| {
-        cluster.alive().iter().all(|id| cluster.replica(*id).is_active() && cluster.replica(*id).view() == View(1))
-    });
+    cluster.run_until(3_000, |cluster| cluster.entered(cluster.alive(), 1));
     let old = cluster.sent.iter().find_map(|(_, _, message)| match message {
         Message::NewView(new_view) => Some(Message::NewView(new_view.clone())),
         _ => None,
@@ -296,78 +217,7 @@ fn r13_a_lagging_replica_in_a_lower_view_gets_the_new_view_from_a_peer() {
     cluster.submit_to_all("a");
     cluster.run_until(3_000, |cluster| (1..6).all(|id| cluster.requests_executed(id) == 1));
     cluster.isolate(6, false);
-    cluster.run_until(2_000, |cluster| {
-        cluster.replica(6).view() == View(1) && cluster.replica(6).is_active() && cluster.requests_executed(6) == 1
-    });
-}
-
-#[test]
-fn r13_a_false_new_view_is_rejected_kept_as_evidence_and_its_primary_skipped() {
-    let mut cluster = Cluster::new(4);
-    cluster.drop_messages(|_, _, message| matches!(message, Message::Commit(_)));
-    cluster.submit(0, "prepared").unwrap();
-    cluster.run(20);
-    cluster.crash(0);
-    // The primary of view 1 omits the prepared batch from its NEW-VIEW.
-    let faulty = cluster.signer(1);
-    cluster.filter = Box::new(move |from, _, message| match message {
-        Message::NewView(new_view) if from == 1 && new_view.view == View(1) => {
-            let mut body = (*new_view).clone();
-            body.pre_prepares.clear();
-            vec![Message::NewView(faulty.sign(body).into_inner())]
-        }
-        other => vec![other],
-    });
-    cluster.run_until(5_000, |cluster| {
-        [2, 3].iter().all(|id| cluster.replica(*id).view() >= View(2) && cluster.requests_executed(*id) == 1)
-    });
-    assert!(cluster.evidence(2).contains(&(1, EvidenceKind::FalseNewView)), "{:?}", cluster.evidence(2));
-}
-
-/// Makes the primary send different batches to the odd and the even backups.
-fn equivocate(cluster: &mut Cluster, faulty: u32) {
-    let signer = cluster.signer(u64::from(faulty));
-    let authenticator = cluster.config.authenticator.clone();
-    cluster.filter = Box::new(move |from, to, message| match message {
-        Message::PrePrepare { header, body } if from == faulty && to % 2 == 1 && !body.is_empty() => {
-            let Proposal::Valid(batch) = authenticator.verify_body(body) else { return vec![] };
-            let other = Batch::of_verified(batch.time() + 1, batch.verified_requests().collect());
-            let header = signer.sign(PrePrepare { digest: other.digest(), ..*header }).into_inner();
-            vec![Message::PrePrepare { header, body: other.bytes().clone() }]
-        }
-        other => vec![other],
-    });
-}
-
-#[test]
-fn r17_every_correct_replica_detects_an_equivocation_and_the_primary_is_replaced() {
-    for n in [4, 5, 6, 7, 10] {
-        let mut cluster = Cluster::new(n);
-        equivocate(&mut cluster, 0);
-        cluster.submit_to_all("a");
-        let correct: Vec<u32> = (1..u32::try_from(n).unwrap()).collect();
-        cluster.run_until(3_000, |cluster| correct.iter().all(|id| cluster.requests_executed(*id) == 1));
-        for id in correct {
-            assert!(cluster.evidence(id).contains(&(0, EvidenceKind::TwoPrePrepares)), "n = {n}, replica {id}");
-            assert!(cluster.replica(id).view() >= View(1));
-        }
-    }
-}
-
-#[test]
-fn r17_evidence_is_stored_spread_once_and_survives_a_restart() {
-    let mut cluster = Cluster::new(4);
-    equivocate(&mut cluster, 0);
-    cluster.submit_to_all("a");
-    cluster.run(3_000);
-    let spread =
-        cluster.sent.iter().filter(|(from, to, message)| *from == 1 && *to == 2 && matches!(message, Message::Evidence(_)));
-    assert_eq!(spread.count(), cluster.evidence(1).len());
-    let held = cluster.evidence(1);
-    cluster.crash(1);
-    cluster.restart(1);
-    assert_eq!(cluster.evidence(1), held);
-    assert!(held.iter().all(|(accused, _)| *accused == 0), "nobody else is accused: {held:?}");
+    cluster.run_until(2_000, |cluster| cluster.entered([6], 1) && cluster.requests_executed(6) == 1);
 }
 
 /// The evidence arrives before the accused replica's view starts.
@@ -384,28 +234,12 @@ fn r10_a_primary_with_evidence_against_it_is_suspected_as_soon_as_its_view_start
     assert_eq!(cluster.evidence(3), [(1, EvidenceKind::TwoPrePrepares)]);
     cluster.cut.clear();
     let suspects = |cluster: &Cluster| {
-        cluster.sent.iter().filter(|(from, _, message)| *from == 3 && matches!(message, Message::Suspect { view: View(1) })).count()
+        cluster.count_sent(|from, _, message| from == 3 && matches!(message, Message::Suspect { view: View(1) }))
     };
     cluster.crash(0);
-    cluster.run_until(3_000, |cluster| cluster.replica(3).view() == View(1) && cluster.replica(3).is_active());
+    cluster.run_until(3_000, |cluster| cluster.entered([3], 1));
     cluster.run(5);
     assert!(suspects(&cluster) > 0, "{}", cluster.describe());
-}
-
-#[test]
-fn r17_a_replica_that_was_away_gets_the_evidence_when_it_is_connected_again() {
-    let mut cluster = Cluster::new(4);
-    cluster.crash(3);
-    equivocate(&mut cluster, 0);
-    cluster.submit_to_all("a");
-    cluster.run(3_000);
-    assert!(cluster.evidence(1).contains(&(0, EvidenceKind::TwoPrePrepares)));
-    cluster.restart(3);
-    cluster.run(1_000);
-    assert_eq!(cluster.evidence(3), []);
-    cluster.with_replica(1, |replica, now| replica.handle_peer_up(now, ReplicaId(3)));
-    cluster.run(100);
-    assert_eq!(cluster.evidence(3), cluster.evidence(1));
 }
 
 #[test]
@@ -435,59 +269,6 @@ fn r17_double_votes_are_caught() {
     }
 }
 
-#[test]
-fn r17_a_view_change_that_hides_a_commit_is_evidence() {
-    let mut cluster = Cluster::new(4);
-    cluster.submit(0, "a").unwrap();
-    cluster.run(20);
-    let faulty = cluster.signer(3);
-    let change = ViewChange { view: View(1), stable: None, prepared: vec![], replica: ReplicaId(3) };
-    cluster.inject(3, 2, Message::ViewChange(faulty.sign(change).into_inner()));
-    cluster.run(20);
-    assert_eq!(cluster.evidence(2), [(3, EvidenceKind::HiddenPrepared)]);
-}
-
-#[test]
-fn r04_a_batch_with_a_forged_request_is_evidence_and_its_primary_is_replaced() {
-    let mut cluster = Cluster::new(4);
-    let signer = cluster.signer(0);
-    let mut forged = codec::encode(&(0_u64, vec![cluster.request(0, "a").into_inner()]));
-    let last = forged.len() - 1;
-    forged[last] ^= 1;
-    let body = Blob::from(forged);
-    let digest = batch_digest(&body);
-    let header = PrePrepare { view: View(0), sequence: SequenceNumber(1), digest, replica: ReplicaId(0) };
-    let header = signer.sign(header).into_inner();
-    for id in 1..4 {
-        cluster.inject(0, id, Message::PrePrepare { header: header.clone(), body: body.clone() });
-    }
-    cluster.run_until(1_000, |cluster| (1..4).all(|id| cluster.replica(id).view() == View(1) && cluster.replica(id).is_active()));
-    assert!((1..4).all(|id| cluster.evidence(id) == [(0, EvidenceKind::InvalidBatch)]));
-    let voted =
-        cluster.sent.iter().any(|(_, _, message)| matches!(message, Message::Prepare { prepare, .. } if prepare.digest == digest));
-    assert!(!voted);
-}
-
-#[test]
-fn r10_a_stopping_primary_hands_over_without_a_timeout() {
-    for n in [4, 5, 6, 7, 10] {
-        let mut cluster = Cluster::new(n);
-        cluster.submit_to_all("before");
-        cluster.run(20);
-        let began = cluster.now;
-        assert!(!cluster.hand_over(0), "n = {n}: it leads, and is still needed");
-        cluster.run_until(1_000, |cluster| {
-            cluster.alive().iter().all(|id| cluster.replica(*id).view() == View(1) && cluster.replica(*id).is_active())
-        });
-        assert!(cluster.now - began < cluster.config.timing.base_timeout, "n = {n}");
-        assert!(cluster.hand_over(0), "n = {n}: a backup is not needed");
-        cluster.crash(0);
-        cluster.submit_to_all("after");
-        cluster.run_until(1_000, |cluster| cluster.alive().iter().all(|id| cluster.requests_executed(*id) == 2));
-        assert!(cluster.alive().iter().all(|id| cluster.replica(*id).view() == View(1)), "n = {n}: one view change is enough");
-    }
-}
-
 /// The new view re-proposes null requests, so no request timer is running.
 #[test]
 fn r10_a_view_that_never_commits_its_reproposals_is_left() {
@@ -498,7 +279,7 @@ fn r10_a_view_that_never_commits_its_reproposals_is_left() {
     // Long enough for the primary to fill the log to the next checkpoint.
     cluster.run(700);
     cluster.hand_over(0);
-    cluster.run_until(300, |cluster| (0..4).all(|id| cluster.replica(id).is_active() && cluster.replica(id).view() == View(1)));
+    cluster.run_until(300, |cluster| cluster.entered(0..4, 1));
     assert_eq!((cluster.replica(1).executed(), cluster.replica(1).progress().watched_since), (SequenceNumber(1), None));
     cluster.run_until(1_000, |cluster| cluster.views() == [2, 2, 2, 2]);
 }
@@ -518,12 +299,8 @@ fn r09_a_new_primary_without_work_fills_the_log_to_the_next_checkpoint() {
 fn r13_a_view_that_reproposes_committed_batches_is_not_left() {
     let mut cluster = Cluster::new(4);
     cluster.config.timing.idle_checkpoint = std::time::Duration::from_secs(60);
-    for id in 0..4 {
-        cluster.crash(id);
-    }
-    for id in 0..4 {
-        cluster.restart(id);
-    }
+    (0..4).for_each(|id| cluster.crash(id));
+    (0..4).for_each(|id| cluster.restart(id));
     cluster.run(1_000);
     cluster.submit_to_all("a");
     cluster.run_until(2_000, |cluster| cluster.all_executed(1));
