@@ -5,6 +5,7 @@
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A deterministic generator: equal seeds give equal numbers on every platform.
@@ -15,6 +16,13 @@ impl Rng {
     /// The generator for `seed`.
     pub fn new(seed: u64) -> Self {
         Self(ChaCha8Rng::seed_from_u64(seed))
+    }
+
+    /// One of many independent generators for `seed`, such as one per view.
+    pub fn for_stream(seed: u64, stream: u64) -> Self {
+        let mut rng = Self::new(seed);
+        rng.0.set_stream(stream);
+        rng
     }
 
     /// A new generator seeded from this one. Drawing from either does not shift the other.
@@ -69,6 +77,12 @@ impl Rng {
         items[self.index(N)]
     }
 
+    /// `count` of the `items`, or all if there are fewer.
+    pub fn subset<T: Ord>(&mut self, mut items: Vec<T>, count: usize) -> BTreeSet<T> {
+        self.shuffle(&mut items);
+        items.into_iter().take(count).collect()
+    }
+
     /// Puts `items` in a random order (Fisher-Yates).
     pub fn shuffle<T>(&mut self, items: &mut [T]) {
         for last in (1..items.len()).rev() {
@@ -88,6 +102,7 @@ mod tests {
         assert_eq!(draw(Rng::new(1)), draw(Rng::new(1)));
         assert_ne!(draw(Rng::new(1)), draw(Rng::new(2)));
         assert_ne!(draw(Rng::new(1)), draw(Rng::new(1).fork()));
+        assert_ne!(draw(Rng::for_stream(1, 2)), draw(Rng::for_stream(1, 3)));
     }
 
     #[test]
@@ -96,6 +111,7 @@ mod tests {
         assert_eq!((0..200).map(|_| rng.below(3)).collect::<BTreeSet<_>>(), [0, 1, 2].into());
         assert_eq!((0..200).map(|_| rng.between(5, 7)).collect::<BTreeSet<_>>(), [5, 6, 7].into());
         assert_eq!(rng.below(0), 0);
+        assert_eq!((rng.subset(vec![1, 2, 3], 2).len(), rng.subset(vec![1], 2).len()), (2, 1));
         assert_eq!(rng.choose::<u8>(&[]), None);
     }
 

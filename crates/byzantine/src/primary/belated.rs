@@ -3,9 +3,10 @@
 //! The backup gets no proposals, so it must learn from its peers what was committed. Once its status shows the sequence number as
 //! executed, it gets a different proposal for it.
 
-use crate::support::{Context, Rng, conflicting_proposal, send_to};
+use crate::support::{Context, conflicting_proposal, send_to};
 use pbft_message::{Message, ReplicaId, SequenceNumber, View};
 use pbft_protocol::{Outbound, Traffic};
+use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
     let context = context.clone();
@@ -29,5 +30,5 @@ pub fn outbound(context: &Context) -> Outbound {
 
 /// The backup that gets no proposals in this view.
 fn left_out(context: &Context, view: View) -> Option<ReplicaId> {
-    Rng::new(context.seed, view.0).choose(context.peers(), 1).pop_first()
+    Rng::for_stream(context.seed, view.0).subset(context.peers(), 1).pop_first()
 }

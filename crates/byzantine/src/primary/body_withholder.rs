@@ -2,9 +2,10 @@
 //!
 //! It serves no batch bodies, so the other backups must fetch them from each other.
 
-use crate::support::{Context, Rng, rewriting};
+use crate::support::{Context, rewriting};
 use pbft_message::{Message, ReplicaId, View};
 use pbft_protocol::Outbound;
+use pbft_random::Rng;
 use std::collections::BTreeSet;
 
 pub fn outbound(context: &Context) -> Outbound {
@@ -21,8 +22,8 @@ pub fn outbound(context: &Context) -> Outbound {
 
 /// The backups that get proposals in this view.
 fn favoured(context: &Context, view: View) -> BTreeSet<ReplicaId> {
-    let mut rng = Rng::new(context.seed, view.0);
+    let mut rng = Rng::for_stream(context.seed, view.0);
     let max_count = context.authenticator.genesis().weak_quorum() as u64;
     let count = usize::try_from(rng.below(max_count).saturating_add(1)).unwrap_or(1);
-    rng.choose(context.peers(), count)
+    rng.subset(context.peers(), count)
 }

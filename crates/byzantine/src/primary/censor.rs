@@ -1,13 +1,14 @@
 //! The `censor` strategy: drops one client's requests from its batches and never forwards them. Other clients are served.
 
-use crate::support::{Context, Echo, ProposalCache, Rng};
+use crate::support::{Context, Echo, ProposalCache};
 use pbft_message::{Batch, Blob, ClientId, Message, NULL_DIGEST, PrePrepare, Proposal, Signed};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
+use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
     let context = context.clone();
     let clients: Vec<ClientId> = context.authenticator.genesis().clients.iter().map(|client| client.signing_key).collect();
-    let victim = Rng::new(context.seed, 0).one_of(&clients).copied();
+    let victim = Rng::new(context.seed).choose(&clients).copied();
     let mut echo = Echo::new(&context);
     let mut cache = ProposalCache::default();
     Box::new(move |_, traffic| match traffic {

@@ -3,10 +3,11 @@
 //! It adds requests that it has seen to its batches. They may be already ordered, already in the same batch, or reuse another
 //! request's timestamp. The batches are valid.
 
-use crate::support::{Context, ProposalCache, Recent, Rng, send_to};
+use crate::support::{Context, ProposalCache, Recent, send_to};
 use pbft_crypto::Signature;
 use pbft_message::{Blob, Message, PrePrepare, Signer, batch_digest, codec};
 use pbft_protocol::{Outbound, Traffic};
+use pbft_random::Rng;
 
 /// An encoded request and its signature, as stored in a batch.
 type RawRequest = (Blob, Signature);
@@ -15,7 +16,7 @@ pub fn outbound(context: &Context) -> Outbound {
     let mut reorderer = Reorderer {
         signer: context.signer.clone(),
         max_bytes: context.authenticator.genesis().parameters.max_batch_bytes,
-        rng: Rng::new(context.seed, 0),
+        rng: Rng::new(context.seed),
         received: Recent::new(64),
         cache: ProposalCache::default(),
     };
@@ -79,7 +80,7 @@ fn with_repeats(rng: &mut Rng, received: &Recent<Vec<u8>, RawRequest>, body: &Bl
     let (time, mut requests) = content(body)?;
     let known: Vec<&RawRequest> = received.iter().map(|(_, request)| request).collect();
     for _ in 0..=rng.below(3) {
-        let again = (*rng.one_of(&known)?).clone();
+        let again = (*rng.choose(&known)?).clone();
         let index = if rng.below(2) == 0 { 0 } else { requests.len() };
         requests.insert(index, again);
     }

@@ -3,9 +3,10 @@
 //! As primary, it sends a view's first batch to just enough backups to prepare, and its COMMIT to only one of them, the favourite.
 //! It then stays silent until the view changes. As a backup, it sends its votes only to the favourite.
 
-use crate::support::{Context, Rng, ViewTracker, rewriting};
+use crate::support::{Context, ViewTracker, rewriting};
 use pbft_message::{Message, ReplicaId, SequenceNumber, View};
 use pbft_protocol::Outbound;
+use pbft_random::Rng;
 use std::collections::BTreeSet;
 
 pub fn outbound(context: &Context) -> Outbound {
@@ -52,8 +53,8 @@ impl Split {
 
 /// The favourite, and a minimal set of backups that can prepare and includes it. Chosen per view.
 fn chosen(context: &Context, view: View) -> (Option<ReplicaId>, BTreeSet<ReplicaId>) {
-    let mut rng = Rng::new(context.seed, view.0);
+    let mut rng = Rng::for_stream(context.seed, view.0);
     let backups = context.authenticator.genesis().quorum().saturating_sub(1);
-    let enough = rng.choose(context.peers(), backups);
+    let enough = rng.subset(context.peers(), backups);
     (enough.first().copied(), enough)
 }

@@ -1,12 +1,13 @@
 //! The `time-racer` strategy: a primary that dates otherwise valid batches seconds, an hour or as far as possible ahead.
 
-use crate::support::{Context, Rng, rewriting_bodies};
+use crate::support::{Context, rewriting_bodies};
 use pbft_crypto::Signature;
 use pbft_message::{Blob, codec};
 use pbft_protocol::Outbound;
+use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
-    let mut rng = Rng::new(context.seed, 0);
+    let mut rng = Rng::new(context.seed);
     rewriting_bodies(&context.signer, move |body| advanced(&mut rng, body))
 }
 
@@ -14,6 +15,6 @@ pub fn outbound(context: &Context) -> Outbound {
 fn advanced(rng: &mut Rng, body: &Blob) -> Option<Blob> {
     // Decode the raw layout, bypassing the checks in `Batch`.
     let (time, requests): (u64, Vec<(Blob, Signature)>) = codec::decode(body).ok()?;
-    let ahead = rng.one_of(&[0, 4_000_000, 12_000_000, 3_600_000_000, u64::MAX]).copied()?;
+    let ahead = rng.choose(&[0, 4_000_000, 12_000_000, 3_600_000_000, u64::MAX]).copied()?;
     Some(codec::encode(&(time.saturating_add(ahead), requests)).into())
 }

@@ -5,10 +5,8 @@ mod echo;
 pub mod new_views;
 mod recent;
 mod rewrite;
-mod rng;
 
 pub use context::Context;
 pub use echo::Echo;
 pub use recent::Recent;
 pub use rewrite::{ProposalCache, ViewTracker, conflicting_proposal, rewriting, rewriting_bodies, send_to, with_signature};
-pub use rng::Rng;

@@ -3,13 +3,14 @@
 //! It sends false chunks and outlines, chunks that never end, no reply, or `Gone` for a state that it has. Some replies are
 //! correct, so that peers keep asking it.
 
-use crate::support::{Context, Rng, rewriting};
+use crate::support::{Context, rewriting};
 use pbft_message::{Blob, ChunkPiece, Message, SequenceNumber, StateReply};
 use pbft_protocol::Outbound;
 use pbft_protocol::execution::root_of;
+use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
-    let mut rng = Rng::new(context.seed, 0);
+    let mut rng = Rng::new(context.seed);
     rewriting(move |_, _, message| match message {
         Message::State(reply) => poison(&mut rng, reply).map(Message::State).into_iter().collect(),
         other => vec![other],

@@ -3,14 +3,15 @@
 //! Its status claims that it has executed everything or nothing, or that it is in a distant view. It also suspects every primary
 //! and sends heartbeats as if it were the primary.
 
-use crate::support::{Context, Rng, ViewTracker, rewriting};
+use crate::support::{Context, ViewTracker, rewriting};
 use pbft_message::{Message, SequenceNumber, Status, View};
 use pbft_protocol::Outbound;
+use pbft_random::Rng;
 
 const LAST: SequenceNumber = SequenceNumber(u64::MAX);
 
 pub fn outbound(context: &Context) -> Outbound {
-    let mut rng = Rng::new(context.seed, 0);
+    let mut rng = Rng::new(context.seed);
     let mut view = ViewTracker::default();
     rewriting(move |_, _, message| {
         let view = view.observe(&message);

@@ -2,10 +2,11 @@
 //!
 //! Some of its own are signed again for another cluster or epoch.
 
-use crate::support::{Context, Rng};
+use crate::support::Context;
 use pbft_crypto::Digest;
 use pbft_message::{Domain, Epoch, Message, ReplicaId, Signer, codec};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
+use pbft_random::Rng;
 
 /// The maximum number of stored messages.
 const MAX_MESSAGES: usize = 256;
@@ -20,7 +21,7 @@ pub fn outbound(context: &Context) -> Outbound {
         Domain { epoch: Epoch(here.epoch.0.saturating_add(1)), ..here },
     ];
     let foreign = elsewhere.map(|domain| context.signer.in_domain(domain));
-    let mut replayer = Replayer { rng: Rng::new(context.seed, 0), others, foreign, kept: Vec::new() };
+    let mut replayer = Replayer { rng: Rng::new(context.seed), others, foreign, kept: Vec::new() };
     Box::new(move |_, traffic| match traffic {
         // Never replay on receipt: two replayers would trigger each other forever.
         Traffic::Received { message, .. } => {
@@ -63,10 +64,10 @@ impl Replayer {
         if self.rng.below(4) != 0 {
             return None;
         }
-        let message = self.rng.one_of(&self.kept)?.clone();
-        let to = *self.rng.one_of(&self.others)?;
+        let message = self.rng.choose(&self.kept)?.clone();
+        let to = *self.rng.choose(&self.others)?;
         let message = match self.rng.below(4) {
-            0 => sign_again(self.rng.one_of(&self.foreign)?, &message).unwrap_or(message),
+            0 => sign_again(self.rng.choose(&self.foreign)?, &message).unwrap_or(message),
             _ => message,
         };
         Some(Outgoing::Replica(to, message))

@@ -1,8 +1,9 @@
 //! The `selective-sender` strategy: sends to only one or two fewer peers than a quorum, and picks new ones every few seconds.
 
-use crate::support::{Context, Rng, rewriting};
+use crate::support::{Context, rewriting};
 use pbft_message::ReplicaId;
 use pbft_protocol::Outbound;
+use pbft_random::Rng;
 use std::collections::BTreeSet;
 
 /// The time between changes of the receiver set.
@@ -17,8 +18,8 @@ pub fn outbound(context: &Context) -> Outbound {
 }
 
 fn listeners(context: &Context, period: u64) -> BTreeSet<ReplicaId> {
-    let mut rng = Rng::new(context.seed, period);
-    let fewer = usize::try_from(rng.below(2)).unwrap_or(0);
+    let mut rng = Rng::for_stream(context.seed, period);
+    let fewer = rng.index(2);
     let count = context.authenticator.genesis().quorum().saturating_sub(1).saturating_sub(fewer);
-    rng.choose(context.peers(), count)
+    rng.subset(context.peers(), count)
 }

@@ -4,12 +4,13 @@
 //! it sends them a second valid new-view, built from the view changes that the first one omits and an own view change that reports
 //! nothing prepared. Later it occasionally shows them the first new-view too, which exposes it.
 
-use crate::support::{Context, Recent, Rng, conflicting_proposal, new_views, send_to};
+use crate::support::{Context, Recent, conflicting_proposal, new_views, send_to};
 use pbft_message::{Blob, Message, NewView, PrePrepare, ReplicaId, Signed, VerifiedMessage, View, ViewChange};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
+use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
-    let (rng, changes, second) = (Rng::new(context.seed, 0), Recent::new(256), Recent::new(8));
+    let (rng, changes, second) = (Rng::new(context.seed), Recent::new(256), Recent::new(8));
     let mut splitter = Splitter { context: context.clone(), rng, changes, last: None, first: None, second };
     Box::new(move |_, traffic| match traffic {
         Traffic::Received { from, message } => {

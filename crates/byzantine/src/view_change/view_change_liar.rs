@@ -3,10 +3,11 @@
 //! It omits all or half of its prepared certificates, or reports an older stable checkpoint or none. All replicas get the same
 //! message, which it also uses in its own new-view.
 
-use crate::support::{Context, Recent, Rng, new_views};
+use crate::support::{Context, Recent, new_views};
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{Checkpoint, Message, NewView, ReplicaId, SequenceNumber, Signed, StableCertificate, View, ViewChange};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
+use pbft_random::Rng;
 use std::collections::BTreeMap;
 
 pub fn outbound(context: &Context) -> Outbound {
@@ -59,7 +60,7 @@ impl Liar {
 
     fn understate(&self, change: &ViewChange) -> ViewChange {
         let mut less = change.clone();
-        match Rng::new(self.context.seed, change.view.0).below(4) {
+        match Rng::for_stream(self.context.seed, change.view.0).below(4) {
             0 => less.prepared.clear(),
             1 => less.prepared.truncate(change.prepared.len() / 2),
             2 => less.stable = self.older_than(change.low_watermark()),

@@ -3,19 +3,20 @@
 //! The choice is made per receiver. A replica that counted such a vote would build a certificate that its peers reject, and a
 //! primary that proposed such a request would have its batch rejected.
 
-use crate::support::{Context, Rng, rewriting, with_signature};
+use crate::support::{Context, rewriting, with_signature};
 use pbft_crypto::Signature;
 use pbft_message::{Message, ReplicaId, Signed};
 use pbft_protocol::Outbound;
+use pbft_random::Rng;
 use serde::{Serialize, de::DeserializeOwned};
 
 pub fn outbound(context: &Context) -> Outbound {
-    let (own, mut rng) = (context.signer.replica(), Rng::new(context.seed, 0));
+    let (own, mut rng) = (context.signer.replica(), Rng::new(context.seed));
     rewriting(move |_, _, message| {
         if rng.below(2) == 0 {
             return vec![message];
         }
-        let position = usize::try_from(rng.below(64)).unwrap_or(0);
+        let position = rng.index(64);
         vec![corrupt(own, &message, position).unwrap_or(message)]
     })
 }

@@ -3,17 +3,18 @@
 //! A forgery has its own signature under other replicas' ids, repeated under its own id, or alone; or it passes off prepares as
 //! commits. The last kind is also broadcast as soon as there are enough prepares.
 
-use crate::support::{Context, Recent, Rng, send_to};
+use crate::support::{Context, Recent, send_to};
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{
     Blob, Checkpoint, Commit, CommitCertificate, Message, NULL_DIGEST, Prepare, ReplicaId, SequenceNumber, SignatureList, Signed,
     StableCertificate, Status, View,
 };
 use pbft_protocol::{Outbound, Outgoing, Traffic};
+use pbft_random::Rng;
 use std::collections::BTreeMap;
 
 pub fn outbound(context: &Context) -> Outbound {
-    let rng = Rng::new(context.seed, 0);
+    let rng = Rng::new(context.seed);
     let mut forger = Forger { context: context.clone(), rng, prepares: Recent::new(64), bodies: Recent::new(64) };
     Box::new(move |_, traffic| match traffic {
         Traffic::Received { message: Message::PrePrepare { header, body }, .. } => {

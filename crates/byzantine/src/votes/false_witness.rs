@@ -3,13 +3,14 @@
 //! It accuses correct replicas with invalid evidence of every kind. It shows recovering replicas votes that they never cast, and
 //! replays its previous recovery response.
 
-use crate::support::{Context, Recent, Rng, send_to, with_signature};
+use crate::support::{Context, Recent, send_to, with_signature};
 use pbft_crypto::Digest;
 use pbft_message::{
     Blob, Body, Checkpoint, Commit, Evidence, Message, NULL_DIGEST, NewView, PrePrepare, Prepare, RecoveryResponse, ReplicaId,
     SequenceNumber, Signed, Statement, StatementKey, StatementKind, View, ViewChange, Votes, batch_digest,
 };
 use pbft_protocol::{Outbound, Traffic};
+use pbft_random::Rng;
 use std::collections::BTreeMap;
 
 /// The distance of an invented vote: this many checkpoints, and this many full rotations of the primary.
@@ -18,7 +19,7 @@ const AHEAD: u64 = 1000;
 const KEPT: usize = 24;
 
 pub fn outbound(context: &Context) -> Outbound {
-    let rng = Rng::new(context.seed, 0);
+    let rng = Rng::new(context.seed);
     let (received, bodies) = (BTreeMap::new(), Recent::new(KEPT));
     let mut strategy = FalseWitness { context: context.clone(), rng, received, bodies, last_response: BTreeMap::new() };
     Box::new(move |_, traffic| match traffic {
@@ -113,7 +114,7 @@ impl FalseWitness {
         let own = self.context.signer.replica();
         let known: Vec<Statement> =
             self.of_kind(kind).filter(|(key, _)| key.signer != own && matches(key)).map(|(_, signed)| signed.clone()).collect();
-        self.rng.one_of(&known).cloned()
+        self.rng.choose(&known).cloned()
     }
 
     fn accusation(&mut self) -> Option<Evidence> {

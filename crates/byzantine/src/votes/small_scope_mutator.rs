@@ -3,13 +3,14 @@
 //! A number changes by one. A digest is replaced by a new one or by one from an earlier mutation. Nearly correct messages find bugs
 //! that grossly wrong ones miss.
 
-use crate::support::{Context, Rng, rewriting};
+use crate::support::{Context, rewriting};
 use pbft_crypto::Digest;
 use pbft_message::{Checkpoint, Commit, Message, PrePrepare, Prepare, ReplicaId, SequenceNumber, View};
 use pbft_protocol::Outbound;
+use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
-    let mut mutator = Mutator { context: context.clone(), rng: Rng::new(context.seed, 0), last: Digest::ZERO };
+    let mut mutator = Mutator { context: context.clone(), rng: Rng::new(context.seed), last: Digest::ZERO };
     rewriting(move |_, _, message| {
         if mutator.rng.below(8) != 0 {
             return vec![message];
@@ -79,7 +80,7 @@ impl Mutator {
     fn alter<const N: usize>(&mut self, fields: [Field<'_>; N]) {
         let up = self.rng.below(2) == 0;
         let near = |number: u64| if up { number.saturating_add(1) } else { number.saturating_sub(1) };
-        let chosen = usize::try_from(self.rng.below(N as u64)).unwrap_or(0);
+        let chosen = self.rng.index(N);
         match fields.into_iter().nth(chosen) {
             Some(Field::View(view)) => view.0 = near(view.0),
             Some(Field::Sequence(sequence)) => sequence.0 = near(sequence.0),
