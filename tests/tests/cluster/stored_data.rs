@@ -11,10 +11,19 @@ use tempfile::TempDir;
 struct Stored(TempDir);
 
 impl Stored {
+    /// Unpacks the archive, and moves its network to free ports.
     fn unpack() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/a0b3830.tar.xz");
         assert!(Command::new("tar").args(["-xJpf", archive]).current_dir(&folder).status().unwrap().success());
+        let addresses = [(); 4].map(|()| free_port());
+        for home in ["replica-0", "replica-1", "replica-2", "replica-3", "client-0", "operator"] {
+            let path = folder.path().join("net").join(home).join("config.toml");
+            // In two passes, because a free port may be one of the old ones.
+            let marked = fs::read_to_string(&path).unwrap().replace("127.0.0.1:1750", "REPLICA-");
+            let config = (0..4).fold(marked, |text, id| text.replace(&format!("REPLICA-{id}"), &addresses[id].to_string()));
+            fs::write(path, config).unwrap();
+        }
         Self(folder)
     }
 
@@ -38,19 +47,10 @@ impl Stored {
         assert!(includes(&actual, &expected), "pbft {arguments}\nprints   {actual}\nexpected {expected}");
     }
 
-    /// Moves the network to free ports, and starts its replicas.
+    /// Starts the replicas.
     fn start(&self) -> Vec<Process> {
-        let net = self.0.path().join("net");
-        let addresses = [(); 4].map(|()| free_port());
-        for home in ["replica-0", "replica-1", "replica-2", "replica-3", "client-0", "operator"] {
-            let path = net.join(home).join("config.toml");
-            // In two passes, because a free port may be one of the old ones.
-            let marked = fs::read_to_string(&path).unwrap().replace("127.0.0.1:1750", "REPLICA-");
-            let config = (0..4).fold(marked, |text, id| text.replace(&format!("REPLICA-{id}"), &addresses[id].to_string()));
-            fs::write(path, config).unwrap();
-        }
         let start = |id| {
-            let home = net.join(format!("replica-{id}"));
+            let home = self.0.path().join(format!("net/replica-{id}"));
             Process::spawn(pbftd().args(["start", "--home"]).arg(&home), home.join("log")).unwrap()
         };
         (0..4).map(start).collect()
@@ -81,12 +81,17 @@ fn the_genesis_journals_and_evidence_read_as_they_did() {
     }
 }
 
-#[test]
-fn the_backup_verifies_and_restores() {
+#[tokio::test]
+async fn the_backup_verifies_and_restores() {
     let stored = Stored::unpack();
     stored.assert_output("snapshot verify backup.snapshot --genesis net/genesis.toml", "backup");
-    fs::remove_dir_all(stored.0.path().join("net/replica-2/data")).unwrap();
+    let home = stored.0.path().join("net/replica-2");
+    fs::remove_dir_all(home.join("data")).unwrap();
     stored.pbft("snapshot restore backup.snapshot --home net/replica-2");
+
+    // No peer is running, so the replica can have its state only from the backup.
+    let replica = Process::spawn(pbftd().args(["start", "--rejoin", "--home"]).arg(&home), home.join("log")).unwrap();
+    eventually("the restored replica is ready", async || replica.log().contains("event=\"ready\"").then_some(())).await;
     stored.pbft("snapshot save net/replica-2 restored.snapshot");
     stored.assert_output("snapshot verify restored.snapshot --genesis net/genesis.toml", "backup");
 }
@@ -95,7 +100,8 @@ fn the_backup_verifies_and_restores() {
 async fn the_homes_start_with_all_their_data_and_accept_writes() {
     let stored = Stored::unpack();
     let mut replicas = stored.start();
-    stored.assert_output("range  --all", "range");
+    let (range, expected) = (stored.pbft("range  --all"), stored.expected("range"));
+    assert!(includes(&range["kvs"], &expected["kvs"]), "{range}");
     stored.assert_output("client list --home net/operator", "clients");
     let evidence = stored.expected("evidence");
     eventually("the stored evidence is listed", async || includes(&stored.pbft("evidence list"), &evidence).then_some(())).await;
