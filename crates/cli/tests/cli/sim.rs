@@ -27,7 +27,7 @@ fn passing_seeds_are_counted() {
 
     let outcome = sim(&["--seeds", "2", "--seed-start", "5", "--threads", "1", "--byzantine", "equivocate,intermittent:mute"]);
     assert_eq!(outcome.code, 0, "{outcome:?}");
-    assert!(outcome.text().starts_with("2 seeds and ") && outcome.text().ends_with("Everything held.\n"), "{outcome:?}");
+    assert!(outcome.text().starts_with("2 seeds and ") && outcome.text().ends_with("All invariants held.\n"), "{outcome:?}");
 }
 
 #[test]

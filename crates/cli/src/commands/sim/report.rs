@@ -69,7 +69,7 @@ impl fmt::Display for Report {
             "{seeds} seeds and {events} events in {elapsed_s:.1} s: {seeds_per_s:.1} seeds/s, {events_per_s:.0} events/s. "
         )?;
         match self.failed.len() {
-            0 => write!(formatter, "Everything held."),
+            0 => write!(formatter, "All invariants held."),
             failed => write!(formatter, "{failed} failed."),
         }
     }
