@@ -183,8 +183,8 @@ impl Driver {
         self.in_flight.insert((client, timestamp), done);
     }
 
-    /// The operations of the next coalesced request, if one is due. None is formed while disconnected: a caller that times
-    /// out then is told that nothing was sent, which would be false if other callers kept its request alive.
+    /// The operations of the next coalesced request, if one is due. None is formed while disconnected: a timeout then
+    /// reports that nothing was sent, which would be false if other callers kept the request alive.
     fn next_coalesced(&mut self) -> Option<Vec<Operation>> {
         if self.connections.is_empty() {
             self.coalescer.drop_cancelled();

@@ -3,7 +3,7 @@
 use pbft_node::TimingConfig;
 use std::time::Duration;
 
-/// The most replicas per core that the default timers allow. With more, ordering a batch under load takes as long as the timeout.
+/// Maximum replicas per core for the default timers. With more, ordering a batch under load takes as long as the timeout.
 const REPLICAS_PER_CORE: usize = 5;
 
 /// The default base timeout, multiplied if there are too many replicas per core.
