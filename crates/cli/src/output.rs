@@ -44,7 +44,7 @@ impl Format {
                 "error": { "code": failure.code, "message": failure.message },
             }));
         }
-        tell(&format!("pbft: {failure}"));
+        print_stderr(&format!("pbft: {failure}"));
         failure.exit
     }
 }
@@ -63,7 +63,7 @@ pub struct FormatOption {
 }
 
 /// Prints a line to standard error. Write errors are ignored, since the exit code still reports the outcome.
-pub fn tell(line: &str) {
+pub fn print_stderr(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 

@@ -1,6 +1,6 @@
 //! Progress reporting on standard error for long-running commands.
 
-use crate::output::tell;
+use crate::output::print_stderr;
 use indicatif::{ProgressBar, ProgressStyle};
 use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
@@ -26,7 +26,7 @@ impl Progress {
     }
 
     /// Sets the current progress message.
-    pub fn tell(&self, message: impl Into<String>) {
+    pub fn set_message(&self, message: impl Into<String>) {
         let line = message.into();
         if self.is_terminal {
             self.bar.set_message(line);
@@ -36,13 +36,13 @@ impl Progress {
         let mut last_printed = self.last_printed.lock().unwrap_or_else(PoisonError::into_inner);
         if last_printed.elapsed() >= PRINT_INTERVAL {
             *last_printed = Instant::now();
-            tell(&line);
+            print_stderr(&line);
         }
     }
 
     /// Prints a permanent line above the spinner.
     pub fn note(&self, line: &str) {
-        self.bar.suspend(|| tell(line));
+        self.bar.suspend(|| print_stderr(line));
     }
 
     /// Removes the spinner.

@@ -28,7 +28,7 @@ pub enum ClientError {
     #[error("the request took effect at sequence number {0}, but its results are no longer kept")]
     ResultGone(SequenceNumber),
     /// The same request is already in flight.
-    #[error("the request with timestamp {0} is in flight already")]
+    #[error("the request with timestamp {0} is already in flight")]
     AlreadyInFlight(Timestamp),
     /// No higher timestamp exists.
     #[error("the client has used the highest possible timestamp: use another client key")]

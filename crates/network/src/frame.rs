@@ -146,7 +146,7 @@ impl ChunkReader {
             if let Some(length) = assembler.large() {
                 let permit = budget.acquire(length).await;
                 let rest = tokio::time::timeout(LARGE_FRAME_TIMEOUT, self.rest(assembler)).await;
-                return Ok((rest.map_err(|_| Fault::MalformedStream("a frame that takes too long"))??, permit));
+                return Ok((rest.map_err(|_| Fault::MalformedStream("a frame timed out"))??, permit));
             }
         }
     }

@@ -88,7 +88,7 @@ impl Channels {
         // beyond that number too.
         let beyond = if inbound.size() >= SMALL_FRAME { channel.max_capacity().saturating_sub(LARGE_FRAMES) } else { 0 };
         let slot = channel.reserve_many(beyond.saturating_add(1)).await.ok().and_then(|mut slots| slots.next());
-        slot.map(|slot| slot.send(inbound)).ok_or_else(|| Fault::Closed("nobody listens here any more".into()))
+        slot.map(|slot| slot.send(inbound)).ok_or_else(|| Fault::Closed("the receiver has shut down".into()))
     }
 }
 

@@ -79,7 +79,7 @@ fn check(arguments: &HomeArguments) -> Outcome {
 
 fn run_healthcheck(arguments: &HomeArguments) -> Outcome {
     let address = load(arguments)?.config.http_address();
-    let failed = |error| (format!("nobody answers at http://{address}/readyz: {error}"), ExitCode::No);
+    let failed = |error| (format!("no response from http://{address}/readyz: {error}"), ExitCode::No);
     let (is_ready, body) = healthcheck(address).map_err(failed)?;
     print(&body)?;
     Ok(if is_ready { ExitCode::Yes } else { ExitCode::No })

@@ -47,7 +47,7 @@ pub enum BackupError {
     #[error(transparent)]
     Write(#[from] JournalError),
     /// The replica already has this state or a later one.
-    #[error("this home has the stable checkpoint {here} already, the snapshot is of {offered}: nothing was changed")]
+    #[error("the snapshot is at {offered}, but this home already has the stable checkpoint {here}: nothing was changed")]
     NotNewer {
         /// The replica's stable checkpoint.
         here: SequenceNumber,

@@ -39,7 +39,7 @@ pub enum RepairError {
     #[error("nothing to repair: this replica has not stopped voting because of its state")]
     Healthy,
     /// A repair has already been requested.
-    #[error("the repair is under way already: start the replica, and it fetches the certified state")]
+    #[error("the repair is already under way: start the replica to fetch the certified state")]
     UnderWay,
     /// The replica halted for a reason that replacing its state cannot fix.
     #[error("a repair cannot fix this: {0}")]

@@ -131,7 +131,7 @@ async fn a_replica_without_a_quorum_is_not_ready_and_says_so() {
     let mut network = Network::new(&Plan::of(4)).await;
     let [first, second, third] = [replica(1), replica(2), replica(3)];
     let (code, message) = run_to_exit(with_home(&network.home(first), pbftd(), &["healthcheck"])).await;
-    assert!(code == 1 && message.contains("nobody answers at http://127.0.0.1:"), "{message}");
+    assert!(code == 1 && message.contains("no response from http://127.0.0.1:"), "{message}");
     network.start(first);
     network.wait_for_readiness(first, 503, "no quorum: 1 of 3 required").await;
     assert_eq!(run_to_exit(with_home(&network.home(first), pbftd(), &["healthcheck"])).await.0, 1);

@@ -58,14 +58,14 @@ impl Speed {
 impl Machine {
     /// Runs all measurements. The disk test writes to `folder`.
     pub async fn measure(folder: &Path, progress: &Progress) -> Result<Self, Failure> {
-        progress.tell("measuring signatures");
+        progress.set_message("measuring signatures");
         let signatures = blocking(|| Ok(signatures())).await?;
-        progress.tell("measuring hashes");
+        progress.set_message("measuring hashes");
         let hashes = blocking(|| Ok(HASH_SIZES.map(hash).to_vec())).await?;
-        progress.tell("measuring the disk");
+        progress.set_message("measuring the disk");
         let folder = folder.to_owned();
         let fsyncs_per_s = blocking(move || fsyncs(&folder)).await?;
-        progress.tell("measuring QUIC");
+        progress.set_message("measuring QUIC");
         let mut quic = Vec::new();
         for bytes in FRAME_SIZES {
             quic.push(quic::measure(bytes, TIME).await?);

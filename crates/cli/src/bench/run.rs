@@ -100,7 +100,7 @@ pub async fn run(target: &mut Target, workload: &Workload, times: Times, progres
 
 /// Measures signature costs with the number of keys and the batch size that the workload will produce.
 async fn signatures(target: &Target, workload: &Workload, progress: &Progress) -> Result<SignatureCost, Failure> {
-    progress.tell("measuring signature costs");
+    progress.set_message("measuring signature costs");
     let keys = target.clients.len();
     let batch = workload.requests_in_flight(keys).min(MAX_VERIFY_BATCH);
     let measure = move || SignatureCost::measure(keys, batch, SIGNATURE_TIME);
@@ -110,11 +110,11 @@ async fn signatures(target: &Target, workload: &Workload, progress: &Progress) -
 /// Waits for `time` while showing the current throughput.
 async fn wait(load: &Load, phase: &str, time: Duration, progress: &Progress) {
     let started = Instant::now();
-    progress.tell(phase);
+    progress.set_message(phase);
     while let Some(left) = time.checked_sub(started.elapsed()).filter(|left| !left.is_zero()) {
         tokio::time::sleep(left.min(PROGRESS_INTERVAL)).await;
         let (passed, whole) = (started.elapsed().as_secs_f64(), time.as_secs_f64());
-        progress.tell(format!("{phase}: {passed:.0} of {whole:.0} s, {:.0} operations/s", load.answered() as f64 / passed));
+        progress.set_message(format!("{phase}: {passed:.0} of {whole:.0} s, {:.0} operations/s", load.answered() as f64 / passed));
     }
 }
 

@@ -5,7 +5,7 @@ use crate::bench::{Durability, Grouping, Machine, Plan, Report, Sweep, Target, T
 use crate::client_home::parse_time;
 use crate::cluster::{keep_logs, run_until_signal};
 use crate::failure::Failure;
-use crate::output::{FormatOption, by_ok, tell};
+use crate::output::{FormatOption, by_ok, print_stderr};
 use crate::progress::Progress;
 use crate::testnet::Service;
 use pbft_byzantine::Lie;
@@ -130,7 +130,7 @@ fn parse_rate(text: &str) -> Result<f64, String> {
 impl Bench {
     pub fn run(self) -> ExitCode {
         if cfg!(debug_assertions) {
-            tell("pbft: this is a debug build, so its figures are not meaningful; build with --release");
+            print_stderr("pbft: this is a debug build, so its figures are not meaningful; build with --release");
         }
         let progress = Progress::new();
         let measured = run_until_signal(self.measure(&progress));
@@ -152,7 +152,7 @@ impl Bench {
         let plan = Plan { replicas, clients, service, durability, base_timeout: self.base_timeout, liars };
         let is_own = self.home.is_empty();
         let folder = if is_own { Some(self.durability.folder()?) } else { None }; // must outlive the replicas
-        progress.tell(if is_own { "starting the replicas" } else { "connecting" });
+        progress.set_message(if is_own { "starting the replicas" } else { "connecting" });
         let started = match &folder {
             Some(folder) => Target::start(&folder.path().join("network"), &plan).await,
             None => Target::connect(&self.home).await,
@@ -173,7 +173,7 @@ impl Bench {
             reports.push(report);
         }
         if is_own {
-            progress.tell("stopping the replicas");
+            progress.set_message("stopping the replicas");
         }
         target.stop().await;
         if !self.sweep

@@ -2,7 +2,7 @@
 
 use crate::client_home::{ClientHome, ClientOptions, Cluster};
 use crate::failure::Failure;
-use crate::output::{print_text, tell};
+use crate::output::{print_stderr, print_text};
 use crate::testnet::random_key;
 use pbft_crypto::{PublicKey, read_secret_key, write_secret_key};
 use pbft_node::ExitCode;
@@ -115,6 +115,6 @@ fn show(output: &Output) {
         return print_text(&format!("transport key {} is in use", output.transport_key));
     }
     print_text(&format!("signing_key   = \"{}\"\ntransport_key = \"{}\"", output.signing_key, output.transport_key));
-    tell(&format!("The secret key is in {}: keep it private.", output.file.display()));
-    tell("Send these lines to an operator to submit with `pbft client rotate`, then run this command again with --finish.");
+    print_stderr(&format!("The secret key is in {}: keep it private.", output.file.display()));
+    print_stderr("Send these lines to an operator to submit with `pbft client rotate`, then run this command again with --finish.");
 }

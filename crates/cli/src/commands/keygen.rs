@@ -1,7 +1,7 @@
 //! `pbft keygen`: generates the signing and transport keys of a replica or client.
 
 use crate::failure::Failure;
-use crate::output::{FormatOption, print_text, tell};
+use crate::output::{FormatOption, print_stderr, print_text};
 use crate::testnet::{make_folder, random_key};
 use pbft_crypto::{Digest, PublicKey, SecretKey, write_secret_key};
 use pbft_node::{ExitCode, initialise_data, is_development_key};
@@ -91,9 +91,9 @@ fn development_keys(number: u32) -> [SecretKey; 2] {
 fn show(output: &Output) {
     let [signing, transport] = output.files.each_ref().map(|file| file.display());
     print_text(&format!("signing_key   = \"{}\"\ntransport_key = \"{}\"", output.signing_key, output.transport_key));
-    tell(&format!("The secret keys are in {signing} and {transport}: keep them private."));
+    print_stderr(&format!("The secret keys are in {signing} and {transport}: keep them private."));
     if output.insecure {
-        tell("INSECURE: anyone can generate these keys. Only test networks accept them.");
+        print_stderr("INSECURE: anyone can generate these keys. Only test networks accept them.");
     }
 }
 

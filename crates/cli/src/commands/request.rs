@@ -4,7 +4,7 @@ use super::kv::result_json;
 use super::{client, kv};
 use crate::client_home::{ClientOptions, Cluster};
 use crate::failure::Failure;
-use crate::output::{by_ok, print_text, tell};
+use crate::output::{by_ok, print_stderr, print_text};
 use pbft_crypto::Digest;
 use pbft_message::{Blobs, ClientId, Outcome, RequestRefusal, RequestState, Timestamp};
 use pbft_node::ExitCode;
@@ -143,7 +143,7 @@ fn show(output: &Output) {
         print_text(&result.to_string());
     }
     if let Some(error) = &output.error {
-        tell(&format!("pbft: {}", error.message));
+        print_stderr(&format!("pbft: {}", error.message));
     }
 }
 

@@ -92,7 +92,7 @@ fn a_genesis_is_assembled_from_separately_generated_public_keys() {
     assert_eq!(add("client", &public_keys(folder, "client")).code, 0);
     assert_eq!(add("operator", &public_keys(folder, "operator")).code, 0);
     let (code, _, message) = error(&["genesis", "add", path(&draft), "client", path(&replicas[1])]);
-    assert!(code == 3 && message.contains("is in") && message.contains("draft.toml already"), "{message}");
+    assert!(code == 3 && message.contains("is already in") && message.contains("draft.toml"), "{message}");
 
     let made = pbft(&["genesis", "finalise", path(&draft), path(&genesis), "-o", "json"]).json();
     let shown = pbft(&["genesis", "show", path(&genesis), "-o", "json"]).json();

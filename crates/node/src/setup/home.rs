@@ -72,7 +72,7 @@ pub enum HomeError {
         replica: ReplicaId,
     },
     /// A published development key is used outside a test network.
-    #[error("{path} is a published development key, and this genesis is no test network: make keys of your own (pbft keygen)")]
+    #[error("{path} is a published development key, but this genesis is not a test network: create keys with pbft keygen")]
     DevelopmentKey {
         /// The key file.
         path: PathBuf,

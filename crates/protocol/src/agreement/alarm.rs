@@ -14,7 +14,7 @@ pub enum Alarm {
     Diverged(SequenceNumber),
     /// Replay after a restart produced a state other than the one signed before. Voting stops (R9).
     #[error(
-        "replay gave another state at {0} than the one signed before: this replica stops voting. Keep a copy of data/ for \
+        "the state replayed at {0} differs from the one signed before: this replica stops voting. Keep a copy of data/ for \
          forensics, find the cause, then have it fetch the certified state: pbftd repair --from-certificate"
     )]
     ReplayDiffers(SequenceNumber),
@@ -26,7 +26,7 @@ pub enum Alarm {
     #[error("the log is full up to {0} and no checkpoint becomes stable: replicas are missing or their states differ")]
     NoStableCheckpoint(SequenceNumber),
     /// The primary's proposal conflicts with a batch committed in its view or an earlier one. It gets no vote (R6).
-    #[error("the primary proposes another batch at {0}, where one is committed")]
+    #[error("the primary proposed a batch at {0} that conflicts with the committed one")]
     ProposalContradictsCommitted(SequenceNumber),
     /// A replica signed two states for one checkpoint (R17).
     #[error("replica {1} signed two different checkpoints at {0}")]

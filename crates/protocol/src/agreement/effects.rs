@@ -1,8 +1,8 @@
 //! The replica's output, split by type so that no action can run before the journal records that it depends on (R15).
 
 use super::alarm::Alarm;
-use super::recovery::record::Record;
-use super::view_change::reason::Reason;
+use super::reason::Reason;
+use super::record::Record;
 use crate::execution::Ordered;
 use pbft_message::{
     ClientId, EvidenceKind, Message, ReplicaId, SequenceNumber, StableCertificate, Timestamp, Verified, View, codec,

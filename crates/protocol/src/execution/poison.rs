@@ -12,7 +12,7 @@ pub enum Poison {
     #[error("the digests of the {0:?} part's chunks do not give the certified root")]
     Leaves(StatePart),
     /// A piece extends beyond its chunk, or the chunk exceeds the size limit.
-    #[error("a piece of chunk {index} of the {part:?} part does not fit a chunk of the size it claims, or that is over the limit")]
+    #[error("a piece of chunk {index} of the {part:?} part exceeds the declared chunk size, or that size exceeds the limit")]
     Piece {
         /// The part.
         part: StatePart,

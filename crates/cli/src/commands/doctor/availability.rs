@@ -22,7 +22,7 @@ fn missing(observed: &Observation, id: ReplicaId) -> Finding {
         ),
         Some(DialProblem::Hello) => warning(
             "OtherCluster",
-            format!("replica {id} at {address} belongs to another cluster than this client"),
+            format!("replica {id} at {address} and this client belong to different clusters"),
             "Compare the cluster ids of both genesis files with pbft genesis show",
         ),
         Some(DialProblem::Refused) => warning(

@@ -3,7 +3,7 @@
 use super::{Item, file, print_items};
 use crate::client_home::{ClientOptions, Cluster};
 use crate::failure::Failure;
-use crate::output::{print_text, tell};
+use crate::output::{print_stderr, print_text};
 use pbft_crypto::Digest;
 use pbft_message::{Authenticator, Evidence, Lie};
 use pbft_node::ExitCode;
@@ -48,7 +48,7 @@ pub async fn collect(cluster: Cluster) -> Result<Vec<Evidence>, Failure> {
             }
             match authenticator.verify_evidence(piece.clone()) {
                 Ok(_) => drop(found.insert(id, piece)),
-                Err(invalid) => tell(&format!("pbft: replica {replica} sent invalid evidence: {invalid}")),
+                Err(invalid) => print_stderr(&format!("pbft: replica {replica} sent invalid evidence: {invalid}")),
             }
         }
     }

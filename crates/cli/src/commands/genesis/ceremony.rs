@@ -18,7 +18,7 @@ pub struct Add {
     /// The draft genesis. It is created if it does not exist.
     draft: PathBuf,
     /// The role of the keys' owner.
-    #[arg(value_enum, value_name = "ROLE")]
+    #[arg(value_enum, value_name = "MEMBER")]
     who: Role,
     /// File with the public keys, as printed by `pbft keygen`.
     keys: PathBuf,
@@ -76,7 +76,7 @@ impl Add {
         for key in [keys.signing_key, keys.transport_key] {
             key.check().map_err(|_| failed(format!("{key} is not a valid public key")))?;
             if contains_key(&draft, key) {
-                return Err(failed(format!("the key {key} is in {} already", self.draft.display())));
+                return Err(failed(format!("the key {key} is already in {}", self.draft.display())));
             }
         }
         let client = || ClientEntry { signing_key: ClientId(keys.signing_key), transport_key: keys.transport_key };

@@ -3,7 +3,7 @@
 use super::text::{EntryJson, line};
 use super::{ErrorBody, MISMATCH, Position, RequestOptions, bytes, unexpected, value_bytes};
 use crate::failure::Failure;
-use crate::output::{by_ok, print_text, tell};
+use crate::output::{by_ok, print_stderr, print_text};
 use pbft_node::ExitCode;
 use pbft_services::kv::{Entry, Expected, KvResult, Operation};
 use serde::Serialize;
@@ -96,5 +96,5 @@ fn show(output: &Output) {
         Some(entry) => format!("its value is {}, set at revision {}", line(&entry.value), entry.mod_revision),
         None => "it is absent".to_owned(),
     };
-    tell(&format!("pbft: {} ({found})", error.message));
+    print_stderr(&format!("pbft: {} ({found})", error.message));
 }

@@ -2,7 +2,7 @@
 
 use super::{ErrorBody, Position, RequestOptions, bytes, unexpected};
 use crate::failure::Failure;
-use crate::output::{print_text, tell};
+use crate::output::{print_stderr, print_text};
 use pbft_node::ExitCode;
 use pbft_services::kv::{KvResult, Operation, StepResult};
 use serde::Serialize;
@@ -53,6 +53,6 @@ impl Delete {
 fn show(output: &Output) {
     match output.error {
         None => print_text(&format!("deleted; revision {}", output.revision)),
-        Some(error) => tell(&format!("pbft: {}", error.message)),
+        Some(error) => print_stderr(&format!("pbft: {}", error.message)),
     }
 }

@@ -3,7 +3,7 @@
 use super::text::{EntryJson, KeyJson};
 use super::{ErrorBody, Position, RequestOptions, bytes, unexpected};
 use crate::failure::Failure;
-use crate::output::{print_bytes, tell};
+use crate::output::{print_bytes, print_stderr};
 use pbft_node::ExitCode;
 use pbft_services::kv::{Entry, KvResult, Operation, StepResult};
 use serde::Serialize;
@@ -72,6 +72,6 @@ impl Get {
 fn show(output: &Output) {
     match output {
         Output::Found { entry, .. } => print_bytes(&entry.value),
-        Output::Missing { error, .. } => tell(&format!("pbft: {}", error.message)),
+        Output::Missing { error, .. } => print_stderr(&format!("pbft: {}", error.message)),
     }
 }

@@ -3,7 +3,7 @@
 use super::text::{StepJson, step_line};
 use super::{COMPARE_FAILED, ErrorBody, Position, RequestOptions, bytes, read_input, unexpected, usage};
 use crate::failure::Failure;
-use crate::output::{by_ok, print_text, tell};
+use crate::output::{by_ok, print_stderr, print_text};
 use pbft_message::Blob;
 use pbft_node::ExitCode;
 use pbft_services::kv::{Compare, KvResult, Operation, RangeEnd, Relation, Step, StepResult, Target};
@@ -141,7 +141,7 @@ fn show(output: &Output) {
     }
     print_text(&format!("{}; revision {}", if output.succeeded { "succeeded" } else { "failed" }, output.revision));
     if let Some(error) = output.error {
-        tell(&format!("pbft: {}", error.message));
+        print_stderr(&format!("pbft: {}", error.message));
     }
 }
 

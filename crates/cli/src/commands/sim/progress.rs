@@ -24,7 +24,7 @@ impl SeedProgress {
             self.progress.note(&format!("seed {seed} failed: {}", violation.invariant.name()));
         }
         let (seeds, of, speed) = (summary.seeds, &self.of, summary.seeds_per_second());
-        self.progress.tell(format!("{seeds}{of} seeds, {speed:.1} seeds/s, {failures} failed"));
+        self.progress.set_message(format!("{seeds}{of} seeds, {speed:.1} seeds/s, {failures} failed"));
     }
 
     pub fn end(&self) {

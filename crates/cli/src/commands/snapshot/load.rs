@@ -3,7 +3,7 @@
 use super::{failure, open};
 use crate::client_home::{ClientOptions, Cluster, read_genesis};
 use crate::failure::Failure;
-use crate::output::{print_text, tell};
+use crate::output::{print_stderr, print_text};
 use pbft_message::{Authenticator, Genesis, ServiceParameters};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
@@ -91,7 +91,7 @@ async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParam
         next = following;
         for operations in pack_requests(entries, &cluster.genesis) {
             put(&cluster, operations, &mut output).await?;
-            tell(&format!("pbft: {} keys processed", output.loaded.saturating_add(output.already_there)));
+            print_stderr(&format!("pbft: {} keys processed", output.loaded.saturating_add(output.already_there)));
         }
     }
     Ok(output)

@@ -5,7 +5,7 @@ mod document;
 use crate::client_home::{ClientOptions, Cluster};
 use crate::commands::doctor::observation::is_voting;
 use crate::failure::Failure;
-use crate::output::{print_table, print_text, tell};
+use crate::output::{print_stderr, print_table, print_text};
 use comfy_table::{Cell, Color};
 use document::{ReplicaStatus, StatusDocument, instability};
 use pbft_message::{Genesis, ReplicaId, ReplicaReport};
@@ -95,7 +95,7 @@ fn show(document: &StatusDocument) {
         }
     }
     if let Some(error) = &document.error {
-        tell(&format!("pbft: {}", error.message));
+        print_stderr(&format!("pbft: {}", error.message));
     }
 }
 

@@ -6,7 +6,7 @@
 use crate::Now;
 use crate::agreement::alarm::Alarm;
 use crate::agreement::effects::Event;
-use crate::agreement::recovery::record::Record;
+use crate::agreement::record::Record;
 use crate::agreement::recovery::state::Repair;
 use crate::agreement::replica::Replica;
 use pbft_crypto::Digest;

@@ -2,7 +2,7 @@
 
 use crate::agreement::alarm::Alarm;
 use crate::agreement::effects::{Action, Deferred, Event};
-use crate::agreement::recovery::record::Record;
+use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;

@@ -5,10 +5,10 @@
 use super::MAX_EVIDENCE_PER_KIND;
 use crate::agreement::effects::{Action, Event};
 use crate::agreement::ordering::log::Slot;
-use crate::agreement::recovery::record::Record;
+use crate::agreement::reason::Reason;
+use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
-use crate::agreement::view_change::reason::Reason;
 use crate::agreement::view_change::state::Suspicion;
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{

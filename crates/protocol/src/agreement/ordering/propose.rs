@@ -3,7 +3,7 @@
 use super::log::{Header, Slot};
 use super::state::LARGE_BATCH_DIVISOR;
 use crate::agreement::effects::{Action, Deferred};
-use crate::agreement::recovery::record::Record;
+use crate::agreement::record::Record;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
 use pbft_message::{Batch, Message, NULL_DIGEST, PrePrepare, SequenceNumber, Verified};

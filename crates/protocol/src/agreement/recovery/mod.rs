@@ -1,7 +1,6 @@
 //! Recovery: restarting from the journal, and not voting while the journal or the state is in doubt (R9, R15, R16).
 
 mod non_voting;
-pub(super) mod record;
 mod replay;
 mod rollback;
 pub(super) mod state;

@@ -1,9 +1,9 @@
 //! Halting on an alarm, repairing a diverged state, and resuming voting (R9, R16).
 
-use super::record::Record;
 use super::state::{NonVotingReason, Repair};
 use crate::agreement::alarm::Alarm;
 use crate::agreement::effects::Event;
+use crate::agreement::record::Record;
 use crate::agreement::replica::Replica;
 use pbft_message::{SequenceNumber, VerifiedMessage};
 

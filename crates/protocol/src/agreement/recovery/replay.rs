@@ -1,14 +1,14 @@
 //! Rebuilding a replica from its journal, so that it keeps every promise made before the restart (R15).
 
-use super::record::{Checked, VerifiedRecord};
 use super::state::{Recovery, Repair};
 use crate::Now;
 use crate::agreement::config::Config;
 use crate::agreement::effects::{Action, Output};
 use crate::agreement::ordering::log::Header;
+use crate::agreement::reason::Reason;
+use crate::agreement::record::{Checked, VerifiedRecord};
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
-use crate::agreement::view_change::reason::Reason;
 use crate::execution::RequestWindow;
 use pbft_crypto::Digest;
 use pbft_message::{ClientId, Prepare, SequenceNumber, Signed, Signer, Verified};

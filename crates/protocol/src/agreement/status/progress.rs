@@ -1,9 +1,9 @@
 //! A replica's progress, as shown to operators.
 
+use crate::agreement::reason::Reason;
 use crate::agreement::replica::Replica;
 use crate::agreement::requests::delays::RequestDelays;
 use crate::agreement::timers::Timer;
-use crate::agreement::view_change::reason::Reason;
 use crate::agreement::view_change::state::Suspicion;
 use pbft_message::{Awaited, ReplicaId, SequenceNumber, Status, View};
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! Suspecting the primary, and leaving its view once a weak quorum agrees (R10, R11).
 
-use super::reason::Reason;
 use super::state::Suspicion;
 use crate::Now;
 use crate::agreement::effects::{Action, Deferred, Event};
-use crate::agreement::recovery::record::Record;
+use crate::agreement::reason::Reason;
+use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::status::peer::Peer;

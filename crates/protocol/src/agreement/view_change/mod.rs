@@ -3,7 +3,6 @@
 mod leave_view;
 pub(super) mod monitor;
 mod new_view;
-pub(super) mod reason;
 mod slow_primary;
 pub(super) mod state;
 mod timeouts;

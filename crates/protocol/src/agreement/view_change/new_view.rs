@@ -2,12 +2,12 @@
 //!
 //! As in the paper, V is a new-view's quorum of view-changes, and O is its list of re-proposals, which is computed from V.
 
-use super::reason::Reason;
 use super::state::Suspicion;
 use crate::agreement::alarm::Alarm;
 use crate::agreement::effects::{Action, Deferred, Event};
 use crate::agreement::ordering::log::Header;
-use crate::agreement::recovery::record::Record;
+use crate::agreement::reason::Reason;
+use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;

@@ -9,10 +9,10 @@
 //! batch accounts for as much idle time as its bytes need at the minimum assumed bandwidth.
 
 use super::monitor::Probe;
-use super::reason::Reason;
 use crate::agreement::effects::Action;
 use crate::agreement::ordering::log::Slot;
 use crate::agreement::ordering::state::LARGE_BATCH_DIVISOR;
+use crate::agreement::reason::Reason;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
 use crate::transmission_time;

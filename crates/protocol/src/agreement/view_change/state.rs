@@ -1,6 +1,6 @@
 //! The view-change messages that a replica holds, and its suspicion of the primary.
 
-use super::reason::Reason;
+use crate::agreement::reason::Reason;
 use pbft_crypto::Digest;
 use pbft_message::{NewView, ReplicaId, SequenceNumber, Signed, Verified, View, ViewChange};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,8 +1,8 @@
 //! Detecting a late or silent primary: request deadlines, heartbeats and the catch-up grace period (R10).
 
-use super::reason::Reason;
 use super::state::{CatchUpGrace, Suspicion};
 use crate::agreement::effects::Action;
+use crate::agreement::reason::Reason;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
