@@ -4,11 +4,6 @@ use super::fixture::*;
 use crate::execution::*;
 use pbft_message::*;
 
-fn table(fixture: &Fixture) -> Vec<Vec<u8>> {
-    let clients = fixture.executor.local().clients;
-    (0..CLIENT_CHUNKS).map(|index| clients.chunk(index)).collect()
-}
-
 #[test]
 fn r08_a_duplicate_in_one_batch_and_across_batches_runs_once_and_gets_the_first_reply() {
     let mut fixture = Fixture::new();
@@ -28,8 +23,8 @@ fn r08_a_duplicate_in_one_batch_and_across_batches_runs_once_and_gets_the_first_
 fn r08_w_requests_in_flight_run_in_any_order() {
     let mut fixture = Fixture::new();
     for timestamp in [40, 10, 30, 20] {
-        let request = fixture.request(0, timestamp, &[&format!("append a {timestamp}.")]);
-        assert!(matches!(fixture.batch(vec![request]).replies[0].outcome, Outcome::Executed(_)));
+        let replies = fixture.submit(0, timestamp, &[&format!("append a {timestamp}.")]).replies;
+        assert!(matches!(replies[0].outcome, Outcome::Executed(_)));
     }
     assert_eq!(fixture.value("a").as_deref(), Some("40.10.30.20."));
 }
@@ -57,8 +52,7 @@ fn r08_a_timestamp_used_for_another_request_is_refused() {
     let replies = fixture.batch(vec![first, second.clone()]);
     assert_eq!(outcomes(&replies), [executed(&["x"]), Outcome::Refused(RequestRefusal::TimestampReused)]);
     assert_eq!(replies.replies[1].request, digest(&second));
-    let other = fixture.request(1, 5, &["append a z"]);
-    assert_eq!(outcomes(&fixture.batch(vec![other])), [executed(&["xz"])], "timestamps are per client");
+    assert_eq!(outcomes(&fixture.submit(1, 5, &["append a z"])), [executed(&["xz"])], "timestamps are per client");
 }
 
 #[test]
@@ -78,8 +72,7 @@ fn r08_an_unknown_client_has_no_effect_and_a_named_outcome() {
 fn r08_a_huge_timestamp_harms_only_its_sender() {
     let mut fixture = Fixture::new();
     for timestamp in [u64::MAX, u64::MAX - 1, u64::MAX - 2, u64::MAX - 3] {
-        let request = fixture.request(0, timestamp, &["append a x"]);
-        fixture.batch(vec![request]);
+        fixture.submit(0, timestamp, &["append a x"]);
     }
     let requests = vec![fixture.request(0, 1_000_000, &["append a y"]), fixture.request(1, 1_000_000, &["append a z"])];
     assert_eq!(outcomes(&fixture.batch(requests)), [Outcome::Refused(RequestRefusal::TooOld), executed(&["xxxxz"])]);
@@ -106,8 +99,7 @@ fn r08_results_beyond_the_cap_are_evicted_oldest_first_and_equally_after_a_resto
     assert_eq!(outcomes(&replies), [executed(&["xxxxxxxxxx"]), Outcome::ExecutedResultGone]);
     assert_eq!((replies.replies[1].sequence, known(&fixture)), (SequenceNumber(1), [false, true, true, true]));
 
-    let mut restored = Fixture::with(|genesis| genesis.parameters.max_cached_result_bytes = 3 * 42);
-    restored.executor = fixture.restored();
+    let mut restored = fixture.restored();
     assert_eq!(known(&restored), [false, true, true, true]);
     let next = fill(&fixture, 1, 10);
     fixture.batch(vec![next.clone()]);
@@ -119,11 +111,9 @@ fn r08_results_beyond_the_cap_are_evicted_oldest_first_and_equally_after_a_resto
 #[test]
 fn r08_a_request_that_leaves_the_window_frees_its_result() {
     let mut fixture = Fixture::with(|genesis| genesis.parameters.max_cached_result_bytes = 5 * 42);
-    let other = fixture.request(1, 1, &["fill 10"]);
-    fixture.batch(vec![other]);
+    fixture.submit(1, 1, &["fill 10"]);
     for timestamp in 1..=20 {
-        let request = fixture.request(0, timestamp, &["fill 10"]);
-        fixture.batch(vec![request]);
+        fixture.submit(0, timestamp, &["fill 10"]);
     }
     let reply = fixture.executor.answer(client(1), Timestamp(1), View(3)).unwrap();
     assert_eq!((reply.outcome, reply.view), (executed(&["xxxxxxxxxx"]), View(3)), "W results of client 0 and this one fit");
@@ -137,7 +127,7 @@ fn r08_the_table_round_trips_and_malformed_chunks_are_rejected() {
         fixture.batch(requests);
     }
     fixture.reach_checkpoint();
-    let chunks = table(&fixture);
+    let chunks = client_chunks(&fixture.executor.local());
     let mut restored = ClientTable::restore(&fixture.genesis, &chunks).unwrap();
     let snapshot = restored.snapshot();
     assert_eq!((0..CLIENT_CHUNKS).map(|index| snapshot.chunk(index)).collect::<Vec<_>>(), chunks);
@@ -183,7 +173,6 @@ fn r08_the_window_agrees_with_the_table() {
     for _ in 0..200 {
         timestamp = timestamp * 75 % 65_537;
         let wanted = timestamp % 40;
-        let request = fixture.request(0, wanted, &["append a x"]);
         let before = mirror.admits(Timestamp(wanted));
         let state = fixture.executor.request_state(client(0), Timestamp(wanted));
         let expected = match state {
@@ -193,7 +182,7 @@ fn r08_the_window_agrees_with_the_table() {
         };
         assert_eq!(before, expected);
         mirror.insert(Timestamp(wanted));
-        fixture.batch(vec![request]);
+        fixture.submit(0, wanted, &["append a x"]);
         assert_eq!(fixture.executor.windows()[&client(0)], mirror);
     }
     assert_eq!(fixture.executor.windows().len(), 4, "clients without requests have a window too");

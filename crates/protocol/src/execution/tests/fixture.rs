@@ -23,6 +23,10 @@ pub fn client(number: u64) -> ClientId {
     ClientId(key(1000 + 2 * number).public())
 }
 
+pub fn entry(number: u64) -> ClientEntry {
+    ClientEntry { signing_key: client(number), transport_key: key(1001 + 2 * number).public() }
+}
+
 /// A genesis with four replicas and the clients 0 to 3.
 pub fn genesis() -> Genesis {
     Genesis {
@@ -34,9 +38,7 @@ pub fn genesis() -> Genesis {
             .map(|id| ReplicaEntry { signing_key: key(2 * id).public(), transport_key: key(2 * id + 1).public() })
             .collect(),
         operators: vec![],
-        clients: (0..4)
-            .map(|number| ClientEntry { signing_key: client(number), transport_key: key(1001 + 2 * number).public() })
-            .collect(),
+        clients: (0..4).map(entry).collect(),
     }
 }
 
@@ -120,11 +122,11 @@ impl Snapshot for FrozenMap {
 
 /// A signed request of client `number` in the default genesis.
 pub fn request(number: u64, timestamp: u64, operations: &[&str]) -> Signed<Request> {
-    request_of(&genesis(), number, timestamp, operations)
+    request_of(&genesis(), number, timestamp, Blobs::new(operations))
 }
 
-pub fn request_of(genesis: &Genesis, number: u64, timestamp: u64, operations: &[&str]) -> Signed<Request> {
-    let request = Request { client: client(number), timestamp: Timestamp(timestamp), operations: Blobs::new(operations) };
+pub fn request_of(genesis: &Genesis, number: u64, timestamp: u64, operations: Blobs) -> Signed<Request> {
+    let request = Request { client: client(number), timestamp: Timestamp(timestamp), operations };
     sign_request(request, &domain(genesis), &key(1000 + 2 * number))
 }
 
@@ -159,7 +161,7 @@ impl Fixture {
     }
 
     pub fn request(&self, number: u64, timestamp: u64, operations: &[&str]) -> Signed<Request> {
-        request_of(&self.genesis, number, timestamp, operations)
+        request_of(&self.genesis, number, timestamp, Blobs::new(operations))
     }
 
     /// The next batch, with `time` as its proposed time.
@@ -173,6 +175,11 @@ impl Fixture {
         self.executor.execute(&ordered).unwrap()
     }
 
+    /// Executes a batch with one request of client `number`.
+    pub fn submit(&mut self, number: u64, timestamp: u64, operations: &[&str]) -> Executed {
+        self.batch(vec![self.request(number, timestamp, operations)])
+    }
+
     pub fn null(&mut self) -> Executed {
         let ordered = Ordered { view: View(7), sequence: self.executor.executed().next(), body: None };
         self.executor.execute(&ordered).unwrap()
@@ -180,8 +187,7 @@ impl Fixture {
 
     /// Executes a batch with one request of client 0, using the sequence number as its timestamp.
     pub fn run(&mut self, operations: &[&str]) -> Executed {
-        let request = self.request(0, self.executor.executed().next().0, operations);
-        self.batch(vec![request])
+        self.submit(0, self.executor.executed().next().0, operations)
     }
 
     /// Executes null requests up to the next checkpoint and returns its digest.
@@ -201,12 +207,13 @@ impl Fixture {
         certificate
     }
 
-    /// Advances to the next stable checkpoint and restores a new executor from its snapshot.
-    pub fn restored(&mut self) -> Executor<Map> {
+    /// Advances to the next stable checkpoint and restores a new fixture from its snapshot.
+    pub fn restored(&mut self) -> Self {
         let certificate = self.reach_stable();
         let (frozen, _) = self.executor.frozen(certificate.sequence).unwrap();
         let saved = InstalledState::from_saved(&frozen.header(&certificate), frozen.chunks(), &self.authenticator).unwrap();
-        Executor::restore(self.genesis.clone(), Map::default(), saved).unwrap()
+        let executor = Executor::restore(self.genesis.clone(), Map::default(), saved).unwrap();
+        Self { genesis: self.genesis.clone(), authenticator: self.authenticator.clone(), executor }
     }
 
     /// A stable certificate signed by replicas 0 to 2.
@@ -230,6 +237,10 @@ pub fn value_in(frozen: &FrozenState, key: &str) -> Option<String> {
     let mut map = Map::default();
     map.restore((0..CHUNKS).map(|index| frozen.service.chunk(index)).collect()).unwrap();
     map.get(key).map(str::to_owned)
+}
+
+pub fn client_chunks(frozen: &FrozenState) -> Vec<Vec<u8>> {
+    (0..CLIENT_CHUNKS).map(|index| frozen.clients.chunk(index)).collect()
 }
 
 /// The results of an executed request, as text.

@@ -10,10 +10,6 @@ const OPERATOR: u64 = 10;
 /// A client number that is not in the genesis.
 const NEWCOMER: u64 = 11;
 
-fn entry(number: u64) -> ClientEntry {
-    ClientEntry { signing_key: client(number), transport_key: key(1001 + 2 * number).public() }
-}
-
 fn fixture() -> Fixture {
     fixture_with_result_limit(1024)
 }
@@ -34,12 +30,16 @@ fn revoke(number: u64) -> MembershipOperation {
     MembershipOperation::Revoke { client: client(number) }
 }
 
+/// Executes one membership operation sent by client `number`.
+fn send(fixture: &mut Fixture, number: u64, operation: &MembershipOperation) -> Outcome {
+    let timestamp = fixture.executor.executed().next().0;
+    let request = request_of(&fixture.genesis, number, timestamp, Blobs::new(&[operation.encode()]));
+    fixture.batch(vec![request]).replies[0].outcome.clone()
+}
+
 /// Executes one operation of the operator and returns its result.
 fn order(fixture: &mut Fixture, operation: &MembershipOperation) -> MembershipResult {
-    let timestamp = Timestamp(fixture.executor.executed().next().0);
-    let request = Request { client: client(OPERATOR), timestamp, operations: Blobs::new(&[operation.encode()]) };
-    let signed = sign_request(request, &domain(&fixture.genesis), &key(1000 + 2 * OPERATOR));
-    let Outcome::Executed(results) = &fixture.batch(vec![signed]).replies[0].outcome else { panic!("not executed") };
+    let Outcome::Executed(results) = &send(fixture, OPERATOR, operation) else { panic!("not executed") };
     MembershipResult::decode(results.each().next().unwrap()).unwrap()
 }
 
@@ -49,8 +49,7 @@ fn refused(error: MembershipError) -> MembershipResult {
 
 fn outcome(fixture: &mut Fixture, number: u64, operation: &str) -> Outcome {
     let timestamp = fixture.executor.executed().next().0;
-    let request = fixture.request(number, timestamp, &[operation]);
-    fixture.batch(vec![request]).replies[0].outcome.clone()
+    fixture.submit(number, timestamp, &[operation]).replies[0].outcome.clone()
 }
 
 #[test]
@@ -84,8 +83,8 @@ fn r08_a_read_only_client_cannot_write() {
     assert!(matches!(outcome(&mut fixture, NEWCOMER, "time"), Outcome::Executed(_)));
     let read_only = Outcome::Refused(RequestRefusal::ReadOnly);
     assert_eq!(outcome(&mut fixture, NEWCOMER, "set a 1"), read_only);
-    let request = fixture.request(NEWCOMER, 90, &["time", "set a 1"]);
-    assert_eq!(fixture.batch(vec![request]).replies[0].outcome, read_only, "one write refuses the whole request");
+    let replies = fixture.submit(NEWCOMER, 90, &["time", "set a 1"]).replies;
+    assert_eq!(replies[0].outcome, read_only, "one write refuses the whole request");
     fixture.reach_checkpoint();
     assert_eq!(fixture.value("a"), None);
 }
@@ -94,10 +93,7 @@ fn r08_a_read_only_client_cannot_write() {
 fn r08_an_operation_whose_result_would_be_truncated_has_no_effect() {
     for (budget, is_added) in [(3, false), (4, true)] {
         let mut fixture = fixture_with_result_limit(budget);
-        let operations = Blobs::new(&[add(NEWCOMER, ClientRole::Write).encode()]);
-        let request = Request { client: client(OPERATOR), timestamp: Timestamp(1), operations };
-        let signed = sign_request(request, &domain(&fixture.genesis), &key(1000 + 2 * OPERATOR));
-        fixture.batch(vec![signed]);
+        send(&mut fixture, OPERATOR, &add(NEWCOMER, ClientRole::Write));
         assert_eq!(fixture.executor.authorised().contains_key(&client(NEWCOMER)), is_added, "{budget} bytes");
     }
 }
@@ -118,7 +114,7 @@ fn r08_a_refused_write_is_recorded_and_never_evicted() {
     }
     assert_eq!(fixture.batch(vec![request]).replies[0], reply);
     let again = fixture.restored();
-    for executor in [&fixture.executor, &again] {
+    for executor in [&fixture.executor, &again.executor] {
         assert_eq!(executor.windows()[&client(NEWCOMER)].admits(Timestamp(90)), Admission::Ordered);
         assert_eq!(executor.answer(client(NEWCOMER), Timestamp(90), reply.view), Some(reply.clone()));
     }
@@ -127,10 +123,7 @@ fn r08_a_refused_write_is_recorded_and_never_evicted() {
 #[test]
 fn r08_only_operators_change_who_is_authorised() {
     let mut fixture = fixture();
-    let operation = add(NEWCOMER, ClientRole::Write).encode();
-    let request = Request { client: client(0), timestamp: Timestamp(1), operations: Blobs::new(&[operation]) };
-    let signed = sign_request(request, &domain(&fixture.genesis), &key(1000));
-    assert_eq!(fixture.batch(vec![signed]).replies[0].outcome, executed(&["what?"]), "the operation goes to the service");
+    assert_eq!(send(&mut fixture, 0, &add(NEWCOMER, ClientRole::Write)), executed(&["what?"]), "the operation goes to the service");
     assert!(!fixture.executor.clients_changed());
     assert_eq!(outcome(&mut fixture, NEWCOMER, "time"), Outcome::Refused(RequestRefusal::UnknownClient));
 }
@@ -139,32 +132,19 @@ fn r08_only_operators_change_who_is_authorised() {
 fn r08_invalid_operations_are_refused_without_effect() {
     let mut fixture = fixture();
     let before = fixture.executor.authorised();
+    let add_with = |transport_key| MembershipOperation::Add {
+        client: ClientEntry { transport_key, ..entry(NEWCOMER) },
+        role: ClientRole::Write,
+    };
+    let invalid = PublicKey::from_bytes([0; 32]);
     let cases = [
         (add(0, ClientRole::Read), MembershipError::AlreadyAuthorised(client(0))),
         (add(OPERATOR, ClientRole::Read), MembershipError::IsOperator(client(OPERATOR))),
         (revoke(OPERATOR), MembershipError::IsOperator(client(OPERATOR))),
         (revoke(NEWCOMER), MembershipError::Unknown(client(NEWCOMER))),
-        (
-            MembershipOperation::Add {
-                client: ClientEntry { transport_key: key(1).public(), ..entry(NEWCOMER) },
-                role: ClientRole::Write,
-            },
-            MembershipError::KeyInUse(key(1).public()),
-        ),
-        (
-            MembershipOperation::Add {
-                client: ClientEntry { transport_key: client(NEWCOMER).0, ..entry(NEWCOMER) },
-                role: ClientRole::Write,
-            },
-            MembershipError::KeyInUse(client(NEWCOMER).0),
-        ),
-        (
-            MembershipOperation::Add {
-                client: ClientEntry { transport_key: PublicKey::from_bytes([0; 32]), ..entry(NEWCOMER) },
-                role: ClientRole::Write,
-            },
-            MembershipError::BadKey(PublicKey::from_bytes([0; 32])),
-        ),
+        (add_with(key(1).public()), MembershipError::KeyInUse(key(1).public())),
+        (add_with(client(NEWCOMER).0), MembershipError::KeyInUse(client(NEWCOMER).0)),
+        (add_with(invalid), MembershipError::BadKey(invalid)),
     ];
     for (operation, error) in cases {
         assert_eq!(order(&mut fixture, &operation), refused(error), "{operation:?}");
@@ -198,24 +178,20 @@ fn r08_invalid_keys_and_keys_in_use_are_refused() {
 
 #[test]
 fn r08_revocation_frees_cached_results_consistently_with_a_restore() {
-    let configure = |genesis: &mut Genesis| {
+    let mut fixture = Fixture::with(|genesis| {
         genesis.operators = vec![entry(OPERATOR)];
         genesis.service.max_result_bytes = 1024;
         genesis.parameters.max_cached_result_bytes = 4 * 42;
-    };
-    let mut fixture = Fixture::with(configure);
+    });
     for (number, timestamp) in [(0, 1), (1, 2), (0, 3)] {
-        let request = fixture.request(number, timestamp, &["fill 10"]);
-        fixture.batch(vec![request]);
+        fixture.submit(number, timestamp, &["fill 10"]);
     }
     order(&mut fixture, &revoke(0));
-    let mut restored = Fixture::with(configure);
-    restored.executor = fixture.restored();
+    let mut restored = fixture.restored();
     // The operator's result, client 1's and the two new ones fit in the cache only if client 0's were freed.
     for fixture in [&mut fixture, &mut restored] {
         for timestamp in [20, 21] {
-            let request = fixture.request(2, timestamp, &["fill 10"]);
-            fixture.batch(vec![request]);
+            fixture.submit(2, timestamp, &["fill 10"]);
         }
         let answer = fixture.executor.answer(client(1), Timestamp(2), View(0)).unwrap();
         assert_eq!(answer.outcome, executed(&["xxxxxxxxxx"]));
@@ -254,11 +230,10 @@ fn r08_rotating_a_transport_key_keeps_the_role_and_executed_requests() {
     // The new key is part of the state, and an earlier snapshot keeps the old one.
     let frozen = fixture.executor.local();
     order(&mut fixture, &rotate(0, key(6003).public()));
-    let chunks = |frozen: &FrozenState| (0..CLIENT_CHUNKS).map(|index| frozen.clients.chunk(index)).collect::<Vec<_>>();
-    let before = ClientTable::restore(&fixture.genesis, &chunks(&frozen)).unwrap().status(client(0));
+    let before = ClientTable::restore(&fixture.genesis, &client_chunks(&frozen)).unwrap().status(client(0));
     assert_eq!(before.and_then(|status| status.transport_key()), Some(key(5000).public()));
     fixture.reach_checkpoint();
-    let after = ClientTable::restore(&fixture.genesis, &chunks(&fixture.executor.local())).unwrap().status(client(0));
+    let after = ClientTable::restore(&fixture.genesis, &client_chunks(&fixture.executor.local())).unwrap().status(client(0));
     assert_eq!(after.and_then(|status| status.transport_key()), Some(key(6003).public()));
 }
 
@@ -300,8 +275,7 @@ fn r08_the_authorised_clients_are_part_of_the_state() {
     order(&mut fixture, &revoke(0));
     let certificate = fixture.reach_stable();
     assert_ne!(certificate.digest, unchanged);
-    let chunks: Vec<_> = (0..CLIENT_CHUNKS).map(|index| fixture.executor.local().clients.chunk(index)).collect();
-    let restored = ClientTable::restore(&fixture.genesis, &chunks).unwrap();
+    let restored = ClientTable::restore(&fixture.genesis, &client_chunks(&fixture.executor.local())).unwrap();
     assert_eq!(restored.status(client(0)), Some(ClientStatus::Revoked));
     let reader = ClientStatus::Client { transport_key: entry(NEWCOMER).transport_key, role: ClientRole::Read };
     assert_eq!(restored.status(client(NEWCOMER)), Some(reader));

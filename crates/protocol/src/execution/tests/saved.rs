@@ -28,8 +28,7 @@ fn r09_a_restored_executor_behaves_like_the_original() {
     assert_eq!(restored.executor.servable(), [certificate.sequence]);
     assert_eq!(restored.executor.windows(), fixture.executor.windows());
     for fixture in [&mut fixture, &mut restored] {
-        let duplicate = fixture.request(0, 2, &["append b x"]);
-        assert_eq!(outcomes(&fixture.batch(vec![duplicate])), [executed(&["x"])]);
+        assert_eq!(outcomes(&fixture.submit(0, 2, &["append b x"])), [executed(&["x"])]);
         fixture.run(&["append a y"]);
     }
     assert_eq!(fixture.reach_checkpoint(), restored.reach_checkpoint());

@@ -81,11 +81,27 @@ impl Fetcher {
         panic!("the transfer does not end");
     }
 
+    /// Runs the transfer to completion while `tamper` alters the chunks that replica 2 sends.
+    fn run_tampered(&mut self, server: &mut Executor<Map>, tamper: impl Fn(&mut [ChunkPiece])) -> InstalledState {
+        self.run(server, |peer, mut reply| {
+            if let (StateReply::Chunks { pieces, .. }, ReplicaId(2)) = (&mut reply, peer) {
+                tamper(pieces.as_mut_slice());
+            }
+            Some(reply)
+        })
+    }
+
+    /// Delivers the correct reply to each request.
+    fn answer(&mut self, server: &mut Executor<Map>, requests: &[(ReplicaId, FetchState)]) {
+        for (peer, request) in requests {
+            self.take(*peer, server.serve(request));
+        }
+    }
+
     /// Runs one round of correct replies.
     fn step(&mut self, server: &mut Executor<Map>) {
-        for (peer, request) in self.requests() {
-            self.take(peer, server.serve(&request));
-        }
+        let requests = self.requests();
+        self.answer(server, &requests);
         assert_eq!(self.poisons, []);
     }
 }
@@ -102,6 +118,18 @@ fn source() -> (Fixture, Verified<StableCertificate>) {
     (fixture, certificate)
 }
 
+/// A new replica with this state installed.
+fn install(state: InstalledState) -> Fixture {
+    let mut fixture = Fixture::new();
+    fixture.executor.install(state).unwrap();
+    fixture
+}
+
+/// A piece of `bytes` zeros from a chunk that claims the maximum size.
+fn huge_chunk_piece(index: u32, offset: u64, bytes: usize) -> ChunkPiece {
+    ChunkPiece { index, offset, size: MAX_CHUNK_BYTES, bytes: Blob::from(vec![0; bytes]) }
+}
+
 fn honest(_: ReplicaId, reply: StateReply) -> Option<StateReply> {
     Some(reply)
 }
@@ -109,11 +137,10 @@ fn honest(_: ReplicaId, reply: StateReply) -> Option<StateReply> {
 #[test]
 fn r14_a_state_moves_from_one_executor_to_another() {
     let (mut source, certificate) = source();
-    let mut target = Fixture::new();
     let mut fetcher = Fetcher::of(&certificate, 3);
     let installed = fetcher.run(&mut source.executor, honest);
     assert_eq!((installed.certificate(), &fetcher.poisons), (&certificate, &vec![]));
-    target.executor.install(installed).unwrap();
+    let mut target = install(installed);
     assert_eq!(target.executor.executed(), certificate.sequence);
     assert_eq!(target.executor.servable(), [certificate.sequence]);
     assert_eq!(target.executor.windows(), source.executor.windows());
@@ -130,13 +157,9 @@ fn r03_the_time_continues_from_an_installed_or_restored_state() {
     let mut source = Fixture::new();
     let ahead = source.ordered(1_000_000, vec![source.request(0, 1, &["time"])]);
     source.executor.execute(&ahead).unwrap();
-    let certificate = source.reach_stable();
-    let mut installed = Fixture::new();
-    installed.executor.install(Fetcher::of(&certificate, 3).run(&mut source.executor, honest)).unwrap();
-    let (frozen, _) = source.executor.frozen(certificate.sequence).unwrap();
-    let saved = InstalledState::from_saved(&frozen.header(&certificate), frozen.chunks(), &source.authenticator).unwrap();
-    let mut restored = Fixture::new();
-    restored.executor = Executor::restore(source.genesis.clone(), Map::default(), saved).unwrap();
+    let mut restored = source.restored();
+    let certificate = source.certificate(source.executor.executed(), source.executor.local().state.digest());
+    let mut installed = install(Fetcher::of(&certificate, 3).run(&mut source.executor, honest));
     for fixture in [&mut source, &mut installed, &mut restored] {
         let behind = fixture.ordered(5, vec![fixture.request(0, 2, &["time"])]);
         assert_eq!(fixture.executor.execute(&behind).unwrap().replies[0].outcome, executed(&["1000001"]));
@@ -180,8 +203,7 @@ fn r14_a_chunk_larger_than_an_answer_comes_in_pieces() {
     }
     let certificate = source.reach_stable();
     let mut fetcher = Fetcher::of(&certificate, 2);
-    let mut target = Fixture::new();
-    target.executor.install(fetcher.run(&mut source.executor, honest)).unwrap();
+    let target = install(fetcher.run(&mut source.executor, honest));
     assert_eq!(fetcher.fetched.iter().filter(|chunk| **chunk == (StatePart::Service, chunk_of("a"))).count(), 6);
     assert_eq!(target.executor.local().state, source.executor.local().state);
     assert_eq!(fetcher.poisons, []);
@@ -213,13 +235,10 @@ fn r14_an_invalid_outline_is_reported_and_fetched_from_another_peer() {
 fn r14_an_invalid_chunk_is_reported_once_and_the_share_goes_to_others() {
     let (mut source, certificate) = source();
     let mut fetcher = Fetcher::of(&certificate, 3);
-    let installed = fetcher.run(&mut source.executor, |peer, mut reply| {
-        if let (StateReply::Chunks { pieces, .. }, ReplicaId(2)) = (&mut reply, peer) {
-            let mut bytes = pieces[1].bytes.to_vec();
-            bytes[0] ^= 1;
-            pieces[1].bytes = bytes.into();
-        }
-        Some(reply)
+    let installed = fetcher.run_tampered(&mut source.executor, |pieces| {
+        let mut bytes = pieces[1].bytes.to_vec();
+        bytes[0] ^= 1;
+        pieces[1].bytes = bytes.into();
     });
     let [(ReplicaId(2), Poison::Chunk { part: StatePart::Service, index })] = fetcher.poisons[..] else {
         panic!("{:?}", fetcher.poisons)
@@ -228,7 +247,7 @@ fn r14_an_invalid_chunk_is_reported_once_and_the_share_goes_to_others() {
     assert_eq!(fetcher.asked.iter().filter(for_chunks).count(), 1, "the peer is avoided while others are healthy");
     let count = |chunk| fetcher.fetched.iter().filter(|fetched| **fetched == (StatePart::Service, chunk)).count();
     assert_eq!((count(index - 1), count(index)), (1, 2), "valid chunks before the invalid one are kept");
-    Fixture::new().executor.install(installed).unwrap();
+    install(installed);
 }
 
 #[test]
@@ -262,9 +281,7 @@ fn r14_all_peers_are_asked_in_parallel_for_disjoint_chunks() {
     }
     let all: BTreeSet<_> = asked.iter().collect();
     assert_eq!((requests.len(), all.len()), (3, asked.len()), "no chunk is asked for twice");
-    for (peer, request) in requests {
-        fetcher.take(peer, source.executor.serve(&request));
-    }
+    fetcher.answer(&mut source.executor, &requests);
     fetcher.run(&mut source.executor, honest);
     let peers = |id| fetcher.asked.iter().filter(|(peer, _)| *peer == ReplicaId(id)).count();
     assert!((1..=3).all(|id| peers(id) >= 1), "{:?}", fetcher.asked);
@@ -278,7 +295,7 @@ fn r14_a_slow_peers_share_goes_to_others() {
     fetcher.step(&mut source.executor);
     let installed = fetcher.run(&mut source.executor, |peer, reply| (peer != ReplicaId(3)).then_some(reply));
     assert_eq!(fetcher.now - NOW, Duration::from_secs(1), "the peer times out once");
-    Fixture::new().executor.install(installed).unwrap();
+    install(installed);
 }
 
 #[test]
@@ -297,7 +314,7 @@ fn r14_chunks_kept_from_before_a_restart_are_not_fetched_and_damaged_ones_are() 
     assert_eq!(again.finish(), None);
     let installed = again.run(&mut source.executor, honest);
     assert_eq!(again.fetched.len(), BTreeSet::from([damaged, lost]).len());
-    Fixture::new().executor.install(installed).unwrap();
+    install(installed);
 }
 
 #[test]
@@ -312,8 +329,7 @@ fn r14_a_local_chunk_that_does_not_match_its_digest_is_fetched() {
     assert!(fetcher.transfer.is_complete(), "the digests show no missing chunk");
     let installed = fetcher.run(&mut source.executor, honest);
     assert_eq!(fetcher.fetched, [(StatePart::Service, chunk_of("a"))]);
-    let mut target = Fixture::new();
-    target.executor.install(installed).unwrap();
+    let target = install(installed);
     assert_eq!(target.value("a").as_deref(), Some("012"));
 }
 
@@ -327,12 +343,7 @@ fn r14_pieces_with_an_invalid_size_are_reported() {
     ];
     for tampering in tamperings {
         let mut fetcher = Fetcher::of(&certificate, 3);
-        fetcher.run(&mut source.executor, |peer, mut reply| {
-            if let (StateReply::Chunks { pieces, .. }, ReplicaId(2)) = (&mut reply, peer) {
-                tampering(&mut pieces[0]);
-            }
-            Some(reply)
-        });
+        fetcher.run_tampered(&mut source.executor, |pieces| tampering(&mut pieces[0]));
         let [(ReplicaId(2), Poison::Piece { part: StatePart::Service, .. })] = fetcher.poisons[..] else {
             panic!("{:?}", fetcher.poisons)
         };
@@ -372,7 +383,7 @@ fn r14_missing_useless_and_tiny_pieces_only_delay_the_transfer() {
             }
             (_, reply) => Some(reply),
         });
-        Fixture::new().executor.install(installed).unwrap();
+        install(installed);
         assert!(fetcher.now - NOW <= Duration::from_secs(2), "tampering {number} cost {:?}", fetcher.now - NOW);
     }
 }
@@ -390,11 +401,8 @@ fn r14_a_chunk_that_grows_too_slowly_times_out_whatever_size_it_claims() {
             assert_eq!(asked, offset);
             // The peer stops replying after 10 MiB.
             if offset < 10 << 20 {
-                let piece = ChunkPiece { index, offset, size: MAX_CHUNK_BYTES, bytes: Blob::from(vec![0; piece_bytes]) };
-                fetcher.take(
-                    faulty_peer,
-                    StateReply::Chunks { sequence: SequenceNumber(K), part: StatePart::Service, pieces: vec![piece] },
-                );
+                let pieces = vec![huge_chunk_piece(index, offset, piece_bytes)];
+                fetcher.take(faulty_peer, StateReply::Chunks { sequence: SequenceNumber(K), part: StatePart::Service, pieces });
                 offset += piece_bytes as u64;
             }
             fetcher.now += Duration::from_secs(1);
@@ -421,9 +429,7 @@ fn r14_a_chunk_that_grows_slowly_is_asked_of_another_peer_too() {
             let reply = match request {
                 // The minimum rate that avoids a timeout, for a chunk of the maximum size.
                 FetchState::Chunks { sequence, part, indices, offset } if faulty_peers.contains(&peer) => {
-                    let piece =
-                        ChunkPiece { index: indices[0], offset, size: MAX_CHUNK_BYTES, bytes: Blob::from(vec![0; 1 << 20]) };
-                    StateReply::Chunks { sequence, part, pieces: vec![piece] }
+                    StateReply::Chunks { sequence, part, pieces: vec![huge_chunk_piece(indices[0], offset, 1 << 20)] }
                 }
                 request => source.executor.serve(&request),
             };
@@ -444,7 +450,7 @@ fn r14_a_peer_that_fails_mid_chunk_is_avoided_even_for_a_new_target() {
     let Some((_, FetchState::Chunks { indices, part, .. })) = requests.into_iter().find(|(peer, _)| *peer == faulty_peer) else {
         panic!()
     };
-    let piece = ChunkPiece { index: indices[0], offset: 0, size: MAX_CHUNK_BYTES, bytes: Blob::from(vec![0]) };
+    let piece = huge_chunk_piece(indices[0], 0, 1);
     fetcher.take(faulty_peer, StateReply::Chunks { sequence: SequenceNumber(K), part, pieces: vec![piece] });
     fetcher.now += Duration::from_secs(3);
     assert_eq!(fetcher.requests(), [], "both peers are in backoff");

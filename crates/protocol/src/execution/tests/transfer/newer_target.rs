@@ -24,8 +24,7 @@ fn r14_a_new_target_keeps_the_fetched_chunks() {
     let count = |chunk| fetched.iter().filter(|index| **index == chunk).count();
     assert_eq!(count(chunk_of("a")), 1, "{fetched:?}");
     assert_eq!((count(chunk_of("b")), count(chunk_of("c"))), (2, 2), "one was partial, one changed: {fetched:?}");
-    let mut target = Fixture::new();
-    target.executor.install(installed).unwrap();
+    let target = install(installed);
     assert_eq!(target.executor.local().state, source.executor.local().state);
 }
 
@@ -59,9 +58,7 @@ fn r14_a_silent_peers_share_of_the_old_target_is_dropped() {
     source.run(&all.iter().map(String::as_str).collect::<Vec<_>>());
     let newer = source.reach_stable();
     fetcher.transfer.retarget(newer.clone());
-    for (peer, request) in &requests[1..] {
-        fetcher.take(*peer, source.executor.serve(request));
-    }
+    fetcher.answer(&mut source.executor, &requests[1..]);
     fetcher.step(&mut source.executor); // the outline
     fetcher.now += Duration::from_secs(5); // longer than the dead peer's timeout
     let installed = fetcher.run(&mut source.executor, |peer, reply| (peer != dead).then_some(reply));
@@ -87,11 +84,9 @@ fn r14_a_dead_peer_does_not_stall_a_transfer_whose_target_moves() {
         fetcher.transfer.retarget(source.reach_stable());
         let requests = fetcher.requests();
         assert!(requests.iter().all(|(peer, _)| *peer != dead) && requests.len() == 1, "{requests:?}");
-        for (peer, request) in requests {
-            fetcher.take(peer, source.executor.serve(&request));
-        }
+        fetcher.answer(&mut source.executor, &requests);
     }
     fetcher.now += Duration::from_secs(1);
     let installed = fetcher.run(&mut source.executor, |peer, reply| (peer != dead).then_some(reply));
-    Fixture::new().executor.install(installed).unwrap();
+    install(installed);
 }
