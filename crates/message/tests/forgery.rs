@@ -9,29 +9,12 @@ use pbft_message::*;
 use signed::*;
 use std::sync::Arc;
 
-fn prepare(view: u64, sequence: u64, digest: Digest, id: u64) -> Signed<Prepare> {
-    let replica = ReplicaId(u32::try_from(id).unwrap());
-    signer(id).sign(Prepare { view: View(view), sequence: SequenceNumber(sequence), digest, replica }).into_inner()
-}
-
-fn commit(view: u64, sequence: u64, digest: Digest, id: u64) -> Signed<Commit> {
-    let replica = ReplicaId(u32::try_from(id).unwrap());
-    signer(id).sign(Commit { view: View(view), sequence: SequenceNumber(sequence), digest, replica }).into_inner()
-}
-
-fn proposal(view: u64, sequence: u64, digest: Digest, id: u64) -> Signed<PrePrepare> {
-    let replica = ReplicaId(u32::try_from(id).unwrap());
-    signer(id).sign(PrePrepare { view: View(view), sequence: SequenceNumber(sequence), digest, replica }).into_inner()
-}
-
 fn checkpoint(id: u64) -> Signed<Checkpoint> {
-    let replica = ReplicaId(u32::try_from(id).unwrap());
-    signer(id).sign(Checkpoint { sequence: SequenceNumber(128), digest: DIGEST, replica }).into_inner()
+    signer(id).sign(Checkpoint { sequence: SequenceNumber(128), digest: DIGEST, replica: replica(id) }).into_inner()
 }
 
 fn change_above(low: u64, view: u64, id: u64, prepared: Vec<PreparedCertificate>) -> Signed<ViewChange> {
-    let (stable, replica) = (Some(stable(low)), ReplicaId(u32::try_from(id).unwrap()));
-    signer(id).sign(ViewChange { view: View(view), stable, prepared, replica }).into_inner()
+    signer(id).sign(ViewChange { view: View(view), stable: Some(stable(low)), prepared, replica: replica(id) }).into_inner()
 }
 
 /// A valid new-view with stable and prepared certificates.
@@ -84,9 +67,7 @@ fn every_vote() -> Votes {
 fn every_message() -> Vec<(u32, Message)> {
     let batch = Batch::of_verified(5, vec![verified_request(1), verified_request(2)]);
     let body = batch.bytes().clone();
-    let vote = |id: u64| commit(0, 1, batch.digest(), id);
-    let commits: Vec<_> = (0..3).map(|id| authenticator().verify_signed(vote(id)).unwrap()).collect();
-    let certificate = Verified::<CommitCertificate>::assemble(&vote(0), &commits, &genesis()).unwrap().into_inner();
+    let certificate = committed(0, 1, batch.digest());
     let messages = vec![
         (0, Message::PrePrepare { header: proposal(0, 1, batch.digest(), 0), body: body.clone() }),
         (1, Message::Commit(commit(0, 1, DIGEST, 1))),
@@ -173,8 +154,7 @@ fn r04_r12_a_primary_signs_only_for_its_own_view() {
     let proposed = Message::PrePrepare { header: wrong.clone(), body: Blob::default() };
     assert_eq!(authenticator().verify_message(ReplicaId(1), proposed), Err(Invalid::WrongRole));
     let opened = |view: u64, id: u64, changes: Vec<Signed<ViewChange>>, pre_prepares: Vec<Signed<PrePrepare>>| {
-        let replica = ReplicaId(u32::try_from(id).unwrap());
-        let new_view = NewView { view: View(view), view_changes: changes, pre_prepares, replica };
+        let new_view = NewView { view: View(view), view_changes: changes, pre_prepares, replica: replica(id) };
         authenticator().verify_new_view(signer(id).sign(new_view).into_inner()).map(|_| ())
     };
     let changes = |view| (0..3).map(|id| view_change(view, id, vec![])).collect::<Vec<_>>();
@@ -309,7 +289,7 @@ fn r01_batch_verification_refuses_only_the_forged_requests() {
 
 #[test]
 fn r01_batch_verification_refuses_only_the_forged_messages() {
-    let good = |id: u64| (ReplicaId(u32::try_from(id).unwrap()), Message::Commit(commit(0, 1, DIGEST, id)));
+    let good = |id: u64| (replica(id), Message::Commit(commit(0, 1, DIGEST, id)));
     let forged = with_signature(&commit(0, 1, DIGEST, 2), commit(0, 2, DIGEST, 2).signature());
     let bad = || (ReplicaId(2), Message::Commit(forged.clone()));
     let verdicts = authenticator().verify_messages(vec![bad(), good(1), bad(), good(3), bad()]);
@@ -357,8 +337,8 @@ fn r05_r06_r09_a_certificate_with_one_bad_signature_proves_nothing() {
     for certificate in bad_certificates() {
         assert_eq!(authenticator().verify_prepared(certificate), Err(Invalid::BadSignature));
     }
-    for commits in corruptions(&committed(0, 1).commits) {
-        let certificate = CommitCertificate { commits, ..committed(0, 1) };
+    for commits in corruptions(&committed(0, 1, DIGEST).commits) {
+        let certificate = CommitCertificate { commits, ..committed(0, 1, DIGEST) };
         assert_eq!(authenticator().verify_committed(certificate), Err(Invalid::BadSignature));
     }
     for checkpoints in corruptions(&stable(128).checkpoints) {
@@ -394,15 +374,10 @@ fn r05_a_prepare_by_the_primary_counts_in_no_certificate() {
 #[test]
 fn r04_a_forged_body_is_marked_invalid_alone_and_refused_with_a_certificate() {
     let batch = Batch::of_verified(5, vec![verified_request(1), verified_request(2)]);
-    let mut forged = batch.bytes().to_vec();
-    let last = forged.len() - 1;
-    forged[last] ^= 1;
-    let forged = Blob::from(forged);
+    let forged = Blob::from(forged_body(&batch));
     let result = authenticator().verify_message(ReplicaId(1), Message::Body(forged.clone()));
     assert!(matches!(result, Ok(VerifiedMessage::Body(Proposal::Invalid(_)))));
-    let vote = |id: u64| commit(0, 1, batch_digest(&forged), id);
-    let commits: Vec<_> = (0..3).map(|id| authenticator().verify_signed(vote(id)).unwrap()).collect();
-    let certificate = Verified::<CommitCertificate>::assemble(&vote(0), &commits, &genesis()).unwrap().into_inner();
+    let certificate = committed(0, 1, batch_digest(&forged));
     let result = authenticator().verify_message(ReplicaId(1), Message::Committed { certificate, body: forged });
     assert_eq!(result, Err(Invalid::BadSignature));
 }

@@ -12,34 +12,27 @@ use std::sync::Arc;
 
 #[test]
 fn r01_a_signature_is_valid_in_its_own_cluster_epoch_and_message_type_only() {
-    let commit = committed(0, 1);
-    let mut other_genesis = (*genesis()).clone();
-    other_genesis.name = "another cluster".into();
-    let other = Authenticator::new(Arc::new(other_genesis));
-    assert!(authenticator().verify_committed(commit.clone()).is_ok());
-    assert_eq!(other.verify_committed(commit), Err(Invalid::BadSignature));
+    let certificate = committed(0, 1, DIGEST);
+    let other = Authenticator::new(Arc::new(Genesis { name: "another cluster".into(), ..(*genesis()).clone() }));
+    assert!(authenticator().verify_committed(certificate.clone()).is_ok());
+    assert_eq!(other.verify_committed(certificate), Err(Invalid::BadSignature));
 
     let domain = *authenticator().domain();
     let next_epoch = Domain { epoch: Epoch(1), ..domain };
     assert_ne!(domain.digest(4, b"body"), next_epoch.digest(4, b"body"));
     // A prepare and a commit have the same fields: only the message type keeps their signatures apart.
-    let vote = Prepare { view: View(0), sequence: SequenceNumber(1), digest: DIGEST, replica: ReplicaId(1) };
-    let as_prepare = signer(1).sign(vote);
-    let as_commit = signer(1).sign(Commit { view: View(0), sequence: SequenceNumber(1), digest: DIGEST, replica: ReplicaId(1) });
-    assert_ne!(as_prepare.signature(), as_commit.signature());
+    assert_ne!(prepare(0, 1, DIGEST, 1).signature(), commit(0, 1, DIGEST, 1).signature());
 }
 
 #[test]
 fn r05_a_prepare_by_the_primary_is_refused() {
-    let vote = Prepare { view: View(0), sequence: SequenceNumber(1), digest: DIGEST, replica: ReplicaId(0) };
-    let message = Message::Prepare { prepare: signer(0).sign(vote).into_inner(), pre_prepare: header(0, 1).signature() };
+    let message = Message::Prepare { prepare: prepare(0, 1, DIGEST, 0), pre_prepare: header(0, 1).signature() };
     assert_eq!(authenticator().verify_message(ReplicaId(0), message), Err(Invalid::WrongRole));
 }
 
 #[test]
 fn r01_a_message_must_come_from_its_signer() {
-    let vote = Commit { view: View(0), sequence: SequenceNumber(1), digest: DIGEST, replica: ReplicaId(2) };
-    let message = Message::Commit(signer(2).sign(vote).into_inner());
+    let message = Message::Commit(commit(0, 1, DIGEST, 2));
     assert!(authenticator().verify_message(ReplicaId(2), message.clone()).is_ok());
     assert_eq!(authenticator().verify_message(ReplicaId(3), message), Err(Invalid::NotTheSender));
 }
@@ -48,29 +41,22 @@ fn r01_a_message_must_come_from_its_signer() {
 fn r05_a_prepared_certificate_refuses_duplicate_and_unknown_signers() {
     let valid = prepared(0, 1);
     assert!(authenticator().verify_prepared(valid.clone()).is_ok());
-    let mut twice = valid.clone();
-    twice.prepares[1] = twice.prepares[0];
-    assert_eq!(authenticator().verify_prepared(twice), Err(Invalid::BadCertificate));
-    let mut unsorted = valid.clone();
-    unsorted.prepares.swap(0, 1);
-    assert_eq!(authenticator().verify_prepared(unsorted), Err(Invalid::BadCertificate));
-    let mut few = valid.clone();
-    few.prepares.pop();
-    assert_eq!(authenticator().verify_prepared(few), Err(Invalid::BadCertificate));
-    let mut stranger = valid.clone();
-    stranger.prepares[1].0 = ReplicaId(9);
-    assert_eq!(authenticator().verify_prepared(stranger), Err(Invalid::UnknownReplica));
-    let mut by_primary = valid.clone();
-    by_primary.prepares.insert(0, (ReplicaId(0), valid.pre_prepare));
-    assert_eq!(authenticator().verify_prepared(by_primary), Err(Invalid::WrongRole));
-    let mut mixed = valid;
-    mixed.digest = Digest::ZERO;
-    assert_eq!(authenticator().verify_prepared(mixed), Err(Invalid::BadSignature));
+    let error = |change: fn(&mut PreparedCertificate)| {
+        let mut changed = valid.clone();
+        change(&mut changed);
+        authenticator().verify_prepared(changed).unwrap_err()
+    };
+    assert_eq!(error(|twice| twice.prepares[1] = twice.prepares[0]), Invalid::BadCertificate);
+    assert_eq!(error(|unsorted| unsorted.prepares.swap(0, 1)), Invalid::BadCertificate);
+    assert_eq!(error(|few| few.prepares.truncate(1)), Invalid::BadCertificate);
+    assert_eq!(error(|stranger| stranger.prepares[1].0 = ReplicaId(9)), Invalid::UnknownReplica);
+    assert_eq!(error(|by_primary| by_primary.prepares.insert(0, (ReplicaId(0), by_primary.pre_prepare))), Invalid::WrongRole);
+    assert_eq!(error(|mixed| mixed.digest = Digest::ZERO), Invalid::BadSignature);
 }
 
 #[test]
 fn r06_a_commit_certificate_needs_a_quorum() {
-    let mut certificate = committed(0, 1);
+    let mut certificate = committed(0, 1, DIGEST);
     certificate.commits.pop();
     assert_eq!(authenticator().verify_committed(certificate), Err(Invalid::BadCertificate));
 }
@@ -78,26 +64,20 @@ fn r06_a_commit_certificate_needs_a_quorum() {
 /// The message size limit assumes this. Otherwise a faulty replica could make view changes too large to send.
 #[test]
 fn r19_a_certificate_has_no_more_signers_than_it_needs() {
-    let mut certificate = committed(0, 1);
-    let vote = Commit { view: View(0), sequence: SequenceNumber(1), digest: DIGEST, replica: ReplicaId(3) };
+    let mut certificate = committed(0, 1, DIGEST);
     assert!(certificate.commits.iter().all(|(signer, _)| *signer < ReplicaId(3)));
-    certificate.commits.push((ReplicaId(3), signer(3).sign(vote).signature()));
+    certificate.commits.push((ReplicaId(3), commit(0, 1, DIGEST, 3).signature()));
     assert_eq!(authenticator().verify_committed(certificate), Err(Invalid::BadCertificate));
 }
 
 #[test]
 fn r04_a_batch_with_one_bad_request_is_invalid_and_others_in_the_same_burst_are_not() {
     let good = Batch::of_verified(5, vec![verified_request(1), verified_request(2)]);
-    let mut forged = good.bytes().to_vec();
-    let last = forged.len() - 1;
-    forged[last] ^= 1;
-    let proposal = |sequence: u64, body: &[u8]| {
-        let pre_prepare =
-            PrePrepare { view: View(0), sequence: SequenceNumber(sequence), digest: batch_digest(body), replica: ReplicaId(0) };
-        (ReplicaId(0), Message::PrePrepare { header: signer(0).sign(pre_prepare).into_inner(), body: body.into() })
+    let forged = forged_body(&good);
+    let message = |sequence: u64, body: &[u8]| {
+        (ReplicaId(0), Message::PrePrepare { header: proposal(0, sequence, batch_digest(body), 0), body: body.into() })
     };
-    let verdicts =
-        authenticator().verify_messages(vec![proposal(1, good.bytes()), proposal(2, &forged), proposal(3, good.bytes())]);
+    let verdicts = authenticator().verify_messages(vec![message(1, good.bytes()), message(2, &forged), message(3, good.bytes())]);
     let kinds: Vec<_> = verdicts
         .iter()
         .map(|verdict| match verdict {
@@ -119,8 +99,7 @@ fn r23_a_retransmitted_batch_reuses_the_cached_copy() {
     let authenticator = authenticator();
     let receive = |body: &[u8]| authenticator.verify_body(body.into());
     let sent = Batch::of_verified(5, vec![verified_request(1)]);
-    let mut forged = sent.bytes().to_vec();
-    *forged.last_mut().unwrap() ^= 1;
+    let forged = forged_body(&sent);
     let Proposal::Valid(held) = receive(sent.bytes()) else { panic!("expected a valid batch") };
     let Proposal::Valid(again) = receive(sent.bytes()) else { panic!("expected a valid batch") };
     assert_eq!(again.bytes().as_ptr(), held.bytes().as_ptr());
@@ -206,9 +185,7 @@ fn r12_a_new_view_needs_a_quorum_of_distinct_view_changes_including_the_primarys
 #[test]
 fn r12_the_plan_uses_the_highest_certificates_and_fills_gaps_with_null() {
     let low = view_change(5, 0, vec![prepared(0, 1), prepared(0, 4)]);
-    let mut high_certificate = prepared(2, 1);
-    high_certificate.digest = DIGEST;
-    let high = view_change(5, 1, vec![high_certificate]);
+    let high = view_change(5, 1, vec![prepared(2, 1)]);
     let plan = NewViewPlan::of([&*low, &*high]).unwrap();
     assert_eq!((plan.min, plan.max), (SequenceNumber(0), SequenceNumber(4)));
     assert_eq!(plan.prepared[&SequenceNumber(1)].view, View(2));
@@ -219,17 +196,13 @@ fn r12_the_plan_uses_the_highest_certificates_and_fills_gaps_with_null() {
 #[test]
 fn r17_evidence_that_proves_nothing_is_refused() {
     let first = header(0, 1).into_inner();
-    let other = signer(0)
-        .sign(PrePrepare { view: View(0), sequence: SequenceNumber(1), digest: Digest::ZERO, replica: ReplicaId(0) })
-        .into_inner();
+    let other = proposal(0, 1, Digest::ZERO, 0);
     let verify = |evidence| authenticator().verify_evidence(evidence);
     assert!(verify(Evidence::PrePrepares(first.clone(), other.clone())).is_ok());
     assert!(matches!(verify(Evidence::PrePrepares(first.clone(), first.clone())), Err(Invalid::NoEvidence(_))));
     assert!(matches!(verify(Evidence::PrePrepares(first.clone(), header(0, 2).into_inner())), Err(Invalid::NoEvidence(_))));
     let batch = Batch::of_verified(5, vec![verified_request(1)]);
-    let honest = signer(0)
-        .sign(PrePrepare { view: View(0), sequence: SequenceNumber(1), digest: batch.digest(), replica: ReplicaId(0) })
-        .into_inner();
+    let honest = proposal(0, 1, batch.digest(), 0);
     assert!(matches!(verify(Evidence::InvalidBatch(honest, batch.bytes().clone())), Err(Invalid::NoEvidence(_))));
     let forged = Evidence::PrePrepares(first, with_signature(&other, Signature::from_bytes([1; 64])));
     assert_eq!(verify(forged), Err(Invalid::BadSignature));
@@ -237,16 +210,7 @@ fn r17_evidence_that_proves_nothing_is_refused() {
 
 #[test]
 fn r20_a_message_round_trips_and_truncated_or_padded_input_is_refused() {
-    let message = Message::NewView(
-        signer(1)
-            .sign(NewView {
-                view: View(1),
-                view_changes: vec![view_change(1, 0, vec![prepared(0, 1)])],
-                pre_prepares: vec![header(1, 1).into_inner()],
-                replica: ReplicaId(1),
-            })
-            .into_inner(),
-    );
+    let message = Message::NewView(new_view(vec![view_change(1, 0, vec![prepared(0, 1)])]));
     let bytes = codec::encode(&message);
     assert_eq!(codec::decode::<Message>(&bytes).unwrap(), message);
     for length in 0..bytes.len() {
@@ -279,8 +243,7 @@ proptest! {
 
     #[test]
     fn r20_a_flipped_bit_is_either_refused_or_breaks_the_signature(position in 0_usize..10_000, bit in 0_u8..8) {
-        let vote = Commit { view: View(3), sequence: SequenceNumber(9), digest: DIGEST, replica: ReplicaId(2) };
-        let mut bytes = codec::encode(&Message::Commit(signer(2).sign(vote).into_inner()));
+        let mut bytes = codec::encode(&Message::Commit(commit(3, 9, DIGEST, 2)));
         let position = position % bytes.len();
         bytes[position] ^= 1 << bit;
         if let Ok(message) = codec::decode::<Message>(&bytes) {
@@ -291,11 +254,7 @@ proptest! {
 
 #[test]
 fn r16_a_recovery_response_with_a_forged_vote_is_refused() {
-    let commit = |id: u64, sequence: u64| {
-        let digest = Digest::of("batch", &[]);
-        let commit = Commit { view: View(0), sequence: SequenceNumber(sequence), digest, replica: ReplicaId(id as u32) };
-        signer(id).sign(commit).into_inner()
-    };
+    let commit = |id: u64, sequence: u64| commit(0, sequence, Digest::of("batch", &[]), id);
     let response = |commit: Signed<Commit>| {
         let votes = Votes { commit: Some(commit), ..Votes::default() };
         Message::Witness(Box::new(RecoveryResponse { asked: 1, votes }))
@@ -308,7 +267,7 @@ fn r16_a_recovery_response_with_a_forged_vote_is_refused() {
 
 #[test]
 fn r16_individual_votes_can_be_extracted_from_certificates() {
-    let (prepared, committed) = (prepared(0, 3), committed(0, 3));
+    let (prepared, committed) = (prepared(0, 3), committed(0, 3, DIGEST));
     let prepare = prepared.prepare_of(prepared.prepares[0].0).unwrap();
     assert!(authenticator().verify_signed(prepare).is_ok());
     let commit = committed.commit_of(committed.commits[0].0).unwrap();
