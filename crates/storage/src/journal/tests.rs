@@ -110,33 +110,26 @@ fn r15_records_in_many_segments_are_recovered_in_order_after_a_crash() {
     disk.crash(|_| false);
     let (mut journal, records, torn) = open(disk).unwrap();
     assert_eq!((records, torn), (groups(1..21), None));
-    for commit in 21..30 {
-        journal.commit(&group(commit)).unwrap();
-    }
+    (21..30).for_each(|commit| journal.commit(&group(commit)).unwrap());
     assert_eq!(after_crash(journal.into_disk(), |_| false).unwrap(), (groups(1..30), None));
 }
 
 #[test]
 fn a_real_directory_holds_the_same_bytes_as_memory() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut real = create(FileDisk::open(folder.path()).unwrap());
-    let mut memory = create(MemoryDisk::default());
-    for commit in 1..10 {
-        real.commit(&group(commit)).unwrap();
-        memory.commit(&group(commit)).unwrap();
+    fn fill<D: Disk>(disk: D) -> D {
+        let mut journal = create(disk);
+        (1..10).for_each(|commit| journal.commit(&group(commit)).unwrap());
+        journal.compact(&groups(3..7)).unwrap();
+        journal.commit(&group(11)).unwrap();
+        journal.into_disk()
     }
-    real.compact(&groups(3..7)).unwrap();
-    memory.compact(&groups(3..7)).unwrap();
-    real.commit(&group(11)).unwrap();
-    memory.commit(&group(11)).unwrap();
-    let (real, memory) = (&mut real.into_disk(), &mut memory.into_disk());
+    let folder = tempfile::tempdir().unwrap();
+    let (real, memory) = (&mut fill(FileDisk::open(folder.path()).unwrap()), &mut fill(MemoryDisk::default()));
     assert_eq!(real.list().unwrap(), memory.list().unwrap());
     for file in real.list().unwrap() {
         assert_eq!(real.read_at(&file, 0, u64::MAX).unwrap(), memory.read_at(&file, 0, u64::MAX).unwrap());
     }
-    let mut expected = groups(3..7);
-    expected.extend(group(11));
-    assert_eq!(open(real).unwrap().1, expected);
+    assert_eq!(open(real).unwrap().1, [groups(3..7), group(11)].concat());
 }
 
 #[test]
@@ -147,9 +140,7 @@ fn a_frame_larger_than_a_segment_gets_a_segment_of_its_own_size() {
     let mut disk = journal.into_disk();
     assert_eq!(disk.size("journal-00000002.log").unwrap(), (segment::HEADER + frame::length(&[vec![7; 5000]])) as u64);
     assert_eq!(disk.size("journal-00000003.log").unwrap(), SEGMENT);
-    let mut expected = group(1);
-    expected.push(vec![7; 5000]);
-    expected.extend(group(2));
+    let expected = [group(1), vec![vec![7; 5000]], group(2)].concat();
     assert_eq!(after_crash(disk, |_| false).unwrap(), (expected, None));
 }
 

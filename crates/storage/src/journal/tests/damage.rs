@@ -173,8 +173,7 @@ fn r15_random_damage_is_refused_with_its_location_or_loses_nothing() {
         }
         let (last, unsealed) = (journal.file.clone(), !journal.sealed);
         let intact = journal.into_disk();
-        let mut expected = Records::new();
-        Journal::open(intact.clone(), &identity(2), |_, record| expected.push(record.to_vec())).unwrap();
+        let (_, expected, _) = open(intact.clone()).unwrap();
         let mut disk = intact.clone();
         let kind = KINDS[rng.index(KINDS.len())];
         damage(&mut disk, kind, &mut rng);

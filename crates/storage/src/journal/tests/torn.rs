@@ -79,21 +79,23 @@ fn r15_a_sector_of_zeros_in_the_last_frame_is_damage_once_the_journal_is_sealed(
     assert!(is_refused(true, |frame| frame.fill(0)), "a write that never reached the disk");
 }
 
+/// Applies `damage` to a segment with `count` frames, passing the second frame's offset, and expects `open` to refuse that frame.
+fn assert_second_frame_refused(count: u8, damage: fn(&mut Vec<u8>, usize)) {
+    let mut journal = committed(1);
+    let (file, begin) = (journal.file.clone(), journal.end as usize);
+    (2..=count).for_each(|commit| journal.commit(&group(commit)).unwrap());
+    journal.disk.damage(&file, |bytes| damage(bytes, begin));
+    let Err(OpenError::Damaged { offset, damage: Damage::Frame, .. }) = open(journal.into_disk()) else { panic!("accepted") };
+    assert_eq!(offset as usize, begin);
+}
+
 #[test]
 fn r15_only_one_frame_can_be_torn() {
-    let two = |damage: fn(&mut Vec<u8>, usize)| {
-        let mut journal = committed(1);
-        let (file, begin) = (journal.file.clone(), journal.end as usize);
-        (2..4).for_each(|commit| journal.commit(&group(commit)).unwrap());
-        journal.disk.damage(&file, |bytes| damage(bytes, begin));
-        let Err(OpenError::Damaged { offset, damage: Damage::Frame, .. }) = open(journal.into_disk()) else { panic!("accepted") };
-        assert_eq!(offset as usize, begin);
-    };
-    two(|bytes, begin| bytes[begin..begin + SECTOR].fill(0));
-    two(|bytes, begin| bytes[begin..begin + 2 * SECTOR].fill(0));
-    two(|bytes, begin| bytes[begin + SECTOR..begin + 2 * SECTOR].fill(0));
+    assert_second_frame_refused(3, |bytes, begin| bytes[begin..begin + SECTOR].fill(0));
+    assert_second_frame_refused(3, |bytes, begin| bytes[begin..begin + 2 * SECTOR].fill(0));
+    assert_second_frame_refused(3, |bytes, begin| bytes[begin + SECTOR..begin + 2 * SECTOR].fill(0));
     // The second frame's header is zeroed too, but its other sector remains, beyond the end of the first frame.
-    two(|bytes, begin| bytes[begin + SECTOR..begin + 3 * SECTOR].fill(0));
+    assert_second_frame_refused(3, |bytes, begin| bytes[begin + SECTOR..begin + 3 * SECTOR].fill(0));
 }
 
 #[test]
@@ -130,13 +132,8 @@ fn r15_a_torn_frame_that_carries_a_forged_frame_is_still_a_torn_tail() {
 /// A misdirected write is detected by its frame header, wherever it lands.
 #[test]
 fn r15_a_frame_written_elsewhere_is_refused() {
-    let mut journal = committed(1);
-    let (file, begin) = (journal.file.clone(), journal.end as usize);
-    journal.commit(&group(2)).unwrap();
-    journal.disk.damage(&file, |bytes| {
+    assert_second_frame_refused(2, |bytes, begin| {
         bytes.copy_within(begin..begin + 2 * SECTOR, begin + 3 * SECTOR);
         bytes[begin..begin + 2 * SECTOR].fill(0);
     });
-    let Err(OpenError::Damaged { offset, damage: Damage::Frame, .. }) = open(journal.into_disk()) else { panic!("accepted") };
-    assert_eq!(offset as usize, begin);
 }
