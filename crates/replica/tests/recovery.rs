@@ -85,6 +85,14 @@ fn executed(salt: u8) -> (Execution<Salted, MemoryDisk>, Digest, Vec<ExecutionEf
     (execution, digest, last)
 }
 
+/// The effects of executing up to the first checkpoint after its certificate, for `digest`, has arrived.
+fn effects_with_early_certificate(salt: u8, digest: Digest) -> Vec<ExecutionEffect> {
+    let mut execution = execution(salt);
+    execution.handle(Duration::ZERO, ExecutorCommand::Stable(certified(SequenceNumber(4), digest))).unwrap();
+    let execute = |sequence| ExecutorCommand::Execute(Ordered { view: View(0), sequence, body: None });
+    (1..=4).flat_map(|sequence| execution.handle(Duration::ZERO, execute(SequenceNumber(sequence))).unwrap()).collect()
+}
+
 fn reports_divergence(effects: &[ExecutionEffect]) -> bool {
     let is_report = |effect: &ExecutionEffect| matches!(effect, ExecutionEffect::Tell(FromExecutor::Diverged(SequenceNumber(4))));
     effects.iter().any(is_report)
@@ -119,22 +127,14 @@ fn r09_a_state_that_differs_from_the_certified_one_is_kept_once() {
 
 #[test]
 fn r09_divergence_is_detected_when_the_certificate_arrives_first() {
-    let (_, others, _) = executed(7);
-    let mut execution = execution(8);
-    execution.handle(Duration::ZERO, ExecutorCommand::Stable(certified(SequenceNumber(4), others))).unwrap();
-    let execute = |sequence| ExecutorCommand::Execute(Ordered { view: View(0), sequence, body: None });
-    let effects: Vec<_> =
-        (1..=4).flat_map(|sequence| execution.handle(Duration::ZERO, execute(SequenceNumber(sequence))).unwrap()).collect();
+    let effects = effects_with_early_certificate(8, executed(7).1);
     assert!(reports_divergence(&effects) && diverged(effects).is_some());
 }
 
 #[test]
 fn r09_a_state_is_saved_when_its_certificate_arrives_first() {
     let (_, own, _) = executed(7);
-    let mut execution = execution(7);
-    execution.handle(Duration::ZERO, ExecutorCommand::Stable(certified(SequenceNumber(4), own))).unwrap();
-    let execute = |sequence| ExecutorCommand::Execute(Ordered { view: View(0), sequence, body: None });
-    let effects = (1..=4).flat_map(|sequence| execution.handle(Duration::ZERO, execute(SequenceNumber(sequence))).unwrap());
+    let effects = effects_with_early_certificate(7, own).into_iter();
     let saved = |effect| matches!(effect, ExecutionEffect::Save { certificate, installed: false, .. } if certificate.digest == own);
     assert_eq!(effects.filter_map(|effect| saved(effect).then_some(())).count(), 1);
 }

@@ -111,7 +111,6 @@ impl Source {
         let mut executor = Executor::new(genesis(), Chunks::default());
         let mut committed = BTreeMap::new();
         let mut digests = BTreeMap::new();
-        let mut stable = None;
         for number in 1..=TARGET.0 {
             let sequence = SequenceNumber(number);
             let sign = |of: u64, operations| {
@@ -128,11 +127,8 @@ impl Source {
             committed.insert(sequence, batch.clone());
             let executed = executor.execute(&Ordered { view: View(0), sequence, body: Some(batch) }).unwrap();
             digests.extend(executed.checkpoint.map(|digest| (sequence, digest)));
-            if sequence == TARGET {
-                stable = Some(certificate(&authenticator, sequence, digests[&TARGET]));
-            }
         }
-        let stable = stable.unwrap();
+        let stable = certificate(&authenticator, TARGET, digests[&TARGET]);
         executor.stable(stable.clone());
         Self { authenticator, executor, stable, committed, digests }
     }
