@@ -73,15 +73,23 @@ impl Network {
     /// Writes the files and starts all replicas.
     pub async fn started(plan: &Plan) -> Self {
         let mut network = Self::new(plan).await;
-        for id in network.ids() {
-            network.start(id);
-        }
+        network.start_all();
         network
     }
 
     /// The IDs of all replicas.
     pub fn ids(&self) -> Vec<ReplicaId> {
         self.genesis.replica_ids().collect()
+    }
+
+    /// The IDs of all replicas except `id`.
+    pub fn others(&self, id: ReplicaId) -> Vec<ReplicaId> {
+        self.genesis.replica_ids().filter(|other| *other != id).collect()
+    }
+
+    /// Starts all replicas.
+    pub fn start_all(&mut self) {
+        self.ids().into_iter().for_each(|id| self.start(id));
     }
 
     /// Runs `command` with `--home` set to the replica's home. Each process gets a new log file.

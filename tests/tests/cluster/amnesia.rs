@@ -1,7 +1,7 @@
 //! Replicas that lose their disk, restart from an old copy of it, or diverge from the certified state (R9, R16).
 
-use crate::start::{CONFIGURATION, IO, NO, USAGE, run_to_exit, with_home};
-use crate::{OBSERVER, assert_healthy_among, replica, report_of, wait_for_event};
+use crate::start::{CONFIGURATION, IO, NO, USAGE, assert_exits, run_pbftd};
+use crate::{assert_healthy_among, replica, report_of, start_under_load, wait_for_event};
 use pbft_client::Client;
 use pbft_message::{ReplicaId, ReplicaReport, codec};
 use pbft_node::{Home, run};
@@ -9,7 +9,7 @@ use pbft_protocol::agreement::Record;
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use pbft_services::kv::{KeyValueStore, Operation};
 use pbft_storage::{FileDisk, Identity, Journal};
-use pbft_tests::{Load, Network, Plan, eventually, pbftd};
+use pbft_tests::{Load, Network, Plan, eventually};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -98,27 +98,17 @@ impl Service for DivergingStore {
     }
 }
 
-fn others(network: &Network, id: ReplicaId) -> Vec<ReplicaId> {
-    network.ids().into_iter().filter(|other| *other != id).collect()
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn r16_a_replica_that_lost_its_disk_is_refused_and_rejoins_as_a_learner() {
-    let mut network = Network::started(&Plan::of(4).with_short_log()).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 61);
-    load.wait_for_answers(60).await;
+    let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 61, 60).await;
     let id = replica(3);
     let home = network.home(id);
-    let (code, message) = run_to_exit(with_home(&home, pbftd(), &["start", "--rejoin"])).await;
-    assert_eq!((code, message.contains("in use by another process")), (IO, true), "{message}");
+    assert_exits(&home, &["start", "--rejoin"], IO, &["in use by another process"]).await;
     network.kill(id);
-    let (code, message) = run_to_exit(with_home(&home, pbftd(), &["start", "--rejoin"])).await;
-    assert_eq!((code, message.contains("holds a journal")), (CONFIGURATION, true), "{message}");
+    assert_exits(&home, &["start", "--rejoin"], CONFIGURATION, &["holds a journal"]).await;
 
     fs::remove_dir_all(home.join("data")).unwrap();
-    let (code, message) = run_to_exit(with_home(&home, pbftd(), &["start"])).await;
-    assert_eq!((code, message.contains("--rejoin")), (CONFIGURATION, true), "{message}");
+    assert_exits(&home, &["start"], CONFIGURATION, &["--rejoin"]).await;
     network.rejoin(id);
     let is_learner = |report: &ReplicaReport| (report.learner && report.alarm.is_none()).then_some(());
     network.wait_for_report(&observer, id, "is a learner", is_learner).await;
@@ -130,8 +120,7 @@ async fn r16_a_replica_that_lost_its_disk_is_refused_and_rejoins_as_a_learner() 
     network.start(id);
     network.wait_for_report(&observer, id, "is a learner", is_learner).await;
     load.wait_for_answers(40).await;
-    let history = load.finish().await;
-    assert_healthy_among(&network, &observer, history, &network.ids()).await;
+    assert_healthy_among(&network, &observer, load.finish().await, &network.ids()).await;
     // A learner does not count towards the quorum: three replicas run, but only two vote.
     network.kill(replica(2));
     network.wait_for_readiness(replica(0), 503, "no quorum: 2 of 3 required").await;
@@ -143,10 +132,7 @@ async fn r16_a_replica_that_lost_its_disk_is_refused_and_rejoins_as_a_learner() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn r16_an_old_copy_of_the_disk_halts_the_replica_before_it_votes() {
-    let mut network = Network::started(&Plan::of(4)).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 62);
-    load.wait_for_answers(40).await;
+    let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 62, 40).await;
     let id = replica(2);
     let (data, copy) = (network.home(id).join("data"), network.home(id).join("copy"));
     network.kill(id);
@@ -173,29 +159,21 @@ async fn r16_an_old_copy_of_the_disk_halts_the_replica_before_it_votes() {
     network.start(id);
     assert_eq!(network.wait_for_report(&observer, id, "is halted", alarm).await, alarm_text);
     network.kill(id);
-    let (code, message) = run_to_exit(with_home(&network.home(id), pbftd(), &["repair", "--from-certificate"])).await;
-    assert_eq!((code, message.contains("a repair cannot fix this")), (NO, true), "{message}");
+    assert_exits(&network.home(id), &["repair", "--from-certificate"], NO, &["a repair cannot fix this"]).await;
     load.wait_for_answers(40).await;
-    let history = load.finish().await;
-    let honest = others(&network, id);
-    assert_healthy_among(&network, &observer, history, &honest).await;
+    assert_healthy_among(&network, &observer, load.finish().await, &network.others(id)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn r09_a_diverged_replica_votes_again_after_the_operator_repairs_it() {
-    let mut network = Network::started(&Plan::of(4).with_short_log()).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 63);
-    load.wait_for_answers(40).await;
+    let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 63, 40).await;
     let id = replica(1);
     let home = network.home(id);
-    let repair = || with_home(&home, pbftd(), &["repair", "--from-certificate"]);
-    let (code, message) = run_to_exit(repair()).await;
-    assert_eq!((code, message.contains("in use by another process")), (IO, true), "{message}");
+    let repair = ["repair", "--from-certificate"];
+    assert_exits(&home, &repair, IO, &["in use by another process"]).await;
     network.kill(id);
-    let (code, message) = run_to_exit(repair()).await;
-    assert_eq!((code, message.contains("nothing to repair")), (NO, true), "{message}");
-    assert_eq!(run_to_exit(with_home(&home, pbftd(), &["repair"])).await.0, USAGE, "--from-certificate is required");
+    assert_exits(&home, &repair, NO, &["nothing to repair"]).await;
+    assert_eq!(run_pbftd(&home, &["repair"]).await.0, USAGE, "--from-certificate is required");
 
     // Run the same replica in this process, with a service that diverges.
     let stop = CancellationToken::new();
@@ -217,8 +195,8 @@ async fn r09_a_diverged_replica_votes_again_after_the_operator_repairs_it() {
     network.kill(id);
     assert_eq!(signed_count(&network, id), before, "a halted replica must sign nothing");
     assert!(diverged_state_file(&home).is_some());
-    assert_eq!(run_to_exit(repair()).await.0, 0);
-    assert_eq!(run_to_exit(repair()).await.0, NO, "a second repair has nothing to do");
+    assert_eq!(run_pbftd(&home, &repair).await.0, 0);
+    assert_eq!(run_pbftd(&home, &repair).await.0, NO, "a second repair has nothing to do");
     network.start(id);
     network.wait_for_report(&observer, id, "has no alarm", |report| report.alarm.is_none().then_some(())).await;
     wait_for_event(&network, id, "repaired").await;
@@ -228,8 +206,7 @@ async fn r09_a_diverged_replica_votes_again_after_the_operator_repairs_it() {
     network.wait_for_report(&observer, id, "has entered the others' view", in_view).await;
     // This makes progress only if the repaired replica votes again.
     serve_without(&mut network, &mut load, replica(3)).await;
-    let history = load.finish().await;
-    assert_healthy_among(&network, &observer, history, &network.ids()).await;
+    assert_healthy_among(&network, &observer, load.finish().await, &network.ids()).await;
     network.kill(id);
     // Journal compaction may have removed both records.
     let last = records(&network, id).into_iter().rfind(|record| matches!(record, Record::Halted(_) | Record::Repaired));

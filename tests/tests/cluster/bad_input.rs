@@ -1,9 +1,9 @@
 //! Malformed and unauthorised input, sent to the test cluster's ports while honest clients are served.
 
-use crate::{OBSERVER, assert_healthy, assert_healthy_among, replica};
+use crate::{assert_healthy, assert_healthy_among, replica, start_under_load};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{Authenticator, Commit, Hello, Message, Role, SequenceNumber, Signer, View, codec};
-use pbft_tests::{Keys, Load, Network, Plan, RawPeer, Rng, frame, test_rng};
+use pbft_tests::{Keys, Plan, RawPeer, Rng, frame, test_rng};
 use std::net::UdpSocket;
 
 /// The limit on a replica's memory growth while it refuses input.
@@ -12,10 +12,7 @@ const MAX_GROWTH: u64 = 96 << 20;
 #[tokio::test(flavor = "multi_thread")]
 async fn garbage_datagrams_to_every_port_change_nothing() {
     let mut random = test_rng(61);
-    let network = Network::started(&Plan::of(4)).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 61);
-    load.wait_for_answers(50).await;
+    let (network, observer, mut load) = start_under_load(&Plan::of(4), 61, 50).await;
     let before: Vec<u64> = network.ids().into_iter().map(|id| network.memory(id)).collect();
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     for _ in 0..20 {
@@ -26,8 +23,7 @@ async fn garbage_datagrams_to_every_port_change_nothing() {
         }
         load.wait_for_answers(5).await;
     }
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
     for (id, before) in network.ids().into_iter().zip(before) {
         let after = network.memory(id);
         assert!(after < before + MAX_GROWTH, "replica {id} grew from {before} to {after} bytes");
@@ -46,10 +42,7 @@ fn garbage(random: &mut Rng) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_handshakes_are_refused_and_counted_by_reason() {
-    let network = Network::started(&Plan::of(4)).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 62);
-    load.wait_for_answers(20).await;
+    let (network, observer, load) = start_under_load(&Plan::of(4), 62, 20).await;
     let unknown = Keys::generate().unwrap().transport;
     let member = &network.client_keys(0).transport;
     for id in network.ids() {
@@ -68,8 +61,7 @@ async fn invalid_handshakes_are_refused_and_counted_by_reason() {
         wait_until_refused(RawPeer::connect_with_alpn(vec![b"pbft/999".to_vec()], member, to).await).await;
         network.wait_for_refusal(&observer, id, "alpn_mismatch", before).await;
     }
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
 }
 
 /// Waits for the refusal. With TLS 1.3 it may arrive after the client's side of the handshake has completed.
@@ -81,10 +73,7 @@ async fn wait_until_refused(connected: Result<RawPeer, quinn::ConnectionError>) 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_frames_close_the_connection_and_are_counted_by_reason() {
-    let network = Network::started(&Plan::of(4)).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 63);
-    load.wait_for_answers(20).await;
+    let (network, observer, load) = start_under_load(&Plan::of(4), 63, 20).await;
     let cluster = network.genesis.cluster_id();
     let key = &network.client_keys(3).transport;
     for id in network.ids() {
@@ -107,49 +96,32 @@ async fn invalid_frames_close_the_connection_and_are_counted_by_reason() {
         assert!(reason.contains("does not match the connection's key"), "{reason}");
         network.wait_for_refusal(&observer, id, "hello_refused", before).await;
 
-        let before = count("oversize_frame").await;
-        let oversize = member().await;
-        let mut votes = oversize.send_client_hello(cluster).await;
-        votes.write_all(&[0xff; 4]).await.unwrap();
-        let reason = oversize.close_reason().await;
-        assert!(reason.contains("a frame of 4294967295 bytes"), "{reason}");
-        network.wait_for_refusal(&observer, id, "oversize_frame", before).await;
-
-        let before = count("malformed_stream").await;
-        let cut_off = member().await;
-        let mut votes = cut_off.send_client_hello(cluster).await;
-        votes.write_all(&[100, 0, 0, 0, 1, 2, 3]).await.unwrap();
-        votes.finish().unwrap();
-        let reason = cut_off.close_reason().await;
-        assert!(reason.contains("a lane was ended"), "{reason}");
-        network.wait_for_refusal(&observer, id, "malformed_stream", before).await;
-
-        let before = count("malformed_stream").await;
-        let empty = member().await;
-        let mut votes = empty.send_client_hello(cluster).await;
-        votes.write_all(&[0; 4]).await.unwrap();
-        let reason = empty.close_reason().await;
-        assert!(reason.contains("an empty frame"), "{reason}");
-        network.wait_for_refusal(&observer, id, "malformed_stream", before).await;
-
-        let before = count("malformed_message").await;
-        let garbled = member().await;
-        let mut votes = garbled.send_client_hello(cluster).await;
-        votes.write_all(&frame(b"no message of this protocol")).await.unwrap();
-        let reason = garbled.close_reason().await;
-        assert!(reason.contains("malformed_message"), "{reason}");
-        network.wait_for_refusal(&observer, id, "malformed_message", before).await;
+        // The bytes to send, whether the lane ends after them, the counter, and the reason for closing.
+        let invalid = [
+            (vec![0xff; 4], false, "oversize_frame", "a frame of 4294967295 bytes"),
+            (vec![100, 0, 0, 0, 1, 2, 3], true, "malformed_stream", "a lane was ended"),
+            (vec![0; 4], false, "malformed_stream", "an empty frame"),
+            (frame(b"no message of this protocol"), false, "malformed_message", "malformed_message"),
+        ];
+        for (bytes, ends_lane, counter, expected) in invalid {
+            let before = count(counter).await;
+            let peer = member().await;
+            let mut votes = peer.send_client_hello(cluster).await;
+            votes.write_all(&bytes).await.unwrap();
+            if ends_lane {
+                votes.finish().unwrap();
+            }
+            let reason = peer.close_reason().await;
+            assert!(reason.contains(expected), "{reason}");
+            network.wait_for_refusal(&observer, id, counter, before).await;
+        }
     }
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn oversize_frames_and_excess_connections_use_little_memory() {
-    let network = Network::started(&Plan::of(4)).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 64);
-    load.wait_for_answers(20).await;
+    let (network, observer, mut load) = start_under_load(&Plan::of(4), 64, 20).await;
     let (id, cluster) = (replica(0), network.genesis.cluster_id());
     let key = &network.client_keys(3).transport;
     let (before, counted) = (network.memory(id), network.refusal_count(&observer, id, "oversize_frame").await);
@@ -181,16 +153,12 @@ async fn oversize_frames_and_excess_connections_use_little_memory() {
     load.wait_for_answers(100).await;
     let after = network.memory(id);
     assert!(after < before + MAX_GROWTH, "replica {id} grew from {before} to {after} bytes");
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_sends_invalid_messages_is_disconnected_and_nobody_is_accused() {
-    let mut network = Network::started(&Plan::of(4)).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 65);
-    load.wait_for_answers(20).await;
+    let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 65, 20).await;
     let faulty = replica(3);
     network.kill(faulty);
     let stolen = network.replica_keys(faulty).clone();
@@ -220,6 +188,5 @@ async fn a_replica_that_sends_invalid_messages_is_disconnected_and_nobody_is_acc
     network.assert_no_evidence(&observer).await;
     network.start(faulty);
     load.wait_for_answers(50).await;
-    let history = load.finish().await;
-    assert_healthy_among(&network, &observer, history, &network.ids()).await;
+    assert_healthy_among(&network, &observer, load.finish().await, &network.ids()).await;
 }

@@ -1,19 +1,14 @@
 //! Clusters with one Byzantine replica, which is detected or replaced while clients are served.
 
 use crate::requests::signed;
-use crate::{OBSERVER, assert_healthy_among, highest_view, replica};
+use crate::{OBSERVER, assert_healthy_among, highest_view, replica, start_under_load, wait_for_view_above};
 use pbft_client::Client;
 use pbft_message::{EvidenceKind, ReplicaId, ReplicaReport, Request, Signed, View};
 use pbft_services::kv::Operation;
 use pbft_tests::{Load, MAX_WAIT, Network, Plan, eventually, eventually_within};
 
-/// All replicas except the faulty one.
-fn honest(network: &Network, faulty: ReplicaId) -> Vec<ReplicaId> {
-    network.ids().into_iter().filter(|id| *id != faulty).collect()
-}
-
-/// Starts a network in which one replica follows a Byzantine strategy.
-async fn start_with_faulty(replicas: u32, faulty: ReplicaId, strategy: &str) -> (Network, Client) {
+/// Starts a network in which one replica follows a Byzantine strategy, an observer, and a load with this seed.
+async fn start_with_faulty(replicas: u32, faulty: ReplicaId, strategy: &str, seed: u64) -> (Network, Client, Load) {
     let mut network = Network::new(&Plan::of(replicas)).await;
     for id in network.ids() {
         if id == faulty {
@@ -23,12 +18,13 @@ async fn start_with_faulty(replicas: u32, faulty: ReplicaId, strategy: &str) -> 
         }
     }
     let observer = network.client(OBSERVER);
-    (network, observer)
+    let load = Load::start(&network, seed);
+    (network, observer, load)
 }
 
 /// Waits until every honest replica holds valid evidence of this kind, and asserts that none accuses an honest replica.
 async fn wait_for_evidence(network: &Network, observer: &Client, faulty: ReplicaId, kind: EvidenceKind) {
-    for holder in honest(network, faulty) {
+    for holder in network.others(faulty) {
         let what = format!("replica {holder} has evidence against replica {faulty}");
         eventually(&what, async || network.evidence_against(observer, holder, faulty).await.contains(&kind).then_some(())).await;
     }
@@ -48,7 +44,7 @@ async fn rotate_primary(network: &mut Network, observer: &Client, faulty: Replic
         return;
     }
     network.kill(primary);
-    let survivor = *honest(network, faulty).iter().find(|id| **id != primary).expect("more than one is honest");
+    let survivor = *network.others(faulty).iter().find(|id| **id != primary).expect("more than one is honest");
     network.wait_for_report(observer, survivor, "a higher view", |report| (report.view > view).then_some(())).await;
     network.start(primary);
     wait_until_connected(network, observer, primary).await;
@@ -57,7 +53,7 @@ async fn rotate_primary(network: &mut Network, observer: &Client, faulty: Replic
 /// Makes the faulty replica primary until all honest replicas hold evidence against it. One turn may not suffice: on a slow
 /// machine it can lose its view before it proposes anything.
 async fn rotate_until_caught(network: &mut Network, observer: &Client, faulty: ReplicaId, kind: EvidenceKind) {
-    let honest = honest(network, faulty);
+    let honest = network.others(faulty);
     let turn = async || {
         let view = network.reports(observer).await.values().map(|report| report.view).max()?;
         let mut holders = 0;
@@ -75,22 +71,19 @@ async fn rotate_until_caught(network: &mut Network, observer: &Client, faulty: R
 }
 
 async fn wait_for_view_change(network: &Network, observer: &Client, faulty: ReplicaId) {
-    for id in honest(network, faulty) {
-        let condition = |report: &ReplicaReport| (report.view > View(0) && report.active).then_some(());
-        network.wait_for_report(observer, id, "entered a higher view", condition).await;
+    for id in network.others(faulty) {
+        wait_for_view_above(network, observer, id, View(0)).await;
     }
 }
 
 async fn an_equivocating_primary_is_caught(replicas: u32) {
     let faulty = replica(0);
-    let (mut network, observer) = start_with_faulty(replicas, faulty, "equivocate").await;
-    let mut load = Load::start(&network, 31);
+    let (mut network, observer, mut load) = start_with_faulty(replicas, faulty, "equivocate", 31).await;
     rotate_until_caught(&mut network, &observer, faulty, EvidenceKind::TwoPrePrepares).await;
     load.wait_for_answers(100).await;
     wait_for_view_change(&network, &observer, faulty).await;
     load.wait_for_answers(100).await;
-    let history = load.finish().await;
-    assert_healthy_among(&network, &observer, history, &honest(&network, faulty)).await;
+    assert_healthy_among(&network, &observer, load.finish().await, &network.others(faulty)).await;
     wait_for_evidence(&network, &observer, faulty, EvidenceKind::TwoPrePrepares).await;
 }
 
@@ -106,10 +99,7 @@ async fn an_equivocating_primary_of_seven_is_caught_and_replaced() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_turns_byzantine_is_caught_and_can_restart_as_an_honest_one() {
-    let mut network = Network::started(&Plan::of(4)).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 32);
-    load.wait_for_answers(100).await;
+    let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 32, 100).await;
     let view = highest_view(&network, &observer).await;
     let faulty = network.genesis.primary(view.next());
     network.kill(faulty);
@@ -118,7 +108,7 @@ async fn a_replica_that_turns_byzantine_is_caught_and_can_restart_as_an_honest_o
     rotate_until_caught(&mut network, &observer, faulty, EvidenceKind::TwoPrePrepares).await;
     load.wait_for_answers(100).await;
     // Evidence survives restarts.
-    for id in honest(&network, faulty) {
+    for id in network.others(faulty) {
         network.kill(id);
         network.start(id);
     }
@@ -126,29 +116,25 @@ async fn a_replica_that_turns_byzantine_is_caught_and_can_restart_as_an_honest_o
     network.kill(faulty);
     network.start(faulty);
     load.wait_for_answers(100).await;
-    let history = load.finish().await;
-    assert_healthy_among(&network, &observer, history, &network.ids()).await;
+    assert_healthy_among(&network, &observer, load.finish().await, &network.ids()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mute_primary_is_replaced() {
     let faulty = replica(0);
-    let (network, observer) = start_with_faulty(4, faulty, "mute").await;
-    let mut load = Load::start(&network, 33);
+    let (network, observer, mut load) = start_with_faulty(4, faulty, "mute", 33).await;
     load.wait_for_answers(100).await;
     wait_for_view_change(&network, &observer, faulty).await;
-    let history = load.finish().await;
-    assert_healthy_among(&network, &observer, history, &honest(&network, faulty)).await;
+    assert_healthy_among(&network, &observer, load.finish().await, &network.others(faulty)).await;
     network.assert_no_evidence(&observer).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_double_voting_backup_is_caught_and_does_no_harm() {
     let faulty = replica(2);
-    let (network, observer) = start_with_faulty(4, faulty, "double-vote").await;
-    let mut load = Load::start(&network, 34);
+    let (network, observer, mut load) = start_with_faulty(4, faulty, "double-vote", 34).await;
     load.wait_for_answers(100).await;
-    for holder in honest(&network, faulty) {
+    for holder in network.others(faulty) {
         let what = format!("replica {holder} has evidence of two votes of {faulty}");
         let condition = async || {
             let kinds = network.evidence_against(&observer, holder, faulty).await;
@@ -157,8 +143,7 @@ async fn a_double_voting_backup_is_caught_and_does_no_harm() {
         eventually(&what, condition).await;
     }
     load.wait_for_answers(100).await;
-    let history = load.finish().await;
-    assert_healthy_among(&network, &observer, history, &honest(&network, faulty)).await;
+    assert_healthy_among(&network, &observer, load.finish().await, &network.others(faulty)).await;
 }
 
 /// A client that is not part of the load.
@@ -180,9 +165,8 @@ async fn broadcast_requests(client: Client, requests: Vec<Signed<Request>>) {
 #[tokio::test(flavor = "multi_thread")]
 async fn r18_a_primary_that_delays_proposals_just_below_the_timeout_is_replaced_as_slow() {
     let faulty = replica(0);
-    let (mut network, observer) = start_with_faulty(4, faulty, "slow-primary").await;
-    let mut load = Load::start(&network, 38);
-    let honest = honest(&network, faulty);
+    let (mut network, observer, mut load) = start_with_faulty(4, faulty, "slow-primary", 38).await;
+    let honest = network.others(faulty);
     for id in &honest {
         wait_until_connected(&network, &observer, *id).await;
     }
@@ -204,8 +188,7 @@ async fn r18_a_primary_that_delays_proposals_just_below_the_timeout_is_replaced_
     eventually_within(4 * MAX_WAIT, "a view change with the reason slow_primary", left_for_slowness).await;
     sending.abort();
     load.wait_for_answers(200).await;
-    let history = load.finish().await;
-    assert_healthy_among(&network, &observer, history, &honest).await;
+    assert_healthy_among(&network, &observer, load.finish().await, &honest).await;
     for id in honest {
         assert_eq!(network.evidence_against(&observer, id, faulty).await.len(), 0, "slowness must not produce evidence");
     }
@@ -214,23 +197,21 @@ async fn r18_a_primary_that_delays_proposals_just_below_the_timeout_is_replaced_
 #[tokio::test(flavor = "multi_thread")]
 async fn r04_a_primary_that_hides_a_forged_request_in_a_batch_is_caught_under_load() {
     let faulty = replica(0);
-    let (mut network, observer) = start_with_faulty(4, faulty, "poison-batch").await;
-    let mut load = Load::start(&network, 53);
+    let (mut network, observer, mut load) = start_with_faulty(4, faulty, "poison-batch", 53).await;
     rotate_until_caught(&mut network, &observer, faulty, EvidenceKind::InvalidBatch).await;
     load.wait_for_answers(100).await;
-    assert_healthy_among(&network, &observer, load.finish().await, &honest(&network, faulty)).await;
+    assert_healthy_among(&network, &observer, load.finish().await, &network.others(faulty)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn r18_a_primary_that_censors_a_client_is_replaced_and_the_client_is_served() {
     let faulty = replica(0);
-    let (network, observer) = start_with_faulty(4, faulty, "censor").await;
-    let mut load = Load::start(&network, 54);
+    let (network, observer, mut load) = start_with_faulty(4, faulty, "censor", 54).await;
     // The censored client is either one of these or part of the load, whose `finish` waits for all answers.
     for number in EXTRA_CLIENT..network.genesis.clients.len() {
         network.client(number).request(vec![Operation::get("a key").encode()]).await.unwrap();
     }
     wait_for_view_change(&network, &observer, faulty).await;
     load.wait_for_answers(100).await;
-    assert_healthy_among(&network, &observer, load.finish().await, &honest(&network, faulty)).await;
+    assert_healthy_among(&network, &observer, load.finish().await, &network.others(faulty)).await;
 }

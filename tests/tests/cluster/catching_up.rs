@@ -1,16 +1,13 @@
 //! State transfer for a replica that has fallen behind, and the journal compaction that makes it necessary.
 
-use crate::{OBSERVER, assert_healthy, replica, report_of, wait_for_event};
+use crate::{assert_healthy, replica, report_of, start_under_load, wait_for_event};
 use pbft_message::ReplicaReport;
-use pbft_tests::{Load, Network, Plan, eventually};
+use pbft_tests::{Plan, eventually};
 use std::os::unix::fs::MetadataExt;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_behind_the_log_window_catches_up_by_state_transfer() {
-    let mut network = Network::started(&Plan::of(4).with_short_log()).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 51);
-    load.wait_for_answers(40).await;
+    let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 51, 40).await;
     let lagging = replica(3);
     network.kill(lagging);
     let here = report_of(&network, &observer, replica(1)).await.stable_checkpoint;
@@ -24,23 +21,18 @@ async fn a_replica_behind_the_log_window_catches_up_by_state_transfer() {
     network.wait_for_report(&observer, lagging, "passed the gap", passed).await;
     wait_for_event(&network, lagging, "state_installed").await;
     load.wait_for_answers(100).await;
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_killed_after_its_state_transfer_restarts_from_that_state() {
-    let mut network = Network::started(&Plan::of(4).with_short_log()).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 52);
-    load.wait_for_answers(40).await;
+    let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 52, 40).await;
     let lagging = replica(2);
     network.kill(lagging);
     load.wait_for_answers(300).await;
     network.start(lagging);
     load.wait_for_answers(100).await;
-    let history = load.finish().await;
-    let agreement = assert_healthy(&network, &observer, history).await;
+    let agreement = assert_healthy(&network, &observer, load.finish().await).await;
     let saved = async || {
         let log = network.log(lagging);
         log.split_once("event=\"state_installed\"").is_some_and(|(_, since)| since.contains("event=\"snapshot\"")).then_some(())
@@ -54,7 +46,7 @@ async fn a_replica_killed_after_its_state_transfer_restarts_from_that_state() {
     network.start(lagging);
     let executed = |report: &ReplicaReport| Some(report.executed).filter(|executed| *executed >= agreement.sequence);
     network.wait_for_report(&observer, lagging, "has its state without the others", executed).await;
-    for id in network.ids().into_iter().filter(|id| *id != lagging) {
+    for id in network.others(lagging) {
         network.start(id);
     }
     network.wait_for_agreement(&observer, &network.ids()).await;
@@ -62,12 +54,8 @@ async fn a_replica_killed_after_its_state_transfer_restarts_from_that_state() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_disk_stays_bounded() {
-    let network = Network::started(&Plan::of(4).with_short_log()).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 53);
-    load.wait_for_answers(1500).await;
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    let (network, observer, load) = start_under_load(&Plan::of(4).with_short_log(), 53, 1500).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
     for id in network.ids() {
         // Old files are removed in the background, possibly during the listing.
         let is_bounded = async || {

@@ -1,11 +1,11 @@
 //! Corrupts a stopped replica's files at random offsets. The replica must either refuse to start, naming the file and offset, or
 //! recover the same state as the others.
 
-use crate::start::{CONFIGURATION, NO, run_to_exit, with_home};
-use crate::{OBSERVER, assert_healthy, replica};
+use crate::start::{CONFIGURATION, NO, run_pbftd, run_to_exit};
+use crate::{OBSERVER, assert_healthy, replica, start_under_load};
 use pbft_message::ReplicaId;
 use pbft_services::kv::{Operation, Step};
-use pbft_tests::{Load, Network, Plan, Rng, eventually, pbft, test_rng};
+use pbft_tests::{Network, Plan, Rng, eventually, pbft, test_rng};
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -71,9 +71,7 @@ fn verified_frames(home: &Path) -> Option<u64> {
 #[tokio::test(flavor = "multi_thread")]
 async fn r14_a_damaged_snapshot_is_reported_by_name_and_the_replica_recovers() {
     let mut random = test_rng(81);
-    let mut network = Network::started(&Plan::of(4).with_short_log()).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 81);
+    let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 81, 0).await;
     for round in 0..8 {
         let victim = replica(random.below(4) as u32);
         load.wait_for_answers(80).await;
@@ -96,8 +94,7 @@ async fn r14_a_damaged_snapshot_is_reported_by_name_and_the_replica_recovers() {
         assert!(log.contains("damaged_snapshot") && log.contains(name(&newest)), "{done}: {log}");
     }
     load.wait_for_answers(50).await;
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -116,8 +113,7 @@ async fn r14_a_damaged_partial_state_transfer_is_fetched_again_and_blames_no_pee
         let put = Step::put(format!("large {number}").into_bytes(), value);
         observer.request(vec![Operation::from(put).encode()]).await.unwrap();
     }
-    let others: Vec<ReplicaId> = network.ids().into_iter().filter(|id| *id != lagging).collect();
-    network.wait_for_agreement(&observer, &others).await;
+    network.wait_for_agreement(&observer, &network.others(lagging)).await;
 
     let mut kept = 0;
     let mut logs = String::new();
@@ -144,10 +140,7 @@ async fn r14_a_damaged_partial_state_transfer_is_fetched_again_and_blames_no_pee
 #[tokio::test(flavor = "multi_thread")]
 async fn r15_a_damaged_journal_is_refused_with_file_and_offset_unless_only_the_last_write_is_lost() {
     let mut random = test_rng(83);
-    let mut network = Network::started(&Plan::of(4).with_short_log()).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 83);
-    load.wait_for_answers(100).await;
+    let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 83, 100).await;
     let victim = replica(random.below(4) as u32);
     network.kill(victim);
     let home = network.home(victim);
@@ -167,13 +160,12 @@ async fn r15_a_damaged_journal_is_refused_with_file_and_offset_unless_only_the_l
             continue;
         }
         refused += 1;
-        let (code, message) = run_to_exit(with_home(&home, pbft_tests::pbftd(), &["start"])).await;
+        let (code, message) = run_pbftd(&home, &["start"]).await;
         assert_eq!(code, CONFIGURATION, "{done}: {message}");
         assert!(message.contains(name(&file)) && message.contains("offset"), "{done}: {message}");
         fs::write(&file, &whole).unwrap();
     }
     network.start_and_wait(&observer, victim).await;
     load.wait_for_answers(50).await;
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
 }

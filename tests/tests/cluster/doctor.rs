@@ -4,13 +4,13 @@
 use crate::amnesia::append;
 use crate::full_disk::SmallDisk;
 use crate::http::rewrite_config;
-use crate::start::{rewrite_genesis, run_to_exit, with_home};
+use crate::start::{rewrite_genesis, run_pbftd};
 use crate::{OBSERVER, plan_with_timeout, replica};
 use pbft_message::{ReplicaId, SequenceNumber};
 use pbft_node::initialise_data;
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_services::kv::Operation;
-use pbft_tests::{Fault, Keys, Load, MAX_WAIT, Network, Plan, Rng, eventually, free_port, pbft, pbftd};
+use pbft_tests::{Fault, Keys, Load, MAX_WAIT, Network, Plan, Rng, eventually, free_port, pbft};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -193,7 +193,7 @@ async fn non_voting_replicas() {
     for other in [replica(0), replica(1)] {
         network.kill(other);
     }
-    assert_eq!(run_to_exit(with_home(&network.home(id), pbftd(), &["repair", "--from-certificate"])).await.0, 0);
+    assert_eq!(run_pbftd(&network.home(id), &["repair", "--from-certificate"]).await.0, 0);
     network.start(replica(0));
     wait_for_finding(&home, "Recovering", Some(replica(0)), &["has not heard from a quorum"]).await;
     network.kill(replica(2));
@@ -264,7 +264,7 @@ async fn a_nearly_full_and_a_full_disk() {
     let mut network = Network::new(&Plan::of(4)).await;
     let full = replica(1);
     let Some(disk) = SmallDisk::mount(&network, full, 256 << 20) else { return };
-    network.ids().into_iter().for_each(|id| network.start(id));
+    network.start_all();
     let home = network.client_home(DOCTOR);
     wait_for_no_findings(&home).await;
     disk.fill(8 << 20);

@@ -1,9 +1,9 @@
 //! Crashes and I/O errors injected at each step of writing to disk, sending messages and installing a state (R15).
 
 use crate::start::IO;
-use crate::{OBSERVER, assert_healthy, replica};
+use crate::{finish_and_audit, replica, start_under_load};
 use pbft_message::ReplicaId;
-use pbft_tests::{Load, Network, Plan, eventually, test_rng};
+use pbft_tests::{Network, Plan, eventually, test_rng};
 
 /// The fail points, each with the maximum number of visits before the crash.
 const STEPS: [(&str, u64); 16] = [
@@ -28,45 +28,15 @@ const STEPS: [(&str, u64); 16] = [
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds the daemon a second time, with fail points"]
 async fn r15_a_replica_that_crashes_at_any_step_never_contradicts_itself() {
-    let mut random = test_rng(31);
-    let mut network = Network::started(&Plan::of(4).with_short_log()).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 31);
-    load.wait_for_answers(50).await;
-    for (step, max_visits) in STEPS {
-        let victim = replica(random.below(4) as u32);
-        network.kill(victim);
-        let visit = 1 + random.below(max_visits);
-        network.start_with_fail_point(victim, &format!("{step} {visit}"));
-        wait_for_crash(&mut network, victim, &format!("{step} {visit}")).await;
-        network.start_and_wait(&observer, victim).await;
-        network.assert_no_evidence(&observer).await;
-    }
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
-    network.audit_journals();
+    fail_random_replicas(31, &STEPS.map(|(step, max_visits)| (step, max_visits, Failure::Crash))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds the daemon a second time, with fail points"]
 async fn r14_a_replica_that_crashes_while_installing_a_state_has_the_old_or_the_new_one() {
-    let victim = replica(3);
-    let mut network = Network::started(&Plan::of(4).with_short_log()).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 32);
-    for step in
-        ["install state 1", "create snapshot 1", "write snapshot 700", "sync snapshot 1", "rename snapshot 1", "create journal 1"]
-    {
-        load.wait_for_answers(30).await;
-        network.kill(victim);
-        load.wait_for_answers(300).await;
-        network.start_with_fail_point(victim, step);
-        wait_for_crash(&mut network, victim, step).await;
-        network.start_and_wait(&observer, victim).await;
-    }
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
-    network.audit_journals();
+    let steps =
+        ["install state 1", "create snapshot 1", "write snapshot 700", "sync snapshot 1", "rename snapshot 1", "create journal 1"];
+    fail_during_state_transfer(32, &steps.map(|step| (step, Failure::Crash))).await;
 }
 
 /// The disk operations that fail, each with the maximum number of visits before the error, and the expected message.
@@ -89,57 +59,67 @@ const FAULTS: [(&str, u64, &str); 13] = [
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds the daemon a second time, with fail points"]
 async fn r15_a_failed_write_or_sync_stops_the_replica_with_a_clear_message_and_no_contradiction() {
-    let mut random = test_rng(33);
-    let mut network = Network::started(&Plan::of(4).with_short_log()).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 33);
-    load.wait_for_answers(50).await;
-    for (fault, max_visits, message) in FAULTS {
-        let victim = replica(random.below(4) as u32);
-        network.kill(victim);
-        let visit = 1 + random.below(max_visits);
-        network.start_with_fail_point(victim, &format!("{fault} {visit} error"));
-        wait_for_io_error(&mut network, victim, message).await;
-        network.start_and_wait(&observer, victim).await;
-        network.assert_no_evidence(&observer).await;
-    }
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
-    network.audit_journals();
+    fail_random_replicas(33, &FAULTS.map(|(step, max_visits, message)| (step, max_visits, Failure::IoError(message)))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds the daemon a second time, with fail points"]
 async fn r14_a_disk_error_during_state_transfer_stops_the_replica_and_a_restart_resumes() {
+    let faults = [("create transfer 1", "cannot create transfer-"), ("write transfer 2", "cannot write transfer-")];
+    fail_during_state_transfer(34, &faults.map(|(step, message)| (step, Failure::IoError(message)))).await;
+}
+
+/// The way in which a replica stops at a fail point.
+#[derive(Clone, Copy)]
+enum Failure {
+    /// It kills itself.
+    Crash,
+    /// The disk operation fails, and the replica exits with this message in its last line.
+    IoError(&'static str),
+}
+
+/// For each step, makes a random replica fail at a random visit and restarts it, under load.
+async fn fail_random_replicas(seed: u64, steps: &[(&str, u64, Failure)]) {
+    let mut random = test_rng(seed);
+    let (mut network, observer, load) = start_under_load(&Plan::of(4).with_short_log(), seed, 50).await;
+    for &(step, max_visits, failure) in steps {
+        let victim = replica(random.below(4) as u32);
+        network.kill(victim);
+        let visit = 1 + random.below(max_visits);
+        run_until_failure(&mut network, victim, &format!("{step} {visit}"), failure).await;
+        network.start_and_wait(&observer, victim).await;
+        network.assert_no_evidence(&observer).await;
+    }
+    finish_and_audit(&mut network, &observer, load).await;
+}
+
+/// For each fail point, lets a replica fall behind, makes it fail while it catches up, and restarts it.
+async fn fail_during_state_transfer(seed: u64, fail_points: &[(&str, Failure)]) {
     let victim = replica(3);
-    let mut network = Network::started(&Plan::of(4).with_short_log()).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 34);
-    for (fault, message) in [("create transfer 1", "cannot create transfer-"), ("write transfer 2", "cannot write transfer-")] {
+    let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), seed, 0).await;
+    for &(fail_point, failure) in fail_points {
         load.wait_for_answers(30).await;
         network.kill(victim);
         load.wait_for_answers(300).await;
-        network.start_with_fail_point(victim, &format!("{fault} error"));
-        wait_for_io_error(&mut network, victim, message).await;
+        run_until_failure(&mut network, victim, fail_point, failure).await;
         network.start_and_wait(&observer, victim).await;
     }
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
-    network.audit_journals();
+    finish_and_audit(&mut network, &observer, load).await;
 }
 
-/// Waits until the replica exits with an I/O error, and asserts that its last line contains `message`.
-async fn wait_for_io_error(network: &mut Network, victim: ReplicaId, message: &str) {
-    eventually(&format!("replica {victim}: {message}"), async || (!network.is_running(victim)).then_some(())).await;
+/// Starts a replica with a fail point, and asserts that it stops as `failure` specifies.
+async fn run_until_failure(network: &mut Network, victim: ReplicaId, fail_point: &str, failure: Failure) {
+    let suffix = if matches!(failure, Failure::Crash) { "" } else { " error" };
+    network.start_with_fail_point(victim, &format!("{fail_point}{suffix}"));
+    eventually(&format!("replica {victim} stops at {fail_point}"), async || (!network.is_running(victim)).then_some(())).await;
     let (code, log) = (network.exit_code(victim), network.log(victim));
-    let last = log.lines().last().unwrap_or_default();
-    println!("{last}");
-    let is_clear = last.starts_with("pbftd: ") && last.contains(message) && last.contains("os error 5");
-    assert_eq!((code, is_clear), (Some(IO), true), "{log}");
-}
-
-/// Waits until the replica kills itself at the fail point.
-async fn wait_for_crash(network: &mut Network, victim: ReplicaId, step: &str) {
-    eventually(&format!("replica {victim} crashes at {step}"), async || (!network.is_running(victim)).then_some(())).await;
-    assert_eq!(network.exit_code(victim), None, "{}", network.log(victim));
+    match failure {
+        Failure::Crash => assert_eq!(code, None, "{log}"),
+        Failure::IoError(message) => {
+            let last = log.lines().last().unwrap_or_default();
+            println!("{last}");
+            let is_clear = last.starts_with("pbftd: ") && last.contains(message) && last.contains("os error 5");
+            assert_eq!((code, is_clear), (Some(IO), true), "{log}");
+        }
+    }
 }

@@ -94,7 +94,7 @@ async fn r15_a_primary_with_a_full_disk_is_replaced_uses_bounded_memory_and_reco
     let full = replica(0);
     // Leave a margin: the journal keeps growing while a snapshot is written.
     let Some(disk) = SmallDisk::mount(&network, full, 256 * MIB) else { return };
-    network.ids().into_iter().for_each(|id| network.start(id));
+    network.start_all();
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 71);
     load.wait_for_answers(50).await;
@@ -122,7 +122,7 @@ async fn r14_a_state_transfer_waits_for_free_space_and_resumes() {
     let mut network = Network::new(&Plan::of(4).with_short_log()).await;
     let lagging = replica(3);
     let Some(disk) = SmallDisk::mount(&network, lagging, 256 * MIB) else { return };
-    network.ids().into_iter().for_each(|id| network.start(id));
+    network.start_all();
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 72);
     load.wait_for_answers(50).await;
@@ -145,7 +145,7 @@ async fn a_snapshot_that_did_not_fit_is_retried_in_an_idle_cluster() {
     let mut network = Network::new(&Plan::of(4).with_short_log()).await;
     let full = replica(2);
     let Some(disk) = SmallDisk::mount(&network, full, 160 * MIB) else { return };
-    network.ids().into_iter().for_each(|id| network.start(id));
+    network.start_all();
     let observer = network.client(OBSERVER);
     write(&observer, 25 * MIB, 1000).await;
     let mut load = Load::start(&network, 73);

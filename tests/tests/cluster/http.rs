@@ -1,11 +1,11 @@
 //! The HTTP monitoring endpoints: their content, their documentation, and their limits on misbehaving connections.
 
-use crate::start::{IO, run_to_exit, with_home};
+use crate::start::{IO, assert_exits, run_pbftd};
 use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replica};
 use pbft_message::{EvidenceKind, ReplicaId};
 use pbft_node::{ReplicaConfig, StatusPage};
 use pbft_services::kv::Operation;
-use pbft_tests::{Load, MAX_WAIT, Network, Plan, Rng, Samples, eventually, page, pbftd, write_toml};
+use pbft_tests::{Load, MAX_WAIT, Network, Plan, Rng, Samples, eventually, page, write_toml};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
@@ -130,11 +130,10 @@ async fn metrics_move_with_requests_and_with_a_view_change() {
 async fn a_replica_without_a_quorum_is_not_ready_and_says_so() {
     let mut network = Network::new(&Plan::of(4)).await;
     let [first, second, third] = [replica(1), replica(2), replica(3)];
-    let (code, message) = run_to_exit(with_home(&network.home(first), pbftd(), &["healthcheck"])).await;
-    assert!(code == 1 && message.contains("no response from http://127.0.0.1:"), "{message}");
+    assert_exits(&network.home(first), &["healthcheck"], 1, &["no response from http://127.0.0.1:"]).await;
     network.start(first);
     network.wait_for_readiness(first, 503, "no quorum: 1 of 3 required").await;
-    assert_eq!(run_to_exit(with_home(&network.home(first), pbftd(), &["healthcheck"])).await.0, 1);
+    assert_eq!(run_pbftd(&network.home(first), &["healthcheck"]).await.0, 1);
     assert_eq!(network.page(first, "/healthz").await.unwrap().status, 200);
     assert!(!network.status(first).await.ready);
     network.start(second);
@@ -142,7 +141,7 @@ async fn a_replica_without_a_quorum_is_not_ready_and_says_so() {
     network.start(third);
     // The primary of view 0 is down, so this needs a view change.
     network.wait_for_readiness(first, 200, "ready").await;
-    let healthcheck = async || (run_to_exit(with_home(&network.home(first), pbftd(), &["healthcheck"])).await.0 == 0).then_some(());
+    let healthcheck = async || (run_pbftd(&network.home(first), &["healthcheck"]).await.0 == 0).then_some(());
     eventually("the health check passes", healthcheck).await;
     network.kill(third);
     network.wait_for_readiness(first, 503, "no quorum: 2 of 3 required").await;
@@ -188,16 +187,14 @@ async fn an_occupied_address_is_refused_in_one_line() {
     let network = Network::new(&Plan::of(4)).await;
     let id = replica(0);
     let _occupant = TcpListener::bind(network.address(id)).unwrap();
-    let (code, message) = run_to_exit(with_home(&network.home(id), pbftd(), &["start"])).await;
-    assert_eq!(code, IO, "{message}");
     let words = format!(
         "TCP address {} (http) is already in use: stop what listens there, or set http in config.toml",
         network.address(id)
     );
-    assert!(message.contains(&words), "{message}");
+    assert_exits(&network.home(id), &["start"], IO, &[&words]).await;
     // The `http` setting selects another address.
     rewrite_config(&network, id, |config| config.http = Some("127.0.0.1:0".parse().unwrap()));
-    assert_eq!(run_to_exit(with_home(&network.home(id), pbftd(), &["check"])).await.0, 0);
+    assert_eq!(run_pbftd(&network.home(id), &["check"]).await.0, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -265,8 +262,7 @@ async fn misbehaving_connections_are_closed_and_the_replica_keeps_serving() {
     load.wait_for_answers(50).await;
     let after = network.memory(id);
     assert!(after < before + (32 << 20), "replica {id} grew from {before} to {after} bytes");
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
 }
 
 fn repository() -> PathBuf {

@@ -1,13 +1,8 @@
 //! Network faults between replicas: partitions, loss, duplication and reordering.
 
-use crate::{OBSERVER, assert_healthy, highest_view, replica};
-use pbft_message::ReplicaReport;
+use crate::{OBSERVER, assert_healthy, highest_view, replica, start_under_load, wait_for_view_above};
 use pbft_tests::{Fault, Links, Load, MAX_WAIT, Network, Plan, eventually, test_rng};
 use std::time::Duration;
-
-async fn linked(seed: u64) -> Network {
-    Network::started(&Plan::of(4).with_links(seed)).await
-}
 
 fn links(network: &Network) -> &Links {
     network.links.as_ref().expect("the plan has links")
@@ -15,44 +10,32 @@ fn links(network: &Network) -> &Links {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partitioned_backup_heals_and_catches_up() {
-    let network = linked(41).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 41);
-    load.wait_for_answers(50).await;
+    let (network, observer, mut load) = start_under_load(&Plan::of(4).with_links(41), 41, 50).await;
     links(&network).isolate(replica(3));
     let condition = async || network.reports(&observer).await.get(&replica(3))?.peers_up.is_empty().then_some(());
     eventually("the partitioned replica has no peers", condition).await;
     load.wait_for_answers(200).await;
     links(&network).heal();
     load.wait_for_answers(50).await;
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partitioned_primary_is_replaced_and_heals() {
-    let network = linked(42).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 42);
-    load.wait_for_answers(50).await;
+    let (network, observer, mut load) = start_under_load(&Plan::of(4).with_links(42), 42, 50).await;
     let view = highest_view(&network, &observer).await;
     let primary = network.genesis.primary(view);
     links(&network).isolate(primary);
     load.wait_for_answers(100).await;
     links(&network).heal();
-    let condition = |report: &ReplicaReport| (report.active && report.view > view).then_some(());
-    network.wait_for_report(&observer, primary, "entered the others' view", condition).await;
+    wait_for_view_above(&network, &observer, primary, view).await;
     load.wait_for_answers(50).await;
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_wait_during_a_total_partition_and_are_answered_after_it() {
-    let network = linked(43).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 43);
-    load.wait_for_answers(50).await;
+    let (network, observer, mut load) = start_under_load(&Plan::of(4).with_links(43), 43, 50).await;
     observer.wait_for_quorum(MAX_WAIT).await.unwrap();
     links(&network).set_all(Fault { cut: true, ..Fault::default() });
     let refused =
@@ -61,34 +44,29 @@ async fn requests_wait_during_a_total_partition_and_are_answered_after_it() {
     assert_eq!(error.name(), "OutcomeUnknown", "{error}");
     links(&network).heal();
     load.wait_for_answers(100).await;
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_are_served_despite_loss_delay_and_reordering() {
-    let network = linked(44).await;
+    let network = Network::started(&Plan::of(4).with_links(44)).await;
     let observer = network.client(OBSERVER);
     let millis = Duration::from_millis;
     links(&network).set_all(Fault { loss: 10, duplication: 5, delay: millis(20), jitter: millis(10), cut: false });
     let mut load = Load::start(&network, 44);
     load.wait_for_answers(150).await;
     links(&network).heal();
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_are_served_despite_random_one_way_cuts() {
     let mut random = test_rng(45);
-    let network = linked(45).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 45);
-    load.wait_for_answers(50).await;
+    let (network, observer, mut load) = start_under_load(&Plan::of(4).with_links(45), 45, 50).await;
     for _ in 0..6 {
         // Cut the links of only one replica, because f is 1.
         let deaf = replica(random.below(4) as u32);
-        for other in network.ids().into_iter().filter(|other| *other != deaf) {
+        for other in network.others(deaf) {
             if random.percent(60) {
                 links(&network).set(other, deaf, Fault { cut: true, ..Fault::default() });
             }
@@ -97,6 +75,5 @@ async fn requests_are_served_despite_random_one_way_cuts() {
         links(&network).heal();
     }
     load.wait_for_answers(50).await;
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
 }

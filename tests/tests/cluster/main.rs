@@ -30,7 +30,7 @@ mod upgrade;
 
 use pbft_client::Client;
 use pbft_message::{ReplicaId, ReplicaReport, View};
-use pbft_tests::{Agreement, History, Network, Plan, eventually};
+use pbft_tests::{Agreement, History, Load, Network, Plan, eventually};
 use std::time::Duration;
 
 const fn replica(number: u32) -> ReplicaId {
@@ -50,6 +50,21 @@ fn plan_with_timeout(timeout: Duration) -> Plan {
     plan.timing.base_timeout = timeout;
     plan.timing.max_timeout = plan.timing.max_timeout.max(timeout);
     plan
+}
+
+/// Starts a cluster, an observer and a load with this seed, and waits until the load has `answers` answers.
+async fn start_under_load(plan: &Plan, seed: u64, answers: usize) -> (Network, Client, Load) {
+    let network = Network::started(plan).await;
+    let observer = network.client(OBSERVER);
+    let mut load = Load::start(&network, seed);
+    load.wait_for_answers(answers).await;
+    (network, observer, load)
+}
+
+/// Waits until a replica is active in a view above `view`.
+async fn wait_for_view_above(network: &Network, observer: &Client, id: ReplicaId, view: View) {
+    let entered = |report: &ReplicaReport| (report.active && report.view > view).then_some(());
+    network.wait_for_report(observer, id, "entered a higher view", entered).await;
 }
 
 /// Waits for a replica's status report.
@@ -73,6 +88,12 @@ async fn assert_healthy(network: &Network, observer: &Client, history: History) 
     let agreement = assert_healthy_among(network, observer, history, &network.ids()).await;
     network.assert_no_evidence(observer).await;
     agreement
+}
+
+/// The final check after crashes: stops the load, runs [`assert_healthy`], and audits the journals.
+async fn finish_and_audit(network: &mut Network, observer: &Client, load: Load) {
+    assert_healthy(network, observer, load.finish().await).await;
+    network.audit_journals();
 }
 
 /// Asserts that the clients' history is linearisable and that the `honest` replicas agree on their state.

@@ -1,21 +1,18 @@
 //! Normal operation: serving requests, a clean restart, and an idle cluster.
 
-use crate::{OBSERVER, assert_healthy, replica};
-use pbft_message::{ReplicaId, ReplicaReport};
-use pbft_tests::{Load, Network, Plan, eventually};
+use crate::{OBSERVER, assert_healthy, replica, start_under_load};
+use pbft_message::ReplicaReport;
+use pbft_tests::{Network, Plan, eventually};
 
 async fn serves(replicas: u32) {
-    let mut network = Network::started(&Plan::of(replicas)).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, u64::from(replicas));
-    load.wait_for_answers(600).await;
+    let (mut network, observer, load) = start_under_load(&Plan::of(replicas), u64::from(replicas), 600).await;
     let history = load.finish().await;
     assert!(history.count() >= 600);
     let agreement = assert_healthy(&network, &observer, history).await;
     assert!(agreement.sequence.0 > 0);
 
     for id in network.ids() {
-        let others: Vec<ReplicaId> = network.ids().into_iter().filter(|other| *other != id).collect();
+        let others = network.others(id);
         let served = |report: &ReplicaReport| (report.peers_up == others && report.requests_executed >= 600).then_some(());
         network.wait_for_report(&observer, id, "is connected and has executed all requests", served).await;
         assert!(network.is_running(id));
@@ -34,16 +31,12 @@ async fn seven_replicas_serve() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sigterm_ends_a_replica_cleanly_and_it_comes_back() {
-    let mut network = Network::started(&Plan::of(4)).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 1);
-    load.wait_for_answers(50).await;
+    let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 1, 50).await;
     assert_eq!(network.stop(replica(2)), Some(0));
     load.wait_for_answers(50).await;
     network.start(replica(2));
     load.wait_for_answers(50).await;
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,19 +2,16 @@
 //! anyone wait for it.
 
 use crate::http::wait_until_ready;
-use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replica};
+use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replica, start_under_load};
 use pbft_services::kv::Operation;
-use pbft_tests::{Load, Network, Plan, pbftd_with_fail_points};
+use pbft_tests::{Network, Plan, pbftd_with_fail_points};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rolling_restart_needs_no_timeout() {
-    let mut network = Network::started(&plan_with_timeout(NEVER)).await;
-    let observer = network.client(OBSERVER);
-    let mut load = Load::start(&network, 31);
-    load.wait_for_answers(50).await;
+    let (mut network, observer, mut load) = start_under_load(&plan_with_timeout(NEVER), 31, 50).await;
     for id in network.ids() {
         network.wait_for_readiness(id, 200, "ready").await;
         assert_eq!(network.drain(id), Some(0));
@@ -24,11 +21,10 @@ async fn a_rolling_restart_needs_no_timeout() {
         network.start_and_wait(&observer, id).await;
         load.wait_for_answers(30).await;
     }
-    let history = load.finish().await;
-    assert_healthy(&network, &observer, history).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
 }
 
-/// Clients that keep writing. Unlike [`Load`], they never retry a failed request.
+/// Clients that keep writing. Unlike [`pbft_tests::Load`], they never retry a failed request.
 struct StrictWriters {
     stop: CancellationToken,
     tasks: JoinSet<()>,

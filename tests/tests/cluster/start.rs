@@ -3,7 +3,7 @@
 use crate::replica;
 use pbft_crypto::{SecretKey, write_secret_key};
 use pbft_message::{Genesis, ReplicaId};
-use pbft_node::{LimitsConfig, ReplicaConfig, TimingConfig, initialise_data};
+use pbft_node::{ReplicaConfig, initialise_data};
 use pbft_tests::{Keys, MAX_WAIT, Network, Plan, pbft, pbftd, write_toml};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -36,14 +36,19 @@ pub async fn run_to_exit(mut command: Command) -> (i32, String) {
     (output.status.code().expect("killed by a signal"), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-pub fn with_home(home: &Path, mut command: Command, arguments: &[&str]) -> Command {
+fn with_home(home: &Path, mut command: Command, arguments: &[&str]) -> Command {
     command.args(arguments).arg("--home").arg(home);
     command
 }
 
-/// Asserts that `pbftd start` exits with `code`, prints all `words`, and does not panic.
-async fn assert_refused(home: &Path, code: i32, words: &[&str]) {
-    let (found, message) = run_to_exit(with_home(home, pbftd(), &["start"])).await;
+/// Runs `pbftd` on `home` until it exits, and returns its exit code and standard error.
+pub async fn run_pbftd(home: &Path, arguments: &[&str]) -> (i32, String) {
+    run_to_exit(with_home(home, pbftd(), arguments)).await
+}
+
+/// Asserts that `pbftd` exits with `code`, prints all `words`, and does not panic.
+pub async fn assert_exits(home: &Path, arguments: &[&str], code: i32, words: &[&str]) {
+    let (found, message) = run_pbftd(home, arguments).await;
     assert_eq!(found, code, "{message}");
     for word in words {
         assert!(message.contains(word), "no {word:?} in: {message}");
@@ -53,9 +58,8 @@ async fn assert_refused(home: &Path, code: i32, words: &[&str]) {
 
 /// Asserts that both `pbftd start` and `pbftd check` exit with a configuration error.
 async fn assert_invalid_config(home: &Path, words: &[&str]) {
-    assert_refused(home, CONFIGURATION, words).await;
-    let (code, message) = run_to_exit(with_home(home, pbftd(), &["check"])).await;
-    assert_eq!(code, CONFIGURATION, "{message}");
+    assert_exits(home, &["start"], CONFIGURATION, words).await;
+    assert_exits(home, &["check"], CONFIGURATION, &[]).await;
 }
 
 pub fn rewrite_genesis(home: &Path, change: impl FnOnce(&mut Genesis)) -> Genesis {
@@ -75,7 +79,7 @@ fn replace_key(home: &Path, name: &str, key: &SecretKey) {
 #[tokio::test]
 async fn a_good_home_passes_the_check() {
     let (_network, home) = home().await;
-    assert_eq!(run_to_exit(with_home(&home, pbftd(), &["check"])).await.0, 0);
+    assert_eq!(run_pbftd(&home, &["check"]).await.0, 0);
 }
 
 #[tokio::test]
@@ -83,14 +87,14 @@ async fn r16_an_empty_data_directory_is_refused() {
     let (_network, home) = home().await;
     fs::remove_dir_all(home.join("data")).unwrap();
     fs::create_dir(home.join("data")).unwrap();
-    assert_refused(&home, CONFIGURATION, &["holds no journal", "must not vote", "--rejoin"]).await;
+    assert_exits(&home, &["start"], CONFIGURATION, &["holds no journal", "must not vote", "--rejoin"]).await;
 }
 
 #[tokio::test]
 async fn r16_a_missing_data_directory_is_refused() {
     let (_network, home) = home().await;
     fs::remove_dir_all(home.join("data")).unwrap();
-    assert_refused(&home, CONFIGURATION, &["holds no journal", "must not vote"]).await;
+    assert_exits(&home, &["start"], CONFIGURATION, &["holds no journal", "must not vote"]).await;
 }
 
 #[tokio::test]
@@ -98,14 +102,15 @@ async fn r16_another_replicas_data_directory_is_refused() {
     let (network, home) = home().await;
     fs::remove_dir_all(home.join("data")).unwrap();
     fs::rename(network.home(replica(1)).join("data"), home.join("data")).unwrap();
-    assert_refused(&home, CONFIGURATION, &["not to this replica", "use the data directory that was made with this key"]).await;
+    assert_exits(&home, &["start"], CONFIGURATION, &["not to this replica", "use the data directory that was made with this key"])
+        .await;
 }
 
 #[tokio::test]
 async fn r01_another_clusters_data_directory_is_refused() {
     let (_network, home) = home().await;
     rewrite_genesis(&home, |genesis| genesis.name = "another".to_owned());
-    assert_refused(&home, CONFIGURATION, &["not to this replica", "genesis"]).await;
+    assert_exits(&home, &["start"], CONFIGURATION, &["not to this replica", "genesis"]).await;
 }
 
 #[tokio::test]
@@ -152,7 +157,7 @@ async fn a_key_that_is_not_in_the_genesis_is_refused() {
 async fn a_malformed_key_file_is_refused_without_printing_it() {
     let (_network, home) = home().await;
     fs::write(home.join("keys/signing.key"), "ed25519-secret:c0ffee").unwrap();
-    let (_, message) = run_to_exit(with_home(&home, pbftd(), &["start"])).await;
+    let (_, message) = run_pbftd(&home, &["start"]).await;
     assert!(!message.contains("c0ffee"), "a message must not show a key: {message}");
     assert_invalid_config(&home, &["signing.key", "malformed", "64 hexadecimal digits"]).await;
 }
@@ -174,7 +179,7 @@ async fn a_development_key_is_refused_outside_of_test_networks() {
     let genesis = rewrite_genesis(&home, |genesis| genesis.test_network = true);
     fs::remove_dir_all(home.join("data")).unwrap();
     initialise_data(&home, genesis.cluster_id(), development.public()).unwrap();
-    assert_eq!(run_to_exit(with_home(&home, pbftd(), &["check"])).await.0, 0);
+    assert_eq!(run_pbftd(&home, &["check"]).await.0, 0);
 }
 
 #[tokio::test]
@@ -193,16 +198,8 @@ async fn unknown_settings_are_refused_with_their_line() {
 
 #[tokio::test]
 async fn settings_that_contradict_each_other_are_refused_by_name() {
-    let (network, home) = home().await;
-    let config = ReplicaConfig {
-        replica: replica(0),
-        listen: network.address(replica(0)),
-        listen_clients: None,
-        http: None,
-        replicas: network.ids().into_iter().map(|id| network.address(id).to_string()).collect(),
-        timing: TimingConfig::default(),
-        limits: LimitsConfig::default(),
-    };
+    let (_network, home) = home().await;
+    let config: ReplicaConfig = toml::from_str(&fs::read_to_string(home.join("config.toml")).unwrap()).unwrap();
     let write = |change: fn(&mut ReplicaConfig)| {
         let mut config = config.clone();
         change(&mut config);
@@ -237,7 +234,7 @@ async fn an_unreadable_data_directory_is_not_treated_as_a_lost_journal() {
     let (_network, home) = home().await;
     fs::remove_dir_all(home.join("data")).unwrap();
     fs::write(home.join("data"), "a file").unwrap();
-    let (code, message) = run_to_exit(with_home(&home, pbftd(), &["start"])).await;
+    let (code, message) = run_pbftd(&home, &["start"]).await;
     assert_eq!(code, CONFIGURATION, "{message}");
     assert!(message.contains("cannot read") && message.contains("data") && !message.contains("--rejoin"), "{message}");
 }
@@ -246,7 +243,7 @@ async fn an_unreadable_data_directory_is_not_treated_as_a_lost_journal() {
 async fn an_occupied_port_is_refused() {
     let (network, home) = home().await;
     let _occupant = std::net::UdpSocket::bind(network.address(replica(0))).unwrap();
-    assert_refused(&home, IO, &["already in use", "listen, listen_clients in config.toml"]).await;
+    assert_exits(&home, &["start"], IO, &["already in use", "listen, listen_clients in config.toml"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -256,9 +253,7 @@ async fn a_second_process_on_the_same_home_is_refused_and_the_first_keeps_runnin
     client.wait_for_quorum(MAX_WAIT).await.unwrap();
     let id = replica(0);
     network.wait_for_report(&client, id, "runs", |_| Some(())).await;
-    let (code, message) = run_to_exit(with_home(&network.home(id), pbftd(), &["start"])).await;
-    assert_eq!(code, IO, "{message}");
-    assert!(message.contains("in use by another process"), "{message}");
+    assert_exits(&network.home(id), &["start"], IO, &["in use by another process"]).await;
     assert!(network.is_running(id));
     network.wait_for_report(&client, id, "still responds", |_| Some(())).await;
 }
@@ -281,7 +276,7 @@ async fn r16_a_damaged_journal_is_refused() {
     // Valid frames follow this offset, so the damage cannot be a torn tail.
     bytes[600] ^= 1;
     fs::write(&segment, bytes).unwrap();
-    assert_refused(&network.home(id), CONFIGURATION, &["journal-00000001.log, offset 512", "check the disk"]).await;
+    assert_exits(&network.home(id), &["start"], CONFIGURATION, &["journal-00000001.log, offset 512", "check the disk"]).await;
 }
 
 #[tokio::test]
