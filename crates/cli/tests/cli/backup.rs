@@ -1,6 +1,6 @@
 //! Tests `pbft snapshot` and `pbft audit` on the homes of real replicas.
 
-use crate::harness::{Network, path, pbft, pbft_json};
+use crate::harness::{Network, assert_error, path, pbft, pbft_json};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -40,12 +40,9 @@ fn a_backup_of_a_running_replica_verifies_and_is_restored_into_another() {
     assert_eq!((code, &valid["sequence"], &valid["state_root"]), (0, &saved["sequence"], &saved["state_root"]));
     assert_eq!(valid["signers"].as_array().unwrap().len(), 3);
 
-    let (code, in_use) = pbft_json(&["snapshot", "restore", path(&file), "--home", path(&home)]);
-    assert_eq!((code, &in_use["error"]["code"]), (6, &json!("Locked")), "{in_use}");
+    assert_error(pbft_json(&["snapshot", "restore", path(&file), "--home", path(&home)]), 6, "Locked");
 
-    for replica in 0..4 {
-        network.kill(replica);
-    }
+    network.kill_all();
     let (code, stopped) = pbft_json(&["snapshot", "save", path(&home), path(&file)]);
     assert_eq!((code, &stopped["state_root"]), (0, &saved["state_root"]), "a stopped replica gives the same state");
 
@@ -68,8 +65,7 @@ fn a_backup_of_a_running_replica_verifies_and_is_restored_into_another() {
 
     let other = network.folder().join("other");
     assert_eq!(pbft(&["testnet", "--replicas", "4", "--clients", "1", "--output", path(&other)]).code, 0);
-    let (code, foreign) = verify(&file, &other.join("genesis.toml"));
-    assert_eq!((code, &foreign["error"]["code"]), (3, &json!("Foreign")));
+    assert_error(verify(&file, &other.join("genesis.toml")), 3, "Foreign");
     assert_eq!(restore(&other.join("replica-3")).0, 3);
 
     let mut bytes = fs::read(&file).unwrap();
@@ -93,7 +89,7 @@ fn a_backup_is_loaded_into_a_new_cluster_without_overwriting_keys() {
     assert_eq!(lost.json(&["status", "--wait-stable", "--timeout", "60s"]).0, 0);
     let file = lost.folder().join("backup.snapshot");
     assert_eq!(pbft_json(&["snapshot", "save", path(&lost.home(2)), path(&file)]).0, 0);
-    (0..4).for_each(|replica| lost.kill(replica));
+    lost.kill_all();
 
     let new = Network::start(None);
     assert_eq!(new.json(&["put", "b", "newer"]).0, 0);
@@ -121,9 +117,7 @@ fn r17_an_audit_of_honest_journals_accuses_only_the_liar() {
     };
     let (code, running) = audit(&[&homes[0]], &[]);
     assert_eq!((code, &running["error"]["code"]), (6, &json!("Locked")), "a running replica's journal is not read");
-    for replica in 0..4 {
-        network.kill(replica);
-    }
+    network.kill_all();
     let proofs = network.folder().join("proofs");
     let all: Vec<&Path> = homes.iter().map(PathBuf::as_path).collect();
     let (code, found) = audit(&all, &["--export", path(&proofs)]);
@@ -172,9 +166,7 @@ fn r17_an_audit_of_an_honest_cluster_accuses_nobody() {
     let mut network = Network::start(None);
     assert_eq!(network.json(&["put", "a", "1"]).0, 0);
     assert_eq!(network.json(&["status", "--wait-stable", "--timeout", "60s"]).0, 0);
-    for replica in 0..4 {
-        network.kill(replica);
-    }
+    network.kill_all();
     let genesis = network.genesis();
     // The audit accepts both a home and a data directory.
     let (first, second) = (network.home(0), network.home(1).join("data"));

@@ -1,6 +1,6 @@
 //! Tests the JSON output and exit code of every client command against four real replicas.
 
-use crate::harness::{Network, eventually, path, pbft};
+use crate::harness::{Network, assert_error, eventually, path, pbft};
 use serde_json::{Value, json};
 
 /// Removes the sequence number and timestamp, which differ between runs, and the error text.
@@ -112,10 +112,8 @@ fn refusals_name_their_reason(network: &Network) {
     let (code, found) = network.json(&["put", &too_long, "v"]);
     assert_eq!((code, &found["ok"], &found["error"]["code"]), (4, &json!(false), &json!("TooLarge")));
     assert!(found["error"]["message"].as_str().unwrap().contains("the key's length"), "{found}");
-    let (code, found) = network.json_with_input(&["put", "k", "-"], &vec![b'v'; 3 << 20]);
-    assert_eq!((code, &found["error"]["code"]), (4, &json!("TooLarge")));
-    let (code, found) = network.json_with_input(&["txn", "-"], b"{\"sucess\": []}");
-    assert_eq!((code, &found["error"]["code"]), (2, &json!("Usage")));
+    assert_error(network.json_with_input(&["put", "k", "-"], &vec![b'v'; 3 << 20]), 4, "TooLarge");
+    assert_error(network.json_with_input(&["txn", "-"], b"{\"sucess\": []}"), 2, "Usage");
 }
 
 /// The ID of client 0, which is its public signing key.

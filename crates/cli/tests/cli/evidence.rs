@@ -1,6 +1,6 @@
 //! Tests `pbft evidence`: lists, exports and verifies offline the evidence against a real Byzantine replica.
 
-use crate::harness::{Network, path, pbft_json};
+use crate::harness::{Network, assert_error, path, pbft_json};
 use serde_json::{Value, json};
 
 fn two_proposals(item: &Value) -> bool {
@@ -31,8 +31,7 @@ fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
     assert_eq!((code, &export["id"], &export["kind"]), (0, &proof["id"], &json!("two_pre_prepares")), "{export}");
     let (code, valid) = verify(path(&exported));
     assert_eq!((code, &valid["ok"], &valid["cluster_id"]), (0, &json!(true), &export["cluster_id"]));
-    let (code, unknown) = network.json(&["evidence", "export", "no-such-id", path(&exported)]);
-    assert_eq!((code, &unknown["error"]["code"]), (1, &json!("NoSuchEvidence")));
+    assert_error(network.json(&["evidence", "export", "no-such-id", path(&exported)]), 1, "NoSuchEvidence");
 
     // Replicas may hold different proofs of the same offence, but each offence is listed once.
     let lies: std::collections::BTreeSet<_> = items.iter().map(|item| (item["kind"].to_string(), item["view"].as_u64())).collect();
@@ -47,8 +46,7 @@ fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
     for replica in [0, 1] {
         network.kill(replica);
     }
-    let (code, nobody) = network.json(&["evidence", "list", "--timeout", "1s"]);
-    assert_eq!((code, &nobody["error"]["code"]), (5, &json!("NoQuorum")), "{nobody}");
+    assert_error(network.json(&["evidence", "list", "--timeout", "1s"]), 5, "NoQuorum");
 
     let forged = network.client().join("forged.evidence");
     let mut bytes = std::fs::read(file).unwrap();

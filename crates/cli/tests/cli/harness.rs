@@ -52,6 +52,12 @@ pub fn pbft_json(arguments: &[&str]) -> (i32, Value) {
     (outcome.code, outcome.json())
 }
 
+/// Asserts that a command failed with this exit code and error code.
+#[track_caller]
+pub fn assert_error((code, document): (i32, Value), exit_code: i32, error: &str) {
+    assert_eq!((code, document["error"]["code"].as_str()), (exit_code, Some(error)), "{document}");
+}
+
 pub fn path(path: &Path) -> &str {
     path.to_str().unwrap()
 }
@@ -90,6 +96,11 @@ impl Network {
     /// Kills a replica with SIGKILL.
     pub fn kill(&mut self, replica: usize) {
         self.replicas[replica].kill();
+    }
+
+    /// Kills all replicas with SIGKILL.
+    pub fn kill_all(&mut self) {
+        (0..4).for_each(|replica| self.kill(replica));
     }
 
     /// Kills a replica if it is running, and starts it again.

@@ -1,6 +1,6 @@
 //! Tests `pbft client` and `pbft key`: an operator adds, rotates and revokes clients of a running cluster.
 
-use crate::harness::{Network, Outcome, path, pbft, pbft_json};
+use crate::harness::{Network, Outcome, assert_error, path, pbft, pbft_json};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -55,16 +55,13 @@ fn r08_an_operator_adds_a_client_lists_it_rotates_its_key_and_revokes_it() {
     let operator = network.folder().join("net/operator");
     let (home, public) = new_client(&network);
     assert_refused(&home);
-    let (code, document) = run(&network.client(), &["client", "add", path(&public)]);
-    assert_eq!((code, &document["error"]["code"]), (3, &json!("NotAnOperator")));
+    assert_error(run(&network.client(), &["client", "add", path(&public)]), 3, "NotAnOperator");
 
     let (code, added) = run(&operator, &["client", "add", "--role", "read", path(&public)]);
     assert_eq!((code, &added["ok"]), (0, &json!(true)), "{added}");
     assert_eq!(run(&home, &["get", "a"]).0, 1, "the read is answered: there is no such key");
-    let (code, document) = run(&home, &["put", "a", "1"]);
-    assert_eq!((code, &document["error"]["code"]), (4, &json!("ReadOnly")));
-    let (code, document) = run(&operator, &["client", "add", path(&public)]);
-    assert_eq!((code, &document["error"]["code"]), (4, &json!("AlreadyAuthorised")));
+    assert_error(run(&home, &["put", "a", "1"]), 4, "ReadOnly");
+    assert_error(run(&operator, &["client", "add", path(&public)]), 4, "AlreadyAuthorised");
 
     // A restarted replica recovers the authorised clients by replaying its journal.
     network.restart(3);
@@ -93,8 +90,7 @@ fn r08_an_operator_adds_a_client_lists_it_rotates_its_key_and_revokes_it() {
     assert_eq!((code, &finished["finished"]), (0, &json!(true)), "{finished}");
     assert_eq!(run(&home, &["get", "a"]).0, 1);
     assert_refused(&stale);
-    let (code, document) = run(&network.home(0), &["key", "rotate-transport"]);
-    assert_eq!((code, &document["error"]["code"]), (3, &json!("Replica")));
+    assert_error(run(&network.home(0), &["key", "rotate-transport"]), 3, "Replica");
 
     let key = added["client"].as_str().unwrap();
     assert_eq!(run(&operator, &["client", "revoke", key]).0, 0);
