@@ -30,11 +30,24 @@ async fn expect_sent_twice(cluster: &mut Cluster, first: u32, request: &Signed<R
     cluster.expect_copies(request, [0, 1, 2, 3].map(|replica| if replica == first { 1 } else { 2 })).await;
 }
 
-async fn result(pending: Pending) -> Vec<u8> {
+/// Sends `reply` from both replicas, and asserts that the client accepts it.
+async fn complete(cluster: &Cluster, replicas: [u32; 2], request: &Signed<Request>, pending: Pending, reply: &[u8]) {
+    for replica in replicas {
+        cluster.reply(replica, request, reply);
+    }
     let accepted = pending.await.unwrap().unwrap();
     assert_eq!(accepted.sequence, SequenceNumber(7));
-    let [result] = accepted.results.as_slice() else { panic!("{accepted:?}") };
-    result.to_vec()
+    assert_eq!(accepted.results, [Blob::from(reply)]);
+}
+
+/// The next request with another timestamp. This filters out retransmissions.
+async fn next_request_except(cluster: &mut Cluster, timestamp: Timestamp) -> Signed<Request> {
+    loop {
+        let (_, request) = cluster.request().await;
+        if request.timestamp != timestamp {
+            return request;
+        }
+    }
 }
 
 #[tokio::test]
@@ -44,9 +57,7 @@ async fn r02_weak_quorum_matching_replies_are_accepted() {
     let (_, request) = cluster.request().await;
     assert_eq!(request.client, client.id());
     assert_eq!(request.operations, Blobs::new(&[b"put"]));
-    cluster.reply(1, &request, b"done");
-    cluster.reply(2, &request, b"done");
-    assert_eq!(result(pending).await, b"done");
+    complete(&cluster, [1, 2], &request, pending, b"done").await;
 }
 
 #[tokio::test]
@@ -58,9 +69,7 @@ async fn r02_a_lying_primary_is_outvoted() {
         cluster.reply(0, &request, b"lie");
     }
     expect_sent_twice(&mut cluster, one, &request).await; // without a result, the client retransmits to all replicas
-    cluster.reply(3, &request, b"truth");
-    cluster.reply(1, &request, b"truth");
-    assert_eq!(result(pending).await, b"truth");
+    complete(&cluster, [3, 1], &request, pending, b"truth").await;
 }
 
 #[tokio::test]
@@ -69,9 +78,7 @@ async fn r02_a_dead_replica_is_no_problem_even_if_it_is_the_primary() {
     client.wait_for_quorum(LONG).await.unwrap();
     let pending = request(&client);
     let (_, request) = cluster.request().await;
-    cluster.reply(1, &request, b"done");
-    cluster.reply(3, &request, b"done");
-    assert_eq!(result(pending).await, b"done");
+    complete(&cluster, [1, 3], &request, pending, b"done").await;
 }
 
 #[tokio::test]
@@ -88,9 +95,7 @@ async fn r02_a_timeout_names_the_timestamp_and_a_retry_sends_the_same_request() 
         async move { client.retry(timestamp, put()).await }
     });
     expect_sent_twice(&mut cluster, one, &request).await; // the retry is identical and goes to all replicas
-    cluster.reply(2, &request, b"done");
-    cluster.reply(0, &request, b"done");
-    assert_eq!(result(retry).await, b"done");
+    complete(&cluster, [2, 0], &request, retry, b"done").await;
 }
 
 #[tokio::test]
@@ -141,18 +146,9 @@ async fn r08_a_request_beyond_the_in_flight_limit_waits_or_is_never_sent() {
     assert!(matches!(second, Err(ClientError::NotSent)), "{second:?}");
 
     let third = request(&client);
-    cluster.reply(0, &first_request, b"first");
-    cluster.reply(1, &first_request, b"first");
-    assert_eq!(result(first).await, b"first");
-    let third_request = loop {
-        let (_, request) = cluster.request().await;
-        if request.timestamp != first_request.timestamp {
-            break request;
-        }
-    };
-    cluster.reply(0, &third_request, b"third");
-    cluster.reply(1, &third_request, b"third");
-    assert_eq!(result(third).await, b"third");
+    complete(&cluster, [0, 1], &first_request, first, b"first").await;
+    let third_request = next_request_except(&mut cluster, first_request.timestamp).await;
+    complete(&cluster, [0, 1], &third_request, third, b"third").await;
 }
 
 #[tokio::test]
@@ -161,15 +157,8 @@ async fn r08_a_request_that_timed_out_frees_its_slot() {
     let first = client.request_with_timeout(put(), SHORT).await;
     let Err(ClientError::OutcomeUnknown { timestamp }) = first else { panic!("{first:?}") };
     let second = request(&client);
-    let second_request = loop {
-        let (_, request) = cluster.request().await;
-        if request.timestamp != timestamp {
-            break request;
-        }
-    };
-    cluster.reply(0, &second_request, b"second");
-    cluster.reply(1, &second_request, b"second");
-    assert_eq!(result(second).await, b"second");
+    let second_request = next_request_except(&mut cluster, timestamp).await;
+    complete(&cluster, [0, 1], &second_request, second, b"second").await;
 }
 
 #[tokio::test]
@@ -282,9 +271,7 @@ async fn r20_a_malformed_frame_closes_only_its_connection() {
             (at, other) => panic!("replica {at} received {other:?}"),
         }
     }
-    cluster.reply(1, &request, b"done");
-    cluster.reply(2, &request, b"done");
-    assert_eq!(result(pending).await, b"done");
+    complete(&cluster, [1, 2], &request, pending, b"done").await;
     while !matches!(cluster.next_event().await, (3, Inbound::Up { .. })) {}
 }
 
