@@ -48,8 +48,7 @@ async fn a_released_cluster_upgrades_one_replica_at_a_time_under_load() {
     // The short log makes both builds write snapshots and serve state transfers.
     let mut network = Network::new(&Plan::of(4).with_short_log()).await;
     for id in network.ids() {
-        let home = network.home(id);
-        network.spawn(id, released("pbftd").args(["start", "--home"]).arg(home));
+        network.spawn(id, released("pbftd").arg("start"));
     }
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 27);
