@@ -14,8 +14,9 @@ fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
     let items = network.wait_for_evidence();
     let proof = items.iter().find(|item| two_proposals(item)).unwrap();
     for item in &items {
-        // The liar also commits batches that it never prepared, which its view-change message reveals.
-        assert!(two_proposals(item) || item["kind"] == "hidden_prepared", "{item}");
+        // The liar also votes for both batches, and omits one from its view change. Timing decides which of these are seen.
+        let kinds = ["two_pre_prepares", "two_prepares", "two_commits", "hidden_prepared"];
+        assert!(kinds.contains(&item["kind"].as_str().unwrap()), "{item}");
         assert_eq!(item["accused"], 0);
         assert!(item["view"].is_u64() && item["sequence"].is_u64() && item["id"].is_string(), "{item}");
     }
