@@ -76,8 +76,14 @@ async fn forged_and_unauthorised_requests_get_typed_errors_and_have_no_effect() 
 
     let keys = network.client_keys(0);
     let domain = *Authenticator::new(network.genesis.clone()).domain();
-    let forged = signed_in(&domain, keys, &network.client_keys(1).signing, 1, put("a key"));
+    let victim = network.client_keys(1);
+    let forged = signed_in(&domain, victim, &keys.signing, 1, put("a key"));
     assert_eq!(refusal(&client, forged).await, RequestRefusal::BadSignature);
+
+    // An operator may revoke the client that the log names, so it must be the sender and not the claimed author.
+    let sender = format!("reason=\"BadSignature\" from={} ", keys.transport.public());
+    eventually("the log names the sender", async || network.log(replica(0)).contains(&sender).then_some(())).await;
+    assert!(!network.log(replica(0)).contains(&victim.signing.public().to_string()));
 
     let elsewhere = Domain { cluster: pbft_crypto::Digest::of("another cluster", &[]), ..domain };
     let foreign = signed_in(&elsewhere, keys, &keys.signing, 2, put("a key"));

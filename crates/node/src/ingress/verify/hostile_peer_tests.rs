@@ -11,8 +11,7 @@ use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Lane, Settings};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
-use tempfile::NamedTempFile;
+use std::sync::Arc;
 
 const MIB: usize = 1 << 20;
 
@@ -262,20 +261,6 @@ async fn r19_client_with_bad_signatures_is_throttled_and_others_are_not() {
     fixture.client_sends(103, &ClientMessage::Request(valid), 100);
     assert_eq!(fixture.refused("Busy"), busy);
     assert_eq!(fixture.ingress.meters().requests_received.get(), 1100, "refused ones included");
-}
-
-/// An operator may permanently revoke the client that the log names.
-#[tokio::test(flavor = "multi_thread")]
-async fn log_names_the_sender_of_a_forged_request_not_the_claimed_author() {
-    let mut fixture = Fixture::new().await;
-    let log = NamedTempFile::new().unwrap();
-    let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(Mutex::new(log.reopen().unwrap())).finish();
-    let logging = tracing::subscriber::set_default(subscriber);
-    fixture.client_sends(103, &ClientMessage::Request(fixture.request(1, 102)), 1);
-    drop(logging);
-    let log = std::fs::read_to_string(log.path()).unwrap();
-    assert!(log.contains(&format!("reason=\"BadSignature\" from={} ", secret(103).public())), "{log}");
-    assert!(!log.contains(&secret(100).public().to_string()), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
