@@ -1,7 +1,9 @@
 //! Runs `pbft` commands, and starts a cluster the way a user does: with `pbft testnet` and `pbft replica`.
 
 use pbft_localnet::{Process, free_ports, wait_until};
+use pbft_node::ReplicaConfig;
 use serde_json::Value;
+use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -78,10 +80,22 @@ impl Network {
         let output = network.folder().join("net");
         let made = pbft(&["testnet", "--replicas", "4", "--clients", "2", "--output", path(&output), "--base-port", &base_port]);
         assert_eq!(made.code, 0, "{made:?}");
+        if strategy.is_some() {
+            (0..4).for_each(|replica| network.raise_timeouts(replica));
+        }
         network.replicas = (0..4).map(|replica| network.spawn(replica, strategy.filter(|_| replica == 0))).collect();
         let stable = network.pbft(&["status", "--wait-stable", "--timeout", "60s"]);
         assert_eq!(stable.code, 0, "{stable:?}");
         network
+    }
+
+    /// Keeps a slow machine from replacing the Byzantine primary before it has lied.
+    fn raise_timeouts(&self, replica: usize) {
+        let file = self.home(replica).join("config.toml");
+        let mut config: ReplicaConfig = toml::from_str(&fs::read_to_string(&file).unwrap()).unwrap();
+        config.timing.base_timeout = Duration::from_secs(3600);
+        config.timing.max_timeout = config.timing.base_timeout;
+        fs::write(file, toml::to_string(&config).unwrap()).unwrap();
     }
 
     fn spawn(&self, replica: usize, strategy: Option<&str>) -> Process {
