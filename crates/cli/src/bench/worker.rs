@@ -73,6 +73,16 @@ mod tests {
         Schedule::from_channel(instants)
     }
 
+    async fn stop_during_first_operation(worker: Worker) {
+        let stop = CancellationToken::new();
+        let cancel = stop.clone();
+        let operation = || {
+            cancel.cancel();
+            pending()
+        };
+        worker.run(stop, operation).await;
+    }
+
     #[tokio::test]
     async fn latency_counts_from_the_scheduled_time() {
         let meter = Arc::new(Meter::new().unwrap());
@@ -86,15 +96,9 @@ mod tests {
 
     #[tokio::test]
     async fn unanswered_operations_are_recorded_with_their_age() {
-        let (meter, schedule, stop) = (Arc::new(Meter::new().unwrap()), overdue(), CancellationToken::new());
+        let (meter, schedule) = (Arc::new(Meter::new().unwrap()), overdue());
         let worker = Worker { schedule: Some(schedule.clone()), operations: 1, meter: meter.clone() };
-        let cancel = stop.clone();
-        worker
-            .run(stop, || {
-                cancel.cancel();
-                pending()
-            })
-            .await;
+        stop_during_first_operation(worker).await;
         let readings = meter.take().unwrap();
         assert_eq!((readings.operations, readings.unanswered, readings.latency.len()), (0, 1, 1));
         assert!(readings.latency.min() >= 999_000, "{readings:?}");
@@ -103,15 +107,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_closed_loop_ignores_operations_in_flight_at_the_end() {
-        let (meter, stop) = (Arc::new(Meter::new().unwrap()), CancellationToken::new());
+        let meter = Arc::new(Meter::new().unwrap());
         let worker = Worker { schedule: None, operations: 5, meter: meter.clone() };
-        let cancel = stop.clone();
-        worker
-            .run(stop, || {
-                cancel.cancel();
-                pending()
-            })
-            .await;
+        stop_during_first_operation(worker).await;
         assert_eq!(meter.take().unwrap().unanswered, 0);
     }
 }
