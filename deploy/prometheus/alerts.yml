@@ -109,6 +109,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no connection to replica {{ $labels.peer }}"
           action: "Check that the replica is running. If it is, check the firewalls and the replicas list in config.toml at both ends."
+      - alert: PbftKeyUsedTwice
+        expr: increase(pbft_refused_total{from="connection", reason="key_used_twice"}[5m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} sees two processes with one replica's key"
+          action: "Run pbft doctor to find the replica, and stop its copy. Lines with event=key_used_twice give both addresses."
       - alert: PbftClocksDiffer
         expr: pbft_proposed_time_ahead_seconds > pbft_clock_drift_limit_seconds / 2
         for: 1m
@@ -195,5 +201,5 @@ groups:
         expr: increase(pbft_log_lines_left_out_total[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} dropped {{ $value | humanize }} log lines because of the rate limit"
-          action: "Lines with event=lines_left_out identify them. A peer or client may be provoking them."
+          summary: "{{ $labels.instance }} dropped {{ $value | humanize }} log lines"
+          action: "Lines with event=lines_left_out identify them. The log's reader may have stalled, or a peer or client may be provoking them."

@@ -151,18 +151,20 @@ tests:
         eval_time: 59m
         exp_samples:
           - { labels: '{alertname="PbftCheckpointsStall"}', value: 1 }
-  - name: clock skew and connections with unknown keys
+  - name: clock skew, and connections with unknown or duplicated keys
     interval: 1m
     input_series:
       - { series: 'pbft_proposed_time_ahead_seconds{job="pbft",instance="r0"}', values: '3x60' }
       - { series: 'pbft_clock_drift_limit_seconds{job="pbft",instance="r0"}', values: '5x60' }
       - { series: 'pbft_refused_total{job="pbft",instance="r0",from="connection",reason="unknown_key"}', values: '0+600x60' }
+      - { series: 'pbft_refused_total{job="pbft",instance="r0",from="connection",reason="key_used_twice"}', values: '0+30x60' }
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 59m
         exp_samples:
           - { labels: '{alertname="PbftClocksDiffer"}', value: 1 }
           - { labels: '{alertname="PbftStrangers"}', value: 1 }
+          - { labels: '{alertname="PbftKeyUsedTwice"}', value: 1 }
   - name: overload
     interval: 1m
     input_series:

@@ -60,6 +60,7 @@ impl Network {
 
     /// Waits until `replicas` are active and share a stable checkpoint of everything they have executed. Stop the load first.
     pub async fn wait_for_agreement(&self, client: &Client, replicas: &[ReplicaId]) -> Agreement {
+        client.request_checkpoint().await;
         let mut status = ClusterStatus::default();
         let checkpoint = wait_until(MAX_WAIT, async || {
             status = ClusterStatus::query(client, QUERY_TIMEOUT).await;

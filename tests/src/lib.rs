@@ -1,7 +1,7 @@
 //! The harness for tests with real replica processes, sockets and disks. It builds on `pbft-localnet` and does not need root.
 //!
 //! - [`Network`]: a cluster's files and processes; kills, pauses and restarts replicas.
-//! - [`Links`]: UDP proxies between the replicas that drop, delay and duplicate datagrams.
+//! - [`Links`]: emulated links between the replicas that drop, delay and duplicate datagrams.
 //! - [`Load`]: clients that keep reading and writing, and record a [`History`].
 //! - [`RawPeer`]: a bare QUIC connection, for sending malformed input.
 //!
@@ -13,7 +13,6 @@
 mod binaries;
 mod checks;
 mod http;
-mod links;
 mod load;
 mod network;
 mod plan;
@@ -22,10 +21,9 @@ mod raw_peer;
 pub use binaries::{pbft, pbftd, pbftd_with_fail_points};
 pub use checks::Agreement;
 pub use http::{Page, Samples, page};
-pub use links::{Fault, Links};
 pub use load::Load;
 pub use network::Network;
-pub use pbft_localnet::{History, Keys};
+pub use pbft_localnet::{History, Keys, Link, Links};
 pub use pbft_random::Rng;
 pub use plan::Plan;
 pub use raw_peer::{Frames, RawPeer, frame};

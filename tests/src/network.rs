@@ -2,7 +2,7 @@
 
 use crate::{Links, MAX_WAIT, Plan, free_port, pbft, pbftd, pbftd_with_fail_points, write_toml};
 use pbft_client::{Client, ClientConfig};
-use pbft_localnet::{Keys, Process, Signal, write_home, write_replica_home};
+use pbft_localnet::{Keys, Process, Signal, free_ports, write_home, write_replica_home};
 use pbft_message::{Genesis, ReplicaId, ServiceParameters};
 use pbft_node::ReplicaConfig;
 use serde::Serialize;
@@ -40,7 +40,8 @@ impl Network {
         let keys = |count: usize| (0..count).map(|_| Keys::generate().unwrap()).collect::<Vec<_>>();
         let (replica_keys, client_keys) = (keys(plan.replicas as usize), keys(CLIENTS));
         let genesis = Arc::new(Genesis {
-            name: "test".to_owned(),
+            // Monitoring must show these characters escaped.
+            name: "test\u{1b}\u{202e}\n".to_owned(),
             test_network: plan.test_network,
             parameters: plan.parameters.clone(),
             service: ServiceParameters::default(),
@@ -49,19 +50,16 @@ impl Network {
             clients: client_keys.iter().map(Keys::client_entry).collect(),
         });
         let addresses: Vec<SocketAddr> = replica_keys.iter().map(|_| free_port()).collect();
-        let links = match plan.links {
-            Some(seed) => Some(Links::start(&addresses, seed).await),
-            None => None,
-        };
+        let links = plan.links.map(|seed| Links::start(&addresses, &free_ports(plan.replicas).unwrap(), seed).unwrap());
         let network = Self { genesis, links, processes: BTreeMap::new(), starts: 0, addresses, replica_keys, client_keys, folder };
+        let routes = network.links.as_ref().map_or(&network.addresses[..], Links::proxies);
         for id in network.ids() {
-            let route = |peer| network.links.as_ref().and_then(|links| links.proxy(id, peer)).unwrap_or(network.address(peer));
             let config = ReplicaConfig {
                 replica: id,
                 listen: network.address(id),
                 listen_clients: None,
                 http: None,
-                replicas: network.ids().into_iter().map(|peer| route(peer).to_string()).collect(),
+                replicas: routes.iter().map(SocketAddr::to_string).collect(),
                 timing: plan.timing.clone(),
                 limits: plan.limits.clone(),
             };
@@ -155,6 +153,11 @@ impl Network {
         let drained = pbft().args(["drain", "--home"]).arg(self.home(id)).status().expect("cannot run pbft");
         assert!(drained.success(), "pbft drain: {drained}");
         self.process(id).wait().unwrap().code()
+    }
+
+    /// Sends a signal.
+    pub fn signal(&mut self, id: ReplicaId, signal: Signal) {
+        self.process(id).signal(signal).unwrap();
     }
 
     /// Sends SIGSTOP.

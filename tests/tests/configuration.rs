@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use pbft_message::{Parameters, ServiceParameters};
-use pbft_node::{LimitsConfig, TimingConfig};
+use pbft_node::{LimitsConfig, NetworkConfig, TimingConfig};
 use serde::Serialize;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -77,7 +77,7 @@ fn document() -> String {
     [
         "# Configuration reference\n\nThis page is generated from doc comments by `tests/tests/configuration.rs`; edit those, \
          not this file.\nUnknown settings are refused, with their line number. \
-         Durations are written as `500ms`, `10s` or `2m`.\n\n"
+         Durations are written as `500ms`, `10s` or `2m`,\nand [sizes](files.md#text) as bytes or as `\"64MiB\"`.\n\n"
             .to_owned(),
         "## A replica's `config.toml`\n\nThese settings are local to one replica. A setting without a default is required, unless \
          its description says otherwise.\n\n"
@@ -87,6 +87,8 @@ fn document() -> String {
         section("LimitsConfig", "limits", defaults(&LimitsConfig::default())),
         "## A client's `config.toml`\n\n".to_owned(),
         Section::new("crates/cli/src/testnet.rs", "ClientConfig", "", none()).rows(),
+        "## Both kinds of `config.toml`\n\n".to_owned(),
+        Section::new("crates/network/src/config.rs", "NetworkConfig", "network", defaults(&NetworkConfig::default())).rows(),
         "## `genesis.toml`\n\nAll replicas and clients share this file, and its hash is the cluster id. Create it with \
          `pbft genesis add` and `pbft genesis finalise`.\n\n"
             .to_owned(),

@@ -11,6 +11,7 @@
 mod intermittent;
 mod lie;
 mod primary;
+mod splicer;
 mod strategy;
 mod support;
 mod sync;

@@ -1,7 +1,7 @@
 //! The list of strategies, with their command-line names, summaries and constructors.
 
 use crate::support::Context;
-use crate::{primary, sync, traffic, view_change, votes};
+use crate::{primary, splicer, sync, traffic, view_change, votes};
 use pbft_message::{Message, ReplicaId};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use std::str::FromStr;
@@ -17,7 +17,7 @@ macro_rules! strategies {
 
         impl Strategy {
             /// All strategies.
-            pub const ALL: [Self; 35] = [$(Self::$variant),*];
+            pub const ALL: [Self; 37] = [$(Self::$variant),*];
 
             /// The name on the command line.
             pub const fn name(self) -> &'static str {
@@ -70,6 +70,8 @@ strategies! {
     SelectiveSender, "selective-sender", "sends to fewer replicas than a quorum";
     StateTransferPoisoner, "state-transfer-poisoner",
         "answers state transfer requests with false data, tiny pieces, refusals or silence";
+    Splicer, "splicer", "combines validly signed messages into invalid certificates, view changes, new-views and evidence";
+    Trickler, "trickler", "offers and announces large bodies, then sends them very slowly or never";
 }
 
 /// The error for an unknown strategy name.
@@ -99,7 +101,8 @@ impl Strategy {
             | Self::Stranger
             | Self::TimeRacer
             | Self::SplitCommit
-            | Self::Deserter => Some(0),
+            | Self::Deserter
+            | Self::Trickler => Some(0),
             Self::NewViewLiar | Self::NewViewForger | Self::NewViewSplitter => Some(1),
             _ => None,
         }
@@ -143,6 +146,9 @@ impl Strategy {
             Self::SmallScopeMutator => votes::small_scope_mutator::outbound(context),
             Self::SelectiveSender => traffic::selective_sender::outbound(context),
             Self::StateTransferPoisoner => sync::state_transfer_poisoner::outbound(context),
+            Self::Trickler => sync::trickler::outbound(context),
+            // Its evidence against itself is invalid, and must be sent.
+            Self::Splicer => return splicer::outbound(context),
         };
         without_self_harm(context.signer.replica(), lie)
     }

@@ -1,9 +1,18 @@
-//! A complete custom service: a counter with the operations `add NUMBER` and `read`.
+//! A complete custom service: a counter with the operations `add NUMBER` and `read`, replicated on four replicas.
+//!
+//! The replicas run in this process, each with its own keys, port and journal. In production, each runs on its own host.
 
-use pbft_crypto::SecretKey;
-use pbft_message::{ClientId, SequenceNumber};
+use pbft_client::Client;
+use pbft_localnet::{Keys, free_ports, write_home, write_replica_home};
+use pbft_message::{Genesis, Parameters, ServiceParameters};
+use pbft_node::{Home, LimitsConfig, ReplicaConfig, TimingConfig};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 
 /// The replicated state: the current total.
 #[derive(Default)]
@@ -42,13 +51,70 @@ impl Service for Counter {
     }
 }
 
-/// Runs a few operations, as every replica of a cluster would.
-pub fn main() {
-    let client = ClientId(SecretKey::from_seed(&[1; 32]).public());
-    let context = Context { client, time: 0, sequence: SequenceNumber(1), max_result_bytes: 1024 };
-    let mut counter = Counter::default();
-    for operation in ["add 5", "add 37", "read", "subtract 1"] {
-        let result = counter.execute(&context, operation.as_bytes());
-        println!("{operation}: {}", String::from_utf8_lossy(&result));
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn Error>> {
+    run(|line| println!("{line}")).await
+}
+
+/// Starts four replicas, and uses the counter before and after one of them stops.
+pub async fn run(mut print: impl FnMut(String)) -> Result<(), Box<dyn Error>> {
+    let folder = tempfile::tempdir()?;
+    let mut replicas = Vec::new();
+    for home in create_homes(folder.path())? {
+        let stop = CancellationToken::new();
+        replicas.push((tokio::spawn(pbft_node::run(Home::load(&home)?, Counter::default(), None, stop.clone())), stop));
     }
+    let client = Client::open(folder.path().join("client"))?;
+    client.wait_for_quorum(Duration::from_secs(60)).await?;
+    print(format!("started {} replicas", replicas.len()));
+    print(call(&client, "add 5").await?);
+    print(call(&client, "subtract 1").await?);
+
+    let (primary, stop) = replicas.remove(0);
+    stop.cancel();
+    primary.await??;
+    print("stopped replica 0".to_owned());
+    print(call(&client, "add 37").await?);
+    print(call(&client, "read").await?);
+
+    client.close().await;
+    replicas.iter().for_each(|(_, stop)| stop.cancel());
+    for (replica, _) in replicas {
+        replica.await??;
+    }
+    Ok(())
+}
+
+/// Submits an operation, and formats the result on which f + 1 replicas agree.
+async fn call(client: &Client, operation: &str) -> Result<String, Box<dyn Error>> {
+    let accepted = client.request_with_timeout(vec![operation.into()], Duration::from_secs(60)).await?;
+    let result = accepted.results.first().ok_or("the reply contains no result")?;
+    Ok(format!("{operation}: {}", String::from_utf8_lossy(result)))
+}
+
+/// Writes the homes of four replicas and of one client, as a key ceremony would. Returns those of the replicas.
+fn create_homes(folder: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
+    let ports = free_ports(4)?;
+    let addresses: Vec<String> = ports.iter().map(ToString::to_string).collect();
+    let keys = ports.iter().map(|_| Keys::generate()).collect::<Result<Vec<_>, _>>()?;
+    let client_keys = Keys::generate()?;
+    let genesis = Genesis {
+        name: "example".to_owned(),
+        test_network: true,
+        parameters: Parameters::default(),
+        service: ServiceParameters { name: "counter".to_owned(), ..ServiceParameters::default() },
+        replicas: keys.iter().map(Keys::replica_entry).collect(),
+        operators: Vec::new(),
+        clients: vec![client_keys.client_entry()],
+    };
+    write_home(&folder.join("client"), &client_keys, &BTreeMap::from([("replicas", &addresses)]), &genesis)?;
+    let mut homes = Vec::new();
+    for ((replica, keys), listen) in genesis.replica_ids().zip(&keys).zip(ports) {
+        let (timing, limits, replicas) = (TimingConfig::default(), LimitsConfig::default(), addresses.clone());
+        let config = ReplicaConfig { replica, listen, listen_clients: None, http: None, replicas, timing, limits };
+        let home = folder.join(format!("replica-{replica}"));
+        write_replica_home(&home, keys, &config, &genesis)?;
+        homes.push(home);
+    }
+    Ok(homes)
 }

@@ -2,20 +2,16 @@
 
 use crate::failure::Failure;
 use crate::output::Format;
-use crate::testnet::ClientConfig;
-use pbft_client::{Client, ClientError};
-use pbft_crypto::{SecretKey, read_secret_key};
+use pbft_client::{Client, ClientError, ClientHome, HomeError};
+use pbft_crypto::read_secret_key;
+use pbft_files::{Limit, duration};
 use pbft_message::{Genesis, Timestamp};
-use pbft_node::{ExitCode, is_development_key, malformed_address, toml_mistake};
+use pbft_node::ExitCode;
 use serde::de::DeserializeOwned;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
-
-/// File name of a client's transport key in `keys/`.
-const TRANSPORT_KEY: &str = "transport.key";
 
 /// Time allowed for closing the connections cleanly when a command finishes.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
@@ -34,21 +30,12 @@ pub struct ClientOptions {
     pub format: Format,
 }
 
-/// The validated contents of a client's home directory.
-#[derive(Debug)]
-pub struct ClientHome {
-    /// The cluster's genesis.
-    pub genesis: Arc<Genesis>,
-    /// Replica addresses (`host:port`), indexed by replica id.
-    pub addresses: Vec<String>,
-    signing_key: SecretKey,
-    transport_key: SecretKey,
-}
-
 /// A command's handle to a cluster. The connections may not be established yet.
 pub struct Cluster {
     /// The cluster's genesis.
     pub genesis: Arc<Genesis>,
+    /// Replica addresses (`host:port`), indexed by replica id.
+    pub addresses: Vec<String>,
     /// The client that sends the command's requests.
     pub client: Client,
     /// The value of `--timeout`.
@@ -57,7 +44,7 @@ pub struct Cluster {
 
 /// Parses a non-zero duration such as `300ms` or `10m`.
 pub fn parse_time(text: &str) -> Result<Duration, String> {
-    let time = humantime_serde::re::humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    let time = duration::parse(text)?;
     if time.is_zero() { Err("it must be longer than 0".to_owned()) } else { Ok(time) }
 }
 
@@ -67,7 +54,7 @@ impl ClientOptions {
     where
         F: Future<Output = Result<T, Failure>>,
     {
-        self.run_with(TRANSPORT_KEY, work)
+        self.run_in(load_client_home(&self.home)?, work)
     }
 
     /// Like [`Self::run`], but reads the transport key from the given file in `keys/`.
@@ -75,78 +62,73 @@ impl ClientOptions {
     where
         F: Future<Output = Result<T, Failure>>,
     {
-        let home = ClientHome::load_with(&self.home, transport_key)?;
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::io)?;
-        let result = runtime.block_on(async {
-            tokio::select! {
-                result = home.work(self.timeout, work) => result,
-                _ = tokio::signal::ctrl_c() => Err(interrupted()),
-            }
-        });
-        runtime.shutdown_background(); // do not wait for pending DNS lookups
-        result
-    }
-}
-
-impl ClientHome {
-    /// Reads and validates a client's home directory.
-    pub fn load(path: &Path) -> Result<Self, Failure> {
-        Self::load_with(path, TRANSPORT_KEY)
+        let mut home = load_client_home(&self.home)?;
+        home.config.transport_key = read_secret_key(&self.home.join("keys").join(transport_key)).map_err(Failure::configuration)?;
+        self.run_in(home, work)
     }
 
-    fn load_with(path: &Path, transport_key: &str) -> Result<Self, Failure> {
-        let genesis_path = path.join("genesis.toml");
-        let genesis = read_genesis(&genesis_path).map_err(|mut failure| {
-            if !genesis_path.exists() {
-                failure.message.push_str("; a client's home must contain config.toml, genesis.toml and keys/");
-            }
-            failure
-        })?;
-        let config_path = path.join("config.toml");
-        if read_toml::<toml::Table>(&config_path)?.contains_key("listen") {
-            let path = path.display();
-            return Err(Failure::configuration(format!("{path} is a replica's home: pass a client's home instead")));
-        }
-        let config: ClientConfig = read_toml(&config_path)?;
-        if let Some(problem) = address_problem(&config.replicas, &genesis) {
-            return Err(Failure::configuration(format!("{}: {problem}", config_path.display())));
-        }
-        let signing_key = read_key(path, "signing.key", &genesis)?;
-        let transport_key = read_key(path, transport_key, &genesis)?;
-        Ok(Self { genesis: Arc::new(genesis), addresses: config.replicas, signing_key, transport_key })
-    }
-
-    async fn work<T, F>(self, time: Duration, work: impl FnOnce(Cluster) -> F) -> Result<T, Failure>
+    fn run_in<T, F>(&self, home: ClientHome, work: impl FnOnce(Cluster) -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Failure>>,
     {
-        let client = self.connect(time)?;
-        let result = work(Cluster { genesis: self.genesis, client: client.clone(), timeout: time }).await;
-        let _ = timeout(CLOSE_TIMEOUT, client.close()).await;
-        result
-    }
-
-    /// Starts connecting to the replicas, with `time` as the request timeout. Must be called inside a Tokio runtime.
-    pub fn connect(&self, time: Duration) -> Result<Client, Failure> {
-        let keys = (self.signing_key.clone(), self.transport_key.clone());
-        let mut config = pbft_client::ClientConfig::new(self.genesis.clone(), keys.0, keys.1, &self.addresses);
-        config.timeout = time;
-        Client::connect(config).map_err(|error| failure(&error))
+        run_until_interrupted(async {
+            let client = connect(&home, self.timeout)?;
+            let (genesis, addresses) = (home.config.genesis, home.config.addresses);
+            let result = work(Cluster { genesis, addresses, client: client.clone(), timeout: self.timeout }).await;
+            let _ = timeout(CLOSE_TIMEOUT, client.close()).await;
+            result
+        })
     }
 }
 
+/// Runs `work` on a new single-threaded runtime. Ctrl-C cancels it.
+pub fn run_until_interrupted<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::io)?;
+    let result = runtime.block_on(async {
+        tokio::select! {
+            result = work => result,
+            _ = tokio::signal::ctrl_c() => Err(interrupted()),
+        }
+    });
+    runtime.shutdown_background(); // do not wait for pending DNS lookups
+    result
+}
+
+/// Reads and validates a client's home directory.
+pub fn load_client_home(path: &Path) -> Result<ClientHome, Failure> {
+    ClientHome::load(path).map_err(|error| match error {
+        HomeError::DevelopmentKey(_) => Failure::new(ExitCode::Configuration, "DevelopmentKey", error),
+        _ => Failure::configuration(error),
+    })
+}
+
+/// Starts connecting to the replicas, with `time` as the request timeout. Must be called inside a Tokio runtime.
+pub fn connect(home: &ClientHome, time: Duration) -> Result<Client, Failure> {
+    let mut home = home.clone();
+    home.config.timeout = time;
+    home.connect().map_err(|error| failure(&error, false))
+}
+
 impl Cluster {
-    /// Converts a client error to a failure, with advice on what to do next.
+    /// Converts a client error to a failure, with its cause and advice on what to do next.
     pub fn failure(&self, error: &ClientError) -> Failure {
-        let mut failure = failure(error);
-        if let Some(timestamp) = timestamp_if_possibly_sent(error) {
-            failure.message.push_str(&format!(": check with `pbft request status {} {timestamp}`", self.client.id()));
-        }
-        if matches!(error, ClientError::NoQuorum { .. } | ClientError::OutcomeUnknown { .. }) && failure.exit == ExitCode::Unknown {
-            failure.message.push_str("; run `pbft doctor` to find the cause");
-        }
-        failure
+        client_failure(&self.client, error)
     }
+}
+
+/// Converts an error of `client` to a failure, with its cause and advice on what to do next.
+pub fn client_failure(client: &Client, error: &ClientError) -> Failure {
+    let mut failure = failure(error, client.is_locked_out());
+    if let Some(timestamp) = timestamp_if_possibly_sent(error) {
+        failure.message.push_str(&format!(": check with `pbft request status {} {timestamp}`", client.id()));
+    }
+    if let Some(cause) = client.explain(error) {
+        failure.message.push_str(&format!("; {cause}"));
+    }
+    if matches!(error, ClientError::NoQuorum { .. } | ClientError::OutcomeUnknown { .. }) && failure.exit == ExitCode::Unknown {
+        failure.message.push_str("; run `pbft doctor` for a diagnosis");
+    }
+    failure
 }
 
 /// The timestamp of a request that may have taken effect, or still may.
@@ -158,11 +140,11 @@ pub fn timestamp_if_possibly_sent(error: &ClientError) -> Option<Timestamp> {
     }
 }
 
-fn failure(error: &ClientError) -> Failure {
+fn failure(error: &ClientError, is_locked_out: bool) -> Failure {
     let exit = match error {
         ClientError::Genesis(_) | ClientError::AddressCount { .. } => ExitCode::Configuration,
         ClientError::Network(_) | ClientError::Closed => ExitCode::Io,
-        ClientError::NoQuorum { timestamp: None, refused, quorum, .. } if refused >= quorum => return not_accepted(),
+        ClientError::NoQuorum { timestamp: None, .. } if is_locked_out => return not_accepted(),
         ClientError::NotSent | ClientError::OutcomeUnknown { .. } | ClientError::NoQuorum { .. } | ClientError::NoAgreement => {
             ExitCode::Unknown
         }
@@ -170,14 +152,18 @@ fn failure(error: &ClientError) -> Failure {
             ExitCode::Refused
         }
     };
-    Failure::new(exit, error.name(), error)
+    // The error can only guess why replicas refuse the client. The caller adds the true cause.
+    match *error {
+        ClientError::NoQuorum { timestamp, connected, quorum, .. } => {
+            Failure::new(exit, error.name(), ClientError::NoQuorum { timestamp, connected, quorum, refused: 0 })
+        }
+        _ => Failure::new(exit, error.name(), error),
+    }
 }
 
 /// The failure when a quorum refuses the connection before anything was sent. Retrying cannot help.
 fn not_accepted() -> Failure {
-    let message = "the replicas refused this client's connection, so nothing was sent: either they do not know its transport \
-        key, or its genesis is for another cluster; run `pbft doctor` to find out which";
-    Failure::new(ExitCode::Refused, "ConnectionRefused", message)
+    Failure::new(ExitCode::Refused, "ConnectionRefused", "this client cannot connect to the cluster, so nothing was sent")
 }
 
 fn interrupted() -> Failure {
@@ -186,7 +172,7 @@ fn interrupted() -> Failure {
 
 /// Reads and validates a genesis file.
 pub fn read_genesis(path: &Path) -> Result<Genesis, Failure> {
-    let genesis: Genesis = read_toml(path)?;
+    let genesis: Genesis = read_toml(path, Limit::GENESIS)?;
     genesis.check().map_err(|error| Failure::configuration(format!("{}: {error}", path.display())))?;
     Ok(genesis)
 }
@@ -198,29 +184,8 @@ pub fn find_genesis(file: Option<&Path>, home: Option<&Path>) -> Result<Genesis,
 }
 
 /// Reads a TOML file; the error names the line.
-pub fn read_toml<T: DeserializeOwned>(path: &Path) -> Result<T, Failure> {
-    let failure = |problem: String| Failure::configuration(format!("{}: {problem}", path.display()));
-    let text = fs::read_to_string(path).map_err(|error| failure(format!("cannot be read: {error}")))?;
-    toml::from_str(&text).map_err(|error| failure(toml_mistake(&text, &error)))
-}
-
-fn address_problem(addresses: &[String], genesis: &Genesis) -> Option<String> {
-    if addresses.len() != genesis.replica_count() {
-        let (found, expected) = (addresses.len(), genesis.replica_count());
-        return Some(format!("replicas lists {found} addresses, the genesis has {expected} replicas"));
-    }
-    malformed_address(addresses).map(|wrong| format!("{wrong:?} in replicas is not host:port"))
-}
-
-fn read_key(home: &Path, name: &str, genesis: &Genesis) -> Result<SecretKey, Failure> {
-    let path = home.join("keys").join(name);
-    let key = read_secret_key(&path).map_err(Failure::configuration)?;
-    if is_development_key(&key) && !genesis.test_network {
-        let path = path.display();
-        let message = format!("{path} is a public development key, which only test networks accept: create keys with pbft keygen");
-        return Err(Failure::new(ExitCode::Configuration, "DevelopmentKey", message));
-    }
-    Ok(key)
+pub fn read_toml<T: DeserializeOwned>(path: &Path, limit: Limit) -> Result<T, Failure> {
+    pbft_files::read_toml(path, limit).map_err(|error| Failure::configuration(format!("{}: {error}", path.display())))
 }
 
 #[cfg(test)]
@@ -231,15 +196,19 @@ mod tests {
     #[test]
     fn client_errors_map_to_exit_codes() {
         let no_quorum = |connected, refused| ClientError::NoQuorum { timestamp: None, connected, quorum: 3, refused };
-        let exit = |error: ClientError| failure(&error).exit;
+        let exit = |error: ClientError| failure(&error, false).exit;
         assert_eq!(exit(ClientError::Refused(RequestRefusal::TooOld)), ExitCode::Refused);
         assert_eq!(exit(ClientError::OutcomeUnknown { timestamp: Timestamp(7) }), ExitCode::Unknown);
         assert_eq!(exit(no_quorum(0, 0)), ExitCode::Unknown);
         assert_eq!(exit(no_quorum(2, 1)), ExitCode::Unknown);
-        assert_eq!(exit(no_quorum(0, 2)), ExitCode::Unknown, "two refusals are not a quorum");
-        assert_eq!(exit(no_quorum(0, 3)), ExitCode::Refused);
+        assert_eq!(exit(no_quorum(0, 4)), ExitCode::Unknown, "a connection limit is temporary");
+        assert_eq!(failure(&no_quorum(0, 3), true).exit, ExitCode::Refused);
         let may_have_left = ClientError::NoQuorum { timestamp: Some(Timestamp(7)), connected: 0, quorum: 3, refused: 4 };
-        assert_eq!(exit(may_have_left), ExitCode::Unknown, "a replica that refuses now may have received the request earlier");
+        assert_eq!(
+            failure(&may_have_left, true).exit,
+            ExitCode::Unknown,
+            "a replica that refuses now may have received the request earlier"
+        );
         assert_eq!(exit(ClientError::AddressCount { found: 1, expected: 4 }), ExitCode::Configuration);
     }
 

@@ -1,13 +1,16 @@
 //! A local cluster for `pbft demo`, `pbft devnet` and `pbft bench`. Each replica is a child process running this program.
 
+use crate::client_home::{connect, load_client_home};
 use crate::failure::Failure;
+use crate::profile::Tuning;
+use crate::signals::exit_signal;
 use crate::testnet::{self, Network, Plan, Service};
 use pbft_byzantine::Lie;
 use pbft_client::{Client, ClientConfig};
 use pbft_crypto::{SecretKey, read_secret_key};
-use pbft_localnet::{ClusterStatus, Process, wait_until};
+use pbft_localnet::{ClusterStatus, Links, Process, wait_until};
 use pbft_message::ReplicaId;
-use pbft_node::{ExitCode, TimingConfig, stop_on_signals};
+use pbft_node::ExitCode;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -40,8 +43,11 @@ pub fn run_until_signal<T>(work: impl Future<Output = Result<T, Failure>>) -> Re
     let interrupted =
         || Failure::new(ExitCode::Interrupted, "Interrupted", "interrupted: everything this command started is stopped");
     tokio::runtime::Runtime::new().map_err(Failure::io)?.block_on(async {
-        let stop = stop_on_signals().map_err(Failure::io)?;
-        stop.run_until_cancelled(work).await.unwrap_or_else(|| Err(interrupted()))
+        let signalled = exit_signal()?;
+        tokio::select! {
+            result = work => result,
+            _ = signalled => Err(interrupted()),
+        }
     })
 }
 
@@ -51,6 +57,8 @@ pub struct Cluster {
     pub network: Network,
     /// The replicas' listen addresses, indexed by replica ID.
     pub addresses: Vec<SocketAddr>,
+    /// The emulated links, if the homes route their traffic through any.
+    pub links: Option<Links>,
     running: BTreeMap<ReplicaId, Process>,
 }
 
@@ -59,11 +67,12 @@ impl Cluster {
     pub fn make(
         output: &Path,
         addresses: Vec<SocketAddr>,
+        links: Option<Links>,
         clients: u32,
         service: Service,
-        timing: TimingConfig,
+        tuning: Tuning,
     ) -> Result<Self, Failure> {
-        let reach: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
+        let reach: Vec<String> = links.as_ref().map_or(&addresses[..], Links::proxies).iter().map(SocketAddr::to_string).collect();
         let plan = Plan {
             clients,
             listen: addresses.clone(),
@@ -71,9 +80,14 @@ impl Cluster {
             reach: reach.clone(),
             reach_clients: reach,
             service,
-            timing,
+            tuning,
         };
-        Ok(Self { network: testnet::make(output, &plan)?, addresses, running: BTreeMap::new() })
+        Ok(Self::new(testnet::make(output, &plan)?, addresses, links))
+    }
+
+    /// A cluster for a network whose files exist. Does not start the replicas.
+    pub const fn new(network: Network, addresses: Vec<SocketAddr>, links: Option<Links>) -> Self {
+        Self { network, addresses, links, running: BTreeMap::new() }
     }
 
     /// The IDs of all replicas, running or not.
@@ -158,7 +172,12 @@ impl Cluster {
         Some((replica, format!("exited unexpectedly, {status}: {last_line} (log: {})", process.log_path().display())))
     }
 
-    /// Connects a client with the keys in its home.
+    /// Connects a client as its home prescribes: with its settings, and through the emulated links.
+    pub fn configured_client(&self, number: usize) -> Result<Client, Failure> {
+        connect(&load_client_home(self.client_home(number)?)?, REQUEST_TIMEOUT)
+    }
+
+    /// Connects a client with the keys in its home, bypassing the emulated links.
     pub fn client(&self, number: usize) -> Result<Client, Failure> {
         let [signing, transport] = self.client_keys(number)?;
         self.client_with(signing, transport)
@@ -174,10 +193,14 @@ impl Cluster {
 
     /// Reads a client's signing key and transport key.
     pub fn client_keys(&self, number: usize) -> Result<[SecretKey; 2], Failure> {
-        let missing = || Failure::configuration(format!("the network has no client {number}"));
-        let keys = self.network.clients.get(number).ok_or_else(missing)?.join("keys");
+        let keys = self.client_home(number)?.join("keys");
         let key = |name| read_secret_key(&keys.join(name)).map_err(Failure::configuration);
         Ok([key("signing.key")?, key("transport.key")?])
+    }
+
+    fn client_home(&self, number: usize) -> Result<&Path, Failure> {
+        let missing = || Failure::configuration(format!("the network has no client {number}"));
+        self.network.clients.get(number).map(PathBuf::as_path).ok_or_else(missing)
     }
 
     /// Waits until every started replica responds from its current process. Fails if one exits or `timeout` passes.

@@ -6,8 +6,16 @@ mod cluster;
 mod commands;
 mod demo;
 mod failure;
+mod files;
+mod id_prefix;
+mod json;
+mod link_options;
+mod observer;
 mod output;
+mod profile;
 mod progress;
+mod public_keys;
+mod signals;
 mod testnet;
 mod usage;
 
@@ -24,7 +32,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Create, run and use Byzantine fault-tolerant clusters.
 #[derive(Parser)]
-#[command(name = "pbft", version)]
+#[command(name = "pbft", version, after_help = "The options --home, -o and --timeout may also precede the command.")]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -64,7 +72,7 @@ enum Command {
 }
 
 fn main() -> std::process::ExitCode {
-    let arguments = match Arguments::try_parse() {
+    let arguments = match pbft_node::parse_command_line::<Arguments>() {
         Ok(arguments) => arguments,
         Err(error) => return output::end(usage::end(&error)).into(),
     };

@@ -1,9 +1,11 @@
 //! Prints results and failures as text or JSON, and turns write errors on standard output into an exit code.
+//!
+//! All text is escaped here, so that no key, value, name or path can send control sequences to a terminal.
 
 use crate::failure::Failure;
 use clap::ValueEnum;
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
-use pbft_node::ExitCode;
+use pbft_node::{ExitCode, escape, escape_json, escape_lines};
 use serde::Serialize;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::sync::OnceLock;
@@ -44,7 +46,7 @@ impl Format {
                 "error": { "code": failure.code, "message": failure.message },
             }));
         }
-        print_stderr(&format!("pbft: {failure}"));
+        print_stderr(&format!("pbft: {}", escape(&failure.message)));
         failure.exit
     }
 }
@@ -64,25 +66,25 @@ pub struct FormatOption {
 
 /// Prints a line to standard error. Write errors are ignored, since the exit code still reports the outcome.
 pub fn print_stderr(line: &str) {
-    let _ = writeln!(io::stderr(), "{line}");
+    let _ = writeln!(io::stderr(), "{}", escape_lines(line));
 }
 
 /// Prints one JSON document.
 pub fn print_json(value: &impl Serialize) {
     match serde_json::to_string(value) {
-        Ok(text) => print_text(&text),
+        Ok(text) => print_text(&escape_json(&text)),
         Err(error) => record_write_error(Err(error.into())), // for example, a path that is not UTF-8
     }
 }
 
 /// Prints text followed by a newline.
 pub fn print_text(text: &str) {
-    print_with_suffix(text.as_bytes(), b"\n");
+    print_with_suffix(escape_lines(text).as_bytes(), b"\n");
 }
 
-/// Prints raw bytes, adding a newline only on a terminal.
+/// Prints bytes unchanged.
 pub fn print_bytes(bytes: &[u8]) {
-    print_with_suffix(bytes, if io::stdout().is_terminal() { b"\n" } else { b"" });
+    print_with_suffix(bytes, b"");
 }
 
 fn print_with_suffix(bytes: &[u8], end: &[u8]) {
@@ -109,6 +111,7 @@ pub fn end(code: ExitCode) -> ExitCode {
 }
 
 /// Prints a table, in colour if standard output is a terminal and `NO_COLOR` is unset or empty.
+/// The caller escapes the cells, so that the columns have the right width.
 pub fn print_table<R: Into<comfy_table::Row>>(header: &[&str], rows: impl IntoIterator<Item = R>) {
     let mut table = Table::new();
     table.load_preset(UTF8_FULL_CONDENSED).set_header(header).add_rows(rows);
@@ -118,5 +121,5 @@ pub fn print_table<R: Into<comfy_table::Row>>(header: &[&str], rows: impl IntoIt
     } else {
         table.force_no_tty();
     }
-    print_text(&table.to_string());
+    print_with_suffix(table.to_string().as_bytes(), b"\n");
 }

@@ -1,12 +1,13 @@
 //! Creates the files of a test network: a genesis, and a home for each replica, each client and one operator.
 
 use crate::failure::Failure;
+use crate::profile::Tuning;
 use clap::ValueEnum;
 use pbft_crypto::SecretKey;
 use pbft_localnet::{Keys, write_home, write_replica_home, write_toml};
 use pbft_message::{Genesis, Parameters, ReplicaId, ServiceParameters};
-use pbft_node::{ExitCode, LimitsConfig, ReplicaConfig, TimingConfig};
-use serde::{Deserialize, Serialize};
+use pbft_node::{ExitCode, LimitsConfig, NetworkConfig, ReplicaConfig};
+use serde::Serialize;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -26,8 +27,8 @@ pub struct Plan {
     pub reach_clients: Vec<String>,
     /// The replicated service.
     pub service: Service,
-    /// The replicas' timeouts.
-    pub timing: TimingConfig,
+    /// The timers and the minimum bandwidth.
+    pub tuning: Tuning,
 }
 
 /// A built-in service that a network can replicate.
@@ -62,11 +63,19 @@ pub struct Network {
 }
 
 /// A client's `config.toml`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ClientConfig {
     /// The `host:port` of each replica, indexed by replica ID.
     pub replicas: Vec<String>,
+}
+
+/// A `config.toml`: the settings of a replica or a client, and the table that both have.
+#[derive(Serialize)]
+struct ConfigFile<T> {
+    #[serde(flatten)]
+    settings: T,
+    #[serde(skip_serializing_if = "NetworkConfig::is_default")]
+    network: NetworkConfig,
 }
 
 /// Generates a secret key.
@@ -91,22 +100,22 @@ pub fn make(output: &Path, plan: &Plan) -> Result<Network, Failure> {
     genesis.check().map_err(Failure::configuration)?;
     make_empty_folder(output)?;
     write_toml(&output.join("genesis.toml"), &genesis).map_err(Failure::io)?;
-    let (mut replicas, mut clients) = (Vec::new(), Vec::new());
+    let (mut replicas, mut clients, network) = (Vec::new(), Vec::new(), plan.tuning.network);
     for ((number, keys), listen) in (0..).zip(&replica_keys).zip(&plan.listen) {
         let home = output.join(format!("replica-{number}"));
-        let config = ReplicaConfig {
+        let settings = ReplicaConfig {
             replica: ReplicaId(number),
             listen: *listen,
             listen_clients: plan.listen_clients.as_ref().and_then(|listen| listen.get(number as usize).copied()),
             http: None,
             replicas: plan.reach.clone(),
-            timing: plan.timing.clone(),
+            timing: plan.tuning.timing.clone(),
             limits: LimitsConfig::default(),
         };
-        write_replica_home(&home, keys, &config, &genesis).map_err(Failure::io)?;
+        write_replica_home(&home, keys, &ConfigFile { settings, network }, &genesis).map_err(Failure::io)?;
         replicas.push(home);
     }
-    let config = ClientConfig { replicas: plan.reach_clients.clone() };
+    let config = ConfigFile { settings: ClientConfig { replicas: plan.reach_clients.clone() }, network };
     for (number, keys) in client_keys.iter().enumerate() {
         let home = output.join(format!("client-{number}"));
         write_home(&home, keys, &config, &genesis).map_err(Failure::io)?;
@@ -122,14 +131,45 @@ fn make_empty_folder(path: &Path) -> Result<(), Failure> {
         let path = path.display();
         let message = format!(
             "{path} exists and is not empty: keys are never overwritten; choose another directory. If it holds a network, \
-             start its replicas: pbft replica --home {path}/replica-0, and so on"
+             start it with pbft devnet --home {path}"
         );
         return Err(Failure::new(ExitCode::Io, "Exists", message));
     }
     make_folder(path)
 }
 
-/// Creates a directory and its parents, if they are missing.
+/// Durably creates a directory and its parents, if they are missing.
 pub fn make_folder(path: &Path) -> Result<(), Failure> {
-    fs::create_dir_all(path).map_err(|error| Failure::io(format!("cannot create {}: {error}", path.display())))
+    pbft_files::create_directory(path).map_err(|error| Failure::io(format!("cannot create {}: {error}", path.display())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::profile::Profile;
+    use pbft_client::ClientHome;
+    use pbft_node::Home;
+
+    fn network(folder: &Path, profile: Profile) -> Network {
+        let listen: Vec<SocketAddr> = (7100..7104).map(|port| ([127, 0, 0, 1], port).into()).collect();
+        let reach: Vec<String> = listen.iter().map(SocketAddr::to_string).collect();
+        let (reach_clients, tuning) = (reach.clone(), profile.tuning());
+        make(folder, &Plan { clients: 1, listen, listen_clients: None, reach, reach_clients, service: Service::Kv, tuning })
+            .unwrap()
+    }
+
+    #[test]
+    fn a_profile_reaches_replicas_and_clients_and_lan_writes_no_network_table() {
+        for (profile, table) in [(Profile::Lan, None), (Profile::Wan, Some("\nmin_bandwidth = \"128KiB\"\n"))] {
+            let folder = tempfile::tempdir().unwrap();
+            let Network { replicas, clients, .. } = network(folder.path(), profile);
+            let home = Home::load(&replicas[3]).unwrap();
+            assert_eq!(Tuning { network: home.network().unwrap(), timing: home.config.timing }, profile.tuning());
+            assert_eq!(ClientHome::load(&clients[0]).unwrap().network, profile.tuning().network);
+            for home in [&replicas[3], &clients[0]] {
+                let text = fs::read_to_string(home.join("config.toml")).unwrap();
+                assert_eq!(text.split_once("[network]").map(|(_, table)| table), table, "{text}");
+            }
+        }
+    }
 }

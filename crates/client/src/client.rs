@@ -1,21 +1,25 @@
 //! [`Client`], the public handle. It sends commands to the driver task and applies timeouts to the results.
 
+use crate::clock::Clock;
 use crate::coalesce::Operation;
+use crate::dial_problems::{self, is_permanent, is_refusal};
 use crate::driver::{Command, Driver, QueuedRequest, Submission};
 use crate::handshake::ClientHandshake;
-use crate::{Accepted, ClientConfig, ClientError};
+use crate::{Accepted, ClientConfig, ClientError, ClientHome, HomeError};
 use pbft_message::{
-    Authenticator, Blob, ClientId, ClientMessage, Evidence, Genesis, ReplicaId, ReplicaMessage, ReplicaReport, Request,
-    RequestState, SequenceNumber, Signed, Timestamp,
+    Authenticator, Blob, CHECKPOINT_QUERY, ClientId, ClientMessage, Evidence, Genesis, LinkReport, ReplicaId, ReplicaMessage,
+    ReplicaReport, Request, RequestRefusal, RequestState, SequenceNumber, Signed, Timestamp,
 };
-use pbft_network::{Channels, Class, DialProblem, Directory, Endpoint};
+use pbft_network::{Channels, Class, DialProblem, Directory, Endpoint, NetworkConfig};
+use pbft_protocol::Bandwidth;
 use pbft_protocol::session::Session;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// Capacity of the command channel. The driver never blocks, so the channel drains quickly.
@@ -30,6 +34,8 @@ const REFUSAL_GRACE: Duration = Duration::from_secs(2);
 const QUERY_RETRY: Duration = Duration::from_secs(1);
 /// Time that a query waits for unconnected replicas to connect.
 const CONNECT_GRACE: Duration = Duration::from_secs(1);
+/// Time that a refused request waits for the replicas to report the timestamp floor.
+const FLOOR_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The result of one operation, which may have shared its request with others.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,13 +61,30 @@ pub struct Client {
     commands: mpsc::Sender<Command>,
     connected: watch::Receiver<BTreeSet<ReplicaId>>,
     last_query: Arc<AtomicU64>,
+    clock: Arc<Clock>,
+    /// The end of the last query for the timestamp floor. Locked during a query, so that requests refused together share one.
+    floor_queried: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Client {
+    /// Loads a client's home directory and [connects](Self::connect) to its cluster. To change the timeout, use [`ClientHome`].
+    pub fn open(home: impl AsRef<Path>) -> Result<Self, HomeError> {
+        Ok(ClientHome::load(home)?.connect()?)
+    }
+
     /// Opens a socket and connects to all replicas in the background, reconnecting when a connection is lost.
     /// Returns immediately; requests submitted in the meantime are sent as soon as the connections are up.
     /// Must be called within a tokio runtime.
     pub fn connect(config: ClientConfig) -> Result<Self, ClientError> {
+        Self::connect_with(config, NetworkConfig::default())
+    }
+
+    /// Like [`connect`](Self::connect), for links that differ from the defaults, such as those to distant sites.
+    pub fn connect_with(config: ClientConfig, network: NetworkConfig) -> Result<Self, ClientError> {
+        Self::connect_with_clock(config, network, Clock::new(None))
+    }
+
+    pub(crate) fn connect_with_clock(config: ClientConfig, network: NetworkConfig, clock: Clock) -> Result<Self, ClientError> {
         config.check()?;
         let replicas = config.replicas();
         let directory = Directory::new(replicas.keys().map(|key| (*key, Class::Replica)));
@@ -69,17 +92,20 @@ impl Client {
         let (inbound_sender, inbound) = mpsc::channel(INBOUND_CAPACITY);
         let channels = Channels { replicas: inbound_sender.clone(), clients: inbound_sender };
         let endpoint = Endpoint::bind(config.network(), directory, Arc::new(handshake), channels)?;
+        endpoint.set_min_bandwidth(network.min_bandwidth);
         let addresses = config.genesis.replicas.iter().zip(&config.addresses);
         let dials = addresses.map(|(entry, address)| endpoint.dial(entry.transport_key, address)).collect::<Result<_, _>>()?;
 
-        let session = Session::new(Authenticator::new(config.genesis.clone()), config.signing_key);
+        let mut session = Session::new(Authenticator::new(config.genesis.clone()), config.signing_key);
+        session.set_min_bandwidth(Bandwidth::new(network.min_bandwidth));
+        config.genesis.replica_ids().for_each(|replica| session.handle_disconnected(replica));
         let (commands, commands_receiver) = mpsc::channel(COMMAND_CAPACITY);
         let (connected_sender, connected) = watch::channel(BTreeSet::new());
-        let id = session.client();
-        let driver = Driver::new(session, endpoint.clone(), dials, replicas, connected_sender);
+        let (id, clock) = (session.client(), Arc::new(clock));
+        let driver = Driver::new(session, clock.clone(), endpoint.clone(), dials, replicas, connected_sender);
         tokio::spawn(driver.run(commands_receiver, inbound));
-        let (genesis, last_query) = (config.genesis, Arc::default());
-        Ok(Self { id, genesis, timeout: config.timeout, endpoint, commands, connected, last_query })
+        let (genesis, last_query, floor_queried) = (config.genesis, Arc::default(), Arc::default());
+        Ok(Self { id, genesis, timeout: config.timeout, endpoint, commands, connected, last_query, clock, floor_queried })
     }
 
     /// The client's ID: its public signing key.
@@ -98,6 +124,21 @@ impl Client {
         replicas.filter_map(|(replica, key)| Some((replica, self.endpoint.dial_problem(&key)?))).collect()
     }
 
+    /// Whether a quorum refuses this client for a reason that waiting does not cure: its keys, genesis, addresses or version.
+    pub fn is_locked_out(&self) -> bool {
+        self.dial_problems().into_values().filter(|problem| is_permanent(*problem)).count() >= self.genesis.quorum()
+    }
+
+    /// The cause of an error that this client has just returned, if it knows more than the error holds: why replicas are not
+    /// connected, or how far its clock is behind its earlier requests.
+    pub fn explain(&self, error: &ClientError) -> Option<String> {
+        match error {
+            ClientError::NoQuorum { .. } => dial_problems::describe(&self.dial_problems(), &self.genesis),
+            ClientError::Refused(RequestRefusal::TooOld) => self.clock.describe_lead(),
+            _ => None,
+        }
+    }
+
     /// Waits until a quorum of replicas is connected. Fails with [`ClientError::NoQuorum`] after `time`, or earlier if a
     /// quorum refuses this client.
     pub async fn wait_for_quorum(&self, time: Duration) -> Result<(), ClientError> {
@@ -113,6 +154,9 @@ impl Client {
 
     /// Submits `operations` as one request and returns their results. They are executed in order, with no other operation
     /// in between. Waits for at most [`ClientConfig::timeout`].
+    ///
+    /// If the clock is behind this client's earlier requests, the request is refused with `TooOld`. It is not signed again,
+    /// because it could then take effect twice, but later requests get timestamps that the replicas accept.
     pub async fn request(&self, operations: Vec<Vec<u8>>) -> Result<Accepted, ClientError> {
         self.request_with_timeout(operations, self.timeout).await
     }
@@ -120,7 +164,7 @@ impl Client {
     /// Like [`request`](Self::request), with an explicit timeout. On timeout, [`ClientError::OutcomeUnknown`] or
     /// [`ClientError::NoQuorum`] holds the timestamp to [retry](Self::retry) or [query](Self::request_state).
     pub async fn request_with_timeout(&self, operations: Vec<Vec<u8>>, time: Duration) -> Result<Accepted, ClientError> {
-        self.submit(Submission::New(blobs(operations)), time).await
+        self.learning_floor(time, self.submit(Submission::New(blobs(operations)), time)).await
     }
 
     /// Submits one operation and returns its result. The operation is executed at most once.
@@ -132,7 +176,10 @@ impl Client {
     /// The request in a [`ClientError::OutcomeUnknown`] cannot be [retried](Self::retry), because the caller does not know its
     /// other operations. Query it with [`request_state`](Self::request_state), or use [`request`](Self::request) instead.
     pub async fn operation(&self, operation: impl Into<Blob>) -> Result<Executed, ClientError> {
-        let bytes = operation.into();
+        self.learning_floor(self.timeout, self.submit_operation(operation.into())).await
+    }
+
+    async fn submit_operation(&self, bytes: Blob) -> Result<Executed, ClientError> {
         let (submitted, timestamp) = oneshot::channel();
         let (done, result) = oneshot::channel();
         let command = Command::Operation(Operation { bytes: bytes.clone(), submitted, done });
@@ -212,6 +259,21 @@ impl Client {
         self.genesis.replica_ids().map(|replica| (replica, named(replica))).collect()
     }
 
+    /// Asks for a stable checkpoint of everything executed, as soon as the cluster has been idle for `timing.idle_checkpoint`.
+    /// Otherwise a light load can postpone it by up to 16 times that. Watch for it with [`reports`](Self::reports).
+    pub async fn request_checkpoint(&self) {
+        self.query_all(|_| ClientMessage::Report { query: CHECKPOINT_QUERY }).await;
+    }
+
+    /// The unverified link report of each replica that answered in time. Replicas of wire version 1 do not answer.
+    pub async fn link_reports(&self, time: Duration) -> BTreeMap<ReplicaId, LinkReport> {
+        let extract = |message| match message {
+            ReplicaMessage::Links { report, .. } => Some(report),
+            _ => None,
+        };
+        self.gather(|query| ClientMessage::Links { query }, extract, time).await
+    }
+
     /// The evidence held by each replica that answered in time. It is unverified: check it with
     /// [`Authenticator::verify_evidence`].
     pub async fn evidence(&self, time: Duration) -> Vec<(ReplicaId, Vec<Evidence>)> {
@@ -236,6 +298,45 @@ impl Client {
         let command = Command::Request(QueuedRequest { submission, submitted, done });
         self.commands.send(command).await.map_err(|_| ClientError::Closed)?;
         self.await_result(timestamp, result, time).await
+    }
+
+    /// Awaits a new request that has `time` in all. If it is too old, learns the timestamp floor before returning the refusal.
+    async fn learning_floor<T>(
+        &self,
+        time: Duration,
+        request: impl Future<Output = Result<T, ClientError>>,
+    ) -> Result<T, ClientError> {
+        let began = Instant::now();
+        let result = request.await;
+        if matches!(result, Err(ClientError::Refused(RequestRefusal::TooOld))) {
+            let _ = timeout(time.saturating_sub(began.elapsed()), async {
+                let mut queried = self.floor_queried.lock().await;
+                if queried.is_none_or(|queried| queried <= began) {
+                    self.learn_floor().await;
+                    *queried = Some(Instant::now());
+                }
+            })
+            .await;
+        }
+        result
+    }
+
+    /// Adopts the (f+1)-th highest floor, which faulty replicas cannot raise. With a quorum of answers they cannot lower it below
+    /// every correct replica's either.
+    async fn learn_floor(&self) {
+        let deadline = Instant::now().checked_add(FLOOR_TIMEOUT);
+        let mut answers = self.query_all(|query| ClientMessage::TimestampFloor { query, client: self.id }).await;
+        let mut floors = Vec::new();
+        while floors.len() < self.genesis.quorum()
+            && let Some((_, message)) = next_answer(&mut answers, deadline).await
+        {
+            let ReplicaMessage::TimestampFloor { floor, .. } = message else { continue };
+            floors.push(floor);
+            floors.sort_unstable_by(|one, other| other.cmp(one));
+            if let Some(floor) = floors.get(self.genesis.max_faulty()) {
+                self.clock.raise_above(*floor);
+            }
+        }
     }
 
     /// Waits for the result of a submission. The driver reports the timestamp before it sends the request.
@@ -274,17 +375,11 @@ impl Client {
         let was_accepted = || self.connected.borrow().has_changed();
         while !was_accepted() {
             sleep(REFUSAL_GRACE).await;
-            if self.refusal_count() >= self.genesis.quorum() && !was_accepted() {
+            if self.is_locked_out() && !was_accepted() {
                 return;
             }
         }
         pending().await
-    }
-
-    /// Number of replicas that refuse this client or belong to another cluster.
-    fn refusal_count(&self) -> usize {
-        let refuses = |problem: &&DialProblem| matches!(problem, DialProblem::Refused | DialProblem::Hello);
-        self.dial_problems().values().filter(refuses).count()
     }
 
     /// Sends a query to all replicas. The channel yields at most one answer per replica and closes when all have answered.
@@ -320,7 +415,7 @@ impl Client {
     }
 
     fn no_quorum(&self, timestamp: Option<Timestamp>) -> ClientError {
-        let refused = self.refusal_count();
+        let refused = self.dial_problems().into_values().filter(|problem| is_refusal(*problem)).count();
         let connected = self.connected.borrow();
         // The value first changes when a connection comes up. Requests cancelled before that are never sent (`Driver::on_up`).
         let timestamp = timestamp.filter(|_| connected.has_changed());

@@ -1,14 +1,16 @@
 //! The background task that owns the session and moves requests, queries and replies between handles and the network.
 
+use crate::clock::Clock;
 use crate::coalesce::{Coalescer, Operation, ResultSender, send_results};
 use crate::{Accepted, ClientError};
 use pbft_crypto::PublicKey;
-use pbft_message::{Blob, ClientId, ClientMessage, ReplicaId, ReplicaMessage, Request, Signed, Timestamp, codec};
+use pbft_message::{Blob, ClientId, ClientMessage, Hello, ReplicaId, ReplicaMessage, Request, Signed, Timestamp, codec};
 use pbft_network::{ConnectionId, Dial, Endpoint, Inbound, Lane};
 use pbft_protocol::session::{RequestError, Session, SubmitError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::pending;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
@@ -45,15 +47,23 @@ struct PendingQuery {
     answers: mpsc::Sender<(ReplicaId, ReplicaMessage)>,
 }
 
+/// A connection to a replica.
+struct Connection {
+    id: ConnectionId,
+    /// The highest wire version that the replica speaks.
+    wire_version: u16,
+}
+
 pub(crate) struct Driver {
     session: Session,
+    clock: Arc<Clock>,
     started: Instant,
     endpoint: Endpoint,
     _dials: Vec<Dial>,
     replicas: BTreeMap<PublicKey, ReplicaId>,
     keys: BTreeMap<ReplicaId, PublicKey>,
     /// The connections that are up.
-    connections: BTreeMap<ReplicaId, ConnectionId>,
+    connections: BTreeMap<ReplicaId, Connection>,
     connected: watch::Sender<BTreeSet<ReplicaId>>,
     /// Requests waiting for the session's in-flight limit. Each belongs to a caller's future.
     queued: VecDeque<QueuedRequest>,
@@ -70,6 +80,7 @@ pub(crate) struct Driver {
 impl Driver {
     pub fn new(
         session: Session,
+        clock: Arc<Clock>,
         endpoint: Endpoint,
         dials: Vec<Dial>,
         replicas: BTreeMap<PublicKey, ReplicaId>,
@@ -77,6 +88,7 @@ impl Driver {
     ) -> Self {
         Self {
             session,
+            clock,
             started: Instant::now(),
             endpoint,
             _dials: dials,
@@ -196,7 +208,7 @@ impl Driver {
 
     /// Reports the timestamp before building the request, so that operations cancelled by then can be omitted.
     fn submit_operations(&mut self, operations: Vec<Operation>) {
-        let wall = wall_micros();
+        let wall = self.clock.now();
         let Some(timestamp) = self.session.next_timestamp(wall) else {
             let fail = |Operation { done, .. }| drop(done.send(Err(ClientError::NoTimestampLeft)));
             return operations.into_iter().for_each(fail);
@@ -223,7 +235,7 @@ impl Driver {
         let now = self.now();
         let request = match submission {
             Submission::New(operations) => {
-                let timestamp = self.session.submit(now, wall_micros(), operations)?;
+                let timestamp = self.session.submit(now, self.clock.now(), operations)?;
                 return Ok((self.session.client(), timestamp));
             }
             Submission::Retry(timestamp, operations) => self.session.sign(timestamp, operations)?,
@@ -244,7 +256,8 @@ impl Driver {
     /// Sends a message if the replica is connected; otherwise it is resent on connection or by the session's next retry.
     /// Nothing is sent before `connected` has published the connection.
     fn send(&self, replica: ReplicaId, message: &ClientMessage) {
-        let Some(key) = self.keys.get(&replica).filter(|_| self.connections.contains_key(&replica)) else { return };
+        let understands = self.connections.get(&replica).is_some_and(|up| up.wire_version >= message.wire_version());
+        let Some(key) = self.keys.get(&replica).filter(|_| understands) else { return };
         if let Err(error) = self.endpoint.send(key, Lane::Votes, codec::encode(message).into()) {
             tracing::debug!(%replica, %error, "message not sent");
         }
@@ -290,15 +303,17 @@ impl Driver {
 
     fn on_inbound(&mut self, inbound: Inbound) {
         match inbound {
-            Inbound::Up { peer, connection, .. } => {
+            Inbound::Up { peer, connection, hello } => {
                 let Some(replica) = self.replicas.get(&peer).copied() else { return };
-                self.on_up(replica, connection);
+                let Ok(Hello { wire_max, .. }) = codec::decode(&hello) else { return };
+                self.on_up(replica, Connection { id: connection, wire_version: wire_max });
             }
             Inbound::Down { peer, connection, reason } => {
                 let Some(replica) = self.replicas.get(&peer).copied() else { return };
                 tracing::debug!(%replica, reason, "connection down");
-                if self.connections.get(&replica) == Some(&connection) {
+                if self.connections.get(&replica).is_some_and(|up| up.id == connection) {
                     self.connections.remove(&replica);
+                    self.session.handle_disconnected(replica);
                     self.publish_connected();
                 }
             }
@@ -312,7 +327,7 @@ impl Driver {
         }
     }
 
-    fn on_up(&mut self, replica: ReplicaId, connection: ConnectionId) {
+    fn on_up(&mut self, replica: ReplicaId, connection: Connection) {
         self.connections.insert(replica, connection);
         self.publish_connected();
         self.drop_cancelled(); // their callers may have been told that nothing was sent
@@ -333,7 +348,9 @@ impl Driver {
             }
             ReplicaMessage::RequestStatus { query, .. }
             | ReplicaMessage::Report { query, .. }
-            | ReplicaMessage::Evidence { query, .. } => self.on_answer(*query, replica, message),
+            | ReplicaMessage::Evidence { query, .. }
+            | ReplicaMessage::Links { query, .. }
+            | ReplicaMessage::TimestampFloor { query, .. } => self.on_answer(*query, replica, message),
         }
     }
 
@@ -355,10 +372,4 @@ async fn sleep(until: Option<Instant>) {
         Some(until) => sleep_until(until).await,
         None => pending().await,
     }
-}
-
-/// The wall clock in microseconds since 1970.
-fn wall_micros() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
 }

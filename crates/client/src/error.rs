@@ -43,9 +43,10 @@ pub enum ClientError {
         timestamp: Timestamp,
     },
     /// The call timed out with less than a quorum connected, or a quorum refuses this client.
+    /// [`Client::explain`](crate::Client::explain) gives the cause for each replica.
     #[error(
         "no quorum: {connected} replicas are connected, {quorum} are needed{}{}",
-        if *.refused > 0 { " (replicas refuse this client's transport key or cluster)" } else { "" },
+        if *.refused > 0 { " (replicas refuse this client's transport key or cluster, or are at their connection limit)" } else { "" },
         .timestamp.map(|timestamp| format!("; the outcome of request {timestamp} is unknown; ask for its status"))
             .unwrap_or_default()
     )]
@@ -56,7 +57,7 @@ pub enum ClientError {
         connected: usize,
         /// The quorum size.
         quorum: usize,
-        /// Number of replicas that refuse this client.
+        /// Number of replicas that refuse this client, [for good](crate::Client::is_locked_out) or at a connection limit.
         refused: usize,
     },
     /// No f + 1 replicas gave the same answer to a query in time.

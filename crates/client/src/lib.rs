@@ -2,15 +2,8 @@
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! use pbft_client::{Client, ClientConfig};
-//! use std::sync::Arc;
-//!
-//! // Load the files that `pbft testnet` or the key ceremony wrote to the client's folder.
-//! let genesis = Arc::new(toml::from_str(&std::fs::read_to_string("net/client-0/genesis.toml")?)?);
-//! let [signing, transport] = ["signing", "transport"].map(|name| format!("net/client-0/keys/{name}.key"));
-//! let (signing, transport) = (pbft_crypto::read_secret_key(signing.as_ref())?, pbft_crypto::read_secret_key(transport.as_ref())?);
-//! let addresses = (7100..7104).map(|port| format!("127.0.0.1:{port}"));
-//! let client = Client::connect(ClientConfig::new(genesis, signing, transport, addresses))?;
+//! // The home directory that `pbft testnet` or the key ceremony wrote.
+//! let client = pbft_client::Client::open("net/client-0")?;
 //! client.wait_for_quorum(std::time::Duration::from_secs(5)).await?;
 //! let (first, second) = tokio::join!(
 //!     client.request(vec![b"an operation".to_vec()]),
@@ -31,15 +24,20 @@
 //! The retransmission and acceptance logic is in [`pbft_protocol::session`], which the simulator also runs.
 
 mod client;
+mod clock;
 mod coalesce;
 mod config;
+mod dial_problems;
 mod driver;
 mod error;
 mod handshake;
+mod home;
 #[cfg(test)]
 mod tests;
 
 pub use client::{Client, Executed};
 pub use config::ClientConfig;
 pub use error::ClientError;
+pub use home::{ClientHome, HomeError};
+pub use pbft_network::NetworkConfig;
 pub use pbft_protocol::session::Accepted;

@@ -155,6 +155,11 @@ impl SecretKey {
         Zeroizing::new(self.0.to_bytes())
     }
 
+    /// Whether this is one of the published development keys, which are derived from guessable seeds.
+    pub fn is_development(&self) -> bool {
+        self.seed().starts_with(b"insecure development key")
+    }
+
     /// The matching public key.
     pub fn public(&self) -> PublicKey {
         PublicKey(self.0.verifying_key().to_bytes())

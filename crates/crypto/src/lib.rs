@@ -7,9 +7,10 @@ mod digest;
 mod fixed;
 mod key_file;
 mod keys;
+mod pem;
 mod verify;
 
 pub use digest::Digest;
-pub use key_file::{KeyFileError, read_secret_key, write_secret_key};
+pub use key_file::{KeyFileError, key_path, read_secret_key, write_secret_key};
 pub use keys::{InvalidPublicKey, PublicKey, SecretKey, Signature};
 pub use verify::{InvalidSignature, SignedDigest, verify, verify_all};

@@ -1,11 +1,15 @@
 //! Writes the home directories of replicas and clients.
 
 use pbft_crypto::{SecretKey, write_secret_key};
+use pbft_files::{Kind, create_directory};
 use pbft_message::{ClientEntry, ClientId, Genesis, ReplicaEntry};
-use pbft_node::{ReplicaConfig, initialise_data};
+use pbft_node::initialise_data;
 use serde::Serialize;
+use std::io;
 use std::path::Path;
-use std::{fs, io};
+
+/// Settings in a home that this module created, which callers may rewrite.
+const SETTINGS: Kind = Kind { name: "a TOML file", private: false, replaces: Some(|_| true) };
 
 /// The secret keys of a replica or client.
 #[derive(Clone, Debug)]
@@ -37,7 +41,7 @@ impl Keys {
 /// Writes the files that every home has: `keys/`, `config.toml` and `genesis.toml`.
 pub fn write_home(home: &Path, keys: &Keys, config: &impl Serialize, genesis: &Genesis) -> io::Result<()> {
     let folder = home.join("keys");
-    fs::create_dir_all(&folder).map_err(|error| io::Error::other(format!("cannot create {}: {error}", folder.display())))?;
+    create_directory(&folder).map_err(|error| io::Error::other(format!("cannot create {}: {error}", folder.display())))?;
     write_secret_key(&folder.join("signing.key"), &keys.signing).map_err(io::Error::other)?;
     write_secret_key(&folder.join("transport.key"), &keys.transport).map_err(io::Error::other)?;
     write_toml(&home.join("config.toml"), config)?;
@@ -45,13 +49,13 @@ pub fn write_home(home: &Path, keys: &Keys, config: &impl Serialize, genesis: &G
 }
 
 /// Writes a replica's home, including a data directory with an empty journal.
-pub fn write_replica_home(home: &Path, keys: &Keys, config: &ReplicaConfig, genesis: &Genesis) -> io::Result<()> {
+pub fn write_replica_home(home: &Path, keys: &Keys, config: &impl Serialize, genesis: &Genesis) -> io::Result<()> {
     write_home(home, keys, config, genesis)?;
     initialise_data(home, genesis.cluster_id(), keys.signing.public()).map_err(io::Error::other)
 }
 
-/// Writes `value` to `path` as TOML.
+/// Durably writes `value` to `path` as TOML, replacing any file there.
 pub fn write_toml(path: &Path, value: &impl Serialize) -> io::Result<()> {
     let text = toml::to_string_pretty(value).map_err(io::Error::other)?;
-    fs::write(path, text).map_err(|error| io::Error::other(format!("cannot write {}: {error}", path.display())))
+    SETTINGS.write(path, text.as_bytes()).map_err(|error| io::Error::other(format!("cannot write {}: {error}", path.display())))
 }

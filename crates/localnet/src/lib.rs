@@ -1,14 +1,17 @@
-//! Building blocks for running a cluster as local processes: home directories, ports, child processes, polling, and a check of
-//! the clients' history. `pbft demo`, `pbft devnet`, `pbft bench` and the process tests share them.
+//! Building blocks for running a cluster as local processes: home directories, ports, child processes, emulated links,
+//! polling, and a check of the clients' history. `pbft demo`, `pbft devnet`, `pbft bench` and the process tests
+//! share them.
 
 mod history;
 mod home;
+mod links;
 mod ports;
 mod process;
 mod wait;
 
 pub use history::{Answer, History};
 pub use home::{Keys, write_home, write_replica_home, write_toml};
+pub use links::{Link, Links};
 pub use ports::{check_port, free_ports};
 pub use process::{Process, Signal};
 pub use wait::{ClusterStatus, wait_until};

@@ -332,6 +332,10 @@ impl Authenticator {
                 };
                 VerifiedMessage::Committed { certificate: Verified::new(certificate), body }
             }
+            Message::Certified(certificate) => {
+                self.committed(&certificate, claims)?;
+                VerifiedMessage::Committed { certificate: Verified::new(certificate), body: None }
+            }
             Message::Stable(certificate) => {
                 self.stable(&certificate, claims)?;
                 VerifiedMessage::Stable(Verified::new(certificate))
@@ -349,6 +353,7 @@ impl Authenticator {
             Message::Heartbeat { view, counter } => VerifiedMessage::Heartbeat { view, counter },
             Message::Status(status) => VerifiedMessage::Status(status),
             Message::FetchBody { digest } => VerifiedMessage::FetchBody { digest },
+            Message::Notice(notice) => VerifiedMessage::Notice(notice),
             Message::FetchState(fetch) => VerifiedMessage::FetchState(fetch),
             Message::State(reply) => VerifiedMessage::State(reply),
             Message::Witness(response) => {

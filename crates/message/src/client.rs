@@ -1,8 +1,12 @@
 //! Messages between clients and replicas.
 
-use crate::{Blobs, ClientId, Epoch, Evidence, ReplicaReport, Request, SequenceNumber, Signed, Timestamp, View};
+use crate::{Blobs, ClientId, Epoch, Evidence, LinkReport, ReplicaReport, Request, SequenceNumber, Signed, Timestamp, View};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
+
+/// The reserved id of a [`ClientMessage::Report`] query whose sender waits for a stable checkpoint (R9). It needs no wire version:
+/// a replica that does not know it pads every pause anyway.
+pub const CHECKPOINT_QUERY: u64 = u64::MAX;
 
 /// A message from a client to a replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +32,28 @@ pub enum ClientMessage {
         /// A query id, echoed in the answer.
         query: u64,
     },
+    /// Asks for the timestamp above which a client should continue after [`RequestRefusal::TooOld`] (R8).
+    TimestampFloor {
+        /// A query id, echoed in the answer.
+        query: u64,
+        /// The client.
+        client: ClientId,
+    },
+    /// Asks for the replica's round-trip times.
+    Links {
+        /// A query id, echoed in the answer.
+        query: u64,
+    },
+}
+
+impl ClientMessage {
+    /// The wire version that introduced this message. It is not sent to replicas with a lower version.
+    pub const fn wire_version(&self) -> u16 {
+        match self {
+            Self::TimestampFloor { .. } | Self::Links { .. } => 2,
+            _ => 1,
+        }
+    }
 }
 
 /// A message from a replica to a client. Unsigned: the connection authenticates it (R2).
@@ -66,6 +92,20 @@ pub enum ReplicaMessage {
         query: u64,
         /// The evidence that the replica holds.
         evidence: Vec<Evidence>,
+    },
+    /// Answer to [`ClientMessage::TimestampFloor`].
+    TimestampFloor {
+        /// The query id.
+        query: u64,
+        /// The floor; 0 if the replica remembers no request of the client.
+        floor: Timestamp,
+    },
+    /// Answer to [`ClientMessage::Links`].
+    Links {
+        /// The query id.
+        query: u64,
+        /// The report.
+        report: LinkReport,
     },
 }
 
@@ -109,7 +149,7 @@ pub enum RequestRefusal {
     #[error("UnknownClient: the client's key is not among the authorised clients of this cluster")]
     UnknownClient,
     /// The timestamp is below the window of the client's remembered requests.
-    #[error("TooOld: the timestamp is below the window of remembered requests; use a higher one")]
+    #[error("TooOld: the timestamp is below the window of remembered requests, as happens when the client's clock is set back")]
     TooOld,
     /// The timestamp was used for another request.
     #[error("TimestampReused: another request of this client has this timestamp")]

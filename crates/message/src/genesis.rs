@@ -4,6 +4,7 @@
 
 use crate::{ClientId, ReplicaId, Request, RequestRefusal, Signed, View, codec};
 use pbft_crypto::{Digest, PublicKey};
+use pbft_files::size;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -60,14 +61,17 @@ pub struct Parameters {
     /// Maximum requests in flight per client (W); 1 to 4096.
     pub requests_in_flight: usize,
     /// Maximum encoded size of a request; 1 KiB to 8 MiB.
+    #[serde(deserialize_with = "size::deserialize")]
     pub max_request_bytes: usize,
     /// Maximum operations per request; 1 to 65536.
     pub max_operations: usize,
     /// Maximum encoded size of a batch; at least `max_request_bytes` plus 4 KiB, at most 16 MiB.
+    #[serde(deserialize_with = "size::deserialize")]
     pub max_batch_bytes: usize,
     /// Maximum number of clients, including operators and revoked clients; 1 to 1000000.
     pub max_clients: usize,
     /// Maximum total size of the results cached for retries; at most 128 MiB.
+    #[serde(deserialize_with = "size::deserialize")]
     pub max_cached_result_bytes: usize,
 }
 
@@ -78,12 +82,15 @@ pub struct ServiceParameters {
     /// `kv`, `null`, or the name of a custom service.
     pub name: String,
     /// Maximum key size; 1 byte to 1 MiB.
+    #[serde(deserialize_with = "size::deserialize")]
     pub max_key_bytes: usize,
     /// Maximum value size; at most 8 MiB.
+    #[serde(deserialize_with = "size::deserialize")]
     pub max_value_bytes: usize,
     /// Maximum entries returned by a range query; 1 to 100000.
     pub max_range_entries: usize,
     /// Maximum size of one request's results; at least `max_key_bytes` plus `max_value_bytes` plus 4 KiB, at most 16 MiB.
+    #[serde(deserialize_with = "size::deserialize")]
     pub max_result_bytes: usize,
     /// Number of hash buckets, each one chunk of the state; 1 to 131072. More buckets make checkpoints cheaper for a large state
     /// with few changes, and costlier for a small state. A bucket holds 4 GiB divided by this number, but at least 16 MiB and at
@@ -352,6 +359,14 @@ mod tests {
         changed = original.clone();
         changed.replicas.swap(0, 1);
         assert_ne!(changed.cluster_id(), original.cluster_id());
+    }
+
+    #[test]
+    fn r01_a_size_with_a_unit_gives_the_same_cluster() {
+        let original = genesis(4);
+        let text = toml::to_string(&original).unwrap().replace("= 4194304", "= \"4MiB\"");
+        assert_eq!(toml::from_str::<Genesis>(&text).unwrap().cluster_id(), original.cluster_id());
+        assert_eq!(codec::decode(&codec::encode(&original)), Ok(original));
     }
 
     #[test]

@@ -27,6 +27,7 @@ mod request;
 mod signed;
 mod state;
 mod statement;
+mod transfer;
 mod wire;
 
 pub use agreement::{Checkpoint, Commit, NewView, PrePrepare, Prepare, Status, ViewChange};
@@ -35,7 +36,7 @@ pub use batch::{Batch, InvalidBatch, NULL_DIGEST, batch_digest};
 pub use blob::Blob;
 pub use blobs::Blobs;
 pub use certificate::{CommitCertificate, PreparedCertificate, SignatureList, StableCertificate};
-pub use client::{ClientMessage, Outcome, ReplicaMessage, Reply, RequestRefusal, RequestState};
+pub use client::{CHECKPOINT_QUERY, ClientMessage, Outcome, ReplicaMessage, Reply, RequestRefusal, RequestState};
 pub use compat::*;
 pub use evidence::{Evidence, EvidenceKind, Lie};
 pub use genesis::{ClientEntry, Genesis, GenesisError, Parameters, ReplicaEntry, ServiceParameters};
@@ -44,11 +45,12 @@ pub use ids::{ClientId, Epoch, ReplicaId, SequenceNumber, Timestamp, View};
 pub use membership::{ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
 pub use plan::{NewViewPlan, TooManyFaults};
 pub use recovery::{RecoveryResponse, Votes};
-pub use report::{Awaited, Condition, PeerReport, ReplicaReport};
+pub use report::{Awaited, Condition, LinkReport, PeerReport, ReplicaReport};
 pub use request::Request;
 pub use signed::{Body, Domain, Party, Signed, Signer, Verified, sign_request};
 pub use state::{CheckpointState, ChunkPiece, FetchState, StatePart, StateReply};
 pub use statement::{Statement, StatementKey, StatementKind};
+pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice, TRANSFER_VERSION};
 pub use wire::{Message, Proposal, VerifiedMessage};
 
 /// The protocol version, which every signature covers (R1).

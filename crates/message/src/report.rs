@@ -3,6 +3,7 @@
 use crate::{ReplicaId, SequenceNumber, View};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// A replica's status, for operators.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,9 +110,28 @@ pub struct PeerReport {
     /// Whether a connection is up.
     pub up: bool,
     /// The error of the last connection attempt. `None` if no attempt failed or if the peer is the side that dials.
+    /// While a connection is up, `key_used_twice` if a second process connects with the peer's key.
     pub problem: Option<String>,
     /// Milliseconds since its last message. `None` if it never sent one.
     pub silent: Option<u64>,
     /// Whether it suspects the primary of the view that the reporting replica is in.
     pub suspects: bool,
+}
+
+/// A replica's measurements of its links, and the settings that must suit them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkReport {
+    /// Its base timeout, in milliseconds.
+    pub base_timeout: u64,
+    /// Its minimum bandwidth, in bytes a second.
+    pub min_bandwidth: u32,
+    /// The shortest round trip seen on the connection to each connected peer, in microseconds. Load does not inflate it.
+    pub round_trips: Vec<(ReplicaId, u64)>,
+}
+
+impl LinkReport {
+    /// The round-trip time to `peer`, if it is connected.
+    pub fn round_trip(&self, peer: ReplicaId) -> Option<Duration> {
+        self.round_trips.iter().find(|(replica, _)| *replica == peer).map(|(_, micros)| Duration::from_micros(*micros))
+    }
 }

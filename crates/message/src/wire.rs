@@ -1,8 +1,9 @@
 //! Messages between replicas, before and after verification.
 
 use crate::{
-    Batch, Blob, Checkpoint, Commit, CommitCertificate, Evidence, FetchState, InvalidBatch, NULL_DIGEST, NewView, PrePrepare,
-    Prepare, RecoveryResponse, Request, Signed, StableCertificate, StateReply, Status, Verified, View, ViewChange,
+    Batch, Blob, Checkpoint, Commit, CommitCertificate, Evidence, FetchState, InvalidBatch, NULL_DIGEST, NewView, Notice,
+    PrePrepare, Prepare, RecoveryResponse, Request, Signed, StableCertificate, StateReply, Status, TRANSFER_VERSION, Verified,
+    View, ViewChange,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -72,6 +73,10 @@ pub enum Message {
     State(StateReply),
     /// The receiver's own earlier votes, sent to it during recovery (R16).
     Witness(Box<RecoveryResponse>),
+    /// A hint about a large body (R24).
+    Notice(Notice),
+    /// The certificate of a committed batch, without its large body (R24).
+    Certified(CommitCertificate),
     /// An empty message from a future wire version, for the upgrade test (`--cfg pbft_next_wire`).
     #[cfg(pbft_next_wire)]
     Note,
@@ -82,7 +87,8 @@ impl Message {
     pub const fn wire_version(&self) -> u16 {
         match self {
             #[cfg(pbft_next_wire)]
-            Self::Note => 2,
+            Self::Note => 3,
+            Self::Notice(_) | Self::Certified(_) => TRANSFER_VERSION,
             _ => 1,
         }
     }
@@ -108,6 +114,8 @@ impl Message {
             Self::FetchState(_) => "fetch-state",
             Self::State(_) => "state",
             Self::Witness(_) => "witness",
+            Self::Notice(_) => "notice",
+            Self::Certified(_) => "certified",
             #[cfg(pbft_next_wire)]
             Self::Note => "note",
         }
@@ -184,11 +192,11 @@ pub enum VerifiedMessage {
     },
     /// See [`Message::Body`].
     Body(Proposal),
-    /// See [`Message::Committed`]. The body's digest is the certificate's.
+    /// See [`Message::Committed`] and [`Message::Certified`]. The body's digest is the certificate's.
     Committed {
         /// The proof of commitment.
         certificate: Verified<CommitCertificate>,
-        /// The batch, or `None` for the null request.
+        /// The batch, or `None` for the null request or a body that was not sent.
         body: Option<Verified<Batch>>,
     },
     /// See [`Message::Stable`].
@@ -201,6 +209,8 @@ pub enum VerifiedMessage {
     State(StateReply),
     /// See [`Message::Witness`]. Only the outer signature of each vote is checked.
     Witness(Box<Verified<RecoveryResponse>>),
+    /// See [`Message::Notice`].
+    Notice(Notice),
 }
 
 impl VerifiedMessage {

@@ -1,13 +1,14 @@
 //! Runs one connection, from the end of the TLS handshake to its `Down` event.
 
 use crate::budget::Budget;
+use crate::directory::Class;
 use crate::endpoint::Shared;
 use crate::fault::Fault;
 use crate::frame::{Assembler, ChunkReader, coalesce};
 use crate::inbound::Inbound;
 use crate::lane::Lane;
 use crate::table::Link;
-use crate::tls;
+use crate::{incumbent, tls, transfer};
 use bytes::Bytes;
 use pbft_crypto::PublicKey;
 use quinn::VarInt;
@@ -17,6 +18,16 @@ use tokio::sync::SetOnce;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
+
+/// Logs at info level for a replica, and at debug level for a client, which may connect once per command.
+macro_rules! log_by_class {
+    ($class:expr, $($line:tt)+) => {
+        match $class {
+            Class::Replica => tracing::info!($($line)+),
+            Class::Client => tracing::debug!($($line)+),
+        }
+    };
+}
 
 /// State shared by the tasks of one connection.
 struct Session {
@@ -98,6 +109,11 @@ impl Session {
         for lane in Lane::ALL {
             tasks.others.spawn(self.clone().write_lane(lane));
         }
+        if self.link.class == Class::Replica {
+            self.connection.set_max_concurrent_bi_streams(transfer::MAX_STREAMS);
+            tasks.others.spawn(self.clone().write_transfers());
+            tasks.readers.spawn(self.clone().read_transfers());
+        }
         tasks.others.spawn(self.clone().watch_hello());
         loop {
             let fault = tokio::select! {
@@ -150,6 +166,29 @@ impl Session {
         }
     }
 
+    async fn write_transfers(self: Arc<Self>) -> Fault {
+        let Err(fault) = self.link.transfers.write(&self.connection).await;
+        fault
+    }
+
+    async fn read_transfers(self: Arc<Self>) -> Fault {
+        loop {
+            match self.read_transfer().await {
+                // The peer may cancel a transfer by ending its stream.
+                Ok(()) => {}
+                Err(fault) if fault == Fault::LANE_ENDED => {}
+                Err(fault) => return fault,
+            }
+        }
+    }
+
+    async fn read_transfer(&self) -> Result<(), Fault> {
+        let (_, stream) = self.connection.accept_bi().await?;
+        self.wait_until_up().await?;
+        let mut assembler = Assembler::new(Lane::Bodies, self.shared.settings.of(self.link.class).max_frame);
+        self.deliver_frame(&mut ChunkReader::new(stream), &mut assembler, Lane::Bodies).await
+    }
+
     async fn read_lane(self: Arc<Self>, stream: quinn::RecvStream) -> Fault {
         let mut reader = ChunkReader::new(stream);
         let fault = match self.read_frames(&mut reader).await {
@@ -168,18 +207,26 @@ impl Session {
         self.open_once(lane)?;
         let mut assembler = Assembler::new(lane, self.shared.settings.of(self.link.class).max_frame);
         if lane == Lane::Votes {
-            let (hello, _permit) = reader.frame(&mut assembler, &self.budget).await?;
+            let (hello, _permit) = reader.frame(&mut assembler, &self.budget, self.shared.min_bandwidth()).await?;
             self.accept_hello(hello).await?;
         }
-        tokio::select! {
-            _ = self.up.wait() => {}
-            error = self.connection.closed() => return Err(Fault::Lost(error)),
-        }
-        let (peer, connection) = (self.link.peer, self.link.id);
+        self.wait_until_up().await?;
         loop {
-            let (bytes, _permit) = reader.frame(&mut assembler, &self.budget).await?;
-            self.deliver(Inbound::Frame { peer, connection, lane, bytes }).await?;
+            self.deliver_frame(reader, &mut assembler, lane).await?;
         }
+    }
+
+    async fn wait_until_up(&self) -> Result<(), Fault> {
+        tokio::select! {
+            biased;
+            _ = self.up.wait() => Ok(()),
+            error = self.connection.closed() => Err(Fault::Lost(error)),
+        }
+    }
+
+    async fn deliver_frame(&self, reader: &mut ChunkReader, assembler: &mut Assembler, lane: Lane) -> Result<(), Fault> {
+        let (bytes, _permit) = reader.frame(assembler, &self.budget, self.shared.min_bandwidth()).await?;
+        self.deliver(Inbound::Frame { peer: self.link.peer, connection: self.link.id, lane, bytes }).await
     }
 
     fn open_once(&self, lane: Lane) -> Result<(), Fault> {
@@ -191,11 +238,17 @@ impl Session {
         Ok(())
     }
 
-    /// Checks the peer's hello and brings the connection up, replacing older connections of the same replica.
+    /// Checks the peer's hello and brings the connection up, replacing a dead connection of the same replica.
     async fn accept_hello(&self, hello: Bytes) -> Result<(), Fault> {
         let (peer, class) = (self.link.peer, self.link.class);
         self.shared.handshake.accept_greeting(&peer, class, &hello).map_err(Fault::HelloRefused)?;
         let _ = self.hello_accepted.set(());
+        if class == Class::Replica
+            && let Some(older) = self.shared.table.of_peer(&peer).pop()
+            && incumbent::stays(&self.shared, &older, &self.connection).await
+        {
+            return Err(Fault::KeyUsedTwice);
+        }
         for older in self.shared.table.insert(&self.link) {
             older.close(Fault::Replaced);
             older.finished.wait().await;
@@ -207,7 +260,7 @@ impl Session {
         self.deliver(Inbound::Up { peer, connection: self.link.id, hello }).await?;
         let _ = self.up.set(Instant::now());
         let address = self.connection.remote_address();
-        tracing::info!(event = "connection_up", ?peer, ?class, connection = %self.link.id, %address, "connection up");
+        log_by_class!(class, event = "connection_up", ?peer, ?class, connection = %self.link.id, %address, "connection up");
         Ok(())
     }
 
@@ -224,7 +277,7 @@ impl Session {
         let mut was_up = Duration::ZERO;
         if let Some(since) = self.up.get() {
             was_up = since.elapsed();
-            tracing::info!(event = "connection_down", ?peer, ?class, %connection, %fault, "connection down");
+            log_by_class!(class, event = "connection_down", ?peer, ?class, %connection, %fault, "connection down");
             let _ = self.deliver(Inbound::Down { peer, connection, reason: fault.to_string() }).await;
         } else {
             tracing::debug!(event = "connection_ended", ?peer, ?class, %connection, %fault, "connection ended before it was up");

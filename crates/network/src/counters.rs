@@ -1,6 +1,7 @@
 //! Counts refused and failed connections by reason.
 
 use crate::fault::Fault;
+use crate::incumbent::KEY_USED_TWICE;
 use quinn::{ConnectionError, TransportErrorCode, VarInt};
 use rustls::AlertDescription;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -36,6 +37,8 @@ pub(crate) struct Counters {
     pub too_many_connections: Counter,
     pub connection_replaced: Counter,
     pub outbound_queue_full: Counter,
+    /// We refused a second process with the key of a connected replica.
+    pub key_used_twice: Counter,
 }
 
 impl Counters {
@@ -53,6 +56,7 @@ impl Counters {
             ("too_many_connections", &self.too_many_connections),
             ("connection_replaced", &self.connection_replaced),
             ("outbound_queue_full", &self.outbound_queue_full),
+            (KEY_USED_TWICE, &self.key_used_twice),
         ]
         .map(|(name, counter)| (name, counter.0.load(Ordering::Relaxed)))
         .to_vec()
@@ -67,6 +71,7 @@ impl Counters {
             Fault::HelloRefused(_) => self.hello_refused.add(),
             Fault::OversizeFrame(_) => self.oversize_frame.add(),
             Fault::MalformedStream(_) => self.malformed_stream.add(),
+            Fault::KeyUsedTwice => self.key_used_twice.add(),
             Fault::Replaced => self.connection_replaced.add(),
             Fault::Lost(error) if !hello_accepted => self.add_refusal(error),
             Fault::Lost(_) | Fault::Stopped | Fault::Closed(_) => {}

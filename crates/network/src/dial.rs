@@ -202,6 +202,9 @@ impl Dialler {
                 let ended = connection::run(&self.shared, connection, &self.stop).await;
                 let problem = ended.was_up.is_zero().then(|| DialProblem::from_fault(&ended.fault));
                 self.shared.problems.set(peer, problem);
+                if ended.fault.is_remote(&Fault::KeyUsedTwice) {
+                    tracing::error!(event = "own_key_used_twice", ?peer, "a peer reports that this replica's key is in use twice");
+                }
                 ended.was_up
             }
             Ok(Err(ConnectionError::TimedOut)) | Err(_) => {

@@ -7,7 +7,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 /// The kind of a peer. It selects the peer's limits and the channel on which its frames arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
-    /// A replica. Only its newest connection is kept.
+    /// A replica. It has one connection, which a newer one replaces once it no longer responds.
     Replica,
     /// A client. Several processes may connect with the same key.
     Client,

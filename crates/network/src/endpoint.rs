@@ -13,10 +13,12 @@ use crate::table::{Link, Table};
 use crate::usage::Usage;
 use crate::{connection, socket};
 use bytes::Bytes;
-use pbft_crypto::PublicKey;
+use pbft_crypto::{Digest, PublicKey};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -48,8 +50,11 @@ pub(crate) struct Shared {
     pub channels: Channels,
     pub table: Arc<Table>,
     pub client_budget: Arc<TotalBudget>,
+    min_bandwidth: AtomicU32,
     pub counters: Counters,
     pub problems: DialProblems,
+    /// The configured `host:port` of each replica that dials this endpoint.
+    pub expected: Mutex<BTreeMap<PublicKey, String>>,
     pub quinn: quinn::Endpoint,
     /// The separate socket for clients, if there is one.
     pub for_clients: Option<quinn::Endpoint>,
@@ -138,8 +143,10 @@ impl Endpoint {
             channels,
             table: Arc::default(),
             client_budget,
+            min_bandwidth: AtomicU32::new(u32::MAX),
             counters: Counters::default(),
             problems: DialProblems::default(),
+            expected: Mutex::default(),
             quinn: quinn.clone(),
             for_clients: for_clients.clone(),
             stop: stop.clone(),
@@ -175,6 +182,11 @@ impl Endpoint {
         Ok(Dial { _stop: stop.drop_guard() })
     }
 
+    /// Records the `host:port` from which the replica `peer` should dial. If two processes use its key, the one there is kept.
+    pub fn expect_from(&self, peer: PublicKey, address: impl ToString) {
+        self.shared.expected.lock().unwrap_or_else(PoisonError::into_inner).insert(peer, address.to_string());
+    }
+
     /// Queues a frame on all connections of a peer. Succeeds if at least one accepts it.
     ///
     /// Delivery is not guaranteed: a lost connection, reported by [`Inbound::Down`](crate::Inbound::Down), loses its queued
@@ -196,11 +208,33 @@ impl Endpoint {
         self.push(&link, lane, frame)
     }
 
+    /// Queues a large frame for a replica as a transfer, which yields to [`Lane::Bodies`] and arrives as a frame of that lane. It is
+    /// skipped if a transfer with the same digest is still queued or unacknowledged. Releases before wire version 2 accept none.
+    pub fn transfer(&self, peer: &PublicKey, digest: Digest, frame: Bytes) -> Result<(), SendError> {
+        let link = self.shared.table.of_peer(peer).pop().filter(|link| link.class == Class::Replica);
+        let link = link.ok_or(SendError::NotConnected)?;
+        self.enqueue(frame, |frame| link.transfers.push(digest, frame))
+    }
+
+    /// Aborts the transfer with this digest, unless it has arrived.
+    pub fn cancel_transfer(&self, peer: &PublicKey, digest: &Digest) {
+        self.shared.table.of_peer(peer).iter().for_each(|link| link.transfers.cancel(digest));
+    }
+
+    /// Extends the 30 s that a client's large frame may take by its transmission time at this rate.
+    pub fn set_min_bandwidth(&self, bytes_per_second: u32) {
+        self.shared.min_bandwidth.store(bytes_per_second, Ordering::Relaxed);
+    }
+
     fn push(&self, link: &Link, lane: Lane, frame: Bytes) -> Result<(), SendError> {
+        self.enqueue(frame, |frame| link.queue(lane).push(frame))
+    }
+
+    fn enqueue(&self, frame: Bytes, push: impl FnOnce(Bytes) -> bool) -> Result<(), SendError> {
         if frame.is_empty() {
             return Err(SendError::Empty);
         }
-        if link.queue(lane).push(frame) {
+        if push(frame) {
             return Ok(());
         }
         self.shared.counters.outbound_queue_full.add();
@@ -234,9 +268,19 @@ impl Endpoint {
         self.shared.table.usage(peer)
     }
 
+    /// The shortest round trip seen on the newest connection of `peer`, if one is up.
+    pub fn min_round_trip(&self, peer: &PublicKey) -> Option<Duration> {
+        self.shared.table.min_round_trip(peer)
+    }
+
     /// The reason why the last attempt to dial `peer` failed; `None` if it succeeded or the peer is connected.
     pub fn dial_problem(&self, peer: &PublicKey) -> Option<DialProblem> {
         self.shared.problems.of(peer).filter(|_| self.shared.table.of_peer(peer).is_empty())
+    }
+
+    /// Whether a second process has tried to connect with the key of the connected replica `peer` in the last 10 s.
+    pub fn is_key_used_twice(&self, peer: &PublicKey) -> bool {
+        self.shared.table.of_peer(peer).iter().any(|link| link.contest.is_recent())
     }
 
     /// Maximum bytes queued on one lane to a peer of this class.
@@ -270,12 +314,17 @@ fn open(
         address => BindError::Socket { address, source },
     };
     let server = address.map(|_| socket::server_config(settings, directory, only)).transpose()?;
-    let config = socket::endpoint_config(settings)?;
     let socket = socket::bind(address).map_err(refused)?;
+    let port = socket.local_addr().map_err(refused)?.port();
+    let config = socket::endpoint_config(socket::reset_key(settings, address.map(|_| (port, only)))?)?;
     quinn::Endpoint::new(config, server, socket, runtime).map_err(refused)
 }
 
 impl Shared {
+    pub fn min_bandwidth(&self) -> u32 {
+        self.min_bandwidth.load(Ordering::Relaxed)
+    }
+
     /// Creates the budget for a peer's first connection.
     pub fn budget(&self, class: Class) -> Budget {
         match class {

@@ -13,6 +13,8 @@ pub(crate) enum Fault {
     Closed(String),
     #[error("replaced by a newer connection of the same replica")]
     Replaced,
+    #[error("this key is in use twice: another running process is already connected with it")]
+    KeyUsedTwice,
     #[error("the transport key is not in the directory")]
     UnknownKey,
     #[error("too many connections with this key or class")]
@@ -49,7 +51,13 @@ impl Fault {
             Self::HelloTimeout => 5,
             Self::OversizeFrame(_) => 7,
             Self::MalformedStream(_) => 8,
+            Self::KeyUsedTwice => 12,
         })
+    }
+
+    /// Whether the peer closed the connection for the reason `other`.
+    pub fn is_remote(&self, other: &Self) -> bool {
+        matches!(self, Self::Lost(ConnectionError::ApplicationClosed(close)) if close.error_code == other.code())
     }
 
     /// Closes the connection for this reason. Only the first close of a connection has an effect.

@@ -12,7 +12,7 @@ use std::time::Duration;
 /// Shorter frames are copied into a shared buffer, which is cheaper than passing each to QUIC separately.
 const COPY_BELOW: usize = 16 << 10;
 
-/// Time allowed for the rest of a large frame to arrive once it holds a permit.
+/// Time allowed for a client's large frame to arrive once it holds a permit, besides its transmission time.
 const LARGE_FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An invalid frame length.
@@ -136,17 +136,24 @@ impl ChunkReader {
         }
     }
 
-    /// Reads the next frame. A large frame first waits for a permit from the budget and must then arrive within a timeout. The
-    /// caller holds the permit until it has delivered the frame.
-    pub async fn frame(&mut self, assembler: &mut Assembler, budget: &Budget) -> Result<(Bytes, Option<Permit>), Fault> {
+    /// Reads the next frame. A client's large frame first waits for a permit from the budget, and must then arrive in time for
+    /// `bytes_per_second`. The caller holds the permit until it has delivered the frame.
+    pub async fn frame(
+        &mut self,
+        assembler: &mut Assembler,
+        budget: &Budget,
+        bytes_per_second: u32,
+    ) -> Result<(Bytes, Option<Permit>), Fault> {
         loop {
             if let Some(frame) = assembler.take_frame(self.chunk().await?)? {
                 return Ok((frame, None));
             }
             if let Some(length) = assembler.large() {
-                let permit = budget.acquire(length).await;
-                let rest = tokio::time::timeout(LARGE_FRAME_TIMEOUT, self.rest(assembler)).await;
-                return Ok((rest.map_err(|_| Fault::MalformedStream("a frame timed out"))??, permit));
+                // A replica's frame holds nothing that others need, and may wait long behind lanes of higher priority.
+                let Some(permit) = budget.acquire(length).await else { return Ok((self.rest(assembler).await?, None)) };
+                let transmission = Duration::from_secs(length as u64).checked_div(bytes_per_second).unwrap_or_default();
+                let rest = tokio::time::timeout(LARGE_FRAME_TIMEOUT.saturating_add(transmission), self.rest(assembler)).await;
+                return Ok((rest.map_err(|_| Fault::MalformedStream("a frame timed out"))??, Some(permit)));
             }
         }
     }

@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+/// The QUIC stream priority of transfers: between [`Lane::Bodies`] and [`Lane::Bulk`].
+pub(crate) const TRANSFER_PRIORITY: i32 = 1;
+
 /// One of the three streams of a connection in each direction. Frames keep their order within a lane, not across lanes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
@@ -32,8 +35,8 @@ impl Lane {
     /// The QUIC stream priority; higher values are sent first.
     pub(crate) const fn priority(self) -> i32 {
         match self {
-            Self::Votes => 2,
-            Self::Bodies => 1,
+            Self::Votes => 3,
+            Self::Bodies => 2,
             Self::Bulk => 0,
         }
     }

@@ -7,7 +7,8 @@
 //!
 //! ```text
 //! Endpoint ── accept / dial ──> connection ──> one reader per lane ──> Inbound channel of the peer's class
-//!     └── send ──> LaneQueue (bounded) ──> one writer per lane ──> one QUIC stream per lane and direction
+//!     ├── send ──> LaneQueue (bounded) ──> one writer per lane ──> one QUIC stream per lane and direction
+//!     └── transfer ──> Transfers (bounded) ──> one writer ──> one QUIC stream per large frame
 //! ```
 //!
 //! - If the channel is full, the reader waits and QUIC's flow control slows that peer down.
@@ -16,6 +17,8 @@
 
 mod budget;
 mod compat;
+mod config;
+mod congestion;
 mod connection;
 mod counters;
 mod dial;
@@ -25,6 +28,7 @@ mod fault;
 mod frame;
 mod handshake_limiter;
 mod inbound;
+mod incumbent;
 mod lane;
 mod queue;
 mod settings;
@@ -33,15 +37,18 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod transfer;
 mod usage;
 
 #[allow(deprecated)]
 pub use compat::*;
+pub use config::NetworkConfig;
 pub use dial::{Dial, DialProblem};
 pub use directory::{Class, Directory};
 pub use endpoint::{BindError, Endpoint, SendError};
 pub use frame::{Assembler, FrameError, coalesce};
 pub use inbound::{Channels, ConnectionId, Handshake, Inbound, LARGE_FRAMES};
+pub use incumbent::KEY_USED_TWICE;
 pub use lane::Lane;
 pub use settings::{ClassSettings, SMALL_FRAME, Settings};
 pub use usage::{Traffic, Usage};

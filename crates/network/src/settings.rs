@@ -49,8 +49,8 @@ pub struct ClassSettings {
 impl ClassSettings {
     /// Memory bound for one connection: windows, frames being received or delivered, and send queues.
     fn memory_bound(&self) -> u64 {
-        let frames = u64::from(self.max_frame).saturating_mul(6);
-        let queued = (self.queue_bytes as u64).saturating_mul(3);
+        let frames = u64::from(self.max_frame).saturating_mul(8);
+        let queued = (self.queue_bytes as u64).saturating_mul(4);
         self.windows().saturating_add(frames).saturating_add(queued)
     }
 

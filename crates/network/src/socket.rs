@@ -1,5 +1,6 @@
 //! UDP socket setup and QUIC configuration.
 
+use crate::congestion::ByDistanceFactory;
 use crate::directory::{Class, Directory};
 use crate::settings::Settings;
 use crate::tls;
@@ -19,6 +20,8 @@ const BUFFER_SYSCTLS: &str = if cfg!(target_os = "linux") { "net.core.rmem_max a
 /// A connection is lost after this many milliseconds without a packet from the peer.
 const IDLE_TIMEOUT: VarInt = VarInt::from_u32(10_000);
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
+/// The keep-alive interval of clients. After its NAT has changed its port, a client receives nothing until it sends a packet.
+const CLIENT_KEEP_ALIVE: Duration = Duration::from_millis(500);
 /// Upper bound for path MTU discovery. quinn passes ten packets to the kernel in one call, and all are lost if they exceed 64 KiB
 /// together.
 const MAX_PACKET_BYTES: u16 = 6_500;
@@ -64,7 +67,7 @@ pub(crate) fn server_config(
     let mut server = quinn::ServerConfig::with_crypto(Arc::new(tls::server_config(settings, directory, only)?));
     server
         .transport_config(transport(settings))
-        .migration(false)
+        .migration(true) // a NAT may change the port of the side that dials
         .max_incoming(MAX_HANDSHAKES)
         .incoming_buffer_size(INCOMING_BUFFER)
         .incoming_buffer_size_total(INCOMING_BUFFER_TOTAL);
@@ -91,33 +94,48 @@ fn transport(settings: &Settings) -> Arc<TransportConfig> {
     mtu_discovery.upper_bound(MAX_PACKET_BYTES);
     let mut transport = TransportConfig::default();
     transport
+        .congestion_controller_factory(Arc::new(ByDistanceFactory))
         .mtu_discovery_config(Some(mtu_discovery))
         .max_concurrent_uni_streams(VarInt::from_u32(3)) // one per lane
         .max_concurrent_bidi_streams(VarInt::from_u32(0))
+        .send_fairness(false) // transfers finish one after another, instead of all at the end
         .datagram_receive_buffer_size(None)
         // A third each, so that no lane can use up the connection's window.
         .stream_receive_window(VarInt::from_u32(replica.max(client) / 3))
         .receive_window(VarInt::from_u32(replica.min(client)))
         .send_window(u64::from(replica.min(client)))
         .max_idle_timeout(Some(IdleTimeout::from(IDLE_TIMEOUT)))
-        .keep_alive_interval(Some(KEEP_ALIVE))
+        .keep_alive_interval(Some(if settings.listen.is_some() { KEEP_ALIVE } else { CLIENT_KEEP_ALIVE }))
         .ack_frequency_config(Some(ack_frequency))
         .initial_rtt(Duration::from_millis(100)); // the default of 333 ms delays the first retransmission
     Arc::new(transport)
 }
 
-/// Derives the stateless reset key from the transport key, so that it survives a restart. A restarted process can then reset its
-/// old connections, and peers reconnect at once instead of waiting for the idle timeout.
-pub(crate) fn endpoint_config(settings: &Settings) -> Result<EndpointConfig, getrandom::Error> {
-    let identity = settings.identity.seed();
-    let reset_key = KeyedHash(Digest::of("pbft-network stateless reset", &[identity.as_slice()]));
+/// The stateless reset key of a socket. `listener` is the port of a listening socket and the class that it is restricted to.
+///
+/// No two sockets may share a key, or one could be made to reset the other's connections (RFC 9000, section 21.11). A listener's
+/// key is derived from the transport key, so that a restarted process can reset its old connections and peers reconnect at once.
+pub(crate) fn reset_key(settings: &Settings, listener: Option<(u16, Option<Class>)>) -> Result<Digest, getrandom::Error> {
+    let Some((port, only)) = listener else { return random_key() };
+    // The two ports may have the same number on different interfaces.
+    let for_clients = [u8::from(only == Some(Class::Client))];
+    Ok(Digest::of("pbft-network stateless reset", &[settings.identity.seed().as_slice(), &port.to_le_bytes(), &for_clients]))
+}
+
+fn random_key() -> Result<Digest, getrandom::Error> {
     let mut random = [0; 32];
     getrandom::fill(&mut random)?;
-    let mut config = EndpointConfig::new(Arc::new(reset_key));
+    Ok(Digest::from_bytes(random))
+}
+
+/// The QUIC configuration of a socket.
+pub(crate) fn endpoint_config(reset_key: Digest) -> Result<EndpointConfig, getrandom::Error> {
+    let id_key = random_key()?;
+    let mut config = EndpointConfig::new(Arc::new(KeyedHash(reset_key)));
     let _ = config.max_udp_payload_size(MAX_PACKET_BYTES); // fails below 1,200 only
     config
         .min_reset_interval(Duration::from_millis(1)) // every peer needs a reset right after a restart
-        .cid_generator(move || Box::new(AnyConnectionId { key: KeyedHash(Digest::from_bytes(random)), count: 0 }));
+        .cid_generator(move || Box::new(AnyConnectionId { key: KeyedHash(id_key), count: 0 }));
     Ok(config)
 }
 

@@ -4,14 +4,17 @@ use crate::budget::Budget;
 use crate::directory::Class;
 use crate::fault::Fault;
 use crate::inbound::ConnectionId;
+use crate::incumbent::Contest;
 use crate::lane::Lane;
 use crate::queue::LaneQueue;
 use crate::settings::Settings;
+use crate::transfer::Transfers;
 use crate::usage::{Counted, Totals, Traffic, Usage};
 use pbft_crypto::PublicKey;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Duration;
 use tokio::sync::SetOnce;
 
 /// Maximum connections per replica key: the one that is up, plus some that await their hello.
@@ -24,8 +27,10 @@ pub(crate) struct Link {
     pub peer: PublicKey,
     pub class: Class,
     queues: [LaneQueue; 3],
-    connection: quinn::Connection,
+    pub transfers: Transfers,
+    pub connection: quinn::Connection,
     counted: Counted,
+    pub contest: Contest,
     /// Set to close the connection.
     pub closing: SetOnce<Fault>,
     /// Set when the connection is gone and its `Down` delivered.
@@ -42,7 +47,8 @@ impl Link {
     ) -> Self {
         let queues = Lane::ALL.map(|_| LaneQueue::new(settings.of(class), budget.clone()));
         let (closing, finished) = (SetOnce::new(), SetOnce::new());
-        Self { id, peer, class, queues, connection, counted: Counted::default(), closing, finished }
+        let (transfers, contest) = (Transfers::new(settings.of(class)), Contest::default());
+        Self { id, peer, class, queues, transfers, connection, counted: Counted::default(), contest, closing, finished }
     }
 
     pub const fn queue(&self, lane: Lane) -> &LaneQueue {
@@ -52,6 +58,11 @@ impl Link {
             Lane::Bodies => bodies,
             Lane::Bulk => bulk,
         }
+    }
+
+    /// The bytes queued on a lane. Transfers count as bodies.
+    fn queued_bytes(&self, lane: Lane) -> usize {
+        self.queue(lane).bytes().saturating_add(if lane == Lane::Bodies { self.transfers.bytes() } else { 0 })
     }
 
     /// Closes the connection, unless it is already being closed for another reason.
@@ -155,13 +166,18 @@ impl Table {
             None => self.read().by_id.values().filter(|link| link.class == Class::Client).cloned().collect(),
         };
         links.iter().for_each(|link| self.count(link));
-        let queued = |lane| links.iter().fold(0, |sum: usize, link| sum.saturating_add(link.queue(lane).bytes()));
+        let queued = |lane| links.iter().fold(0, |sum: usize, link| sum.saturating_add(link.queued_bytes(lane)));
         Usage {
             traffic: self.totals.of(peer),
             up: links.len(),
             round_trip: links.last().map(|link| link.connection.rtt()),
             queued_bytes: Lane::ALL.map(|lane| (lane, queued(lane))).to_vec(),
         }
+    }
+
+    /// The shortest round trip seen on the newest connection of a peer.
+    pub fn min_round_trip(&self, peer: &PublicKey) -> Option<Duration> {
+        self.of_peer(peer).last().map(|link| link.connection.min_rtt())
     }
 
     fn count(&self, link: &Link) {

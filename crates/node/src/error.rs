@@ -16,7 +16,7 @@ pub enum RunError {
     #[error(transparent)]
     Home(#[from] HomeError),
     /// The service that the genesis names is not built in.
-    #[error("the genesis names the service {0}, but this program has only kv and null")]
+    #[error("the genesis names the service {0:?}, but this program has only kv and null")]
     UnknownService(String),
     /// The journal could not be opened.
     #[error(
@@ -72,6 +72,17 @@ pub enum RunError {
 }
 
 impl RunError {
+    /// Classifies a failure to recover from the data directory at `path`.
+    pub(crate) fn from_recovery(path: PathBuf, error: RecoveryError) -> Self {
+        match error {
+            RecoveryError::Journal(OpenError::Disk(source))
+            | RecoveryError::Fetched(source)
+            | RecoveryError::Snapshot(SnapshotError::Disk(source)) => Self::Disk { path, source },
+            RecoveryError::Journal(source) => Self::Journal { path, source },
+            source => Self::Recovery { path, source },
+        }
+    }
+
     /// The process's exit code for this error.
     pub const fn exit_code(&self) -> ExitCode {
         match self {

@@ -15,8 +15,10 @@
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 
+mod check;
 mod clock;
 mod error;
+mod escape;
 mod exit;
 mod ingress;
 mod pipeline;
@@ -30,16 +32,23 @@ mod threads;
 pub const VERSION: &str =
     if cfg!(pbft_fail_points) { concat!(env!("CARGO_PKG_VERSION"), "+fail-points") } else { env!("CARGO_PKG_VERSION") };
 
+pub use check::check;
 pub use error::RunError;
+pub use escape::{escape, escape_json, escape_lines};
 pub use exit::ExitCode;
-pub use run::{run, run_named_service};
+pub use pbft_network::NetworkConfig;
+pub use run::{BUILT_IN_SERVICES, run, run_named_service};
 pub use setup::arguments;
+pub use setup::command_line::parse_command_line;
 pub use setup::config::{LimitsConfig, LogFormat, ReplicaConfig, TimingConfig, malformed_address};
 pub use setup::home::{Home, HomeError, initialise_data, is_development_key, toml_mistake};
 pub use setup::rejoin::{OperatorError, rejoin, repair};
 pub use setup::runtime::block_on;
 pub use setup::signals::stop_on_signals;
-pub use telemetry::healthcheck::healthcheck;
+pub use setup::warnings::genesis_warnings;
+pub use telemetry::healthcheck::{fetch_status, healthcheck};
 pub use telemetry::http::HttpError;
+pub use telemetry::local_report::{LocalReport, PeerStatus, local_report};
+pub use telemetry::log::output::print_error;
 pub use telemetry::log::start_logging;
 pub use telemetry::status_page::StatusPage;

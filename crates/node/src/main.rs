@@ -1,9 +1,9 @@
 //! `pbftd`, the daemon that runs one honest replica.
 
-use clap::Parser;
 use pbft_node::arguments::{Arguments, Command, HomeArguments};
 use pbft_node::{
-    ExitCode, Home, LogFormat, block_on, healthcheck, rejoin, repair, run_named_service, start_logging, stop_on_signals,
+    ExitCode, Home, LogFormat, block_on, escape, healthcheck, parse_command_line, print_error, rejoin, repair, run_named_service,
+    start_logging, stop_on_signals,
 };
 use std::io::{ErrorKind, Write};
 
@@ -13,7 +13,7 @@ use std::io::{ErrorKind, Write};
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> std::process::ExitCode {
-    let arguments = Arguments::parse();
+    let arguments: Arguments = parse_command_line().unwrap_or_else(|error| error.exit());
     let outcome = match arguments.command {
         Command::Start { home, rejoin, log_format } => start(&home, rejoin, log_format),
         Command::Repair { home, from_certificate: _ } => run_repair(&home),
@@ -22,8 +22,7 @@ fn main() -> std::process::ExitCode {
     };
     outcome
         .unwrap_or_else(|(message, code)| {
-            // If standard error is closed or full, the exit code has to suffice.
-            let _ = writeln!(std::io::stderr(), "pbftd: {message}");
+            print_error(&format!("pbftd: {}", escape(&message)));
             code
         })
         .into()
@@ -47,7 +46,7 @@ fn load(arguments: &HomeArguments) -> Result<Home, (String, ExitCode)> {
 
 /// Prints a line to standard output. A closed pipe is not an error.
 fn print(line: &str) -> Result<(), (String, ExitCode)> {
-    match writeln!(std::io::stdout(), "{line}") {
+    match writeln!(std::io::stdout(), "{}", escape(line)) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
             Err((format!("cannot write to standard output: {error}"), ExitCode::Io))
         }
@@ -57,13 +56,9 @@ fn print(line: &str) -> Result<(), (String, ExitCode)> {
 
 fn check(arguments: &HomeArguments) -> Outcome {
     let home = load(arguments)?;
-    home.check_data().map_err(|error| (error.to_string(), error.exit_code()))?;
-    if let Some(address) = home.config.repeated_address() {
-        let config = home.path.join("config.toml");
-        return Err((
-            format!("{}: replicas lists {address} twice; each replica needs its own address", config.display()),
-            ExitCode::Configuration,
-        ));
+    let warnings = pbft_node::check(&home).map_err(|error| (error.to_string(), error.exit_code()))?;
+    for warning in &warnings {
+        let _ = writeln!(std::io::stderr(), "pbftd: warning: {}", escape(warning));
     }
     let genesis = &home.genesis;
     print(&format!(
@@ -73,7 +68,8 @@ fn check(arguments: &HomeArguments) -> Outcome {
         genesis.max_faulty(),
         genesis.cluster_id()
     ))?;
-    print(&format!("{} is in order", home.path.display()))?;
+    let verdict = if warnings.is_empty() { "is in order" } else { "is valid, but see the warnings" };
+    print(&format!("{} {verdict}", home.path.display()))?;
     Ok(ExitCode::Yes)
 }
 
@@ -94,6 +90,17 @@ fn run_repair(arguments: &HomeArguments) -> Outcome {
 
 fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> Outcome {
     start_logging(log_format);
+    let io_error = |error: std::io::Error| (error.to_string(), ExitCode::Io);
+    let outcome = block_on(async {
+        let stop = stop_on_signals().map_err(io_error)?;
+        let home = prepare(arguments, as_learner)?;
+        run_named_service(home, None, stop).await.map_err(|error| (error.to_string(), error.exit_code()))
+    });
+    outcome.map_err(io_error)?.map(|()| ExitCode::Yes)
+}
+
+/// Loads the home and, for a learner, creates its journal.
+fn prepare(arguments: &HomeArguments, as_learner: bool) -> Result<Home, (String, ExitCode)> {
     let home = load(arguments)?;
     if as_learner {
         rejoin(&home).map_err(|error| (error.to_string(), error.exit_code()))?;
@@ -103,10 +110,5 @@ fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> 
             "rejoining without the lost journal: this replica follows the cluster but never votes"
         );
     }
-    let io_error = |error: std::io::Error| (error.to_string(), ExitCode::Io);
-    let outcome = block_on(async {
-        let stop = stop_on_signals().map_err(io_error)?;
-        run_named_service(home, None, stop).await.map_err(|error| (error.to_string(), error.exit_code()))
-    });
-    outcome.map_err(io_error)?.map(|()| ExitCode::Yes)
+    Ok(home)
 }

@@ -8,30 +8,36 @@ use crate::pipeline::channels::QUERY_QUEUE_CAPACITY;
 use crate::pipeline::sender::MessageSender;
 use crate::setup::home::{Home, HomeError};
 use crate::setup::recovery;
+use crate::setup::warnings::config_warnings;
 use crate::shared::byte_budget::MAX_QUEUED_REQUEST_BYTES;
 use crate::shared::{MAX_JOURNAL_BACKLOG_BYTES, Shared};
 use crate::telemetry::http;
 use crate::telemetry::inspector::{Inspector, Running};
-use crate::telemetry::log::rate_limit::report_dropped_periodically;
+use crate::telemetry::log::output::NonBlockingLog;
+use crate::telemetry::log::rate_limit::{report_dropped, report_dropped_periodically};
+use crate::telemetry::log::stalls::log_stalls;
 use crate::telemetry::metered_service::Metered;
 use crate::telemetry::queue_gauge::QueueGauge;
 use crate::threads;
 use crate::threads::{InboundReceiver, REPLICA_QUEUE_CAPACITY, Resources};
 use pbft_message::{Authenticator, Genesis, Parameters, Signer, alpn};
 use pbft_network::{Channels, Class, Dial, Directory, Endpoint, LARGE_FRAMES, SMALL_FRAME, Settings};
-use pbft_protocol::Outbound;
 use pbft_protocol::agreement::Config;
 use pbft_protocol::service::Service;
-use pbft_replica::{GROUP_BYTES, Recovered, RecoveryError, recover};
+use pbft_protocol::{Bandwidth, Outbound};
+use pbft_replica::{GROUP_BYTES, Recovered, recover};
 use pbft_services::kv::KeyValueStore;
 use pbft_services::null::NullService;
-use pbft_storage::{FileDisk, Journal, OpenError, SnapshotError};
+use pbft_storage::{FileDisk, Journal};
 use rayon::{ThreadPool, ThreadPoolBuilder};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+
+/// The services that [`run_named_service`] can run.
+pub const BUILT_IN_SERVICES: [&str; 2] = ["kv", "null"];
 
 /// Runs a replica of the built-in service that its genesis names, until `stop` is cancelled.
 pub async fn run_named_service(home: Home, outbound: Option<Outbound>, stop: CancellationToken) -> Result<(), RunError> {
@@ -62,17 +68,24 @@ pub async fn run_named_service(home: Home, outbound: Option<Outbound>, stop: Can
 /// }
 /// ```
 pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>, stop: CancellationToken) -> Result<(), RunError> {
+    let _log = NonBlockingLog::begin();
     let clock = Clock::start();
+    for warning in config_warnings(&home.config) {
+        tracing::warn!(event = "doubtful_setting", "{warning}");
+    }
+    let bandwidth = Bandwidth::new(home.network()?.min_bandwidth);
     // Lock the data directory first, so that a second start reports the lock and not a port in use.
     home.check_data()?;
     let disk = FileDisk::open(&home.data()).map_err(HomeError::Lock)?;
     let shared = Arc::new(Shared::new(home.genesis.replica_count()));
     let inspector = Arc::new(Inspector::new(&home, shared.clone(), clock, memory_bound(&home)));
+    inspector.disk.start(home.data(), shared.clone()).map_err(RunError::Thread)?;
     let http = home.config.http_address();
     // Serve HTTP before recovery, which may take long, so that `/readyz` reports that the replica is starting.
     let mut telemetry = JoinSet::new();
     telemetry.spawn(http::serve(http::listen(http)?, inspector.clone()));
     telemetry.spawn(report_dropped_periodically());
+    telemetry.spawn(log_stalls(inspector.clone()));
 
     let (service, hashing) = Metered::new(service);
     let authenticator = Authenticator::new(home.genesis.clone());
@@ -93,12 +106,13 @@ pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>,
     let handshake = Arc::new(ReplicaHandshake::new(home.config.replica, &home.genesis, shared.clone()));
     let directory = directory(&home.genesis);
     let endpoint = Endpoint::bind(settings(&home), directory.clone(), handshake, channels)?;
+    endpoint.set_min_bandwidth(bandwidth.bytes_per_second());
     let sender =
         MessageSender::new(endpoint.clone(), clock, home.config.replica, &home.genesis, outbound, (directory, shared.clone()));
-    let resources = Resources { authenticator, pool, clock, shared, inspector: inspector.clone(), sender };
+    let resources = Resources { authenticator, pool, clock, shared, inspector: inspector.clone(), sender, bandwidth };
     let threads = threads::start(&home, (recovered, hashing), resources, (from_replicas, from_clients), &mut queues)?;
     let _dials = dial_others(&home, &endpoint)?;
-    inspector.started(Running { endpoint: endpoint.clone(), queues });
+    inspector.started(Running { endpoint: endpoint.clone(), queues, bandwidth });
     drop(inspector);
     let listen = home.config.listen;
     tracing::info!(
@@ -113,6 +127,7 @@ pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>,
     let result = threads.wait(stop).await;
     telemetry.shutdown().await;
     endpoint.shutdown().await;
+    report_dropped();
     tracing::info!(event = "stopped", replica = home.config.replica.0, "replica stopped");
     result
 }
@@ -125,8 +140,7 @@ fn recover_replica<S: Service>(
     clock: Clock,
     pool: &ThreadPool,
 ) -> Result<Recovered<FileDisk, S>, RunError> {
-    let disk_error = |source| RunError::Disk { path: home.data(), source };
-    Journal::bind(disk.share(), &home.identity()).map_err(disk_error)?;
+    Journal::bind(disk.share(), &home.identity()).map_err(|source| RunError::Disk { path: home.data(), source })?;
     let config =
         Config { authenticator: authenticator.clone(), timing: home.config.timing.timing(), limits: home.config.limits.limits() };
     let signer = Signer::new(home.config.replica, *authenticator.domain(), home.signing_key.clone());
@@ -134,12 +148,7 @@ fn recover_replica<S: Service>(
     let disks = (disk.share(), disk.share(), disk);
     let verify = |records| pool.install(|| recovery::verify(authenticator, records));
     let recovered = recover(disks, &home.identity(), service, config, signer, clock.now(), verify);
-    let recovered = recovered.map_err(|error| match error {
-        RecoveryError::Journal(OpenError::Disk(source)) | RecoveryError::Fetched(source) => disk_error(source),
-        RecoveryError::Snapshot(SnapshotError::Disk(source)) => disk_error(source),
-        RecoveryError::Journal(source) => RunError::Journal { path: home.data(), source },
-        source => RunError::Recovery { path: home.data(), source },
-    })?;
+    let recovered = recovered.map_err(|error| RunError::from_recovery(home.data(), error))?;
     if let Some(torn) = &recovered.torn {
         tracing::warn!(
             event = "torn_tail",
@@ -195,8 +204,9 @@ fn verification_pool() -> Result<ThreadPool, RunError> {
 /// Dials the replicas with a higher ID; those with a lower ID dial this one.
 fn dial_others(home: &Home, endpoint: &Endpoint) -> Result<Vec<Dial>, RunError> {
     let replicas = home.genesis.transport_keys().zip(&home.config.replicas);
-    let others = replicas.filter(|((replica, _), _)| *replica > home.config.replica);
-    others.map(|((_, key), address)| Ok(endpoint.dial(key, address)?)).collect()
+    let (higher, lower): (Vec<_>, Vec<_>) = replicas.partition(|((replica, _), _)| *replica > home.config.replica);
+    lower.into_iter().for_each(|((_, key), address)| endpoint.expect_from(key, address));
+    higher.into_iter().map(|((_, key), address)| Ok(endpoint.dial(key, address)?)).collect()
 }
 
 /// Upper bound on the size of a vote or a client table entry, including map overhead.

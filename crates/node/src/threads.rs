@@ -22,6 +22,7 @@ use crate::telemetry::metered_service::HashingStart;
 use crate::telemetry::queue_gauge::QueueGauge;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use pbft_message::{Authenticator, Parameters, ReplicaId};
+use pbft_protocol::Bandwidth;
 use pbft_protocol::service::Service;
 use pbft_replica::{Execution, Recovered, SnapshotPolicy, Throttle};
 use pbft_storage::FileDisk;
@@ -54,6 +55,7 @@ pub struct Resources {
     pub shared: Arc<Shared>,
     pub inspector: Arc<Inspector>,
     pub sender: MessageSender,
+    pub bandwidth: Bandwidth,
 }
 
 /// The threads of a running replica.
@@ -124,8 +126,9 @@ pub fn start<S: Service>(
     (from_replicas, from_clients): (InboundReceiver, InboundReceiver),
     queues: &mut Vec<QueueGauge>,
 ) -> Result<Threads, RunError> {
-    let Recovered { mut journal, snapshots, fetched, executor, replica, .. } = recovered;
-    let Resources { authenticator, pool, clock, shared, inspector, sender } = resources;
+    let Recovered { mut journal, snapshots, fetched, executor, mut replica, .. } = recovered;
+    let Resources { authenticator, pool, clock, shared, inspector, sender, bandwidth } = resources;
+    replica.set_min_bandwidth(bandwidth);
     let forensics = journal.disk_mut().share();
     let (fail, failed) = mpsc::channel(8);
     let (for_core_replicas, core_replicas) = queue("core_replicas", REPLICA_QUEUE_CAPACITY, queues);
@@ -164,8 +167,10 @@ pub fn start<S: Service>(
         last_execution: LastExecution::default(),
         stop_deadline: None,
     };
+    let mut execution = Execution::new(executor, others, fetched, home.config.limits.transfer_bytes_per_second);
+    execution.set_min_bandwidth(bandwidth);
     let execution = ExecutorThread {
-        execution: Execution::new(executor, others, fetched, home.config.limits.transfer_bytes_per_second),
+        execution,
         inbox: Inbox::new(executor_inbox, query_inbox),
         core: for_core,
         sender: sender.clone(),
@@ -176,8 +181,7 @@ pub fn start<S: Service>(
         clock,
         hashing,
     };
-    let (replica, genesis) = (home.config.replica, home.genesis.clone());
-    let queries = Queries { replica, genesis, shared: shared.clone(), inspector, sender: sender.clone() };
+    let queries = Queries { genesis: home.genesis.clone(), shared: shared.clone(), inspector, sender: sender.clone() };
     let replicas = home.genesis.transport_keys().map(|(id, key)| (key, id)).collect();
     let Parameters { max_batch_bytes, log_window, .. } = home.genesis.parameters;
     let signatures = (log_window as usize).saturating_mul(home.genesis.replica_count().saturating_add(2));
@@ -187,6 +191,7 @@ pub fn start<S: Service>(
         relays: Authenticator::with_memory(home.genesis.clone(), signatures),
         views: Authenticator::with_memory(home.genesis.clone(), signatures),
         replicas,
+        from_clients,
         core_replicas: for_core_replicas,
         core_clients: for_core_clients,
         executor: for_queries,
@@ -202,7 +207,7 @@ pub fn start<S: Service>(
     };
     let (network, stopped) = (tokio::runtime::Handle::current(), stop_ingress.clone());
     let run_ingress = move || {
-        network.block_on(stopped.run_until_cancelled(ingress.run(from_replicas, from_clients)));
+        network.block_on(stopped.run_until_cancelled(ingress.run(from_replicas)));
         Ok(())
     };
     let write = move || journal::run(journal, &journal_inbox, &sender, &waker, &shared).map_err(RunError::JournalFailed);

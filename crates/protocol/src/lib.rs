@@ -9,12 +9,13 @@
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 
 pub mod agreement;
+mod bandwidth;
 pub mod execution;
 mod now;
 mod outbound;
 pub mod service;
 pub mod session;
 
+pub use bandwidth::Bandwidth;
 pub use now::Now;
-pub(crate) use now::transmission_time;
 pub use outbound::{Outbound, Outgoing, Traffic};

@@ -3,21 +3,22 @@
 //! A new request goes to the primary of the presumed view. The first request is broadcast to all replicas because no view is
 //! known yet, and so is a periodic *sample*, which lets the backups measure the primary (R18). After a timeout or the first
 //! refusal, a request is broadcast repeatedly with backoff. An answer is accepted once `weak_quorum` distinct replicas have
-//! sent it, because one of them is correct. Two details:
+//! sent it, because one of them is correct. Three details:
 //!
 //! - `Busy` is not an answer. It only delays retransmission to the replica that sent it, so a faulty replica cannot use it to
 //!   keep the request from the others.
 //! - A correct replica may change its answer, from a refusal to a reply or from results to "no longer kept". Each of a
 //!   replica's last few distinct answers therefore counts, but only once.
+//! - A large request is not broadcast while it may be in transit, and rarely repeated on the same connection (R24).
 
 #[cfg(test)]
 mod tests;
 
-use crate::transmission_time;
+use crate::Bandwidth;
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{
-    Authenticator, Blob, Blobs, ClientId, ClientMessage, Genesis, Outcome, Parameters, ReplicaId, ReplicaMessage, Reply, Request,
-    RequestRefusal, SequenceNumber, Signed, Timestamp, View, codec,
+    Authenticator, Blob, Blobs, ClientId, ClientMessage, Genesis, LARGE_BODY_BYTES, Outcome, Parameters, ReplicaId, ReplicaMessage,
+    Reply, Request, RequestRefusal, SequenceNumber, Signed, Timestamp, View, codec,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -25,6 +26,10 @@ use std::time::Duration;
 
 /// The largest request that is broadcast as a sample.
 const MAX_SAMPLE_BYTES: usize = 64 << 10;
+
+/// A request that takes this long to transmit counts as large whatever its size, and one that takes twice as long is no sample.
+/// At the default bandwidth, these are the limits by size.
+const LARGE_TRANSMISSION: Duration = Duration::from_micros(15_625);
 
 /// The number of distinct answers kept per replica and request. The oldest is dropped first.
 const MAX_ANSWERS_PER_REPLICA: usize = 4;
@@ -41,6 +46,10 @@ const MAX_ADAPTIVE_DELAY: Duration = Duration::from_secs(2);
 pub const RETRY_MAX: Duration = Duration::from_secs(4);
 /// The minimum pause after `Busy`.
 const BUSY_MIN: Duration = Duration::from_millis(20);
+/// A large request is broadcast after this many transmission times: to the primary, on to the backups, and one to spare.
+const TRANSIT_FACTOR: u32 = 3;
+/// A large request is repeated on a connection only after this many transmission times and `RETRY_MAX`, in case its reply was lost.
+const REPEAT_FACTOR: u32 = 8;
 /// The interval between samples. Backups can measure the primary only on requests that they have seen (R18).
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -72,6 +81,9 @@ pub struct Session {
     /// A lower bound on the next deadline, cached to avoid scanning all requests on every message.
     wake: Option<Duration>,
     bytes_in_flight: usize,
+    bandwidth: Bandwidth,
+    /// The replicas that are known to be unreachable.
+    disconnected: BTreeSet<ReplicaId>,
     /// The moving average of request latency.
     average_latency: Duration,
     /// The time at which the last reply was accepted.
@@ -96,6 +108,12 @@ struct Outstanding {
     deadline: Duration,
     /// The replicas that answered `Busy`, each with the end of its pause.
     busy: BTreeMap<ReplicaId, Duration>,
+    /// For a large request: its transmission time, else zero.
+    transit: Duration,
+    /// The last time that a large request ahead of it was answered, or else `since`.
+    queued_until: Duration,
+    /// For a large request: the replicas that it was sent to, and when.
+    sent: BTreeMap<ReplicaId, Duration>,
 }
 
 /// The final outcome of a request.
@@ -163,11 +181,18 @@ impl Session {
             outstanding: BTreeMap::new(),
             wake: None,
             bytes_in_flight: 0,
+            bandwidth: Bandwidth::default(),
+            disconnected: BTreeSet::new(),
             average_latency: Duration::ZERO,
             last_answer: Duration::ZERO,
             to_send: BTreeSet::new(),
             completed: VecDeque::new(),
         }
+    }
+
+    /// Sets the bandwidth from which retransmission delays are computed. The default is [`Bandwidth::LAN`].
+    pub const fn set_min_bandwidth(&mut self, bandwidth: Bandwidth) {
+        self.bandwidth = bandwidth;
     }
 
     /// Signs a request with the next timestamp, max(last + 1, wall clock in microseconds since 1970), and starts sending it.
@@ -177,7 +202,8 @@ impl Session {
         let request = self.sign(timestamp, operations)?;
         let primary = self.genesis.primary(self.view());
         let is_due = self.last_sample.is_none_or(|last| now >= last.saturating_add(SAMPLE_INTERVAL));
-        let is_sample = is_due && request.size() <= MAX_SAMPLE_BYTES;
+        let is_quick = self.bandwidth.transmission_time(request.size()) <= LARGE_TRANSMISSION.saturating_mul(2);
+        let is_sample = is_due && is_quick && request.size() <= MAX_SAMPLE_BYTES;
         self.insert(now, request, (!is_sample).then_some(primary))?;
         if is_sample {
             self.last_sample = Some(now);
@@ -222,28 +248,42 @@ impl Session {
             ReplicaMessage::Refused { client, timestamp, view, refusal } => {
                 self.on_refused(now, from, (client, timestamp), view, refusal);
             }
-            ReplicaMessage::RequestStatus { .. } | ReplicaMessage::Report { .. } | ReplicaMessage::Evidence { .. } => {}
+            _ => {}
         }
     }
 
     /// Handles a new connection to a replica by retransmitting its requests, which may have been lost.
     pub fn handle_connected(&mut self, replica: ReplicaId) {
+        self.disconnected.remove(&replica);
         let is_recipient = |outstanding: &Outstanding| outstanding.primary.is_none_or(|primary| primary == replica);
         let ids = self.outstanding.iter().filter(|(_, outstanding)| is_recipient(outstanding)).map(|(id, _)| (*id, replica));
         self.to_send.extend(ids);
     }
 
+    /// Reports that there is no connection to a replica, so that a large request does not wait for it.
+    pub fn handle_disconnected(&mut self, replica: ReplicaId) {
+        self.disconnected.insert(replica);
+    }
+
     /// Queues the retransmissions that are due.
     pub fn handle_timeout(&mut self, now: Duration) {
         let first = self.first_delay();
+        // Large requests share the links, so each may have to wait for the largest.
+        let longest = self.outstanding.values().map(|outstanding| outstanding.transit).max().unwrap_or_default();
         for (id, outstanding) in &mut self.outstanding {
             let due = outstanding.busy.iter().filter(|(_, until)| **until <= now).map(|(replica, _)| *replica);
             self.to_send.extend(due.map(|replica| (*id, replica)));
             outstanding.busy.retain(|_, until| *until > now);
-            if outstanding.deadline <= now {
-                outstanding.send_to_all(&self.genesis, *id, &mut self.to_send);
-                outstanding.set_timer(now, first);
+            if outstanding.deadline > now {
+                continue;
             }
+            let is_reachable = outstanding.primary.is_some_and(|primary| !self.disconnected.contains(&primary));
+            if is_reachable && outstanding.is_in_transit(now, longest) {
+                outstanding.deadline = now.saturating_add(RETRY_INITIAL);
+                continue;
+            }
+            outstanding.send_to_all(&self.genesis, *id, now, &mut self.to_send);
+            outstanding.set_timer(now, first);
         }
         self.wake = self.outstanding.values().map(|outstanding| outstanding.due()).min();
     }
@@ -310,10 +350,25 @@ impl Session {
         }
         let digest = request.digest(self.authenticator.domain());
         let (answers, busy) = (Vec::new(), BTreeMap::new());
-        let mut outstanding = Outstanding { request, digest, since: now, answers, primary, attempts: 0, deadline: now, busy };
+        let time = self.bandwidth.transmission_time(request.size());
+        let is_large = request.size() >= LARGE_BODY_BYTES || time >= LARGE_TRANSMISSION;
+        let (transit, sent) = (if is_large { time } else { Duration::ZERO }, BTreeMap::new());
+        let mut outstanding = Outstanding {
+            request,
+            digest,
+            since: now,
+            answers,
+            primary,
+            attempts: 0,
+            deadline: now,
+            busy,
+            transit,
+            queued_until: now,
+            sent,
+        };
         match primary {
-            Some(primary) => _ = self.to_send.insert((id, primary)),
-            None => outstanding.send_to_all(&self.genesis, id, &mut self.to_send),
+            Some(primary) => outstanding.send_to(primary, id, now, &mut self.to_send),
+            None => outstanding.send_to_all(&self.genesis, id, now, &mut self.to_send),
         }
         self.bytes_in_flight = self.bytes_in_flight.saturating_add(outstanding.request.size());
         outstanding.set_timer(now, self.first_delay());
@@ -345,6 +400,9 @@ impl Session {
             Outcome::ExecutedResultGone => Err(RequestError::ResultGone(reply.sequence)),
         };
         let latency = now.saturating_sub(outstanding.since).min(MAX_ADAPTIVE_DELAY);
+        if !outstanding.transit.is_zero() {
+            self.outstanding.range_mut(id..).for_each(|(_, behind)| behind.queued_until = now);
+        }
         self.average_latency = self.average_latency.saturating_mul(7).saturating_add(latency).checked_div(8).unwrap_or_default();
         self.last_answer = now;
         self.complete(id, result);
@@ -356,7 +414,7 @@ impl Session {
         let Some(outstanding) = self.outstanding.get_mut(&id) else { return };
         if let RequestRefusal::Busy { retry_after_ms } = refusal {
             // Do not retransmit a large request while the previous copy may be in transit.
-            let min_pause = BUSY_MIN.max(transmission_time(outstanding.request.size()));
+            let min_pause = BUSY_MIN.max(self.bandwidth.transmission_time(outstanding.request.size()));
             let pause = Duration::from_millis(retry_after_ms).min(RETRY_MAX).max(min_pause);
             outstanding.busy.insert(from, now.saturating_add(pause));
             return self.wake_by(now.saturating_add(pause));
@@ -366,7 +424,7 @@ impl Session {
             return self.complete(id, Err(RequestError::Refused(refusal)));
         }
         if outstanding.primary.is_some() {
-            outstanding.send_to_all(&self.genesis, id, &mut self.to_send);
+            outstanding.send_to_all(&self.genesis, id, now, &mut self.to_send);
             outstanding.set_timer(now, first);
             let deadline = outstanding.deadline;
             self.wake_by(deadline);
@@ -388,7 +446,7 @@ impl Session {
         RETRY_INITIAL
             .max(self.average_latency.saturating_mul(3))
             .min(MAX_ADAPTIVE_DELAY)
-            .saturating_add(transmission_time(self.bytes_in_flight))
+            .saturating_add(self.bandwidth.transmission_time(self.bytes_in_flight))
     }
 
     fn remove(&mut self, id: RequestId) {
@@ -433,10 +491,25 @@ impl Outstanding {
         self.busy.values().copied().fold(self.deadline, Duration::min)
     }
 
-    fn send_to_all(&mut self, genesis: &Genesis, id: RequestId, to_send: &mut BTreeSet<(RequestId, ReplicaId)>) {
+    /// Whether the request is large, and may still be on its way to the primary or from there to the backups.
+    fn is_in_transit(&self, now: Duration, longest: Duration) -> bool {
+        !self.transit.is_zero() && now < self.queued_until.saturating_add(longest.saturating_mul(TRANSIT_FACTOR))
+    }
+
+    fn send_to_all(&mut self, genesis: &Genesis, id: RequestId, now: Duration, to_send: &mut BTreeSet<(RequestId, ReplicaId)>) {
         self.primary = None;
-        let busy = &self.busy;
-        to_send.extend(genesis.replica_ids().filter(|replica| !busy.contains_key(replica)).map(|replica| (id, replica)));
+        genesis.replica_ids().for_each(|replica| self.send_to(replica, id, now, to_send));
+    }
+
+    fn send_to(&mut self, replica: ReplicaId, id: RequestId, now: Duration, to_send: &mut BTreeSet<(RequestId, ReplicaId)>) {
+        let pause = RETRY_MAX.saturating_add(self.transit.saturating_mul(REPEAT_FACTOR));
+        if self.busy.contains_key(&replica) || self.sent.get(&replica).is_some_and(|at| now < at.saturating_add(pause)) {
+            return;
+        }
+        if !self.transit.is_zero() {
+            self.sent.insert(replica, now);
+        }
+        to_send.insert((id, replica));
     }
 
     /// Schedules the next broadcast with capped exponential backoff. Up to 25% jitter is subtracted so that clients do not retry

@@ -9,6 +9,7 @@ use pbft_message::{
     ClientId, FetchState, Message, ReplicaId, Reply, RequestState, SequenceNumber, StableCertificate, StateReply, Timestamp,
     Verified, View,
 };
+use pbft_protocol::Bandwidth;
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Action, Replica};
 use pbft_protocol::execution::{Executor, FrozenState, InstallError, Ordered, OutOfOrder, Poison, RequestWindow, Transfer};
@@ -185,6 +186,7 @@ pub struct Execution<S, D> {
     fetched_bytes: u64,
     state_server: StateServer,
     reply_limiter: ReplyLimiter,
+    bandwidth: Bandwidth,
 }
 
 impl<S: Service, D: Disk> Execution<S, D> {
@@ -203,7 +205,13 @@ impl<S: Service, D: Disk> Execution<S, D> {
             fetched_bytes: 0,
             state_server,
             reply_limiter,
+            bandwidth: Bandwidth::LAN,
         }
+    }
+
+    /// Sets the bandwidth from which state transfer timeouts and the pause before repeating a large reply are computed.
+    pub const fn set_min_bandwidth(&mut self, bandwidth: Bandwidth) {
+        self.bandwidth = bandwidth;
     }
 
     /// Handles one command at monotonic time `now`. After an error the replica must stop.
@@ -211,6 +219,7 @@ impl<S: Service, D: Disk> Execution<S, D> {
         let mut effects = match command {
             ExecutorCommand::Execute(ordered) => {
                 let executed = self.executor.execute(&ordered)?;
+                executed.replies.iter().for_each(|reply| self.reply_limiter.sent(reply, now, self.bandwidth));
                 let event = FromExecutor::Executed { sequence: executed.sequence, checkpoint: executed.checkpoint };
                 let certified = executed.checkpoint.map(|_| self.checkpoint_effects(executed.sequence));
                 let clients = self.executor.clients_changed().then(|| self.client_effects(executed.sequence));
@@ -232,7 +241,8 @@ impl<S: Service, D: Disk> Execution<S, D> {
             }
             ExecutorCommand::Answer { client, timestamp, view } => {
                 let reply = self.executor.answer(client, timestamp, view);
-                vec![ExecutionEffect::Reply(reply.into_iter().filter(|reply| self.reply_limiter.admit(reply, now)).collect())]
+                let reply = reply.filter(|reply| self.reply_limiter.admit(reply, now, self.bandwidth));
+                vec![ExecutionEffect::Reply(reply.into_iter().collect())]
             }
             ExecutorCommand::Fetch { from, question } => {
                 self.state_server.enqueue(now, from, question, &mut self.executor);
@@ -290,6 +300,11 @@ impl<S: Service, D: Disk> Execution<S, D> {
         self.executor.request_state(client, timestamp)
     }
 
+    /// The timestamp above which a client should continue after `TooOld` (R8).
+    pub fn timestamp_floor(&self, client: ClientId) -> Timestamp {
+        self.executor.timestamp_floor(client)
+    }
+
     /// The last executed sequence number.
     pub const fn executed(&self) -> SequenceNumber {
         self.executor.executed()
@@ -332,7 +347,8 @@ impl<S: Service, D: Disk> Execution<S, D> {
             opened => opened?,
         }
         let kept = self.fetched.digests().copied().collect();
-        self.transfer = Some(Transfer::new(target, self.others.iter().copied(), self.executor.local(), kept));
+        let transfer = Transfer::new(target, self.others.iter().copied(), self.executor.local(), kept);
+        self.transfer.insert(transfer).set_min_bandwidth(self.bandwidth);
         Ok(())
     }
 

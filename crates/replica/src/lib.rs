@@ -29,13 +29,16 @@ mod throttle;
 mod token_bucket;
 
 pub use audit::Audit;
-pub use backup::{BackupError, RestoredInto, newest_stable_state, read_service_state, restore_snapshot, verify_snapshot};
+pub use backup::{
+    Backup, BackupContents, BackupError, InvalidBackup, RestoredInto, import_restored_batches, newest_stable_state,
+    read_service_state, replay_backup, restore_backup, restore_snapshot, verify_backup, verify_snapshot,
+};
 pub use compat::*;
 pub use execution::{Execution, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, executor_command};
 pub use forensics::keep_for_forensics;
 pub use journal::{GROUP_BYTES, JournalWriter};
 pub use operator::{RejoinError, RepairError, create_learner, repair};
 pub use recovery::{RecordLocation, Recovered, RecoveryError, recover};
-pub use snapshots::{SnapshotPolicy, save_snapshot};
+pub use snapshots::{SnapshotPolicy, choose_snapshot, save_snapshot};
 pub use throttle::Throttle;
 pub use token_bucket::Bucket;

@@ -1,7 +1,7 @@
 //! Per-peer rate limit on expensive replica messages (R19).
 
 use crate::Bucket;
-use pbft_message::{Message, ReplicaId};
+use pbft_message::{Item, Message, Notice, ReplicaId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -27,6 +27,8 @@ const fn cost(message: &Message) -> u32 {
         | Message::State(_)
         | Message::Body(_)
         | Message::Committed { .. }
+        | Message::Certified(_)
+        | Message::Notice(Notice::Pull(Item::Proposal(..)))
         | Message::Stable(_)
         | Message::Witness(_) => 1,
         _ => 0,

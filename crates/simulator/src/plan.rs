@@ -3,9 +3,12 @@
 //! A change to the order or number of draws changes the run of every seed. Independent choices use their own generator, seeded with
 //! `seed ^ CONSTANT`, so that they do not shift the others.
 
+pub mod wide_area;
+
 use crate::options::{Fault, Options};
 use pbft_byzantine::{Lie, Strategy};
 use pbft_message::{Parameters, SequenceNumber};
+use pbft_protocol::Bandwidth;
 use pbft_protocol::agreement::{Limits, Timing};
 use pbft_random::Rng;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +22,12 @@ pub struct Plan {
     pub parameters: Parameters,
     pub limits: Limits,
     pub timing: Timing,
+    /// Whether clients send large requests, and the links stay slow after the faults stop.
+    pub is_wide_area: bool,
+    /// The bandwidth from which replicas and clients compute their deadlines.
+    pub min_bandwidth: Bandwidth,
+    /// The replicas that speak only wire version 1.
+    pub old_replicas: BTreeSet<u32>,
     /// The journal growth between two snapshots, in bytes.
     pub snapshot_bytes: u64,
     /// The rate at which each replica serves state transfers.
@@ -143,6 +152,10 @@ pub struct FaultWeights {
 
 impl Plan {
     pub fn draw(seed: u64, options: &Options) -> Self {
+        wide_area::draw(seed, options).unwrap_or_else(|| Self::draw_local(seed, options))
+    }
+
+    fn draw_local(seed: u64, options: &Options) -> Self {
         let rng = &mut Rng::new(seed ^ 0x5EED_0F9B_F700_0001);
         // Most bugs show up in small clusters after few requests, and such runs are faster.
         let replicas = options.replicas.unwrap_or_else(|| rng.pick(&[4, 4, 4, 4, 4, 4, 4, 4, 4, 5, 5, 6, 6, 7, 7, 7, 7, 10]));
@@ -161,7 +174,8 @@ impl Plan {
         let liar_count = if lying { rng.between(1, faulty).min(faulty - damage) } else { 0 };
         let shared_lie = rng.percent(50).then(|| pick_lie(rng, options));
         let lies = (0..liar_count).filter_map(|_| shared_lie.flatten().or_else(|| pick_lie(rng, options)));
-        let lies: Vec<Lie> = lies.collect();
+        let mut lies: Vec<Lie> = lies.collect();
+        favour_splicer(&mut Rng::new(seed ^ 0x5EED_0F9B_F700_0009), options, &mut lies, &mut ids);
         make_liar_primary(&mut Rng::new(seed ^ 0x5EED_0F9B_F700_0007), &lies, &mut ids);
         let liars: BTreeMap<u32, Lie> = ids.iter().copied().zip(lies).collect();
         let damaged = ids
@@ -226,6 +240,9 @@ impl Plan {
         Self {
             replicas: replicas as u32,
             timing: Timing::default(),
+            is_wide_area: false,
+            min_bandwidth: Bandwidth::LAN,
+            old_replicas: draw_old_replicas(&mut Rng::new(seed ^ 0x5EED_0F9B_F700_000B), replicas as u32),
             snapshot_bytes: if slow_executor.is_some() { 4 << 10 } else { snapshot_bytes },
             slow_executor,
             slow_disk,
@@ -307,6 +324,12 @@ fn draw_limits(rng: &mut Rng, wide: Limits) -> (Limits, usize) {
     (tight, rng.pick(&[200, 1000, 3000]))
 }
 
+/// In some runs, a rolling upgrade has reached only some of the replicas.
+fn draw_old_replicas(rng: &mut Rng, replicas: u32) -> BTreeSet<u32> {
+    let is_mixed = rng.percent(15);
+    (0..replicas).filter(|_| is_mixed && rng.percent(50)).collect()
+}
+
 /// In some runs a round trip permanently exceeds the base timeout, so timeouts must grow beyond it (R10).
 fn draw_healed_delay(rng: &mut Rng, may_be_slow: bool) -> (u64, u64) {
     if may_be_slow && rng.percent(10) {
@@ -323,6 +346,17 @@ fn make_liar_primary(rng: &mut Rng, lies: &[Lie], ids: &mut [u32]) {
     let Some((index, view)) = leading.filter(|_| rng.percent(60)) else { return };
     let Some(primary) = ids.iter().position(|id| *id == view) else { return };
     ids.swap(index, primary);
+}
+
+/// Makes the splicer more frequent than other strategies, because it alone tests dozens of validity rules. Some of them
+/// need it as the primary of view 1, and others as the primary of view 0.
+fn favour_splicer(rng: &mut Rng, options: &Options, lies: &mut [Lie], ids: &mut [u32]) {
+    let splicer = Lie::from(Strategy::Splicer);
+    if let Some(first) = lies.first_mut().filter(|_| options.lies.contains(&splicer) && rng.percent(10)) {
+        *first = splicer;
+        let primary = rng.pick(&[0, 1, 1]);
+        ids.swap(0, ids.iter().position(|id| *id == primary).unwrap_or(0));
+    }
 }
 
 fn pick_lie(rng: &mut Rng, options: &Options) -> Option<Lie> {

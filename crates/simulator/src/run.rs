@@ -49,9 +49,11 @@ pub fn run_catching_panics(seed: u64, world: &mut World, phases: impl FnOnce(&mu
 /// Runs all phases of a seeded run.
 pub fn run_phases(world: &mut World) {
     world.checker.check_limits();
+    world.checker.check_collusion();
     start_all(world);
     world.run_with_faults(world.plan.safety);
     world.heal();
+    world.expect_trickler_replaced();
     world.check_liveness();
     world.expect_evidence_everywhere();
     world.run_idle_checks_and_scenarios();

@@ -23,4 +23,4 @@ pub use fail_point::fail_point;
 pub use fetched::FetchedChunks;
 pub use identity::Identity;
 pub use journal::{CreateError, Journal, JournalError, Location, OpenError, SEGMENT_SIZE, Summary, TornTail, is_segment};
-pub use snapshots::{Snapshot, SnapshotError, SnapshotReader, Snapshots, is_snapshot, write_snapshot};
+pub use snapshots::{Snapshot, SnapshotError, SnapshotReader, Snapshots, is_snapshot, write_backup, write_snapshot};

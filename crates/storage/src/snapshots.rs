@@ -134,7 +134,7 @@ impl<D: Disk> Snapshots<D> {
     /// Loads and checks the snapshot at this sequence number.
     pub fn load(&mut self, sequence: u64) -> Result<Snapshot, SnapshotError> {
         let file = format::name(sequence);
-        let mut reader = SnapshotReader::open(&mut self.disk, &file)?;
+        let mut reader = SnapshotReader::open_up_to(&mut self.disk, &file, format::FORMAT)?;
         if *reader.identity() != self.identity {
             return Err(reader.foreign());
         }
@@ -172,6 +172,17 @@ pub fn write_snapshot<D: Disk>(
     header: &[u8],
     chunks: impl IntoIterator<Item = Result<Vec<u8>, SnapshotError>>,
 ) -> Result<(), SnapshotError> {
+    write_backup(disk, file, origin, (header, Vec::new()), chunks)
+}
+
+/// Like [`write_snapshot`], with opaque attachments, none of them empty. Without any, the file is an ordinary snapshot.
+pub fn write_backup<D: Disk>(
+    disk: &mut D,
+    file: &str,
+    origin: (&Identity, u64),
+    header: (&[u8], Vec<Vec<u8>>),
+    chunks: impl IntoIterator<Item = Result<Vec<u8>, SnapshotError>>,
+) -> Result<(), SnapshotError> {
     let temporary = format::temporary_name(file);
     match write_contents(disk, &temporary, origin, header, chunks) {
         Err(SnapshotError::Disk(error)) if error.is_full() => {
@@ -190,7 +201,7 @@ fn write_contents<D: Disk>(
     disk: &mut D,
     file: &str,
     (identity, sequence): (&Identity, u64),
-    header: &[u8],
+    (header, attachments): (&[u8], Vec<Vec<u8>>),
     chunks: impl IntoIterator<Item = Result<Vec<u8>, SnapshotError>>,
 ) -> Result<(), SnapshotError> {
     let too_large = || SnapshotError::TooLarge { sequence };
@@ -200,8 +211,14 @@ fn write_contents<D: Disk>(
     let mut written = 0u32;
     let mut unsynced = 0_usize;
     let mut buffer = Vec::new();
-    let blob_and_chunks = std::iter::once(Ok(header.to_vec())).chain(chunks);
-    for chunk in blob_and_chunks {
+    let (mut format, mut leading) = (format::FORMAT, vec![header.to_vec()]);
+    if !attachments.is_empty() {
+        format = format::FORMAT_WITH_ATTACHMENTS;
+        leading.push((attachments.len() as u64).to_le_bytes().to_vec());
+        leading.extend(attachments);
+    }
+    let uncounted = u32::try_from(leading.len()).map_err(|_| too_large())?;
+    for chunk in leading.into_iter().map(Ok).chain(chunks) {
         let chunk = chunk?;
         buffer.extend_from_slice(&format::chunk_header(&chunk).ok_or_else(too_large)?);
         buffer.extend_from_slice(&chunk);
@@ -220,7 +237,7 @@ fn write_contents<D: Disk>(
             unsynced = 0;
         }
     }
-    let header = Header { identity: *identity, sequence, chunks: written.saturating_sub(1) };
+    let header = Header { format, identity: *identity, sequence, chunks: written.saturating_sub(uncounted) };
     disk.write_at(file, 0, &header.encode())?;
     buffer.extend_from_slice(file_digest.finish(&header).as_bytes());
     disk.write_at(file, end, &buffer)?;

@@ -90,6 +90,7 @@ async fn r14_a_damaged_snapshot_is_reported_by_name_and_the_replica_recovers() {
         assert_eq!((code, message.contains(name(&newest)) && message.contains("offset")), (NO, true), "{done}: {message}");
 
         network.start_and_wait(&observer, victim).await;
+        crate::wait_for_event(&network, victim, "damaged_snapshot").await;
         let log = network.log(victim);
         assert!(log.contains("damaged_snapshot") && log.contains(name(&newest)), "{done}: {log}");
     }

@@ -1,5 +1,5 @@
-//! Tests `pbft doctor` by causing the fault behind each finding. Faults that these programs cannot produce (a hung consensus
-//! thread, conflicting certified states, another wire version) have unit tests instead.
+//! Tests `pbft doctor` by causing the fault behind each finding. Faults that these programs cannot produce (conflicting
+//! certified states, another wire version) have unit tests instead.
 
 use crate::amnesia::append;
 use crate::full_disk::SmallDisk;
@@ -10,7 +10,7 @@ use pbft_message::{ReplicaId, SequenceNumber};
 use pbft_node::initialise_data;
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_services::kv::Operation;
-use pbft_tests::{Fault, Keys, Load, MAX_WAIT, Network, Plan, Rng, eventually, free_port, pbft};
+use pbft_tests::{Keys, Link, Load, MAX_WAIT, Network, Plan, Rng, eventually, free_port, pbft};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -108,12 +108,24 @@ async fn a_view_change_without_a_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn distant_replicas_get_the_wide_area_settings_recommended() {
+    let mut network = Network::new(&Plan::of(4).with_links(90)).await;
+    network.links.as_ref().unwrap().set_all(Link { delay: Duration::from_millis(60), ..Link::default() });
+    let config = network.home(replica(3)).join("config.toml");
+    fs::write(&config, fs::read_to_string(&config).unwrap() + "[network]\nmin_bandwidth = \"64KiB\"\n").unwrap();
+    network.start_all();
+    let home = network.client_home(DOCTOR);
+    wait_for_finding(&home, "TimeoutTooShort", None, &["of replicas 0, 1, 2 and 3 ", "base_timeout = \"2s\""]).await;
+    wait_for_finding(&home, "BandwidthTooHigh", None, &["of replicas 0, 1 and 2:", "min_bandwidth = \"128KiB\""]).await;
+    wait_for_finding(&network.home(replica(3)), "TimeoutTooShort", None, &["of replica 3 "]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_cut_link_and_a_replica_that_only_the_client_cannot_reach() {
     let (network, home) = healthy(&Plan::of(4).with_links(91)).await;
     let links = network.links.as_ref().unwrap();
-    let cut = Fault { cut: true, ..Fault::default() };
-    links.set(replica(1), replica(2), cut);
-    links.set(replica(2), replica(1), cut);
+    links.set(replica(1), replica(2), Link::CUT);
+    links.set(replica(2), replica(1), Link::CUT);
     wait_for_finding(&home, "Disconnected", Some(replica(1)), &["replicas 1 and 2 have no connection to each other"]).await;
     links.heal();
     wait_for_no_findings(&home).await;

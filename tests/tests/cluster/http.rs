@@ -34,6 +34,8 @@ async fn the_endpoints_report_the_replicas_status_and_are_read_only() {
     assert_eq!((health.status, health.body.as_str()), (200, "the process lives\n"));
     let metrics = network.page(id, "/metrics").await.unwrap();
     assert!(metrics.head.contains("content-type: text/plain; version=0.0.4"), "{}", metrics.head);
+    assert!(metrics.body.contains(r#"cluster_name="test\\u{1b}\\u{202e}\n""#), "{}", metrics.body);
+    assert!(network.page(id, "/status").await.unwrap().body.contains(r#""test\u001b\u202e\n""#));
     assert_eq!(network.page(id, "/").await.unwrap().status, 404);
     assert_eq!(page(network.address(id), "HEAD", "/readyz").await.unwrap().body, "");
     for method in ["POST", "PUT", "DELETE"] {

@@ -1,7 +1,7 @@
 //! Network faults between replicas: partitions, loss, duplication and reordering.
 
 use crate::{OBSERVER, assert_healthy, highest_view, replica, start_under_load, wait_for_view_above};
-use pbft_tests::{Fault, Links, Load, MAX_WAIT, Network, Plan, eventually, test_rng};
+use pbft_tests::{Link, Links, Load, MAX_WAIT, Network, Plan, eventually, test_rng};
 use std::time::Duration;
 
 fn links(network: &Network) -> &Links {
@@ -37,7 +37,7 @@ async fn a_partitioned_primary_is_replaced_and_heals() {
 async fn requests_wait_during_a_total_partition_and_are_answered_after_it() {
     let (network, observer, mut load) = start_under_load(&Plan::of(4).with_links(43), 43, 50).await;
     observer.wait_for_quorum(MAX_WAIT).await.unwrap();
-    links(&network).set_all(Fault { cut: true, ..Fault::default() });
+    links(&network).set_all(Link::CUT);
     let refused =
         observer.request_with_timeout(vec![pbft_services::kv::Operation::get("x").encode()], Duration::from_secs(2)).await;
     let error = refused.expect_err("no request can commit during the partition");
@@ -52,7 +52,7 @@ async fn requests_are_served_despite_loss_delay_and_reordering() {
     let network = Network::started(&Plan::of(4).with_links(44)).await;
     let observer = network.client(OBSERVER);
     let millis = Duration::from_millis;
-    links(&network).set_all(Fault { loss: 10, duplication: 5, delay: millis(20), jitter: millis(10), cut: false });
+    links(&network).set_all(Link { loss: 10.0, duplication: 5.0, delay: millis(20), jitter: millis(10), bandwidth: None });
     let mut load = Load::start(&network, 44);
     load.wait_for_answers(150).await;
     links(&network).heal();
@@ -68,7 +68,7 @@ async fn requests_are_served_despite_random_one_way_cuts() {
         let deaf = replica(random.below(4) as u32);
         for other in network.others(deaf) {
             if random.percent(60) {
-                links(&network).set(other, deaf, Fault { cut: true, ..Fault::default() });
+                links(&network).set(other, deaf, Link::CUT);
             }
         }
         load.wait_for_answers(60).await;

@@ -1,9 +1,9 @@
 //! Start-up checks: a replica with invalid files exits with the right code and a message that says what to do.
 
 use crate::replica;
-use pbft_crypto::{SecretKey, write_secret_key};
+use pbft_crypto::{Digest, SecretKey, write_secret_key};
 use pbft_message::{Genesis, ReplicaId};
-use pbft_node::{ReplicaConfig, initialise_data};
+use pbft_node::{Home, ReplicaConfig, initialise_data};
 use pbft_tests::{Keys, MAX_WAIT, Network, Plan, pbft, pbftd, write_toml};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -59,7 +59,7 @@ pub async fn assert_exits(home: &Path, arguments: &[&str], code: i32, words: &[&
 /// Asserts that both `pbftd start` and `pbftd check` exit with a configuration error.
 async fn assert_invalid_config(home: &Path, words: &[&str]) {
     assert_exits(home, &["start"], CONFIGURATION, words).await;
-    assert_exits(home, &["check"], CONFIGURATION, &[]).await;
+    assert_exits(home, &["check"], CONFIGURATION, words).await;
 }
 
 pub fn rewrite_genesis(home: &Path, change: impl FnOnce(&mut Genesis)) -> Genesis {
@@ -83,6 +83,50 @@ async fn a_good_home_passes_the_check() {
 }
 
 #[tokio::test]
+async fn a_new_journal_passes_the_check_and_stays_unbound() {
+    let (network, home) = home().await;
+    fs::remove_dir_all(home.join("data")).unwrap();
+    initialise_data(&home, Digest::ZERO, network.replica_keys(replica(0)).signing.public()).unwrap();
+    assert_eq!(run_pbftd(&home, &["check"]).await.0, 0);
+    rewrite_genesis(&home, |genesis| genesis.name = "another".to_owned());
+    assert_eq!(run_pbftd(&home, &["check"]).await.0, 0);
+}
+
+#[tokio::test]
+async fn settings_are_read_as_people_write_them_and_doubtful_ones_give_warnings() {
+    let (network, home) = home().await;
+    let (path, listen) = (home.join("config.toml"), network.address(replica(0)));
+    let text = format!(
+        "\u{feff}replica = 0\r\nlisten = '{listen}'\r\nreplicas = ['a:1', 'http://b:1', 'c:1', 'd:1']\r\n\
+         timing.clock_drift = '5M'\r\nlimits = {{ journal_bytes = '48MiB', transfer_bytes_per_second = '2 MB/s' }}"
+    );
+    fs::write(&path, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).unwrap();
+    let limits = Home::load(&home).unwrap().config.limits;
+    assert_eq!((limits.journal_bytes, limits.transfer_bytes_per_second), (48 << 20, 2_000_000));
+    assert_exits(&home, &["check"], 0, &["warning", "remove http://", "timing.clock_drift is 5 months"]).await;
+
+    fs::File::create(&path).unwrap().set_len(2 << 30).unwrap();
+    assert_invalid_config(&home, &["config.toml", "the limit for a configuration file is 1 MiB"]).await;
+}
+
+#[tokio::test]
+async fn an_unknown_service_is_refused() {
+    let (_network, home) = home().await;
+    rewrite_genesis(&home, |genesis| genesis.service.name = "KV".to_owned());
+    assert_invalid_config(&home, &["the service \"KV\"", "only kv and null"]).await;
+}
+
+#[tokio::test]
+async fn keys_are_found_among_systemd_credentials() {
+    let (_network, home) = home().await;
+    let credentials = home.with_file_name("credentials");
+    fs::rename(home.join("keys"), &credentials).unwrap();
+    let mut check = with_home(&home, pbftd(), &["check"]);
+    check.env("CREDENTIALS_DIRECTORY", &credentials);
+    assert_eq!(run_to_exit(check).await.0, 0);
+}
+
+#[tokio::test]
 async fn r16_an_empty_data_directory_is_refused() {
     let (_network, home) = home().await;
     fs::remove_dir_all(home.join("data")).unwrap();
@@ -102,15 +146,14 @@ async fn r16_another_replicas_data_directory_is_refused() {
     let (network, home) = home().await;
     fs::remove_dir_all(home.join("data")).unwrap();
     fs::rename(network.home(replica(1)).join("data"), home.join("data")).unwrap();
-    assert_exits(&home, &["start"], CONFIGURATION, &["not to this replica", "use the data directory that was made with this key"])
-        .await;
+    assert_invalid_config(&home, &["not to this replica", "use the data directory that was made with this key"]).await;
 }
 
 #[tokio::test]
 async fn r01_another_clusters_data_directory_is_refused() {
     let (_network, home) = home().await;
     rewrite_genesis(&home, |genesis| genesis.name = "another".to_owned());
-    assert_exits(&home, &["start"], CONFIGURATION, &["not to this replica", "genesis"]).await;
+    assert_invalid_config(&home, &["not to this replica", "genesis"]).await;
 }
 
 #[tokio::test]
@@ -244,6 +287,7 @@ async fn an_occupied_port_is_refused() {
     let (network, home) = home().await;
     let _occupant = std::net::UdpSocket::bind(network.address(replica(0))).unwrap();
     assert_exits(&home, &["start"], IO, &["already in use", "listen, listen_clients in config.toml"]).await;
+    assert_exits(&home, &["check"], 0, &["warning", "already in use"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -254,6 +298,8 @@ async fn a_second_process_on_the_same_home_is_refused_and_the_first_keeps_runnin
     let id = replica(0);
     network.wait_for_report(&client, id, "runs", |_| Some(())).await;
     assert_exits(&network.home(id), &["start"], IO, &["in use by another process"]).await;
+    let (code, message) = run_pbftd(&network.home(id), &["check"]).await;
+    assert!(code == 0 && !message.contains("in use"), "its own lock and ports are no problem: {message}");
     assert!(network.is_running(id));
     network.wait_for_report(&client, id, "still responds", |_| Some(())).await;
 }
@@ -276,7 +322,7 @@ async fn r16_a_damaged_journal_is_refused() {
     // Valid frames follow this offset, so the damage cannot be a torn tail.
     bytes[600] ^= 1;
     fs::write(&segment, bytes).unwrap();
-    assert_exits(&network.home(id), &["start"], CONFIGURATION, &["journal-00000001.log, offset 512", "check the disk"]).await;
+    assert_invalid_config(&network.home(id), &["journal-00000001.log, offset 512", "check the disk"]).await;
 }
 
 #[tokio::test]

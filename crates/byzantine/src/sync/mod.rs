@@ -3,3 +3,4 @@
 pub mod flooder;
 pub mod state_transfer_poisoner;
 pub mod status_liar;
+pub mod trickler;

@@ -84,7 +84,7 @@ impl Deserter {
         for ((sequence, view, digest), (pre_prepare, votes)) in self.proposed.iter() {
             let fits = *sequence > low && *sequence <= low.plus(genesis.parameters.log_window) && *view < change.view;
             if fits && votes.len() >= backups {
-                let prepares = votes.iter().map(|(replica, signature)| (*replica, *signature)).collect();
+                let prepares = votes.iter().take(backups).map(|(replica, signature)| (*replica, *signature)).collect();
                 let (view, sequence, digest, pre_prepare) = (*view, *sequence, *digest, *pre_prepare);
                 prepared.insert(sequence, PreparedCertificate { view, sequence, digest, pre_prepare, prepares });
             }

@@ -79,7 +79,7 @@ impl Liar {
 
     fn stable(&self, sequence: SequenceNumber, votes: &BTreeMap<ReplicaId, (Digest, Signature)>) -> Option<StableCertificate> {
         let digest = votes.get(&self.context.signer.replica())?.0;
-        let same = votes.iter().filter(|(_, (other, _))| *other == digest);
+        let same = votes.iter().filter(|(_, (other, _))| *other == digest).take(self.context.authenticator.genesis().quorum());
         let checkpoints = same.map(|(replica, (_, signature))| (*replica, *signature)).collect();
         let certificate = StableCertificate { sequence, digest, checkpoints };
         Some(self.context.authenticator.verify_stable(certificate).ok()?.into_inner())

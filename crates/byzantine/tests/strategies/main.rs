@@ -4,7 +4,9 @@
 
 mod answers;
 mod naming;
+mod notices;
 mod proposals;
+mod splices;
 mod traffic;
 mod view_changes;
 mod votes;

@@ -36,7 +36,7 @@ fn a_view_change_liar_under_reports_in_valid_messages() {
     for seed in 0..32 {
         let mut liar = Liar::with_seed(&world, Strategy::ViewChangeLiar, OWN, seed);
         for sequence in [4, 8] {
-            for replica in (0..3).map(id) {
+            for replica in (0..4).map(id) {
                 let checkpoint = world.checkpoint(sequence, digest("state"), replica);
                 if replica == OWN {
                     liar.sends_to(id(0), &checkpoint);
@@ -237,7 +237,8 @@ fn a_deserter_abandons_its_proposal_and_later_reports_it_as_prepared() {
     assert_eq!((last, left.view, left.prepared.len()), (&world.pre_prepare(0, 16, &batch), View(1), 0));
     assert!(world.verify(id(0), &sent[1]).is_ok());
 
-    for backup in [2, 3] {
+    // One prepare more than a valid certificate holds.
+    for backup in [1, 2, 3] {
         liar.receives(id(backup), &world.prepare(0, 16, batch.digest(), id(backup)));
     }
     assert_eq!(sent_change(&mut liar, &world.view_change(1, None, &[], id(0))), *left, "it does not contradict itself");

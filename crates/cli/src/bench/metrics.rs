@@ -33,6 +33,11 @@ impl Metrics {
         Self(samples.collect())
     }
 
+    /// The sum of a metric over all its labels.
+    pub fn sum(&self, metric: &str) -> f64 {
+        self.0.iter().filter(|(name, _)| name.split('{').next() == Some(metric)).map(|(_, value)| value).sum()
+    }
+
     /// The increase of a counter since `earlier`, or `None` if the replica does not export it.
     pub fn increase(&self, earlier: &Self, counter: &str) -> Option<f64> {
         Some(self.0.get(counter)? - earlier.0.get(counter).copied().unwrap_or(0.0))
@@ -72,6 +77,7 @@ mod tests {
         let (before, after) = (Metrics::parse(BEFORE), Metrics::parse(AFTER));
         assert_eq!(after.increase(&before, "pbft_journal_syncs_total"), Some(20.0));
         assert_eq!(after.increase(&before, "pbft_batches_executed_total"), None);
+        assert_eq!([after.sum("pbft_stage_cpu_seconds_total"), after.sum("pbft_stage")], [2.25, 0.0]);
         let stages = after.increase_by_label(&before, "pbft_stage_cpu_seconds_total");
         assert_eq!(stages, BTreeMap::from([("hash".to_owned(), 0.25), ("verify".to_owned(), 0.5)]));
     }

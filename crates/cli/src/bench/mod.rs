@@ -6,6 +6,7 @@
 //! - `meter`, `process` and `metrics` collect data from the clients, the operating system and the replicas.
 //! - `floor`, `machine` and `quic` measure the machine's raw speed.
 //! - `report` computes the figures and `show` prints them; `sweep` and `plot` do so for a series of load levels.
+//! - `traffic` has the figures of emulated links, and `wide_area` measures a table of them.
 
 mod floor;
 mod folder;
@@ -24,13 +25,17 @@ mod show;
 mod sweep;
 mod target;
 mod timers;
+mod traffic;
+mod wide_area;
 mod worker;
 mod workload;
 
 pub use folder::Durability;
 pub use machine::Machine;
+pub use plot::PLOT;
 pub use report::Report;
 pub use run::{Times, run};
 pub use sweep::{Sweep, levels};
 pub use target::{Plan, Target};
+pub use wide_area::{WideArea, cases};
 pub use workload::{Grouping, Workload};

@@ -1,6 +1,8 @@
 //! Plots latency against throughput for `pbft bench --sweep --plot`.
 
 use crate::failure::Failure;
+use crate::files::write_failure;
+use pbft_files::Kind;
 use plotters::prelude::*;
 use std::fmt::Display;
 use std::path::Path;
@@ -21,16 +23,26 @@ const CURVES: [(&str, RGBColor); 3] =
     [("p50", RGBColor(0, 114, 178)), ("p99", RGBColor(213, 94, 0)), ("p99.9", RGBColor(110, 110, 110))];
 const SIZE: (u32, u32) = (960, 600);
 
+/// The output file. It replaces only a plot that starts as ours do, not any SVG image.
+pub const PLOT: Kind =
+    Kind { name: "a plot", private: false, replaces: Some(|start| start.starts_with(b"<svg width=\"960\" height=\"600\"")) };
+
 /// Writes the plot to an SVG file, with one point per load level.
 pub fn draw(file: &Path, title: &str, points: &[Point]) -> Result<(), Failure> {
-    let failed = |error: &dyn Display| Failure::io(format!("cannot draw {}: {error}", file.display()));
+    let mut svg = String::new();
+    render(&mut svg, title, points).map_err(|error| Failure::io(format!("cannot draw {}: {error}", file.display())))?;
+    PLOT.write(file, svg.as_bytes()).map_err(|error| write_failure(file, &error))
+}
+
+fn render(svg: &mut String, title: &str, points: &[Point]) -> Result<(), String> {
+    let failed = |error: &dyn Display| error.to_string();
     let latencies = || points.iter().flat_map(|point| point.latencies).filter(|latency| *latency > 0.0);
     let (min, max) = latencies().fold((f64::INFINITY, 0.0_f64), |(min, max), one| (min.min(one), max.max(one)));
     if !min.is_finite() {
         return Err(failed(&"no operation was answered"));
     }
     let fastest = points.iter().map(|point| point.throughput).fold(0.0, f64::max);
-    let root = SVGBackend::new(file, SIZE).into_drawing_area();
+    let root = SVGBackend::with_string(svg, SIZE).into_drawing_area();
     root.fill(&WHITE).map_err(|error| failed(&error))?;
     let mut chart = ChartBuilder::on(&root)
         .caption(title, ("sans-serif", 18))
@@ -84,5 +96,8 @@ mod tests {
             assert!(svg.contains(text), "{text}");
         }
         assert!(draw(&file, "", &[]).is_err());
+        draw(&file, "again", &[point(3)]).unwrap();
+        std::fs::write(&file, "<svg/>").unwrap();
+        assert_eq!(draw(&file, "again", &[point(3)]).unwrap_err().code, "Exists");
     }
 }

@@ -39,6 +39,12 @@ impl ResourceUsage {
         Some(Self { cpu, threads, resident_bytes, written_bytes: number_after(&io, "wchar:").unwrap_or(0) })
     }
 
+    /// The usage without the CPU time of the threads with this name.
+    pub fn without_thread(mut self, name: &str) -> Self {
+        self.cpu = self.cpu.saturating_sub(self.threads.remove(name).unwrap_or_default());
+        self
+    }
+
     /// The usage since `earlier`. Memory remains the peak since the process started.
     pub fn since(&self, earlier: &Self) -> Self {
         let before = |name: &String| earlier.threads.get(name).copied().unwrap_or_default();

@@ -5,7 +5,9 @@ use super::folder::Durability;
 use super::process::ResourceUsage;
 use super::run::Measured;
 use super::target::Target;
+use super::traffic::{LinkSettings, Traffic};
 use super::workload::{Grouping, Workload};
+use crate::profile::Profile;
 use hdrhistogram::Histogram;
 use pbft_message::{ReplicaId, ReplicaReport};
 use serde::{Serialize, Serializer};
@@ -30,6 +32,10 @@ pub struct Report {
     pub rate: Option<f64>,
     /// The replicas' base timeout, if known.
     pub base_timeout_ms: Option<f64>,
+    /// The replicas' profile, if known.
+    pub profile: Option<Profile>,
+    /// The emulated link, if any.
+    pub link: Option<LinkSettings>,
     pub duration_s: f64,
     /// The number of answered operations.
     pub operations: u64,
@@ -52,6 +58,8 @@ pub struct Report {
     /// All file writes: the journal, its preallocated space, snapshots and the log.
     pub written_bytes_per_op: Option<f64>,
     pub sent_bytes_per_op: Option<f64>,
+    /// The traffic between replicas, if their links are emulated.
+    pub traffic: Option<Traffic>,
     /// The highest peak resident memory of any honest replica.
     pub rss_mb: Option<f64>,
     pub view: Option<u64>,
@@ -145,6 +153,7 @@ impl Report {
         });
         let written = per_op.honest_usage().map(|used| used.written_bytes as f64);
         let by_replica = measured.replicas.iter().map(|(id, used)| per_op.replica_usage(*id, used, target));
+        let traffic = |bytes| Traffic::new(bytes, readings.operations, workload.payload, target.genesis.replica_count());
         Self {
             ok: readings.operations > 0,
             replicas: target.genesis.replica_count(),
@@ -157,6 +166,8 @@ impl Report {
             durability: target.durability,
             rate: workload.rate,
             base_timeout_ms: target.base_timeout.map(|time| rounded(time.as_secs_f64() * 1e3)),
+            profile: target.profile,
+            link: target.link.map(LinkSettings),
             duration_s: rounded(measured.time.as_secs_f64()),
             operations: readings.operations,
             throughput_ops_per_s: rounded(throughput),
@@ -172,6 +183,7 @@ impl Report {
             journal_bytes_per_op: per_op.mean_per_replica(per_op.increase("pbft_journal_written_bytes_total")),
             written_bytes_per_op: per_op.mean_per_replica(written),
             sent_bytes_per_op: per_op.mean_per_replica(per_op.increase("pbft_network_sent_bytes_total")),
+            traffic: measured.link_bytes.map(traffic),
             rss_mb: per_op.honest_usage().map(|used| used.resident_bytes).max().map(megabytes),
             view: measured.most_advanced().map(|report| report.view.0),
             view_changes: measured.progress(|report| report.view_changes).map_or(0, |count| count as u64),
@@ -292,7 +304,7 @@ impl<'a> PerOperation<'a> {
 }
 
 /// The rounded quotient, or `None` if the divisor is zero.
-fn ratio(one: f64, other: f64) -> Option<f64> {
+pub fn ratio(one: f64, other: f64) -> Option<f64> {
     (other > 0.0).then(|| rounded(one / other))
 }
 

@@ -10,6 +10,7 @@ use super::target::Target;
 use super::workload::Workload;
 use crate::failure::Failure;
 use crate::progress::Progress;
+use pbft_localnet::Links;
 use pbft_message::{ReplicaId, ReplicaReport};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -46,6 +47,8 @@ pub struct Measured {
     pub replicas: BTreeMap<ReplicaId, ResourceUsage>,
     /// Each replica's metrics at the start and at the end.
     pub metrics: BTreeMap<ReplicaId, (Metrics, Metrics)>,
+    /// The bytes sent between replicas, if their links are emulated.
+    pub link_bytes: Option<u64>,
     /// The honest replicas' status reports at the start.
     pub first: BTreeMap<ReplicaId, ReplicaReport>,
     /// The honest replicas' status reports at the end.
@@ -55,6 +58,7 @@ pub struct Measured {
 /// The resource usage and metrics at one instant.
 struct Sample {
     at: Instant,
+    link_bytes: Option<u64>,
     metrics: BTreeMap<ReplicaId, Metrics>,
     clients: Option<ResourceUsage>,
     replicas: BTreeMap<ReplicaId, ResourceUsage>,
@@ -92,6 +96,7 @@ pub async fn run(target: &mut Target, workload: &Workload, times: Times, progres
         clients: after.clients.zip(before.clients).map(|(after, before)| after.since(&before)),
         replicas: pairs(&before.replicas, &after.replicas).map(|(id, before, after)| (id, after.since(before))).collect(),
         metrics: pairs(&before.metrics, &after.metrics).map(|(id, before, after)| (id, (before.clone(), after.clone()))).collect(),
+        link_bytes: after.link_bytes.zip(before.link_bytes).map(|(after, before)| after.saturating_sub(before)),
         first,
         last,
     };
@@ -129,8 +134,8 @@ impl Sample {
         for (replica, answer) in scrapes {
             metrics.extend(answer.await.ok().flatten().map(|found| (replica, found)));
         }
-        let clients = ResourceUsage::of(std::process::id());
-        Self { metrics, clients, replicas: target.resource_usage(), at: Instant::now() }
+        let clients = ResourceUsage::of(std::process::id()).map(|usage| usage.without_thread(Links::THREAD));
+        Self { metrics, clients, replicas: target.resource_usage(), link_bytes: target.link_bytes(), at: Instant::now() }
     }
 }
 

@@ -87,6 +87,8 @@ impl Report {
             ("peak replica memory, MB", number(self.rss_mb)),
             ("view", view),
         ];
+        rows.extend(self.link.map(|link| ("links", link.to_string())));
+        rows.extend(self.traffic.map(|traffic| ("MB between replicas / necessary", traffic.to_string())));
         if let Some(unanswered) = self.unanswered {
             rows.push(("unanswered at the end", unanswered.to_string()));
         }

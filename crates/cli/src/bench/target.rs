@@ -3,14 +3,17 @@
 use super::floor::cores;
 use super::folder::Durability;
 use super::process::ResourceUsage;
-use super::timers::{suitable_timeout, timers};
-use crate::client_home::ClientHome;
+use super::timers::suitable_timeout;
+use crate::client_home::{client_failure, connect, load_client_home};
 use crate::cluster::{Cluster, REQUEST_TIMEOUT, free_ports};
 use crate::failure::Failure;
+use crate::link_options::start_links;
+use crate::profile::Profile;
 use crate::testnet::Service;
 use clap::ValueEnum;
 use pbft_byzantine::Lie;
 use pbft_client::Client;
+use pbft_localnet::{Link, Links};
 use pbft_message::{Genesis, ReplicaId, ReplicaReport};
 use pbft_node::ExitCode;
 use std::collections::BTreeMap;
@@ -32,7 +35,10 @@ pub struct Plan {
     pub clients: u32,
     pub service: Service,
     pub durability: Durability,
-    /// The replicas' base timeout. `None` chooses one from the number of replicas per core.
+    pub profile: Profile,
+    /// The link to emulate everywhere, if any.
+    pub link: Option<Link>,
+    /// The replicas' base timeout. `None` chooses one from the profile and the number of replicas per core.
     pub base_timeout: Option<Duration>,
     /// The Byzantine replicas and their strategies.
     pub liars: BTreeMap<ReplicaId, Lie>,
@@ -46,11 +52,15 @@ pub struct Target {
     pub durability: Option<Durability>,
     /// Known only for a cluster that the benchmark started.
     pub base_timeout: Option<Duration>,
+    /// Known only for a cluster that the benchmark started.
+    pub profile: Option<Profile>,
+    /// The emulated link, if any.
+    pub link: Option<Link>,
     /// The clients that generate the load.
     pub clients: Vec<Client>,
     /// The Byzantine replicas and their strategies.
     pub liars: BTreeMap<ReplicaId, Lie>,
-    /// The first client, which also sends the status queries.
+    /// The client that sends the status queries: the first one, or a connection of its own that bypasses emulated links.
     status_client: Client,
     /// The replica processes, if the benchmark started them.
     own: Option<Cluster>,
@@ -59,29 +69,41 @@ pub struct Target {
 impl Target {
     /// Starts a cluster with its files in `folder`, and connects the clients.
     pub async fn start(folder: &Path, plan: &Plan) -> Result<Self, Failure> {
-        let timeout = plan.base_timeout.unwrap_or_else(|| suitable_timeout(plan.replicas, cores()));
-        let mut cluster = Cluster::make(folder, free_ports(plan.replicas)?, plan.clients, plan.service, timers(timeout))?;
-        let status_client = cluster.start_all(&plan.liars, 0, START_TIMEOUT).await?;
-        let others = (1..plan.clients as usize).map(|number| cluster.client(number));
-        let clients = std::iter::once(Ok(status_client.clone())).chain(others).collect::<Result<Vec<_>, _>>()?;
+        let timeout = plan.base_timeout.unwrap_or_else(|| suitable_timeout(plan.profile, plan.replicas, cores()));
+        let addresses = free_ports(plan.replicas)?;
+        let links = plan.link.map(|link| start_links(&addresses, &free_ports(plan.replicas)?, link)).transpose()?;
+        let tuning = plan.profile.tuning().with_base_timeout(timeout);
+        let mut cluster = Cluster::make(folder, addresses, links, plan.clients, plan.service, tuning)?;
+        let direct = cluster.start_all(&plan.liars, 0, START_TIMEOUT).await?;
+        let clients = (0..plan.clients as usize).map(|number| cluster.configured_client(number)).collect::<Result<Vec<_>, _>>()?;
+        let status_client = clients.first().filter(|_| plan.link.is_none()).cloned().unwrap_or(direct);
         wait_for_quorum(&clients).await?;
-        let genesis = Arc::new(cluster.network.genesis.clone());
-        let (service, durability, liars) = (plan.service, Some(plan.durability), plan.liars.clone());
-        Ok(Self { genesis, service, durability, base_timeout: Some(timeout), clients, liars, status_client, own: Some(cluster) })
+        Ok(Self {
+            genesis: Arc::new(cluster.network.genesis.clone()),
+            service: plan.service,
+            durability: Some(plan.durability),
+            base_timeout: Some(timeout),
+            profile: Some(plan.profile),
+            link: plan.link,
+            clients,
+            liars: plan.liars.clone(),
+            status_client,
+            own: Some(cluster),
+        })
     }
 
     /// Connects to an existing cluster, with one client per home directory.
     pub async fn connect(homes: &[PathBuf]) -> Result<Self, Failure> {
-        let homes = homes.iter().map(|home| ClientHome::load(home)).collect::<Result<Vec<_>, _>>()?;
+        let homes = homes.iter().map(|home| load_client_home(home)).collect::<Result<Vec<_>, _>>()?;
         let mut clients = Vec::new();
         for home in &homes {
-            clients.push(home.connect(REQUEST_TIMEOUT)?);
+            clients.push(connect(home, REQUEST_TIMEOUT)?);
         }
         let (Some(first), Some(status_client)) = (homes.first(), clients.first().cloned()) else {
             return Err(Failure::configuration("at least one client home directory is required"));
         };
-        let genesis = first.genesis.clone();
-        if homes.iter().any(|home| home.genesis != genesis) {
+        let genesis = first.config.genesis.clone();
+        if homes.iter().any(|home| home.config.genesis != genesis) {
             return Err(Failure::configuration("the client home directories belong to different clusters"));
         }
         let service = Service::from_str(&genesis.service.name, false).map_err(|_| {
@@ -95,6 +117,8 @@ impl Target {
             service,
             durability: None,
             base_timeout: None,
+            profile: None,
+            link: None,
             clients,
             liars: BTreeMap::new(),
             status_client,
@@ -105,6 +129,16 @@ impl Target {
     /// Whether the benchmark started the replicas.
     pub const fn is_own(&self) -> bool {
         self.own.is_some()
+    }
+
+    /// The replicas that the benchmark started, and a client that bypasses their emulated links.
+    pub fn own(&mut self) -> Option<(&mut Cluster, &Client)> {
+        Some((self.own.as_mut()?, &self.status_client))
+    }
+
+    /// The bytes that the replicas have sent to each other, if their links are emulated.
+    pub fn link_bytes(&self) -> Option<u64> {
+        self.own.as_ref()?.links.as_ref().map(Links::bytes_between_replicas)
     }
 
     /// The replicas that run no Byzantine strategy.
@@ -149,7 +183,7 @@ impl Target {
 
 async fn wait_for_quorum(clients: &[Client]) -> Result<(), Failure> {
     for client in clients {
-        client.wait_for_quorum(START_TIMEOUT).await.map_err(|error| Failure::new(ExitCode::Unknown, error.name(), error))?;
+        client.wait_for_quorum(START_TIMEOUT).await.map_err(|error| client_failure(client, &error))?;
     }
     Ok(())
 }

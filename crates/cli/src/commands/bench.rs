@@ -1,21 +1,28 @@
 //! The options and top-level flow of `pbft bench`. The measurement itself is in [`crate::bench`].
 
 use super::strategies::{liars, parse_liar, strategies};
-use crate::bench::{Durability, Grouping, Machine, Plan, Report, Sweep, Target, Times, Workload, levels, run};
+use crate::bench::{
+    Durability, Grouping, Machine, PLOT, Plan, Report, Sweep, Target, Times, WideArea, Workload, cases, levels, run,
+};
 use crate::client_home::parse_time;
 use crate::cluster::{keep_logs, run_until_signal};
 use crate::failure::Failure;
+use crate::files::write_failure;
+use crate::link_options::LinkOptions;
 use crate::output::{FormatOption, by_ok, print_stderr};
+use crate::profile::Profile;
 use crate::progress::Progress;
 use crate::testnet::Service;
 use pbft_byzantine::Lie;
+use pbft_localnet::Links;
 use pbft_message::ReplicaId;
 use pbft_node::ExitCode;
 use serde::Serialize;
-use std::fs::File;
 use std::num::NonZeroUsize;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
+
+const DEFAULT_REPLICAS: u32 = 4;
 
 /// Measure a cluster's throughput, latency and cost per operation.
 ///
@@ -25,17 +32,17 @@ use std::time::Duration;
 #[derive(Debug, clap::Args)]
 #[command(after_help = after_help())]
 pub struct Bench {
-    /// Number of replicas; at least 4.
-    #[arg(long, value_name = "N", default_value_t = 4)]
-    replicas: u32,
+    /// Number of replicas; at least 4. [default: 4]
+    #[arg(long, value_name = "N")]
+    replicas: Option<u32>,
     /// Number of clients, each with its own key and connections.
     #[arg(long, value_name = "C", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=4096))]
     clients: u32,
     /// Operations in flight per client; with --rate, an upper limit.
     #[arg(long, value_name = "N", default_value = "256")]
     in_flight: NonZeroUsize,
-    /// The size of a value, or of an operation of the null service, in bytes.
-    #[arg(long, value_name = "BYTES", default_value_t = 100)]
+    /// The size of a value, or of an operation of the null service: bytes, or a size such as 4KiB.
+    #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = pbft_files::size::parse::<usize>)]
     payload: usize,
     /// Number of distinct keys to write.
     #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
@@ -57,10 +64,15 @@ pub struct Bench {
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_time)]
     duration: Duration,
     /// Time under load before the measurement starts.
-    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = humantime_serde::re::humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = pbft_files::duration::parse)]
     warmup: Duration,
+    /// The timers and the minimum bandwidth. [default: lan; with --wide-area, wan]
+    #[arg(long, value_enum)]
+    profile: Option<Profile>,
+    #[command(flatten)]
+    links: LinkOptions,
     /// The replicas' base timeout; their other timers scale with it. Default: 500ms for up to five replicas per core, 1s for up to
-    /// ten, and so on.
+    /// ten, and so on, but at least that of the profile.
     #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
     base_timeout: Option<Duration>,
     /// Make a replica Byzantine, as in 0=equivocate or 3=intermittent:mute. Repeatable. A Byzantine primary is soon replaced; use
@@ -71,6 +83,7 @@ pub struct Bench {
     /// to --keys keys in that cluster, starting at key-00000000.
     #[arg(long, value_name = "DIR")]
     #[arg(conflicts_with_all = ["replicas", "clients", "service", "durability", "byzantine", "base_timeout"])]
+    #[arg(conflicts_with_all = ["profile", "latency", "loss", "bandwidth"])]
     home: Vec<PathBuf>,
     /// Measure with 1, 2, 4 and so on operations in flight, up to --in-flight.
     #[arg(long, conflicts_with = "rate")]
@@ -79,8 +92,16 @@ pub struct Bench {
     #[arg(long, value_name = "FILE", requires = "sweep", conflicts_with = "rate")]
     plot: Option<PathBuf>,
     /// Measure only this machine's raw speed at signatures, hashing, fsync and QUIC.
-    #[arg(long, conflicts_with_all = ["home", "sweep", "rate", "byzantine"])]
+    #[arg(long, conflicts_with_all = ["home", "sweep", "rate", "byzantine", "profile", "latency", "loss", "bandwidth"])]
     floor: bool,
+    /// Measure single puts and catching up with 4 and 7 replicas, round trips of 50, 150 and 300 ms, and 0 and 1 % loss, at
+    /// 100 Mbit/s. This takes several minutes; --replicas, --latency, --loss and --bandwidth select other values.
+    #[arg(long, conflicts_with_all = ["home", "sweep", "floor", "rate", "byzantine", "service", "clients", "in_flight"])]
+    #[arg(conflicts_with_all = ["payload", "keys", "ops_per_request", "duration", "warmup"])]
+    wide_area: bool,
+    /// With --wide-area: the megabytes that a restarted replica catches up on, at most 100. 0 skips this measurement.
+    #[arg(long, value_name = "MB", default_value_t = 10, requires = "wide_area", value_parser = clap::value_parser!(u32).range(..=100))]
+    backlog: u32,
     #[command(flatten)]
     format: FormatOption,
 }
@@ -92,6 +113,7 @@ enum BenchResult {
     Single(Box<Report>),
     Sweep(Sweep),
     Machine(Machine),
+    WideArea(WideArea),
 }
 
 fn after_help() -> String {
@@ -103,6 +125,8 @@ fn after_help() -> String {
   pbft bench --replicas 7 --byzantine 5=mute --byzantine 6=equivocate
   pbft bench --sweep --plot curve.svg
   pbft bench --home net/client-0 --home net/client-1
+  pbft bench --profile wan --latency 150ms --loss 0.5 --bandwidth 100Mbit
+  pbft bench --wide-area --replicas 4 --latency 150ms --loss 1
   pbft bench --floor
 
 Exits 0 if operations were answered, 1 if none were, and with a higher code if nothing could be measured.
@@ -145,11 +169,13 @@ impl Bench {
         }
         if let Some(file) = &self.plot {
             // Fail now rather than after minutes of measuring.
-            check_writable(file).map_err(|error| Failure::io(format!("cannot write {}: {error}", file.display())))?;
+            PLOT.create(file).map_err(|error| write_failure(file, &error))?;
         }
-        let liars = liars(&self.byzantine, self.replicas)?;
-        let (replicas, clients, service, durability) = (self.replicas, self.clients, self.service, self.durability);
-        let plan = Plan { replicas, clients, service, durability, base_timeout: self.base_timeout, liars };
+        let plan = self.plan()?;
+        if self.wide_area {
+            let cases = cases(self.replicas, self.links, self.backlog);
+            return WideArea::measure(&plan, &cases, progress).await.map(BenchResult::WideArea);
+        }
         let is_own = self.home.is_empty();
         let folder = if is_own { Some(self.durability.folder()?) } else { None }; // must outlive the replicas
         progress.set_message(if is_own { "starting the replicas" } else { "connecting" });
@@ -188,18 +214,20 @@ impl Bench {
         Ok(BenchResult::Sweep(sweep))
     }
 
+    fn plan(&self) -> Result<Plan, Failure> {
+        let Self { clients, service, durability, base_timeout, .. } = *self;
+        let (replicas, link) = (self.replicas.unwrap_or(DEFAULT_REPLICAS), self.links.link());
+        if link.is_some() && clients as usize > Links::MAX_CLIENTS {
+            let message = format!("--clients can be {} at most with emulated links", Links::MAX_CLIENTS);
+            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+        }
+        let profile = self.profile.unwrap_or(if self.wide_area { Profile::Wan } else { Profile::Lan });
+        Ok(Plan { replicas, clients, service, durability, profile, link, base_timeout, liars: liars(&self.byzantine, replicas)? })
+    }
+
     fn workload(&self, in_flight: usize) -> Workload {
         Workload { in_flight, grouping: self.ops_per_request, payload: self.payload, keys: self.keys, rate: self.rate }
     }
-}
-
-/// Checks that `file` can be written, without changing it or leaving it behind.
-fn check_writable(file: &Path) -> std::io::Result<()> {
-    if file.exists() {
-        return File::options().append(true).open(file).map(drop);
-    }
-    File::create_new(file)?;
-    std::fs::remove_file(file)
 }
 
 impl BenchResult {
@@ -208,6 +236,7 @@ impl BenchResult {
             Self::Single(report) => report.ok,
             Self::Sweep(sweep) => sweep.ok,
             Self::Machine(_) => true,
+            Self::WideArea(table) => table.ok,
         }
     }
 
@@ -216,6 +245,7 @@ impl BenchResult {
             Self::Single(report) => report.show(),
             Self::Sweep(sweep) => sweep.show(),
             Self::Machine(machine) => machine.show(),
+            Self::WideArea(table) => table.show(),
         }
     }
 }
@@ -251,6 +281,11 @@ mod tests {
         for wrong in ["--plot x.svg", "--sweep --rate 5", "--rate 0", "--rate inf", "--home a --clients 2", "--floor --sweep"] {
             assert!(parsed(wrong).is_err(), "{wrong}");
         }
+        for wrong in ["--home a --latency 1ms", "--floor --loss 1", "--wide-area --sweep", "--wide-area --payload 5", "--backlog 1"]
+        {
+            assert!(parsed(wrong).is_err(), "{wrong}");
+        }
+        assert!(parsed("--loss 1 --clients 513").unwrap().plan().is_err());
         let line = parsed("--home a --home b --sweep --plot x.svg --rate 9");
         assert!(line.is_err());
         assert_eq!(parsed("--home a --home b --rate 1e4").unwrap().home.len(), 2);

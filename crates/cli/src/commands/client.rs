@@ -1,10 +1,11 @@
 //! `pbft client add|revoke|rotate|list`: operator commands that manage the cluster's clients (R8).
 
-use super::genesis::PublicKeys;
 use super::key;
-use crate::client_home::{ClientOptions, read_toml};
+use crate::client_home::ClientOptions;
 use crate::failure::Failure;
+use crate::id_prefix::{ClientArgument, find_by_prefix};
 use crate::output::{print_table, print_text};
+use crate::public_keys::PublicKeys;
 use clap::{Subcommand, ValueEnum};
 use pbft_crypto::PublicKey;
 use pbft_message::{ClientEntry, ClientId, ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
@@ -36,7 +37,7 @@ enum ClientSubcommand {
         \n  pbft client add new.toml --home net/operator\
         \n  pbft client add --role read new.toml --home net/operator")]
 struct Add {
-    /// File with the client's public keys, as printed by `pbft keygen`.
+    /// File with the client's public keys, as printed by `pbft keygen` or `pbft key show`; `-` is standard input.
     keys: PathBuf,
     /// The client's permissions: read (read only) or write (read and write).
     #[arg(long, value_enum, default_value = "write")]
@@ -51,8 +52,8 @@ struct Add {
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft client revoke SIGNING-KEY --home net/operator")]
 struct Revoke {
-    /// The client's signing key: all 64 hexadecimal digits, as shown by `pbft client list`.
-    signing_key: PublicKey,
+    /// The client's signing key as shown by `pbft client list`, or a unique prefix of at least 8 digits.
+    signing_key: ClientArgument,
     #[command(flatten)]
     client: ClientOptions,
 }
@@ -143,7 +144,14 @@ impl Add {
 
 impl Revoke {
     fn revoke(&self) -> Result<(Done, ExitCode), Failure> {
-        let client = ClientId(self.signing_key);
+        let client = match &self.signing_key {
+            ClientArgument::Key(client) => *client,
+            ClientArgument::Prefix(prefix) => {
+                let message = format!("no client's signing key begins with {prefix}: see pbft client list");
+                let found = find_by_prefix(list_clients(&self.client)?, |row| row.client, prefix)?;
+                found.ok_or_else(|| Failure::new(ExitCode::Refused, "UnknownClient", message))?.client
+            }
+        };
         submit(&self.client, &MembershipOperation::Revoke { client })?;
         Ok((Done { ok: true, client }, ExitCode::Yes))
     }
@@ -164,17 +172,21 @@ impl Rotate {
 
 impl List {
     fn list(&self) -> Result<(Listed, ExitCode), Failure> {
-        let mut rows = Vec::new();
-        let mut after = None;
-        loop {
-            let MembershipResult::Clients { clients, more } = submit(&self.client, &MembershipOperation::List { after })? else {
-                return Err(unexpected());
-            };
-            after = clients.last().map(|(client, _)| *client);
-            rows.extend(clients.into_iter().map(|(client, status)| Row::new(client, status)));
-            if !more || after.is_none() {
-                return Ok((Listed { ok: true, clients: rows }, ExitCode::Yes));
-            }
+        Ok((Listed { ok: true, clients: list_clients(&self.client)? }, ExitCode::Yes))
+    }
+}
+
+fn list_clients(options: &ClientOptions) -> Result<Vec<Row>, Failure> {
+    let mut rows = Vec::new();
+    let mut after = None;
+    loop {
+        let MembershipResult::Clients { clients, more } = submit(options, &MembershipOperation::List { after })? else {
+            return Err(unexpected());
+        };
+        after = clients.last().map(|(client, _)| *client);
+        rows.extend(clients.into_iter().map(|(client, status)| Row::new(client, status)));
+        if !more || after.is_none() {
+            return Ok(rows);
         }
     }
 }
@@ -193,7 +205,7 @@ impl Row {
 
 /// Reads a client's public keys from a file.
 fn read_entry(file: &Path) -> Result<ClientEntry, Failure> {
-    let keys: PublicKeys = read_toml(file)?;
+    let keys = PublicKeys::read(file)?;
     Ok(ClientEntry { signing_key: ClientId(keys.signing_key), transport_key: keys.transport_key })
 }
 

@@ -1,10 +1,12 @@
-//! `pbft key rotate-transport`: the client's side of a transport key rotation.
+//! `pbft key`: shows a home's public keys, and does the client's side of a transport key rotation.
 
-use crate::client_home::{ClientHome, ClientOptions, Cluster};
+use crate::client_home::{ClientOptions, Cluster, load_client_home};
 use crate::failure::Failure;
-use crate::output::{print_stderr, print_text};
+use crate::output::{FormatOption, print_stderr, print_text};
+use crate::public_keys::PublicKeys;
 use crate::testnet::random_key;
-use pbft_crypto::{PublicKey, read_secret_key, write_secret_key};
+use pbft_crypto::{key_path, read_secret_key, write_secret_key};
+use pbft_files::sync_directory;
 use pbft_node::ExitCode;
 use serde::Serialize;
 use std::fs;
@@ -13,7 +15,7 @@ use std::path::{Path, PathBuf};
 /// File in `keys/` that holds the new transport key until the rotation is finished.
 const NEXT_KEY: &str = "transport.next.key";
 
-/// Rotate a client's or operator's transport key.
+/// Show public keys, or rotate a client's or operator's transport key.
 #[derive(clap::Args)]
 pub struct KeyCommand {
     #[command(subcommand)]
@@ -22,7 +24,28 @@ pub struct KeyCommand {
 
 #[derive(clap::Subcommand)]
 enum KeySubcommand {
+    Show(Show),
     RotateTransport(RotateTransport),
+}
+
+/// Print the public keys of a replica, client or operator, as `pbft keygen` did.
+///
+/// The output is the input for `pbft genesis add` and `pbft client add`. The home needs only keys/.
+#[derive(clap::Args)]
+#[command(after_help = "Examples:\n  pbft key show --home replica > alpha.toml\n  pbft key show --home net/client-0 -o json")]
+struct Show {
+    /// The directory that contains keys/.
+    #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
+    home: PathBuf,
+    #[command(flatten)]
+    output: FormatOption,
+}
+
+#[derive(Serialize)]
+struct Shown {
+    ok: bool,
+    #[serde(flatten)]
+    keys: PublicKeys,
 }
 
 /// Generate a new transport key for a client or operator, or switch to it.
@@ -48,8 +71,8 @@ struct RotateTransport {
 #[derive(Serialize)]
 struct Output {
     ok: bool,
-    signing_key: PublicKey,
-    transport_key: PublicKey,
+    #[serde(flatten)]
+    keys: PublicKeys,
     /// The file that holds the new secret key.
     file: PathBuf,
     /// Whether the new key is in use.
@@ -58,9 +81,18 @@ struct Output {
 
 impl KeyCommand {
     pub fn run(self) -> ExitCode {
-        let KeySubcommand::RotateTransport(rotate) = self.command;
-        let format = rotate.client.format;
-        format.end(rotate.rotate().map(|output| (output, ExitCode::Yes)), show)
+        match self.command {
+            KeySubcommand::Show(Show { home, output }) => {
+                let keys = public_keys(&home, &key_path(&home, "transport.key"));
+                output
+                    .format
+                    .end(keys.map(|keys| (Shown { ok: true, keys }, ExitCode::Yes)), |shown| print_text(&shown.keys.to_string()))
+            }
+            KeySubcommand::RotateTransport(rotate) => {
+                let format = rotate.client.format;
+                format.end(rotate.rotate().map(|output| (output, ExitCode::Yes)), show)
+            }
+        }
     }
 }
 
@@ -81,7 +113,8 @@ impl RotateTransport {
             return Err(Failure::new(ExitCode::Io, "NotBegun", message));
         }
         check_next_key(&self.client)?;
-        fs::rename(&next, &file).map_err(|error| Failure::io(format!("cannot replace {}: {error}", file.display())))?;
+        let replaced = fs::rename(&next, &file).and_then(|()| sync_directory(&home.join("keys")));
+        replaced.map_err(|error| Failure::io(format!("cannot replace {}: {error}", file.display())))?;
         output(home, file, true)
     }
 }
@@ -96,7 +129,7 @@ pub fn check_next_key(client: &ClientOptions) -> Result<(), Failure> {
 
 /// Creates the new key. An existing one is reused, because an operator may already have submitted it.
 fn begin(home: &Path) -> Result<Output, Failure> {
-    ClientHome::load(home)?;
+    load_client_home(home)?;
     let file = home.join("keys").join(NEXT_KEY);
     if !file.exists() {
         write_secret_key(&file, &random_key()?).map_err(Failure::io)?;
@@ -105,16 +138,19 @@ fn begin(home: &Path) -> Result<Output, Failure> {
 }
 
 fn output(home: &Path, file: PathBuf, finished: bool) -> Result<Output, Failure> {
+    Ok(Output { ok: true, keys: public_keys(home, &file)?, file, finished })
+}
+
+fn public_keys(home: &Path, transport_key: &Path) -> Result<PublicKeys, Failure> {
     let public = |path: &Path| read_secret_key(path).map(|key| key.public()).map_err(Failure::configuration);
-    let (signing_key, transport_key) = (public(&home.join("keys/signing.key"))?, public(&file)?);
-    Ok(Output { ok: true, signing_key, transport_key, file, finished })
+    Ok(PublicKeys { signing_key: public(&key_path(home, "signing.key"))?, transport_key: public(transport_key)? })
 }
 
 fn show(output: &Output) {
     if output.finished {
-        return print_text(&format!("transport key {} is in use", output.transport_key));
+        return print_text(&format!("transport key {} is in use", output.keys.transport_key));
     }
-    print_text(&format!("signing_key   = \"{}\"\ntransport_key = \"{}\"", output.signing_key, output.transport_key));
+    print_text(&output.keys.to_string());
     print_stderr(&format!("The secret key is in {}: keep it private.", output.file.display()));
     print_stderr("Send these lines to an operator to submit with `pbft client rotate`, then run this command again with --finish.");
 }

@@ -2,8 +2,9 @@
 
 use crate::failure::Failure;
 use crate::output::{FormatOption, print_stderr, print_text};
+use crate::public_keys::PublicKeys;
 use crate::testnet::{make_folder, random_key};
-use pbft_crypto::{Digest, PublicKey, SecretKey, write_secret_key};
+use pbft_crypto::{Digest, SecretKey, write_secret_key};
 use pbft_node::{ExitCode, initialise_data, is_development_key};
 use serde::Serialize;
 use std::path::PathBuf;
@@ -35,8 +36,8 @@ pub struct Keygen {
 #[derive(Serialize)]
 struct Output {
     ok: bool,
-    signing_key: PublicKey,
-    transport_key: PublicKey,
+    #[serde(flatten)]
+    keys: PublicKeys,
     files: [PathBuf; 2],
     insecure: bool,
 }
@@ -53,17 +54,17 @@ impl Keygen {
         };
         let folder = self.output.join("keys");
         let files = [folder.join("signing.key"), folder.join("transport.key")];
-        if let Some(file) = files.iter().find(|file| file.exists()) {
+        if let Some(file) = files.iter().find(|file| file.symlink_metadata().is_ok()) {
             let message = format!("{} exists: keys are never overwritten; choose another folder", file.display());
             return Err(Failure::new(ExitCode::Io, "Exists", message));
         }
-        make_folder(&folder)?;
         let data = self.output.join("data");
         if self.replica && data.exists() {
             let message =
                 format!("{} exists: a journal is only created together with a new key; choose another folder", data.display());
             return Err(Failure::new(ExitCode::Io, "Exists", message));
         }
+        make_folder(&folder)?;
         for (file, key) in files.iter().zip([&signing, &transport]) {
             write_secret_key(file, key).map_err(Failure::io)?;
         }
@@ -72,12 +73,13 @@ impl Keygen {
                 .map_err(|error| Failure::new(error.exit_code(), "Journal", error))?;
         }
         let insecure = is_development_key(&signing);
-        Ok(Output { ok: true, signing_key: signing.public(), transport_key: transport.public(), files, insecure })
+        let keys = PublicKeys { signing_key: signing.public(), transport_key: transport.public() };
+        Ok(Output { ok: true, keys, files, insecure })
     }
 }
 
 /// Derives development key pair N from the seeds 2N and 2N + 1.
-fn development_keys(number: u32) -> [SecretKey; 2] {
+pub fn development_keys(number: u32) -> [SecretKey; 2] {
     let first = u64::from(number).saturating_mul(2);
     [first, first.saturating_add(1)].map(|seed_number| {
         let mut seed = *b"insecure development key........";
@@ -90,7 +92,7 @@ fn development_keys(number: u32) -> [SecretKey; 2] {
 
 fn show(output: &Output) {
     let [signing, transport] = output.files.each_ref().map(|file| file.display());
-    print_text(&format!("signing_key   = \"{}\"\ntransport_key = \"{}\"", output.signing_key, output.transport_key));
+    print_text(&output.keys.to_string());
     print_stderr(&format!("The secret keys are in {signing} and {transport}: keep them private."));
     if output.insecure {
         print_stderr("INSECURE: anyone can generate these keys. Only test networks accept them.");
@@ -105,7 +107,7 @@ mod tests {
     fn development_keys_are_recognised_and_distinct() {
         let keys: Vec<SecretKey> = [0, 1, u32::MAX].into_iter().flat_map(development_keys).collect();
         assert!(keys.iter().all(is_development_key));
-        let distinct: std::collections::BTreeSet<PublicKey> = keys.iter().map(SecretKey::public).collect();
+        let distinct: std::collections::BTreeSet<_> = keys.iter().map(SecretKey::public).collect();
         assert_eq!(distinct.len(), 6);
         assert!(!is_development_key(&random_key().unwrap()));
     }

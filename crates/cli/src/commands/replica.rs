@@ -2,10 +2,9 @@
 
 use super::strategies::strategies;
 use crate::failure::Failure;
-use crate::output::Format;
 use pbft_byzantine::{Context, Lie};
 use pbft_message::{Authenticator, Signer};
-use pbft_node::{ExitCode, Home, LogFormat, block_on, run_named_service, start_logging, stop_on_signals};
+use pbft_node::{ExitCode, Home, LogFormat, block_on, escape, print_error, run_named_service, start_logging, stop_on_signals};
 use pbft_protocol::Outbound;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -109,6 +108,9 @@ fn watch_stdin(stop: CancellationToken) -> Result<(), Failure> {
 fn end(result: Result<(), Failure>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::Yes,
-        Err(failure) => Format::Table.fail(&failure),
+        Err(failure) => {
+            print_error(&format!("pbft: {}", escape(&failure.message)));
+            failure.exit
+        }
     }
 }

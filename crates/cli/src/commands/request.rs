@@ -4,6 +4,7 @@ use super::kv::result_json;
 use super::{client, kv};
 use crate::client_home::{ClientOptions, Cluster};
 use crate::failure::Failure;
+use crate::id_prefix::{ClientArgument, find_by_prefix};
 use crate::output::{by_ok, print_stderr, print_text};
 use pbft_crypto::Digest;
 use pbft_message::{Blobs, ClientId, Outcome, RequestRefusal, RequestState, Timestamp};
@@ -35,8 +36,8 @@ enum RequestSubcommand {
 
 #[derive(clap::Args)]
 struct Status {
-    /// The client's public signing key (64 hexadecimal digits).
-    client: pbft_crypto::PublicKey,
+    /// The client's public signing key. For this home's key or one in the genesis, the first 8 digits are enough.
+    client: ClientArgument,
     /// The request's timestamp.
     timestamp: u64,
     #[command(flatten)]
@@ -76,8 +77,20 @@ impl RequestCommand {
 }
 
 impl Status {
+    fn client(&self, cluster: &Cluster) -> Result<ClientId, Failure> {
+        let prefix = match &self.client {
+            ClientArgument::Key(client) => return Ok(*client),
+            ClientArgument::Prefix(prefix) => prefix,
+        };
+        let members = cluster.genesis.clients.iter().chain(&cluster.genesis.operators).map(|entry| entry.signing_key);
+        find_by_prefix(members.chain([cluster.client.id()]), |client| *client, prefix)?.ok_or_else(|| {
+            let message = format!("neither this home's key nor one in the genesis begins with {prefix}: give all 64 digits");
+            Failure::new(ExitCode::Usage, "Usage", message)
+        })
+    }
+
     async fn ask(&self, cluster: Cluster) -> Result<Output, Failure> {
-        let client = ClientId(self.client);
+        let client = self.client(&cluster)?;
         let state = cluster.client.request_state(client, Timestamp(self.timestamp), cluster.timeout).await;
         let is_operator = cluster.genesis.operators.iter().any(|operator| operator.signing_key == client);
         let failure_reason = if is_operator { client::failure_reason } else { kv::failure_reason };

@@ -2,9 +2,10 @@
 
 use crate::failure::Failure;
 use crate::output::{FormatOption, print_text};
+use crate::profile::Profile;
 use crate::testnet::{self, Network, Plan, Service};
 use pbft_crypto::Digest;
-use pbft_node::{ExitCode, TimingConfig};
+use pbft_node::ExitCode;
 use serde::Serialize;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -16,7 +17,7 @@ use std::path::PathBuf;
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
         \n  pbft testnet --replicas 4 --clients 2 --output net\
-        \n  pbft testnet --replicas 7 --clients 1 --output net --host 'replica-{id}.example.org' --base-port 9000")]
+        \n  pbft testnet --replicas 7 --clients 1 --output net --host 'replica-{id}.example.org' --profile wan")]
 pub struct Testnet {
     /// Number of replicas, at least 4. A cluster of n replicas tolerates (n - 1) / 3 faulty ones.
     #[arg(long, value_name = "N")]
@@ -42,6 +43,9 @@ pub struct Testnet {
     /// The service to replicate.
     #[arg(long, value_enum, default_value_t)]
     service: Service,
+    /// The network between the replicas, which sets the timers and the minimum bandwidth.
+    #[arg(long, value_enum, default_value_t)]
+    profile: Profile,
     #[command(flatten)]
     format: FormatOption,
 }
@@ -82,7 +86,7 @@ impl Testnet {
             reach: reach(&for_replicas),
             reach_clients: reach(for_clients.as_deref().unwrap_or(&for_replicas)),
             service: self.service,
-            timing: TimingConfig::default(),
+            tuning: self.profile.tuning(),
         };
         let Network { genesis, replicas, clients } = testnet::make(&self.output, &plan)?;
         Ok(Output { ok: true, cluster_id: genesis.cluster_id(), genesis: self.output.join("genesis.toml"), replicas, clients })

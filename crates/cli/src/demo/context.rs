@@ -5,12 +5,13 @@ use super::load::Writer;
 use super::narrator::Narrator;
 use crate::cluster::{Cluster, QUERY_TIMEOUT, free_ports};
 use crate::failure::Failure;
+use crate::profile::Tuning;
 use crate::testnet::Service;
 use pbft_client::Client;
 use pbft_crypto::Digest;
 use pbft_localnet::{ClusterStatus, History, wait_until};
 use pbft_message::{ReplicaId, SequenceNumber, View};
-use pbft_node::{ExitCode, TimingConfig};
+use pbft_node::ExitCode;
 use std::path::Path;
 use std::time::Duration;
 
@@ -37,7 +38,7 @@ impl Context {
     pub async fn set_up(home: &Path, narrator: Narrator) -> Result<Self, Failure> {
         narrator.print(&format!("{REPLICAS} replicas, each a process with its own keys and journal, in {}", home.display()));
         narrator.step("starting the replicas");
-        let mut cluster = Cluster::make(home, free_ports(REPLICAS)?, CLIENTS, Service::Kv, TimingConfig::default())?;
+        let mut cluster = Cluster::make(home, free_ports(REPLICAS)?, None, CLIENTS, Service::Kv, Tuning::default())?;
         for replica in cluster.replicas() {
             cluster.start(replica, None)?;
         }
@@ -86,6 +87,7 @@ impl Context {
 
     /// Waits until a common stable checkpoint covers everything that `replicas` have executed. Returns it with its state root.
     pub async fn wait_for_checkpoint(&self, replicas: &[ReplicaId], timeout: Duration) -> Option<(SequenceNumber, Digest)> {
+        self.observer.request_checkpoint().await;
         wait_until(timeout, async || self.status().await.common_checkpoint(replicas)).await
     }
 

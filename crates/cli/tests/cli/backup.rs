@@ -1,6 +1,6 @@
 //! Tests `pbft snapshot` and `pbft audit` on the homes of real replicas.
 
-use crate::harness::{Network, assert_error, path, pbft, pbft_json};
+use crate::harness::{Network, assert_error, eventually, path, pbft, pbft_json};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -45,6 +45,10 @@ fn a_backup_of_a_running_replica_verifies_and_is_restored_into_another() {
     network.kill_all();
     let (code, stopped) = pbft_json(&["snapshot", "save", path(&home), path(&file)]);
     assert_eq!((code, &stopped["state_root"]), (0, &saved["state_root"]), "a stopped replica gives the same state");
+    assert_eq!(stopped["current"], false);
+    let text = pbft(&["snapshot", "save", path(&home), path(&file)]);
+    assert!(text.text().contains(&format!("up to sequence number {}", stopped["last_sequence"])), "{text:?}");
+    assert!(text.stderr.contains("cannot confirm that the backup is current: the replica is not running"), "{text:?}");
 
     let restore = |home: &Path| pbft_json(&["snapshot", "restore", path(&file), "--home", path(home)]);
     let (code, restored) = restore(&behind);
@@ -83,13 +87,29 @@ fn a_backup_of_a_running_replica_verifies_and_is_restored_into_another() {
 #[test]
 fn a_backup_is_loaded_into_a_new_cluster_without_overwriting_keys() {
     let mut lost = Network::start(None);
-    for (key, value) in [("a", "1"), ("b", "2"), ("c", "3")] {
+    for (key, value) in [("a", "0"), ("b", "2"), ("deleted", "4")] {
         assert_eq!(lost.json(&["put", key, value]).0, 0);
     }
     assert_eq!(lost.json(&["status", "--wait-stable", "--timeout", "60s"]).0, 0);
+    // These follow the stable checkpoint. The last is refused, and replaying it must not make it succeed.
+    let too_long = "k".repeat(4097);
+    for (write, code) in
+        [(&["put", "a", "1"][..], 0), (&["delete", "deleted"], 0), (&["put", "c", "3"], 0), (&["put", &too_long, "5"], 4)]
+    {
+        assert_eq!(lost.json(write).0, code);
+    }
     let file = lost.folder().join("backup.snapshot");
-    assert_eq!(pbft_json(&["snapshot", "save", path(&lost.home(2)), path(&file)]).0, 0);
+    let save = || pbft(&["snapshot", "save", path(&lost.home(2)), path(&file), "-o", "json"]);
+    let saved = eventually("a backup that is current", || Some(save()).filter(|saved| saved.json()["current"] == true));
+    assert_eq!((saved.code, saved.stderr.as_str()), (0, ""));
     lost.kill_all();
+
+    // A replica that lost its disk gets the whole backup without any peer.
+    let (home, again) = (lost.home(3), lost.folder().join("again.snapshot"));
+    fs::remove_dir_all(home.join("data")).unwrap();
+    assert_eq!(pbft(&["snapshot", "restore", path(&file), "--home", path(&home)]).code, 0);
+    pbft_node::rejoin(&pbft_node::Home::load(&home).unwrap()).unwrap();
+    assert_eq!(pbft_json(&["snapshot", "save", path(&home), path(&again)]).1["last_sequence"], saved.json()["last_sequence"]);
 
     let new = Network::start(None);
     assert_eq!(new.json(&["put", "b", "newer"]).0, 0);

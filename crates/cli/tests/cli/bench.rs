@@ -54,10 +54,12 @@ fn a_short_run_yields_the_documented_figures() {
 }
 
 #[test]
-fn a_byzantine_replica_is_labelled_and_ops_per_request_is_respected() {
+fn a_byzantine_replica_is_labelled_and_ops_per_request_and_latency_are_respected() {
     let arguments =
         ["--clients", "1", "--service", "null", "--durability", "memory", "--ops-per-request", "4", "--byzantine", "3=mute"];
-    let found = figures(&arguments);
+    let found = figures(&[&arguments[..], &["--latency", "4ms"]].concat());
+    assert!(found["latency_ms"]["p50"].as_f64().unwrap() >= 9.9 && found["traffic"]["moved_bytes"].as_u64() > Some(0), "{found}");
+    assert_eq!(found["traffic"]["necessary_bytes"], found["operations"].as_u64().unwrap() * 100 * 3);
     check_answers(&found);
     assert_eq!((&found["ops_per_request"], &found["mean_ops_per_request"]), (&Value::from(4), &Value::from(4.0)));
     assert_eq!(found["operations"].as_u64().unwrap() % 4, 0, "{found}");
@@ -102,6 +104,21 @@ fn a_sweep_measures_and_plots_each_level() {
     levels.iter().for_each(check_answers);
     assert_eq!(found["plot"], path(&file));
     assert!(std::fs::read_to_string(&file).unwrap().contains("4 replicas, 1 clients"));
+}
+
+#[test]
+fn the_wide_area_table_measures_puts_and_catching_up_over_emulated_links() {
+    let link = ["--replicas", "4", "--latency", "20ms", "--loss", "0.5", "--bandwidth", "400Mbit"];
+    let outcome = pbft(&[&["bench", "--wide-area", "--backlog", "1", "-o", "json"][..], &link].concat());
+    assert_eq!(outcome.code, 0, "{outcome:?}");
+    let found = outcome.json();
+    let [row] = &found["rows"].as_array().unwrap()[..] else { panic!("{found}") };
+    assert_eq!(row["link"], serde_json::json!({ "latency_ms": 20.0, "loss_percent": 0.5, "bandwidth_bytes_per_s": 50_000_000 }));
+    assert_eq!((&found["profile"], &row["errors"], &row["message_delays_ms"]), (&"wan".into(), &0.into(), &50.0.into()));
+    assert!(row["small_put_ms"].as_f64().unwrap() >= 50.0, "the client's link is emulated too: {found}");
+    assert_eq!(row["traffic"]["necessary_bytes"], 9_000_000);
+    assert!(row["traffic"]["moved_bytes"].as_u64().unwrap() > 0 && row["catch_up"]["ratio"].as_f64().unwrap() > 0.0, "{found}");
+    assert!(row["catch_up"]["stream_mb_per_s"].as_f64().unwrap() < 50.0, "{found}");
 }
 
 #[test]

@@ -1,7 +1,11 @@
 //! Tests the JSON output and exit code of every client command against four real replicas.
 
 use crate::harness::{Network, assert_error, eventually, path, pbft};
+use pbft_client::Client;
+use pbft_message::Timestamp;
+use pbft_services::kv::Operation;
 use serde_json::{Value, json};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Removes the sequence number and timestamp, which differ between runs, and the error text.
 fn normalise(mut document: Value) -> Value {
@@ -31,6 +35,9 @@ fn every_client_command_returns_the_expected_document_and_exit_code() {
     refusals_name_their_reason(&network);
     request_status_and_replay(&network);
     status(&network);
+    a_replicas_home_shows_its_view(&network);
+    a_large_range_is_read_in_pages(&network);
+    a_client_whose_clock_was_ahead_is_told_and_then_served(&network);
     without_a_quorum_the_outcome_is_unknown(&mut network);
 }
 
@@ -71,7 +78,7 @@ fn range_and_transaction(network: &Network) {
         })
         .to_string()
     };
-    let (code, found) = network.json_with_input(&["txn", "-"], transaction("3").as_bytes());
+    let (code, found) = network.json_with_input(&["txn", "-"], format!("\u{feff}{}", transaction("3")).as_bytes());
     let results = json!([
         { "op": "put", "revision": 8, "previous_revision": null },
         { "op": "delete", "revision": 8, "deleted": 0 },
@@ -138,6 +145,65 @@ fn request_status_and_replay(network: &Network) {
     assert_eq!((code, &found["ok"], &found["state"]), (1, &json!(false), &json!("unknown_client")));
 }
 
+/// Runs `work` with the library's client for the home of client 1.
+fn with_second_client(network: &Network, work: impl AsyncFnOnce(Client)) {
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        work(Client::open(network.folder().join("net/client-1")).unwrap()).await;
+    });
+}
+
+fn a_large_range_is_read_in_pages(network: &Network) {
+    let keys: Vec<String> = (0..1_020).map(|number| format!("page/{number:04}")).collect();
+    with_second_client(network, async |client| {
+        client.request(keys.iter().map(|key| Operation::put(key, "\u{202e}").encode()).collect()).await.unwrap();
+    });
+    let outcome = network.pbft(&["-o", "json", "range", "page/", "--all"]);
+    let found = outcome.json();
+    let read: Vec<&str> = found["kvs"].as_array().unwrap().iter().map(|entry| entry["key"].as_str().unwrap()).collect();
+    assert_eq!((outcome.code, &found["more"], outcome.stderr.as_str()), (0, &json!(false), ""));
+    assert_eq!(read, keys);
+    assert!(found["kvs"][0]["value"] == "\u{202e}" && !outcome.text().contains('\u{202e}'), "the JSON must escape it");
+}
+
+fn a_client_whose_clock_was_ahead_is_told_and_then_served(network: &Network) {
+    let tomorrow = (SystemTime::now() + Duration::from_secs(86_400)).duration_since(UNIX_EPOCH).unwrap().as_micros() as u64;
+    with_second_client(network, async |client| {
+        let mut requests = tokio::task::JoinSet::new();
+        for timestamp in (tomorrow..).take(256) {
+            // A larger burst would overload a busy machine.
+            if requests.len() >= 8 {
+                requests.join_next().await.unwrap().unwrap();
+            }
+            let client = client.clone();
+            requests.spawn(async move { client.retry(Timestamp(timestamp), vec![Operation::get("a").encode()]).await.unwrap() });
+        }
+        requests.join_all().await;
+    });
+    let home = network.folder().join("net/client-1");
+    let put = || network.json(&["--home", path(&home), "put", "late", "1"]);
+    eventually("the client to learn the floor", || {
+        let (code, found) = put();
+        assert_eq!((code, &found["error"]["code"]), (4, &json!("TooOld")));
+        found["error"]["message"].as_str().unwrap().contains("ahead of its clock").then_some(())
+    });
+    let (code, found) = put();
+    assert_eq!((code, &found["previous_revision"]), (0, &Value::Null), "the refused request must have no effect: {found}");
+    assert!(found["timestamp"].as_u64() > Some(tomorrow + 255), "{found}");
+}
+
+fn a_replicas_home_shows_its_view(network: &Network) {
+    let home = network.home(1);
+    let (code, found) = network.json(&["status", "--wait-stable", "--timeout", "60s", "--home", path(&home)]);
+    assert_eq!((code, &found["seen_by"], &found["proven_faulty"]), (0, &json!(1), &json!([])), "{found}");
+    let [own, peer] = [1, 2].map(|replica| &found["replicas"][replica]);
+    assert!(own["pid"].is_u64() && own["executed"].as_u64() > Some(0) && peer.get("pid").is_none(), "{found}");
+    eventually("replica 1 to find nothing wrong with the others", || {
+        let (_, found) = network.json(&["doctor", "--home", path(&home)]);
+        found["findings"].as_array().unwrap().iter().all(|finding| finding["code"] == "DiskFills").then_some(())
+    });
+    assert_error(network.json(&["get", "a", "--home", path(&home)]), 3, "Configuration");
+}
+
 fn status(network: &Network) {
     let (code, found) = network.json(&["status", "--wait-stable", "--timeout", "30s"]);
     assert_eq!((code, &found["n"], &found["f"], &found["quorum"]), (0, &json!(4), &json!(1), &json!(3)));
@@ -169,6 +235,11 @@ fn without_a_quorum_the_outcome_is_unknown(network: &mut Network) {
         assert_eq!((code, &found["ok"]), (1, &json!(false)), "{found}");
         (found["findings"][0]["code"] == "Unreachable" && found["findings"][0]["replica"] == 2).then_some(())
     });
+    eventually("replica 1 to miss replica 2", || {
+        let (_, found) = network.json(&["status", "--home", path(&network.home(1))]);
+        (found["replicas"][2] == json!({ "replica": 2, "reachable": false })).then_some(())
+    });
+    assert_error(network.json(&["status", "--home", path(&network.home(2))]), 5, "Unreachable");
     network.kill(3);
     let (code, found) = network.json(&["put", "two", "are not", "--timeout", "5s"]);
     assert_eq!((code, &found["ok"], &found["error"]["code"]), (5, &json!(false), &json!("NoQuorum")));
@@ -205,5 +276,6 @@ fn an_unknown_client_is_refused() {
         // A refusal by all replicas must end the command. If it waited for the timeout, this test would hang.
         let (code, found) = network.json(&[command, &["--home", path(&stranger), "--timeout", "1h"]].concat());
         assert_eq!((code, &found["error"]["code"]), (4, &json!("ConnectionRefused")), "an unknown transport key");
+        assert!(found["error"]["message"].as_str().unwrap().contains("transport key is unknown or revoked"), "{found}");
     }
 }

@@ -1,5 +1,6 @@
 //! Tests the example service in `examples/counter.rs`.
 
+#[allow(dead_code, reason = "the example's `main` is not called")]
 #[path = "../../examples/counter.rs"]
 mod example;
 
@@ -37,7 +38,10 @@ fn the_counter_is_restored_from_its_snapshot() {
     assert_eq!(execute(&mut restored, b"read"), b"43");
 }
 
-#[test]
-fn the_example_runs() {
-    example::main();
+#[tokio::test(flavor = "multi_thread")]
+async fn the_example_replicates_the_counter_and_outlives_a_replica() {
+    let mut lines = Vec::new();
+    example::run(|line| lines.push(line)).await.unwrap();
+    let refused = "subtract 1: error: neither `add NUMBER` nor `read`";
+    assert_eq!(lines, ["started 4 replicas", "add 5: 5", refused, "stopped replica 0", "add 37: 42", "read: 42"]);
 }

@@ -1,6 +1,6 @@
 //! Tests `pbft evidence`: lists, exports and verifies offline the evidence against a real Byzantine replica.
 
-use crate::harness::{Network, assert_error, path, pbft_json};
+use crate::harness::{Network, assert_error, eventually, path, pbft_json};
 use serde_json::{Value, json};
 
 fn two_proposals(item: &Value) -> bool {
@@ -28,11 +28,27 @@ fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
 
     let exported = network.client().join("proof.evidence");
     let id = proof["id"].as_str().unwrap();
-    let (code, export) = network.json(&["evidence", "export", &id[..12], path(&exported)]);
+    let (code, export) = network.json(&["evidence", "export", &id[..12].to_uppercase(), path(&exported)]);
     assert_eq!((code, &export["id"], &export["kind"]), (0, &proof["id"], &json!("two_pre_prepares")), "{export}");
     let (code, valid) = verify(path(&exported));
     assert_eq!((code, &valid["ok"], &valid["cluster_id"]), (0, &json!(true), &export["cluster_id"]));
+    assert_eq!(network.json(&["evidence", "export", id, path(&exported)]).0, 0, "earlier evidence is replaced");
+    assert_error(network.json(&["evidence", "export", id, path(&network.client().join("keys/signing.key"))]), 6, "Exists");
     assert_error(network.json(&["evidence", "export", "no-such-id", path(&exported)]), 1, "NoSuchEvidence");
+
+    let table = network.pbft(&["evidence", "list", "--output-dir", path(network.folder())]);
+    let is_narrow = |line: &str| line.chars().count() <= 100 || line == path(network.folder());
+    assert!(table.text().contains("two_pre_prepares") && table.text().lines().all(is_narrow), "{}", table.text());
+    let listed = table.text().lines().find(|line| line.starts_with('│') && line.contains("two_pre_prepares")).unwrap();
+    let short_id = listed.split_whitespace().nth(1).unwrap();
+    assert_eq!(network.json(&["evidence", "export", short_id, path(&exported)]).1["kind"], "two_pre_prepares");
+    for home in [network.client(), network.home(1)] {
+        let names_it = || network.json(&["status", "--home", path(&home)]).1["proven_faulty"] == json!([0]);
+        eventually("status to name the liar", || names_it().then_some(()));
+    }
+    eventually("the table to name the liar", || {
+        network.pbft(&["status"]).text().contains("replica 0 is proven to have lied").then_some(())
+    });
 
     // Replicas may hold different proofs of the same offence, but each offence is listed once.
     let lies: std::collections::BTreeSet<_> = items.iter().map(|item| (item["kind"].to_string(), item["view"].as_u64())).collect();

@@ -93,7 +93,8 @@ fn r08_an_operator_adds_a_client_lists_it_rotates_its_key_and_revokes_it() {
     assert_error(run(&network.home(0), &["key", "rotate-transport"]), 3, "Replica");
 
     let key = added["client"].as_str().unwrap();
-    assert_eq!(run(&operator, &["client", "revoke", key]).0, 0);
+    assert_error(run(&operator, &["client", "revoke", "0000000000000000"]), 4, "UnknownClient");
+    assert_eq!(run(&operator, &["client", "revoke", &key[..12].to_uppercase()]), (0, json!({ "ok": true, "client": key })));
     assert_refused(&home);
     let (code, document) = run(&operator, &["client", "add", path(&public)]);
     assert_eq!((code, &document["error"]["code"]), (4, &json!("Revoked")), "revocation is permanent");

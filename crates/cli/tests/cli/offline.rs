@@ -9,7 +9,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// Creates a test network's files in `folder`, and returns their directory.
-fn testnet(folder: &Path) -> PathBuf {
+pub fn testnet(folder: &Path) -> PathBuf {
     let output = folder.join("net");
     let made = pbft(&["testnet", "--replicas", "4", "--clients", "1", "--output", path(&output)]);
     assert_eq!(made.code, 0, "{made:?}");
@@ -17,7 +17,7 @@ fn testnet(folder: &Path) -> PathBuf {
 }
 
 /// Runs a command that must fail, and returns its exit code, error code and message.
-fn error(arguments: &[&str]) -> (i32, String, String) {
+pub fn error(arguments: &[&str]) -> (i32, String, String) {
     let outcome = pbft(&[arguments, &["-o", "json"]].concat());
     let document = outcome.json();
     assert_eq!(document["ok"], false);
@@ -69,7 +69,7 @@ fn testnet_can_give_clients_separate_ports() {
 }
 
 /// Runs `pbft keygen`, and returns a file with the public keys that it printed.
-fn public_keys(folder: &Path, name: &str) -> PathBuf {
+pub fn public_keys(folder: &Path, name: &str) -> PathBuf {
     let made = pbft(&["keygen", "--output", path(&folder.join(name))]);
     let file = folder.join(format!("{name}.toml"));
     fs::write(&file, made.stdout).unwrap();
@@ -234,6 +234,16 @@ fn a_usage_error_gives_exit_code_2_and_one_json_document() {
 }
 
 #[test]
+fn errors_show_the_users_text_escaped() {
+    let text = "a\u{1b}[2J\u{202e}\nb";
+    for arguments in [&["--home", text, "get", "k"][..], &["get", "k", "--home", "x", "--timeout", text], &[text]] {
+        let outcome = pbft(&[&["-o", "json"], arguments].concat());
+        assert!(outcome.stderr.contains(r"a\u{1b}[2J\u{202e}\nb") && outcome.json()["ok"] == false, "{outcome:?}");
+        assert!(![outcome.text(), &outcome.stderr].concat().contains(['\u{1b}', '\u{202e}']), "{outcome:?}");
+    }
+}
+
+#[test]
 fn a_path_that_json_cannot_represent_is_an_error() {
     let folder = tempfile::tempdir().unwrap();
     let output = folder.path().join(OsStr::from_bytes(b"caf\xe9"));
@@ -261,6 +271,7 @@ fn every_command_has_help_with_examples() {
         &["journal", "dump"],
         &["client", "add"],
         &["client", "rotate"],
+        &["key", "show"],
         &["key", "rotate-transport"],
         &["version"],
     ] {

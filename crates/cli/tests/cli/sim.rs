@@ -35,6 +35,7 @@ fn the_seed_determines_the_trace() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("trace");
     let found = document(&["--seed", "9"]);
+    document(&["--seed", "8", "--faults", "none", "--trace", path(&file)]); // an earlier trace is replaced
     let again = document(&["--seed", "9", "--trace", path(&file)]);
     assert_eq!(found["seeds"], 1);
     assert_eq!(found["trace_hash"].as_str().unwrap().len(), 16);

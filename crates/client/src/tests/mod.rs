@@ -2,6 +2,7 @@
 
 #![allow(clippy::arithmetic_side_effects)]
 
+mod causes;
 mod cluster;
 mod operations;
 mod queries;

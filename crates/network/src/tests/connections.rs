@@ -184,24 +184,6 @@ async fn dropping_a_dial_closes_the_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newer_connection_of_a_replica_replaces_the_older() {
-    let mut b = Peer::new(2);
-    let first = RawPeer::connect(1, &b).await;
-    let _votes = first.greet().await;
-    let first_id = b.up().await;
-    let second = RawPeer::connect(1, &b).await;
-    let _votes = second.greet().await;
-    let (gone, reason) = b.down().await;
-    assert_eq!(gone, first_id);
-    assert!(reason.contains("replaced"), "{reason}");
-    assert_ne!(b.up().await, first_id);
-    assert_eq!(first.closed().await.0, 2);
-    assert_eq!(b.count("connection_replaced"), 1);
-    assert_eq!(b.endpoint.send_to(first_id, Lane::Votes, Bytes::from_static(b"x")), Err(SendError::NotConnected));
-    assert_eq!(b.endpoint.connected(Class::Replica), [key(1).public()]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_peer_that_does_not_read_fills_only_its_own_queue() {
     let mut small = settings(2);
     small.replicas.queue_bytes = 1 << 20;

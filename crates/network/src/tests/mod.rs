@@ -1,8 +1,10 @@
 //! Helpers for tests with real endpoints on loopback. The tests wait for events, never for a fixed time.
 
+mod addresses;
 mod connections;
 mod misbehaviour;
 mod refusals;
+mod transfers;
 
 use crate::{Channels, Class, ConnectionId, Dial, Directory, Endpoint, Handshake, Inbound, Lane, Settings, socket};
 use bytes::Bytes;

@@ -3,15 +3,12 @@
 use crate::pipeline::sender::MessageSender;
 use crate::shared::Shared;
 use crate::telemetry::inspector::Inspector;
-use pbft_crypto::Digest;
-use pbft_message::{Genesis, ReplicaId, ReplicaMessage, ReplicaReport};
-use pbft_network::{Class, ConnectionId};
-use pbft_protocol::agreement::NonVotingReason;
+use pbft_message::{Genesis, ReplicaMessage};
+use pbft_network::ConnectionId;
 use std::sync::Arc;
 
 /// Answers queries from the shared state, without involving the core.
 pub struct Queries {
-    pub replica: ReplicaId,
     pub genesis: Arc<Genesis>,
     pub shared: Arc<Shared>,
     pub inspector: Arc<Inspector>,
@@ -21,33 +18,13 @@ pub struct Queries {
 impl Queries {
     /// Sends this replica's status report.
     pub fn report(&self, connection: ConnectionId, query: u64) {
-        let report = Box::new(self.own_report());
+        let report = Box::new(self.inspector.report());
         self.sender.answer(connection, &ReplicaMessage::Report { query, report });
     }
 
-    fn own_report(&self) -> ReplicaReport {
-        let status = self.shared.status().clone();
-        let connected = self.sender.endpoint().connected(Class::Replica);
-        let peers_up = self.genesis.transport_keys().filter(|(_, key)| connected.contains(key)).map(|(id, _)| id).collect();
-        ReplicaReport {
-            replica: self.replica,
-            pid: std::process::id(),
-            version: crate::VERSION.to_owned(),
-            view: status.view,
-            active: status.active,
-            learner: status.non_voting == Some(NonVotingReason::Learner),
-            alarm: status.alarm(),
-            executed: status.executed,
-            stable_checkpoint: status.stable_checkpoint,
-            state_root: status.state_root.unwrap_or(Digest::ZERO),
-            peers_up,
-            view_changes: status.view_changes,
-            requests_executed: self.shared.meters.requests_executed.get(),
-            evidence: self.shared.evidence().len() as u64,
-            disk_full: self.shared.is_disk_full(),
-            refused: self.inspector.refused().into_iter().collect(),
-            condition: self.inspector.condition(),
-        }
+    /// Sends this replica's link report.
+    pub fn links(&self, connection: ConnectionId, query: u64) {
+        self.sender.answer(connection, &ReplicaMessage::Links { query, report: self.inspector.link_report() });
     }
 
     /// Sends as much of the held evidence as fits in one message. Returns its size in bytes.

@@ -9,13 +9,14 @@ use crate::pipeline::channels::{CoreMessage, ExecutorMessage, send_client_query}
 use crate::pipeline::sender::is_for_executor;
 use crate::shared::meters::{Meters, Stage};
 use crate::shared::refusals::Source;
+use crate::shared::watchdog::Worker;
 use crate::telemetry::cpu::CpuClock;
 use bytes::Bytes;
-use crossbeam_channel::Sender;
+use crossbeam_channel::{SendTimeoutError, Sender};
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    Authenticator, ClientId, ClientMessage, Evidence, Hello, Message, ReplicaId, ReplicaMessage, Request, RequestRefusal, Role,
-    Signed, Timestamp, Verified, VerifiedMessage, WIRE_VERSIONS, codec,
+    Authenticator, CHECKPOINT_QUERY, ClientId, ClientMessage, Evidence, Hello, Message, Notice, ReplicaId, ReplicaMessage, Request,
+    RequestRefusal, Role, Signed, Timestamp, Verified, VerifiedMessage, WIRE_VERSIONS, codec,
 };
 use pbft_network::{ConnectionId, Inbound};
 use pbft_replica::{ExecutorCommand, Throttle};
@@ -48,6 +49,7 @@ pub struct Ingress {
     /// Verifies requests that backups relay (R2). It has its own cache so that they do not evict view change signatures.
     pub relays: Authenticator,
     pub replicas: BTreeMap<PublicKey, ReplicaId>,
+    pub from_clients: mpsc::Receiver<Inbound>,
     pub core_replicas: Sender<CoreMessage>,
     pub core_clients: Sender<CoreMessage>,
     pub executor: Sender<ExecutorMessage>,
@@ -67,11 +69,15 @@ pub struct Ingress {
 
 /// Retry delay suggested to clients while the core's queue is full, in milliseconds.
 const RETRY_AFTER_MS: u64 = 100;
+/// Interval at which clients are served while the core accepts no messages from replicas.
+const BLOCKED_CLIENT_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Ingress {
     /// Runs until the network or the core shuts down. It blocks and is CPU-bound, so it needs its own thread.
-    pub async fn run(mut self, mut replicas: mpsc::Receiver<Inbound>, mut clients: mpsc::Receiver<Inbound>) {
-        while let Some((from_replicas, from_clients)) = next_burst(&mut replicas, &mut clients, Inbound::size).await {
+    pub async fn run(mut self, mut replicas: mpsc::Receiver<Inbound>) {
+        let shared = self.queries.shared.clone();
+        while let Some((from_replicas, from_clients)) = next_burst(&mut replicas, &mut self.from_clients, Inbound::size).await {
+            let _watch = shared.watchdog.watch(Worker::Ingress);
             if !self.handle_replica_burst(from_replicas) || !self.handle_client_burst(from_clients) {
                 return;
             }
@@ -96,7 +102,7 @@ impl Ingress {
                     if !self.within_budget(from, CONNECTION_COST, now) {
                         continue;
                     }
-                    if self.core_replicas.send(CoreMessage::PeerUp(from)).is_err() {
+                    if !self.send_to_core(CoreMessage::PeerUp(from)) {
                         return false;
                     }
                 }
@@ -118,6 +124,10 @@ impl Ingress {
                     }
                     self.meters().messages_received.add(message.name(), 1);
                     self.queries.sender.received(from, &message);
+                    if let Message::Notice(Notice::Cancel(digest)) = &message {
+                        self.queries.sender.cancel_transfer(from, digest);
+                        continue;
+                    }
                     #[cfg(pbft_next_wire)]
                     if message == Message::Note {
                         continue;
@@ -174,12 +184,28 @@ impl Ingress {
         within_budget
     }
 
-    fn handle_hello(&self, from: ReplicaId, hello: &Bytes) {
+    fn handle_hello(&mut self, from: ReplicaId, hello: &Bytes) {
         let Ok(Hello { wire_max, role: Role::Replica { status, .. }, .. }) = codec::decode(hello) else { return };
         self.queries.sender.set_wire_version(from, wire_max);
         let Some(status) = status else { return };
         let message = Box::new(VerifiedMessage::Status(status));
-        let _ = self.core_replicas.send(CoreMessage::Message { from, message });
+        self.send_to_core(CoreMessage::Message { from, message });
+    }
+
+    /// Waits until the core accepts a replica's message. Clients are served meanwhile, so that a replica with a hung disk can
+    /// still report that. Returns `false` if the core has exited.
+    fn send_to_core(&mut self, mut message: CoreMessage) -> bool {
+        loop {
+            message = match self.core_replicas.send_timeout(message, BLOCKED_CLIENT_INTERVAL) {
+                Err(SendTimeoutError::Timeout(unsent)) => unsent,
+                sent => return sent.is_ok(),
+            };
+            let mut burst = Vec::new();
+            fill_client_burst(&mut burst, &mut self.from_clients, Inbound::size);
+            if !self.handle_client_burst(burst) {
+                return false;
+            }
+        }
     }
 
     /// Verifies messages and forwards the valid ones to the core or the executor. Returns `false` if the core has exited.
@@ -202,7 +228,7 @@ impl Ingress {
                     if has_invalid_batch(&message) {
                         self.verify_budget.charge(from, size, self.clock.now().monotonic);
                     }
-                    if self.core_replicas.send(CoreMessage::Message { from, message: Box::new(message) }).is_err() {
+                    if !self.send_to_core(CoreMessage::Message { from, message: Box::new(message) }) {
                         return false;
                     }
                 }
@@ -272,7 +298,14 @@ impl Ingress {
                 Ok(_) if admitted.is_err() || self.query_limiter.admit(peer, now).is_err() => {
                     self.queries.shared.refusals.count("throttled", Source::Key(peer))
                 }
-                Ok(ClientMessage::Report { query }) => self.queries.report(connection, query),
+                Ok(ClientMessage::Report { query }) => {
+                    if query == CHECKPOINT_QUERY {
+                        // A full queue means that the cluster is not idle.
+                        let _ = self.core_clients.try_send(CoreMessage::CheckpointRequest);
+                    }
+                    self.queries.report(connection, query);
+                }
+                Ok(ClientMessage::Links { query }) => self.queries.links(connection, query),
                 Ok(ClientMessage::Evidence { query }) => {
                     let bytes = self.queries.evidence(connection, query);
                     // Charge at 16 MB/s: low enough that a second query a moment later, as `pbft doctor` sends, is answered.
@@ -281,6 +314,9 @@ impl Ingress {
                 Ok(ClientMessage::RequestStatus { query, client, timestamp }) => {
                     let _ =
                         send_client_query(&self.executor, ExecutorMessage::RequestStatus { connection, query, client, timestamp });
+                }
+                Ok(ClientMessage::TimestampFloor { query, client }) => {
+                    let _ = send_client_query(&self.executor, ExecutorMessage::TimestampFloor { connection, query, client });
                 }
                 Err(_) => self.drop_peer(connection, "malformed_message", Source::Key(peer)),
             }
@@ -400,15 +436,20 @@ async fn next_burst<T>(
         count = replicas.recv_many(&mut from_replicas, BURST) => count,
         count = clients.recv_many(&mut from_clients, 1) => count,
     };
-    let mut bytes = from_clients.first().map_or(0, size);
-    while from_clients.len() < BURST
+    fill_client_burst(&mut from_clients, clients, size);
+    (count > 0).then_some((from_replicas, from_clients))
+}
+
+/// Adds waiting frames to a burst of at most one frame, up to the limits of a burst.
+fn fill_client_burst<T>(burst: &mut Vec<T>, clients: &mut mpsc::Receiver<T>, size: fn(&T) -> usize) {
+    let mut bytes = burst.first().map_or(0, size);
+    while burst.len() < BURST
         && bytes < BURST_BYTES
         && let Ok(frame) = clients.try_recv()
     {
         bytes = bytes.saturating_add(size(&frame));
-        from_clients.push(frame);
+        burst.push(frame);
     }
-    (count > 0).then_some((from_replicas, from_clients))
 }
 
 /// The reason why a request could not be queued for the core.

@@ -21,6 +21,8 @@ pub enum CoreMessage {
     Request { origin: (ConnectionId, PublicKey), request: Box<Verified<Signed<Request>>>, permit: Permit },
     /// A connection to another replica is up.
     PeerUp(ReplicaId),
+    /// A client waits for a stable checkpoint.
+    CheckpointRequest,
 }
 
 /// A message to the executor thread.
@@ -29,6 +31,8 @@ pub enum ExecutorMessage {
     Command(ExecutorCommand),
     /// A client's query for the status of a request.
     RequestStatus { connection: ConnectionId, query: u64, client: ClientId, timestamp: Timestamp },
+    /// A client's query for its timestamp floor.
+    TimestampFloor { connection: ConnectionId, query: u64, client: ClientId },
     /// Stops the thread, even if queries are still queued.
     Stop,
 }

@@ -175,6 +175,12 @@ impl CoreThread {
 
     fn handle(&mut self, message: CoreMessage) {
         let now = self.clock.now();
+        // Every connection begins with a status, whereas `PeerUp` is rate-limited.
+        if let CoreMessage::Message { from, message } = &message
+            && matches!(**message, VerifiedMessage::Status(_))
+        {
+            self.replica.handle_peer_version(*from, self.sender.wire_version(*from));
+        }
         match message {
             CoreMessage::Message { from, message } => match self.replica.handle_message(now, from, *message) {
                 Ok(()) => {}
@@ -190,6 +196,7 @@ impl CoreThread {
                 }
             }
             CoreMessage::PeerUp(peer) => self.replica.handle_peer_up(now, peer),
+            CoreMessage::CheckpointRequest => self.replica.handle_checkpoint_request(now),
         }
     }
 

@@ -8,6 +8,7 @@ use crate::pipeline::snapshot::SnapshotWriter;
 use crate::shared::Shared;
 use crate::shared::meters::Stage;
 use crate::shared::refusals::Source;
+use crate::shared::watchdog::Worker;
 use crate::telemetry::cpu::CpuClock;
 use crate::telemetry::metered_service::HashingStart;
 use crossbeam_channel::{RecvTimeoutError, Sender};
@@ -39,16 +40,22 @@ pub struct ExecutorThread<S> {
 impl<S: Service> ExecutorThread<S> {
     /// Runs until a stop is requested or the core exits.
     pub fn run(mut self) -> Result<(), ExecutionError> {
-        let mut cpu = CpuClock::start();
+        let (mut cpu, shared) = (CpuClock::start(), self.shared.clone());
         self.sender.authorise(self.execution.authorised());
         loop {
             let timeout = || next_timeout(&self.execution, self.clock);
-            match self.inbox.next(timeout) {
+            let message = self.inbox.next(timeout);
+            let _watch = shared.watchdog.watch(Worker::Executor);
+            match message {
                 Ok(ExecutorMessage::Stop) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
                 Ok(ExecutorMessage::Command(command)) => self.handle_command(command, &mut cpu)?,
                 Ok(ExecutorMessage::RequestStatus { connection, query, client, timestamp }) => {
                     let state = self.execution.request_state(client, timestamp);
                     self.sender.answer(connection, &ReplicaMessage::RequestStatus { query, state });
+                }
+                Ok(ExecutorMessage::TimestampFloor { connection, query, client }) => {
+                    let floor = self.execution.timestamp_floor(client);
+                    self.sender.answer(connection, &ReplicaMessage::TimestampFloor { query, floor });
                 }
                 Err(RecvTimeoutError::Timeout) => {
                     let effects = self.execution.handle_timeout(self.clock.now().monotonic)?;

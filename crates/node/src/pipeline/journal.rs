@@ -4,6 +4,7 @@ use crate::pipeline::channels::JournalWaker;
 use crate::pipeline::sender::MessageSender;
 use crate::shared::Shared;
 use crate::shared::meters::Stage;
+use crate::shared::watchdog::Worker;
 use crate::telemetry::cpu::CpuClock;
 use crate::telemetry::log::events::log_event;
 use crossbeam_channel::{Receiver, RecvTimeoutError};
@@ -37,6 +38,7 @@ pub fn run(
             match inbox.recv_timeout(SEAL_AFTER) {
                 Ok(first) => writer.push(first),
                 Err(RecvTimeoutError::Timeout) => {
+                    let _watch = shared.watchdog.watch(Worker::Journal);
                     writer.seal()?;
                     continue;
                 }
@@ -53,7 +55,10 @@ pub fn run(
         }
         let Some(group) = writer.next_group() else { continue };
         let (records, started) = (group.records().len(), Instant::now());
-        let (actions, position) = match writer.write(group) {
+        let watch = shared.watchdog.watch(Worker::Journal);
+        let written = writer.write(group);
+        drop(watch);
+        let (actions, position) = match written {
             Err(JournalError::Full(error)) => {
                 if !shared.journal_full.swap(true, Ordering::Relaxed) {
                     waker.wake();

@@ -3,8 +3,10 @@
 use crate::clock::Clock;
 use crate::shared::Shared;
 use bytes::Bytes;
-use pbft_crypto::PublicKey;
-use pbft_message::{ClientId, Genesis, Message, ReplicaId, ReplicaMessage, Reply, VerifiedMessage, WIRE_VERSIONS, codec};
+use pbft_crypto::{Digest, PublicKey};
+use pbft_message::{
+    ClientId, Genesis, Message, ReplicaId, ReplicaMessage, Reply, TRANSFER_VERSION, VerifiedMessage, WIRE_VERSIONS, codec,
+};
 use pbft_network::{Class, ConnectionId, Directory, Endpoint, Lane};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use pbft_storage::fail_point;
@@ -76,10 +78,31 @@ impl MessageSender {
         self.0.versions.write().unwrap_or_else(PoisonError::into_inner).insert(replica, version);
     }
 
+    /// The highest wire version that a replica speaks.
+    pub fn wire_version(&self, replica: ReplicaId) -> u16 {
+        self.0.versions.read().unwrap_or_else(PoisonError::into_inner).get(&replica).copied().unwrap_or(*WIRE_VERSIONS.start())
+    }
+
     /// Returns whether a replica understands messages of this wire version.
     fn supports(&self, replica: ReplicaId, version: u16) -> bool {
-        let spoken = || self.0.versions.read().unwrap_or_else(PoisonError::into_inner).get(&replica).copied();
-        version <= *WIRE_VERSIONS.start() || spoken().is_some_and(|spoken| version <= spoken)
+        version <= *WIRE_VERSIONS.start() || version <= self.wire_version(replica)
+    }
+
+    /// Queues an encoded message for a replica: as a transfer if it carries a large body (R24), else on its lane.
+    fn transmit(&self, to: ReplicaId, message: &Message, frame: Bytes) {
+        let Some(key) = self.0.others.get(&to).filter(|_| self.supports(to, message.wire_version())) else { return };
+        let _ = match message.transfer_digest().filter(|_| self.supports(to, TRANSFER_VERSION)) {
+            Some(digest) => self.0.endpoint.transfer(key, digest, frame),
+            None => self.0.endpoint.send(key, lane(message), frame),
+        };
+        self.0.shared.meters.messages_sent.add(message.name(), 1);
+    }
+
+    /// Aborts a transfer that the replica no longer needs.
+    pub fn cancel_transfer(&self, to: ReplicaId, digest: &Digest) {
+        if let Some(key) = self.0.others.get(&to) {
+            self.0.endpoint.cancel_transfer(key, digest);
+        }
     }
 
     pub fn broadcast(&self, message: Message) {
@@ -91,12 +114,7 @@ impl MessageSender {
             return self.0.others.keys().for_each(|to| self.send(*to, message.clone()));
         }
         let frame = Bytes::from(codec::encode(&message));
-        let mut sent: u64 = 0;
-        for (_, key) in self.0.others.iter().filter(|(id, _)| self.supports(**id, message.wire_version())) {
-            sent = sent.saturating_add(1);
-            let _ = self.0.endpoint.send(key, lane(&message), frame.clone());
-        }
-        self.0.shared.meters.messages_sent.add(message.name(), sent);
+        self.0.others.keys().for_each(|to| self.transmit(*to, &message, frame.clone()));
         fail_point("send", "broadcast");
     }
 
@@ -124,23 +142,16 @@ impl MessageSender {
             None => traffic.unchanged(),
         };
         for outgoing in messages {
-            if matches!(&outgoing, Outgoing::Replica(to, message) if !self.supports(*to, message.wire_version())) {
-                continue;
-            }
-            let client = if let Outgoing::Client(message) = &outgoing { self.client(message) } else { None };
-            let (key, lane, frame) = match &outgoing {
-                Outgoing::Replica(to, message) => (self.0.others.get(to), lane(message), codec::encode(message)),
-                Outgoing::Client(message) => (client.as_ref(), Lane::Votes, codec::encode(message)),
-            };
-            let Some(key) = key else { continue };
-            match &outgoing {
-                Outgoing::Replica(_, message) => self.0.shared.meters.messages_sent.add(message.name(), 1),
-                Outgoing::Client(ReplicaMessage::Replies(replies)) => {
-                    self.0.shared.meters.replies_sent.inc_by(replies.len() as u64);
+            match outgoing {
+                Outgoing::Replica(to, message) => self.transmit(to, &message, codec::encode(&message).into()),
+                Outgoing::Client(message) => {
+                    let Some(key) = self.client(&message) else { continue };
+                    if let ReplicaMessage::Replies(replies) = &message {
+                        self.0.shared.meters.replies_sent.inc_by(replies.len() as u64);
+                    }
+                    let _ = self.0.endpoint.send(&key, Lane::Votes, codec::encode(&message).into());
                 }
-                Outgoing::Client(_) => {}
             }
-            let _ = self.0.endpoint.send(key, lane, frame.into());
         }
         fail_point("send", "message");
     }
@@ -193,10 +204,6 @@ impl MessageSender {
 
     pub fn close(&self, connection: ConnectionId, reason: &str) {
         self.0.endpoint.close(connection, reason);
-    }
-
-    pub fn endpoint(&self) -> &Endpoint {
-        &self.0.endpoint
     }
 }
 

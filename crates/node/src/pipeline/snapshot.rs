@@ -4,10 +4,12 @@ use crate::error::RunError;
 use crate::pipeline::channels::ExecutorMessage;
 use crate::shared::Shared;
 use crate::shared::meters::Stage;
+use crate::shared::watchdog::Worker;
 use crate::telemetry::cpu::CpuClock;
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use pbft_message::StableCertificate;
 use pbft_protocol::execution::FrozenState;
+use pbft_protocol::service::Snapshot;
 use pbft_replica::{ExecutorCommand, FromExecutor, SnapshotPolicy, save_snapshot};
 use pbft_storage::{FileDisk, SnapshotError, Snapshots};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -142,7 +144,10 @@ impl SnapshotThread {
         // Sends to the core fail only during shutdown.
         let _ = self.core.send(FromExecutor::SnapshotStarted(sequence));
         let (mut cpu, started) = (CpuClock::start(), Instant::now());
-        let result = save_snapshot(&mut self.snapshots, state, certificate);
+        let service = Arc::new(WatchedChunks { chunks: state.service.clone(), shared: self.shared.clone() });
+        let watch = self.shared.watchdog.watch(Worker::Snapshot);
+        let result = save_snapshot(&mut self.snapshots, &FrozenState { service, ..state.clone() }, certificate);
+        drop(watch);
         self.shared.meters.add_cpu_time(Stage::Snapshot, cpu.lap());
         match result {
             Ok(bytes) => {
@@ -165,5 +170,22 @@ impl SnapshotThread {
         // Dropped if the executor's queue is full. That is harmless: the next transfer skips the leftover chunks.
         let _ = self.executor.try_send(ExecutorMessage::Command(ExecutorCommand::Saved(sequence)));
         Ok(true)
+    }
+}
+
+/// Reports each chunk that is read as progress, because a whole snapshot may take minutes.
+struct WatchedChunks {
+    chunks: Arc<dyn Snapshot>,
+    shared: Arc<Shared>,
+}
+
+impl Snapshot for WatchedChunks {
+    fn chunk_count(&self) -> u32 {
+        self.chunks.chunk_count()
+    }
+
+    fn chunk(&self, index: u32) -> Vec<u8> {
+        self.shared.watchdog.progress(Worker::Snapshot);
+        self.chunks.chunk(index)
     }
 }

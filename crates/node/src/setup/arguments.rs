@@ -22,6 +22,7 @@ pub struct Arguments {
 #[derive(Subcommand)]
 pub enum Command {
     /// Run one replica in the foreground. SIGTERM or Ctrl-C stops it cleanly; a primary first hands over to the next replica.
+    /// SIGHUP is logged and ignored.
     #[command(after_help = "Examples:\n  pbftd start --home net/replica-0\n  pbftd start --home net/replica-0 --rejoin")]
     Start {
         /// The replica's home and address overrides.
@@ -55,7 +56,8 @@ pub enum Command {
         #[command(flatten)]
         home: HomeArguments,
     },
-    /// Check a home's configuration, genesis and keys without starting the replica.
+    /// Check a home's configuration, genesis, keys, data and ports without starting the replica. Fails if a start would, and
+    /// warns of doubtful settings. Run it on the replica's machine, as its user.
     #[command(after_help = "Example:\n  pbftd check --home net/replica-0")]
     Check {
         /// The replica's home and address overrides.

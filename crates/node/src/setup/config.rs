@@ -2,7 +2,9 @@
 //!
 //! The field comments of the `*Config` structs are the source of `docs/configuration.md`.
 
+use pbft_files::{address_mistake, duration, size};
 use pbft_message::{Genesis, ReplicaId};
+use pbft_network::NetworkConfig;
 use pbft_protocol::agreement::{Limits, Timing};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -13,9 +15,10 @@ use std::time::Duration;
 /// Lowest state transfer rate, in bytes a second. Below it, a response takes longer than the requester waits.
 const MIN_TRANSFER_RATE: u64 = 1 << 20;
 
-/// A replica's `config.toml`: local settings, which are not part of the genesis.
+/// A replica's `config.toml`: local settings, which are not part of the genesis. The file's `[network]` table is accepted
+/// but not held here; [`Home::network`](crate::Home::network) reads it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "ConfigFile")]
 pub struct ReplicaConfig {
     /// This replica's ID: its index in the genesis.
     pub replica: ReplicaId,
@@ -23,43 +26,64 @@ pub struct ReplicaConfig {
     pub listen: SocketAddr,
     /// Optional separate UDP address for clients, so that a firewall can treat them differently; `listen` then accepts only
     /// replicas. By default clients use `listen` too.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub listen_clients: Option<SocketAddr>,
     /// TCP address of the HTTP endpoints `/metrics`, `/healthz`, `/readyz` and `/status`, which have no authentication. Defaults
     /// to 127.0.0.1 with the port number of `listen`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<SocketAddr>,
     /// The `host:port` of every replica, in order of replica ID.
     pub replicas: Vec<String>,
     /// Timeouts and intervals.
-    #[serde(default)]
     pub timing: TimingConfig,
     /// Limits on memory, rates and connections.
-    #[serde(default)]
     pub limits: LimitsConfig,
 }
 
-/// Timeouts and intervals. The defaults suit a single site; across continents use 2 s, 16 s and 400 ms for the first three.
+/// Every setting that the file may hold. `#[serde(flatten)]` would lose the positions of mistakes and accept unknown settings.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ConfigFile {
+    replica: ReplicaId,
+    listen: SocketAddr,
+    listen_clients: Option<SocketAddr>,
+    http: Option<SocketAddr>,
+    replicas: Vec<String>,
+    #[serde(default)]
+    timing: TimingConfig,
+    #[serde(default)]
+    limits: LimitsConfig,
+    #[serde(default, rename = "network")]
+    _network: NetworkConfig,
+}
+
+impl From<ConfigFile> for ReplicaConfig {
+    fn from(ConfigFile { replica, listen, listen_clients, http, replicas, timing, limits, .. }: ConfigFile) -> Self {
+        Self { replica, listen, listen_clients, http, replicas, timing, limits }
+    }
+}
+
+/// Timeouts and intervals. The defaults suit a single site; `docs/wide-area.md` has those for distant sites.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TimingConfig {
     /// Time allowed for ordering a request, for a heartbeat or for a NEW-VIEW before the primary is suspected.
-    #[serde(with = "humantime_serde")]
+    #[serde(with = "duration")]
     pub base_timeout: Duration,
     /// Upper limit of the timeout, which doubles with each failed view change.
-    #[serde(with = "humantime_serde")]
+    #[serde(with = "duration")]
     pub max_timeout: Duration,
     /// Interval between the primary's heartbeats. Must be less than half of `base_timeout`.
-    #[serde(with = "humantime_serde")]
+    #[serde(with = "duration")]
     pub heartbeat: Duration,
     /// Interval between the STATUS messages in which replicas report their progress.
-    #[serde(with = "humantime_serde")]
+    #[serde(with = "duration")]
     pub status: Duration,
-    /// Idle time after which the primary completes a checkpoint.
-    #[serde(with = "humantime_serde")]
+    /// Idle time after which the primary completes a checkpoint. It grows up to 16-fold while requests keep arriving after pauses.
+    #[serde(with = "duration")]
     pub idle_checkpoint: Duration,
     /// Maximum time that a proposal's timestamp may be ahead of the local clock.
-    #[serde(with = "humantime_serde")]
+    #[serde(with = "duration")]
     pub clock_drift: Duration,
 }
 
@@ -74,15 +98,19 @@ pub struct LimitsConfig {
     /// Maximum number of requests waiting to be ordered.
     pub pending_requests: usize,
     /// Maximum bytes of requests waiting to be ordered. Requests relayed by replicas may use the same amount again.
+    #[serde(deserialize_with = "size::deserialize")]
     pub pending_bytes: usize,
-    /// Maximum bytes of batches held for agreement and for lagging replicas. Use the same value everywhere: a primary with more
-    /// than twice the others' limit may propose more than they can hold, and is then replaced.
+    /// Maximum bytes of batches held for agreement and for lagging replicas. Use the same value everywhere: a primary with a
+    /// higher limit than the others may propose more than they accept, and is then replaced.
+    #[serde(deserialize_with = "size::deserialize")]
     pub body_bytes: usize,
     /// Journal growth, in bytes, that triggers a snapshot and compaction. The first snapshot after a start comes earlier, so that
     /// replicas take turns.
+    #[serde(deserialize_with = "size::deserialize")]
     pub journal_bytes: u64,
     /// Total rate at which state is served to lagging replicas; at least 1 MiB. A lower rate disturbs the cluster less, a higher
     /// one speeds up recovery.
+    #[serde(deserialize_with = "size::deserialize_rate")]
     pub transfer_bytes_per_second: u64,
     /// Maximum number of client connections. One client may have 16, or two once half of the total are in use.
     pub client_connections: usize,
@@ -131,6 +159,8 @@ impl TimingConfig {
             status: self.status,
             idle_checkpoint: self.idle_checkpoint,
             clock_drift: self.clock_drift,
+            // The answer to a fetch takes a round trip, for which the base timeout is chosen.
+            fetch: self.base_timeout.checked_div(5).unwrap_or_default().clamp(Timing::default().fetch, Duration::from_secs(1)),
             ..Timing::default()
         }
     }
@@ -178,7 +208,9 @@ impl ReplicaConfig {
             ));
         }
         if let Some(invalid) = malformed_address(&self.replicas) {
-            return Some(format!("{invalid:?} in replicas is not host:port"));
+            let advice = address_mistake(invalid).filter(|_| invalid.contains("://"));
+            let advice = advice.unwrap_or_else(|| "write it like \"alpha.example.org:7100\"".to_owned());
+            return Some(format!("{invalid:?} in replicas is not host:port: {advice}"));
         }
         if timing.heartbeat.saturating_mul(2) >= timing.base_timeout || timing.heartbeat < Duration::from_millis(1) {
             return Some("timing.heartbeat must be at least 1 ms and less than half of timing.base_timeout".to_owned());

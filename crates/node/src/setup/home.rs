@@ -2,9 +2,12 @@
 
 use crate::exit::ExitCode;
 use crate::setup::config::ReplicaConfig;
-use pbft_crypto::{Digest, KeyFileError, PublicKey, SecretKey, read_secret_key};
+use pbft_crypto::{Digest, KeyFileError, PublicKey, SecretKey, key_path, read_secret_key};
+use pbft_files::{Limit, ReadError, create_directory, parse_toml, read_text, read_toml};
 use pbft_message::{Genesis, GenesisError, ReplicaId};
+use pbft_network::NetworkConfig;
 use pbft_storage::{CreateError, FileDisk, Identity, Journal, LockError, SEGMENT_SIZE, is_segment, is_snapshot};
+use serde::Deserialize;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -126,14 +129,17 @@ impl Home {
     /// Reads and validates a home without modifying it.
     pub fn load(path: &Path) -> Result<Self, HomeError> {
         let genesis_path = path.join("genesis.toml");
-        let genesis: Genesis = read_toml(&genesis_path)?;
+        let genesis: Genesis = read_toml(&genesis_path, Limit::GENESIS).map_err(|error| read_error(&genesis_path, error))?;
         genesis.check().map_err(|source| HomeError::Genesis { path: genesis_path, source })?;
         let config_path = path.join("config.toml");
-        if !read_toml::<toml::Table>(&config_path)?.contains_key("listen") {
+        let invalid = |error| read_error(&config_path, error);
+        let text = read_text(&config_path, Limit::CONFIG).map_err(invalid)?;
+        let settings: toml::Table = parse_toml(&text).map_err(invalid)?;
+        if settings.keys().filter(|name| *name != "network").eq(["replicas"]) {
             let reason = "it has no listen setting, so this may be a client's folder; pass the home of a replica".to_owned();
             return Err(HomeError::Config { path: config_path, reason });
         }
-        let config: ReplicaConfig = read_toml(&config_path)?;
+        let config: ReplicaConfig = parse_toml(&text).map_err(invalid)?;
         if let Some(reason) = config.problem(&genesis) {
             return Err(HomeError::Config { path: config_path, reason });
         }
@@ -141,6 +147,20 @@ impl Home {
         let signing_key = read_key(path, "signing.key", expected.map(|keys| keys.0), &genesis, config.replica)?;
         let transport_key = read_key(path, "transport.key", expected.map(|keys| keys.1), &genesis, config.replica)?;
         Ok(Self { path: path.to_owned(), config, genesis: Arc::new(genesis), signing_key, transport_key })
+    }
+
+    /// Reads the `[network]` table of `config.toml`. A home that a program built without that file has the defaults.
+    pub fn network(&self) -> Result<NetworkConfig, HomeError> {
+        #[derive(Deserialize)]
+        struct File {
+            #[serde(default)]
+            network: NetworkConfig,
+        }
+        let path = self.path.join("config.toml");
+        if !path.exists() {
+            return Ok(NetworkConfig::default());
+        }
+        read_toml(&path, Limit::CONFIG).map(|file: File| file.network).map_err(|error| read_error(&path, error))
     }
 
     /// The directory that holds the journal and the snapshots.
@@ -184,7 +204,7 @@ impl Home {
 pub fn initialise_data(home: &Path, cluster: Digest, owner: PublicKey) -> Result<(), HomeError> {
     let path = home.join("data");
     let io_error = |source| HomeError::CreateData { path: path.clone(), source };
-    fs::create_dir_all(&path).map_err(io_error)?;
+    create_directory(&path).map_err(io_error)?;
     let secret = random_secret().map_err(io_error)?;
     let disk = FileDisk::open(&path)?;
     Journal::create(disk, &Identity { cluster, owner }, &secret, SEGMENT_SIZE)?;
@@ -200,9 +220,7 @@ pub(crate) fn random_secret() -> io::Result<[u8; 32]> {
 
 /// Returns `true` for the published development keys, which are derived from guessable seeds.
 pub fn is_development_key(key: &SecretKey) -> bool {
-    let seed = key.seed();
-    let (text, number) = seed.split_at(24);
-    text == b"insecure development key" && number.len() == 8
+    key.is_development()
 }
 
 fn read_key(
@@ -212,7 +230,7 @@ fn read_key(
     genesis: &Genesis,
     replica: ReplicaId,
 ) -> Result<SecretKey, HomeError> {
-    let path = home.join("keys").join(name);
+    let path = key_path(home, name);
     let key = read_secret_key(&path)?;
     if is_development_key(&key) && !genesis.test_network {
         return Err(HomeError::DevelopmentKey { path });
@@ -223,21 +241,16 @@ fn read_key(
     Ok(key)
 }
 
-fn read_toml<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, HomeError> {
-    let text = fs::read_to_string(path).map_err(|source| HomeError::Read { path: path.to_owned(), source })?;
-    toml::from_str(&text).map_err(|error| HomeError::Syntax { path: path.to_owned(), reason: toml_mistake(&text, &error) })
+fn read_error(path: &Path, error: ReadError) -> HomeError {
+    match error {
+        ReadError::Io(source) => HomeError::Read { path: path.to_owned(), source },
+        error => HomeError::Syntax { path: path.to_owned(), reason: error.to_string() },
+    }
 }
 
 /// Formats a TOML error as one line, with its position in `text`.
 pub fn toml_mistake(text: &str, error: &toml::de::Error) -> String {
-    let mut message = error.message().lines().collect::<Vec<_>>().join(" ");
-    if message == "invalid socket address syntax" {
-        message.push_str(": expected an IP address of this machine and a port, such as 0.0.0.0:7100");
-    }
-    let Some(before) = error.span().and_then(|span| text.get(..span.start)) else { return message };
-    let line = before.matches('\n').count().saturating_add(1);
-    let column = before.chars().rev().take_while(|char| *char != '\n').count().saturating_add(1);
-    format!("line {line}, column {column}: {message}")
+    pbft_files::toml_mistake(text, error)
 }
 
 #[cfg(test)]

@@ -1,9 +1,11 @@
 //! Everything before a replica runs: command line, configuration, home directory, recovery and runtime.
 
 pub mod arguments;
+pub mod command_line;
 pub mod config;
 pub mod home;
 pub mod recovery;
 pub mod rejoin;
 pub mod runtime;
 pub mod signals;
+pub mod warnings;

@@ -2,8 +2,10 @@
 
 use crate::exit::{ExitCode, recovery_exit_code};
 use crate::setup::home::{Home, HomeError, random_secret};
-use pbft_replica::{RejoinError, RepairError, create_learner};
+use pbft_files::create_directory;
+use pbft_replica::{RejoinError, RepairError, create_learner, import_restored_batches};
 use pbft_storage::{FileDisk, LockError, SEGMENT_SIZE, is_segment};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -72,13 +74,13 @@ impl OperatorError {
 }
 
 /// Recreates `data/` for a replica that lost it. The new journal's first record marks the replica as a learner, so its key never
-/// votes again (R16). Existing snapshots are kept and are checked at startup.
+/// votes again (R16). Existing snapshots and restored batches are kept, and are checked at startup.
 pub fn rejoin(home: &Home) -> Result<(), OperatorError> {
     let path = home.data();
     let io_error = |source| OperatorError::Io { path: path.clone(), source };
-    fs::create_dir_all(&path).map_err(io_error)?;
+    create_directory(&path).map_err(io_error)?;
     // Holds the directory lock until this function returns.
-    let _data = FileDisk::open(&path)?;
+    let data = FileDisk::open(&path)?;
     match home.check_data() {
         Err(HomeError::NoJournal { .. }) => {}
         Ok(()) => return Err(OperatorError::HasJournal { path }),
@@ -92,19 +94,23 @@ pub fn rejoin(home: &Home) -> Result<(), OperatorError> {
     fs::create_dir(&staging).map_err(io_error)?;
     let secret = random_secret().map_err(io_error)?;
     let created = create_learner(FileDisk::open(&staging)?, &home.identity(), &secret, SEGMENT_SIZE);
-    drop(created.map_err(|source| OperatorError::Rejoin { path: path.clone(), source })?);
-    move_into_place(&staging, &path).map_err(io_error)
+    let mut journal = created.map_err(|source| OperatorError::Rejoin { path: path.clone(), source })?;
+    let imported = import_restored_batches(data.share(), &home.identity(), &mut journal);
+    drop(journal);
+    let imported = imported.map_err(|error| io_error(io::Error::other(error)))?;
+    move_into_place(&staging, &path).map_err(io_error)?;
+    imported.map_or(Ok(()), |file| fs::remove_file(path.join(file))).map_err(io_error)
 }
 
-/// Moves the single segment into `data` with an atomic rename: a journal without its learner record would allow voting.
+/// Moves the segments into `data`, oldest first and each with an atomic rename: a journal without its learner record would allow
+/// voting.
 fn move_into_place(staging: &Path, data: &Path) -> io::Result<()> {
     let files: Vec<_> = fs::read_dir(staging)?.collect::<Result<_, _>>()?;
     let segments = files.iter().map(fs::DirEntry::file_name).filter(|name| is_segment(&name.to_string_lossy()));
-    let [segment] = &segments.collect::<Vec<_>>()[..] else {
-        return Err(io::Error::other("the new journal does not consist of exactly one segment"));
-    };
-    fs::rename(staging.join(segment), data.join(segment))?;
-    File::open(data)?.sync_all()?;
+    for segment in segments.collect::<BTreeSet<_>>() {
+        fs::rename(staging.join(&segment), data.join(&segment))?;
+        File::open(data)?.sync_all()?;
+    }
     fs::remove_dir_all(staging)
 }
 

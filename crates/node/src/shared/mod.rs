@@ -4,11 +4,13 @@ pub mod byte_budget;
 pub mod meters;
 pub mod refusals;
 pub mod requested_bodies;
+pub mod watchdog;
 
 use crate::shared::byte_budget::ByteBudget;
 use crate::shared::meters::Meters;
 use crate::shared::refusals::Refusals;
 use crate::shared::requested_bodies::RequestedBodies;
+use crate::shared::watchdog::Watchdog;
 use pbft_crypto::Digest;
 use pbft_message::{Evidence, ReplicaId, SequenceNumber, Status, View};
 use pbft_protocol::agreement::{Alarm, Held, NonVotingReason, PeerProgress, Progress, RequestDelays, Timer};
@@ -41,6 +43,8 @@ pub struct Shared {
     pub snapshots_full: AtomicBool,
     /// Set while state transfer waits for free space.
     pub transfer_full: AtomicBool,
+    /// Tracks the threads' progress.
+    pub watchdog: Watchdog,
     /// Monotonic time of each replica's last message, in milliseconds plus 1; 0 means never.
     heard: Vec<AtomicU64>,
 }
@@ -102,6 +106,7 @@ impl Shared {
             journal_full: AtomicBool::default(),
             snapshots_full: AtomicBool::default(),
             transfer_full: AtomicBool::default(),
+            watchdog: Watchdog::default(),
             heard: (0..replicas).map(|_| AtomicU64::default()).collect(),
         }
     }

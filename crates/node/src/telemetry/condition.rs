@@ -1,18 +1,56 @@
-//! Builds the diagnostic part of the report that `pbft doctor` and other clients request.
+//! Builds the report that `pbft doctor` and other clients request.
 
 use crate::shared::{StatusDetails, millis};
 use crate::telemetry::inspector::Inspector;
-use crate::telemetry::process::disk_space;
-use pbft_message::{Condition, PeerReport};
+use pbft_crypto::Digest;
+use pbft_message::{Condition, LinkReport, PeerReport, ReplicaReport};
+use pbft_network::{DialProblem, KEY_USED_TWICE};
+use pbft_protocol::agreement::NonVotingReason;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 impl Inspector {
+    /// The replica's status report.
+    pub fn report(&self) -> ReplicaReport {
+        let status = self.shared.status().clone();
+        let condition = self.condition();
+        ReplicaReport {
+            replica: self.replica,
+            pid: std::process::id(),
+            version: crate::VERSION.to_owned(),
+            view: status.view,
+            active: status.active,
+            learner: status.non_voting == Some(NonVotingReason::Learner),
+            alarm: status.alarm(),
+            executed: status.executed,
+            stable_checkpoint: status.stable_checkpoint,
+            state_root: status.state_root.unwrap_or(Digest::ZERO),
+            peers_up: condition.peers.iter().filter(|peer| peer.up).map(|peer| peer.replica).collect(),
+            view_changes: status.view_changes,
+            requests_executed: self.shared.meters.requests_executed.get(),
+            evidence: self.shared.evidence().len() as u64,
+            disk_full: self.shared.is_disk_full(),
+            refused: self.refused().into_iter().collect(),
+            condition,
+        }
+    }
+
+    /// The round-trip times to the connected peers.
+    pub fn link_report(&self) -> LinkReport {
+        let running = self.running.get();
+        let round_trip = |(replica, key)| Some((replica, micros(running?.endpoint.min_round_trip(&key)?)));
+        LinkReport {
+            base_timeout: millis(self.base_timeout),
+            min_bandwidth: running.map_or(0, |running| running.bandwidth.bytes_per_second()),
+            round_trips: self.peers().filter_map(round_trip).collect(),
+        }
+    }
+
     /// Collects the replica's health, progress, timers and view of its peers.
     pub fn condition(&self) -> Condition {
         let details = self.shared.details().clone();
         let now = self.clock.now().monotonic;
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let disk = disk_space(&self.data).map(|space| (space.free_bytes, space.size_bytes));
+        let disk = self.disk.space().map(|space| (space.free_bytes, space.size_bytes));
         let mut condition = Condition {
             unready: self.unready().map(|reason| (reason.name().to_owned(), reason.to_string())),
             silence: self.shared.status().non_voting.map(|silence| silence.name().to_owned()),
@@ -41,11 +79,14 @@ impl Inspector {
 
     fn peer_reports(&self, details: Option<&StatusDetails>) -> Vec<PeerReport> {
         let suspects = |id| details.is_some_and(|details| details.peers.iter().any(|peer| peer.replica == id && peer.suspects));
-        let problem = |key| self.running.get().and_then(|running| running.endpoint.dial_problem(&key));
+        let problem = |key| {
+            let endpoint = &self.running.get()?.endpoint;
+            if endpoint.is_key_used_twice(&key) { Some(KEY_USED_TWICE) } else { endpoint.dial_problem(&key).map(DialProblem::name) }
+        };
         let report = |(replica, key)| PeerReport {
             replica,
             up: self.usage(Some(key)).up > 0,
-            problem: problem(key).map(|problem| problem.name().to_owned()),
+            problem: problem(key).map(str::to_owned),
             silent: self.silent_for(replica).map(millis),
             suspects: suspects(replica),
         };

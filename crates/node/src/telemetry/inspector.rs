@@ -3,17 +3,18 @@
 use crate::clock::Clock;
 use crate::setup::home::Home;
 use crate::shared::Shared;
+use crate::telemetry::disk_monitor::DiskMonitor;
 use crate::telemetry::queue_gauge::QueueGauge;
 use crate::telemetry::readiness::{PEER_TIMEOUT, ReadinessInputs, Unready};
 use pbft_crypto::PublicKey;
 use pbft_message::{Genesis, ReplicaId};
 use pbft_network::{Class, Endpoint, Usage};
+use pbft_protocol::Bandwidth;
 use pbft_protocol::agreement::NonVotingReason;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 /// A read-only view of a replica.
 pub struct Inspector {
@@ -21,10 +22,10 @@ pub struct Inspector {
     pub(super) genesis: Arc<Genesis>,
     pub(super) shared: Arc<Shared>,
     pub(super) clock: Clock,
-    /// The data directory.
-    pub(super) data: PathBuf,
+    pub disk: DiskMonitor,
     pub(super) started_at: SystemTime,
     pub(super) client_connections: usize,
+    pub(super) base_timeout: Duration,
     pub(super) clock_drift: Duration,
     /// Memory bound in bytes that follows from the limits, excluding the service's state.
     pub(super) memory_bound: u64,
@@ -36,6 +37,7 @@ pub struct Inspector {
 pub struct Running {
     pub endpoint: Endpoint,
     pub queues: Vec<QueueGauge>,
+    pub bandwidth: Bandwidth,
 }
 
 impl Inspector {
@@ -45,9 +47,10 @@ impl Inspector {
             genesis: home.genesis.clone(),
             shared,
             clock,
-            data: home.data(),
+            disk: DiskMonitor::default(),
             started_at: SystemTime::now(),
             client_connections: home.config.limits.client_connections,
+            base_timeout: home.config.timing.base_timeout,
             clock_drift: home.config.timing.clock_drift,
             memory_bound,
             running: OnceLock::new(),
@@ -117,6 +120,7 @@ impl Inspector {
             present: others.saturating_add(own),
             quorum: self.genesis.quorum(),
             disk_full: self.disk_full(),
+            stall: self.shared.watchdog.stall(Instant::now()),
             checkpoint_interval: self.genesis.parameters.checkpoint_interval,
         };
         inputs.unready()

@@ -2,9 +2,11 @@
 
 mod condition;
 pub mod cpu;
+mod disk_monitor;
 pub mod healthcheck;
 pub mod http;
 pub mod inspector;
+pub mod local_report;
 pub mod log;
 pub mod metered_service;
 mod metrics;

@@ -35,6 +35,7 @@ pub fn max_open_files() -> Option<u64> {
 }
 
 /// The total size of a file system and the space available to this process.
+#[derive(Clone, Copy)]
 pub struct DiskSpace {
     pub size_bytes: u64,
     pub free_bytes: u64,

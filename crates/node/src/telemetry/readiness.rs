@@ -1,5 +1,6 @@
 //! Decides whether a replica is ready, as reported by `/readyz`.
 
+use crate::shared::watchdog::{STALL_TIMEOUT, Stall, Worker};
 use crate::shared::{ReplicaStatus, StatusDetails};
 use pbft_protocol::agreement::{Alarm, NonVotingReason};
 use std::time::Duration;
@@ -8,8 +9,6 @@ use std::time::Duration;
 pub const PEER_TIMEOUT: Duration = Duration::from_secs(3);
 /// A lagging replica that executes nothing for this long counts as behind, however small the lag.
 const LAG_TIMEOUT: Duration = Duration::from_secs(2);
-/// The core counts as stalled after this long. Its loop runs at least once a second unless another thread blocks it.
-const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The inputs of the readiness decision.
 pub struct ReadinessInputs<'a> {
@@ -23,6 +22,8 @@ pub struct ReadinessInputs<'a> {
     pub quorum: usize,
     /// Whether the journal is waiting for free space.
     pub disk_full: bool,
+    /// A stall that the watchdog has found.
+    pub stall: Option<Stall>,
     /// The largest lag, in sequence numbers, that is tolerated while execution progresses.
     pub checkpoint_interval: u64,
 }
@@ -32,8 +33,8 @@ pub struct ReadinessInputs<'a> {
 pub enum Unready {
     #[error("starting: the journal is being read")]
     Starting,
-    #[error("the core has been stalled for {} s: a thread or the disk is hanging", .0.as_secs())]
-    Stalled(Duration),
+    #[error("{0}")]
+    Stalled(Stall),
     #[error("halted: {0}")]
     Halted(Alarm),
     #[error("under repair: {0}")]
@@ -57,6 +58,8 @@ impl Unready {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Starting => "starting",
+            // It has its own name because the replica still votes.
+            Self::Stalled(Stall { worker: Worker::Snapshot, .. }) => "snapshot_stalled",
             Self::Stalled(_) => "still",
             Self::Halted(_) => "halted",
             Self::Repairing(_) => "repairing",
@@ -71,20 +74,33 @@ impl Unready {
 }
 
 /// The names of all reasons.
-pub const REASONS: [&str; 10] =
-    ["starting", "still", "halted", "repairing", "recovering", "disk_full", "no_quorum", "view_change", "transferring", "behind"];
+pub const REASONS: [&str; 11] = [
+    "starting",
+    "still",
+    "snapshot_stalled",
+    "halted",
+    "repairing",
+    "recovering",
+    "disk_full",
+    "no_quorum",
+    "view_change",
+    "transferring",
+    "behind",
+];
 
 impl ReadinessInputs<'_> {
     /// Returns the most serious reason why the replica is not ready, or `None`. A learner is ready when it is up to date, since
     /// it will never vote.
     pub fn unready(&self) -> Option<Unready> {
         let Some(StatusDetails { at, executed_at, progress, .. }) = self.details else { return Some(Unready::Starting) };
-        let stalled = self.now.saturating_sub(*at);
+        // The core's loop runs at least once a second, unless another thread or a full disk blocks it.
+        let core = Stall { worker: Worker::Core, duration: self.now.saturating_sub(*at) };
+        let stall = self.stall.into_iter().chain((core.duration > STALL_TIMEOUT && !self.disk_full).then_some(core)).min();
         match self.status.non_voting {
             Some(NonVotingReason::Halted(alarm)) => return Some(Unready::Halted(alarm)),
+            _ if stall.is_some() => return stall.map(Unready::Stalled),
             Some(NonVotingReason::Repairing(alarm)) => return Some(Unready::Repairing(alarm)),
             _ if self.disk_full => return Some(Unready::DiskFull),
-            _ if stalled > STALL_TIMEOUT => return Some(Unready::Stalled(stalled)),
             _ if self.present < self.quorum => {
                 return Some(Unready::NoQuorum { present: self.present, quorum: self.quorum });
             }
@@ -111,6 +127,11 @@ mod tests {
     use pbft_protocol::agreement::{Held, Progress, RequestDelays};
 
     const NOW: Duration = Duration::from_secs(100);
+    const STALLED: Duration = Duration::from_secs(6);
+
+    const fn stalled(worker: Worker) -> Unready {
+        Unready::Stalled(Stall { worker, duration: STALLED })
+    }
 
     fn details() -> StatusDetails {
         let progress = Progress {
@@ -166,6 +187,7 @@ mod tests {
             present: 3,
             quorum: 3,
             disk_full: false,
+            stall: None,
             checkpoint_interval: 128,
         };
         change(&mut status, &mut details, &mut inputs);
@@ -183,8 +205,21 @@ mod tests {
         assert_eq!(with(|_, _, inputs| inputs.present = 2), Some(Unready::NoQuorum { present: 2, quorum: 3 }));
         assert_eq!(with(|status, _, _| status.active = false), Some(Unready::ViewChange { view: 2, primary: 2 }));
         assert_eq!(with(|_, _, inputs| inputs.disk_full = true), Some(Unready::DiskFull));
-        let stalled = Duration::from_secs(6);
-        assert_eq!(with(|_, details, _| details.at = NOW - stalled), Some(Unready::Stalled(stalled)));
+        assert_eq!(with(|_, details, _| details.at = NOW - STALLED), Some(stalled(Worker::Core)));
+    }
+
+    #[test]
+    fn the_cause_of_a_stall_is_reported_instead_of_its_effects() {
+        let reported = |worker, core_age| {
+            with(move |status, details, inputs| {
+                (status.non_voting, details.at) = (Some(NonVotingReason::Recovering), NOW - core_age);
+                (inputs.stall, inputs.present) = (Some(Stall { worker, duration: STALLED }), 1);
+            })
+        };
+        assert_eq!(reported(Worker::Journal, STALLED), Some(stalled(Worker::Journal)));
+        assert_eq!(reported(Worker::Ingress, STALLED), Some(stalled(Worker::Core)));
+        assert_eq!(reported(Worker::Snapshot, Duration::ZERO), Some(stalled(Worker::Snapshot)));
+        assert_eq!(with(|_, details, inputs| (details.at, inputs.disk_full) = (NOW - STALLED, true)), Some(Unready::DiskFull));
     }
 
     #[test]
@@ -218,7 +253,8 @@ mod tests {
         let alarm = Alarm::Diverged(SequenceNumber(4));
         let all = [
             Unready::Starting,
-            Unready::Stalled(STALL_TIMEOUT),
+            stalled(Worker::Core),
+            stalled(Worker::Snapshot),
             Unready::Halted(alarm),
             Unready::Repairing(alarm),
             Unready::Recovering,

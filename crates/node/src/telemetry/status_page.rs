@@ -2,9 +2,9 @@
 
 #![allow(missing_docs, reason = "the fields are described in the manual")]
 
+use crate::escape::escape_json;
 use crate::shared::{ReplicaStatus, StatusDetails, millis};
 use crate::telemetry::inspector::Inspector;
-use crate::telemetry::process::disk_space;
 use pbft_message::ReplicaId;
 use pbft_protocol::agreement::{NonVotingReason, PeerProgress};
 use serde::{Deserialize, Serialize};
@@ -123,7 +123,7 @@ pub struct EvidencePart {
 pub fn page(inspector: &Inspector) -> String {
     // Serialization cannot fail: all map keys are strings.
     let text = serde_json::to_string_pretty(&status(inspector)).unwrap_or_default();
-    text + "\n"
+    escape_json(&text) + "\n"
 }
 
 fn status(inspector: &Inspector) -> StatusPage {
@@ -231,10 +231,10 @@ fn clients(inspector: &Inspector) -> ClientsPart {
 }
 
 fn disk(inspector: &Inspector) -> DiskPart {
-    let (shared, space) = (&inspector.shared, disk_space(&inspector.data));
+    let (shared, space) = (&inspector.shared, inspector.disk.space());
     DiskPart {
         full: shared.is_disk_full(),
-        free_bytes: space.as_ref().map(|space| space.free_bytes),
+        free_bytes: space.map(|space| space.free_bytes),
         size_bytes: space.map(|space| space.size_bytes),
         journal_bytes: shared.journal_bytes.load(Ordering::Relaxed),
         syncs: shared.meters.journal_syncs.get(),

@@ -37,7 +37,7 @@ pub struct Timing {
     pub resend: Duration,
     /// Time to wait for a missing batch body before asking the next replica.
     pub fetch: Duration,
-    /// Idle time after which the primary pads the log to the next checkpoint (R9).
+    /// Minimum idle time after which the primary pads the log to the next checkpoint (R9).
     pub idle_checkpoint: Duration,
     /// Maximum lead of a proposed time over the local clock (R3).
     pub clock_drift: Duration,

@@ -70,6 +70,13 @@ pub enum Event {
     },
     /// A condition that never occurs in a healthy cluster.
     Alarm(Alarm),
+    /// A peer waits alone in the next view, and this replica asks the others to move up to it (R10).
+    PeerStranded {
+        /// The peer.
+        peer: ReplicaId,
+        /// The view that it waits for.
+        view: View,
+    },
 }
 
 /// The replica's output, in order. Immediate actions can be taken out directly. The others are released only after their

@@ -80,6 +80,7 @@ impl Replica {
             VerifiedMessage::Stable(certificate) => self.on_stable(certificate),
             VerifiedMessage::Evidence(evidence) => self.on_evidence(evidence),
             VerifiedMessage::Witness(response) => self.on_recovery_response(from, &response),
+            VerifiedMessage::Notice(notice) => self.on_notice(from, notice),
             VerifiedMessage::FetchState(_) | VerifiedMessage::State(_) => Err(Rejection::NotForAgreement),
         }
     }
@@ -156,6 +157,7 @@ impl Replica {
         if let Some(peer) = self.peers.get_mut(&peer) {
             // Messages in flight were lost with the old connection.
             (peer.proposals_until, peer.served) = Default::default();
+            peer.downloads.lose_all(now.monotonic);
         }
         let mut status = self.status();
         // Ask even after a quorum has answered: this peer may hold votes that the others lack (R16).
@@ -172,6 +174,7 @@ impl Replica {
         self.propose();
         self.relay_new_lowest();
         self.monitor_primary();
+        self.track_committed();
         self.timers.set_at_most(Timer::Status, self.now.monotonic.saturating_add(self.status_period()));
         let (base, adopt) = self.poll_compaction();
         self.output.take(base, adopt)
@@ -207,14 +210,14 @@ impl Replica {
         match timer {
             Timer::Heartbeat => self.send_heartbeat(),
             Timer::PrimaryAlive => self.on_primary_late(Reason::NoHeartbeat),
-            Timer::Reproposed => self.on_primary_late(Reason::LateReproposal),
+            Timer::Reproposed => self.on_reproposal_timeout(),
             // `Request` and `Measure` are computed on demand. `CatchUp` matters only while it runs.
             Timer::Request | Timer::Measure | Timer::CatchUp => {}
             Timer::NewView => self.start_view_change(self.view.next(), Reason::NoNewView),
             Timer::Resend => self.on_resend_timeout(),
             Timer::Status => self.on_status_timeout(),
             Timer::Fetch => self.on_fetch_timeout(),
-            Timer::Parked => self.on_parked_timeout(),
+            Timer::Parked => self.retry_parked(),
             Timer::IdleCheckpoint => self.fill_to_checkpoint(),
         }
     }

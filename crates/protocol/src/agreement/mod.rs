@@ -11,6 +11,7 @@
 //! - `view_change`: backups suspect a late or slow primary (R10, R18). Once a weak quorum does, they stop voting in the view and
 //!   send VIEW-CHANGE (R11). With a quorum of those, the next primary sends NEW-VIEW (R12), and the backups enter its view (R13).
 //! - `status`: replicas exchange their progress and retransmit what a peer lacks (R23).
+//! - `transfer`: a large body is announced and sent once, and deadlines allow for its transmission time (R24).
 //! - `recovery`: a restarted replica replays its journal, and checks it against the votes that its peers hold (R15, R16).
 //! - `evidence`: two contradictory messages of one signer are stored and broadcast once (R17).
 //!
@@ -18,7 +19,7 @@
 //!
 //! # Terms
 //!
-//! R1 to R23 are the rules in `docs/protocol.md`. h and H are the low and high watermarks. With at most f faulty replicas, a
+//! R1 to R24 are the rules in `docs/protocol.md`. h and H are the low and high watermarks. With at most f faulty replicas, a
 //! *quorum* is 2f + 1 of 3f + 1, and a *weak quorum* is f + 1. A *body* is a batch's content, as opposed to its digest. The
 //! *frontier* is the sequence number up to which everything is committed locally.
 //!
@@ -50,6 +51,7 @@ mod replica;
 mod requests;
 mod status;
 mod timers;
+mod transfer;
 mod view_change;
 
 pub use alarm::Alarm;

@@ -12,10 +12,11 @@ use super::requests::pool::RequestPool;
 use super::status::peer::Peer;
 use super::status::state::CatchUp;
 use super::timers::Timers;
+use super::transfer::flights::Flights;
 use super::view_change::monitor::PrimaryMonitor;
 use super::view_change::state::ViewChanges;
-use crate::Now;
 use crate::execution::RequestWindow;
+use crate::{Bandwidth, Now};
 use pbft_message::{ClientId, Evidence, Genesis, ReplicaId, SequenceNumber, Signer, StableCertificate, Verified, View};
 use std::collections::BTreeMap;
 
@@ -33,6 +34,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replica {
     pub(super) config: Config,
+    pub(super) bandwidth: Bandwidth,
     pub(super) signer: Signer,
     pub(super) now: Now,
     pub(super) view: View,
@@ -44,6 +46,7 @@ pub struct Replica {
     pub(super) proposer: Proposer,
     pub(super) requests: RequestPool,
     pub(super) monitor: PrimaryMonitor,
+    pub(super) flights: Flights,
     pub(super) checkpoints: Checkpoints,
     pub(super) compaction: Compaction,
     pub(super) view_changes: ViewChanges,
@@ -64,9 +67,11 @@ impl Replica {
             log: Log::new(SequenceNumber::GENESIS, genesis.parameters.log_window),
             bodies: Bodies::default(),
             ordering: Ordering::default(),
-            proposer: Proposer { next_sequence: SequenceNumber(1), heartbeat: 0 },
+            proposer: Proposer::default(),
             requests: RequestPool::new(genesis, config.limits.pending_requests, config.limits.pending_bytes),
             monitor: PrimaryMonitor::default(),
+            flights: Flights::default(),
+            bandwidth: Bandwidth::default(),
             checkpoints: Checkpoints::default(),
             compaction: Compaction::default(),
             view_changes: ViewChanges::default(),

@@ -19,6 +19,9 @@ pub const CLIENT_CHUNKS: u32 = 1024;
 /// The memory overhead charged for each result, even an empty one.
 const RESULT_OVERHEAD: usize = 32;
 
+/// No clock reaches this timestamp. One stray request above it must not use up the client's remaining timestamps.
+const MAX_PLAUSIBLE_TIMESTAMP: Timestamp = Timestamp(u64::MAX / 2);
+
 pub(super) type Requests = BTreeMap<Timestamp, Remembered>;
 pub(super) type Bucket = BTreeMap<ClientId, Entry>;
 
@@ -219,6 +222,15 @@ impl ClientTable {
             None if self.is_too_old(requests, timestamp) => RequestState::TooOld,
             None => RequestState::NotExecuted,
         }
+    }
+
+    /// The timestamp above which a client should continue: its highest plausible one. Just above the lowest, the window would
+    /// have no room for requests that are ordered out of turn.
+    pub fn timestamp_floor(&self, client: ClientId) -> Timestamp {
+        let floor = self
+            .requests(client)
+            .and_then(|requests| requests.range(..=MAX_PLAUSIBLE_TIMESTAMP).next_back().or_else(|| requests.first_key_value()));
+        floor.map_or(Timestamp(0), |(timestamp, _)| *timestamp)
     }
 
     /// The executed timestamps of every authorised client.

@@ -313,6 +313,11 @@ impl<S: Service> Executor<S> {
         Ok(())
     }
 
+    /// Ends execution and returns the service in its current state.
+    pub fn into_service(self) -> S {
+        self.service
+    }
+
     /// The last executed sequence number.
     pub const fn executed(&self) -> SequenceNumber {
         self.executed
@@ -350,6 +355,11 @@ impl<S: Service> Executor<S> {
     /// The status of a request at this replica.
     pub fn request_state(&self, client: ClientId, timestamp: Timestamp) -> RequestState {
         self.clients.request_state(client, timestamp)
+    }
+
+    /// The timestamp above which a client should continue after `TooOld` (R8).
+    pub fn timestamp_floor(&self, client: ClientId) -> Timestamp {
+        self.clients.timestamp_floor(client)
     }
 
     /// Keeps these servable states even when newer ones become stable. Replaces the previous set.

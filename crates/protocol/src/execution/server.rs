@@ -5,7 +5,7 @@ use crate::service::Snapshot;
 use pbft_message::{Blob, ChunkPiece, FetchState, Genesis, SequenceNumber, StatePart, StateReply};
 
 /// The maximum bytes of chunk data in one reply.
-const MAX_ANSWER_BYTES: usize = 1 << 20;
+pub(super) const MAX_ANSWER_BYTES: usize = 1 << 20;
 
 /// The overhead charged for each piece, which also bounds the number of pieces in a reply.
 const PIECE_OVERHEAD: usize = 128;

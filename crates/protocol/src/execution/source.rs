@@ -3,23 +3,27 @@
 use super::MAX_CHUNK_BYTES;
 use super::merkle::chunk_digest;
 use super::poison::Poison;
+use super::server::MAX_ANSWER_BYTES;
+use crate::Bandwidth;
 use pbft_crypto::Digest;
 use pbft_message::{ChunkPiece, SequenceNumber, StatePart};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The time allowed for a reply, and for each MiB of a chunk that spans several replies. It is also the backoff after a failure.
-/// Each consecutive failure doubles it, up to `MAX_TIMEOUT`.
-const BASE_TIMEOUT: Duration = Duration::from_secs(1);
-const MAX_TIMEOUT: Duration = Duration::from_secs(16);
-/// A chunk that takes longer than this is also requested from another peer.
-const HEDGE_DELAY: Duration = Duration::from_secs(5);
+/// The time allowed for a reply, besides its transmission time.
+const ROUND_TRIP: Duration = Duration::from_millis(500);
+/// The limit on the timeout, in base timeouts.
+const MAX_TIMEOUTS: u32 = 16;
+/// A chunk that takes longer than this many base timeouts is also requested from another peer.
+const HEDGE_TIMEOUTS: u32 = 5;
 
 /// The digests of chunks to fetch, by part and index.
 pub(super) type ChunkSet = BTreeMap<(StatePart, u32), Digest>;
 
 #[derive(Debug, Default)]
 pub(super) struct Source {
+    /// The minimum bandwidth of the link to the peer.
+    pub bandwidth: Bandwidth,
     /// Whether the peer sent data that contradicts the certificate.
     pub poisoned: bool,
     /// Set when the peer fails in the middle of a chunk. It is avoided until this time, or until it delivers a complete chunk.
@@ -105,7 +109,7 @@ impl Source {
 
     /// The time from which the partial chunk may also be requested from another peer.
     pub fn hedge_at(&self) -> Option<Duration> {
-        self.partial.as_ref().map(|partial| partial.started.saturating_add(HEDGE_DELAY))
+        self.partial.as_ref().map(|partial| partial.started.saturating_add(self.base_timeout().saturating_mul(HEDGE_TIMEOUTS)))
     }
 
     /// Whether the chunk is assigned to this peer.
@@ -144,7 +148,7 @@ impl Source {
         self.failures = self.failures.saturating_add(1);
         let partial = self.partial.take();
         if partial.is_some() {
-            self.avoided_until = Some(now.saturating_add(MAX_TIMEOUT));
+            self.avoided_until = Some(now.saturating_add(self.base_timeout().saturating_mul(MAX_TIMEOUTS)));
         }
         let partial = partial.map(|partial| (partial.position, partial.digest));
         self.pending.take().into_iter().flat_map(|pending| pending.share).chain(partial).collect()
@@ -183,7 +187,13 @@ impl Source {
         partial.started.saturating_add(self.timeout().saturating_mul(mebibytes))
     }
 
+    /// The time allowed for a reply, and for each MiB of a chunk that spans several replies. It is also the backoff after a failure.
+    /// Each consecutive failure doubles it.
     fn timeout(&self) -> Duration {
-        BASE_TIMEOUT.saturating_mul(1_u32.checked_shl(self.failures).unwrap_or(u32::MAX)).min(MAX_TIMEOUT)
+        self.base_timeout().saturating_mul(1_u32.checked_shl(self.failures).unwrap_or(u32::MAX).min(MAX_TIMEOUTS))
+    }
+
+    fn base_timeout(&self) -> Duration {
+        ROUND_TRIP.saturating_add(self.bandwidth.transmission_time(MAX_ANSWER_BYTES))
     }
 }

@@ -6,6 +6,7 @@ use super::installed::{InstalledState, Part, is_certified_by};
 use super::merkle::{chunk_digest, root_of};
 use super::poison::Poison;
 use super::source::{ChunkSet, Source};
+use crate::Bandwidth;
 use pbft_crypto::Digest;
 use pbft_message::{
     CheckpointState, ChunkPiece, FetchState, ReplicaId, SequenceNumber, StableCertificate, StatePart, StateReply, Verified,
@@ -80,6 +81,11 @@ impl Transfer {
             requests_sent: 0,
             wakes_at: None,
         }
+    }
+
+    /// Sets the bandwidth from which timeouts are computed. The default is [`Bandwidth::LAN`].
+    pub fn set_min_bandwidth(&mut self, bandwidth: Bandwidth) {
+        self.peers.values_mut().for_each(|peer| peer.bandwidth = bandwidth);
     }
 
     /// The certificate of the state that is being fetched.

@@ -1,7 +1,9 @@
 //! Tests that a Byzantine replica cannot make the others exceed their limits on memory and traffic (R19).
 
 use crate::cluster::{Cluster, signed::*};
+use crate::stranded::strand;
 use pbft_message::*;
+use pbft_protocol::agreement::Limits;
 
 /// A limit that holds four batches of one `large` request each.
 const BODY_BYTES: usize = 40 << 10;
@@ -58,11 +60,9 @@ fn r19_conflicting_bodies_for_executed_sequence_numbers_stay_within_the_limit() 
 #[test]
 fn r19_a_slow_replica_alone_in_a_higher_view_stays_within_its_limits() {
     let mut cluster = with_little_memory(&[3]);
-    // Two transient suspicions make replica 3 start a view change that nobody joins.
-    for from in [1, 2] {
-        cluster.inject(from, 3, Message::Suspect { view: View(0) });
-    }
-    cluster.run_until(500, |cluster| cluster.replica(3).view() == View(1));
+    // The others never learn of its view change, so they do not follow.
+    cluster.drop_messages(|_, _, message| matches!(message, Message::ViewChange(_)));
+    strand(&mut cluster, 3);
     cluster.nodes[3].executor.stalled = true;
     for number in 0..20 {
         cluster.submit(0, &large(&number.to_string())).unwrap();
@@ -70,6 +70,70 @@ fn r19_a_slow_replica_alone_in_a_higher_view_stays_within_its_limits() {
         assert_eq!(excess(&cluster, 3), None, "after {number}");
     }
     assert!(!cluster.replica(3).is_active() && cluster.requests_executed(0) == 20, "{}", cluster.describe());
+}
+
+/// A cluster whose replicas have room for 16 `large` batches, and whose primary is played by the test.
+fn with_faulty_primary() -> Cluster {
+    let parameters = Parameters { max_request_bytes: 8_400, max_batch_bytes: 12_500, ..Parameters::default() };
+    let mut cluster = Cluster::with_limits(4, parameters, Limits { body_bytes: 16 * 8_500, ..Limits::default() });
+    cluster.crash(0);
+    cluster
+}
+
+/// Proposes a new `large` batch to some backups. With `commit`, the primary also sends them its COMMIT.
+fn propose(cluster: &mut Cluster, sequence: u64, backups: &[u32], commit: bool) {
+    let batch = Batch::of_verified(7, vec![cluster.request(1, &large(""))]);
+    let (sequence, digest) = (SequenceNumber(sequence), batch.digest());
+    let header = header(cluster, 0, sequence, digest);
+    let vote = cluster.signer(0).sign(Commit { view: View(0), sequence, digest, replica: ReplicaId(0) }).into_inner();
+    for to in backups {
+        cluster.inject(0, *to, Message::PrePrepare { header: header.clone(), body: batch.bytes().clone() });
+        if commit {
+            cluster.inject(0, *to, Message::Commit(vote.clone()));
+        }
+    }
+}
+
+/// Runs until view 1 has ordered a new request everywhere, and checks the limits after every event.
+fn assert_view_one_starts_within_limits(cluster: &mut Cluster) {
+    let request = cluster.request(2, "after");
+    (1..4).for_each(|id| cluster.send_request(id, &request).unwrap());
+    cluster.run_until(5_000, |cluster| {
+        assert_eq!([1, 2, 3].map(|id| excess(cluster, id)), [const { None }; 3], "{}", cluster.describe());
+        cluster.nodes[1..].iter().all(|node| node.executor.requests.contains(&(request.client, request.timestamp)))
+    });
+    assert_eq!(cluster.views(), [1; 3]);
+}
+
+#[test]
+fn r19_batches_that_different_backups_prepared_fit_into_the_next_primary() {
+    let mut cluster = with_faulty_primary();
+    for (sequence, backups) in (1..=24).zip([[1, 2], [2, 3], [3, 1]].iter().cycle()) {
+        propose(&mut cluster, sequence, backups, false);
+    }
+    assert_view_one_starts_within_limits(&mut cluster);
+}
+
+#[test]
+fn r19_a_new_primary_drops_unprepared_proposals_to_make_room_for_prepared_ones() {
+    let mut cluster = with_faulty_primary();
+    (1..=8).for_each(|sequence| propose(&mut cluster, sequence, &[2, 3], false));
+    (9..=24).for_each(|sequence| propose(&mut cluster, sequence, &[1], false));
+    assert_view_one_starts_within_limits(&mut cluster);
+}
+
+#[test]
+fn r19_a_backup_full_of_unprepared_proposals_catches_up_within_its_limit() {
+    let mut cluster = with_faulty_primary();
+    (1..=8).for_each(|sequence| propose(&mut cluster, sequence, &[1, 2], true));
+    (9..=24).for_each(|sequence| propose(&mut cluster, sequence, &[3], false));
+    // The primary stays in office while replica 3 is sent the committed batches.
+    for counter in 1..=40 {
+        (1..4).for_each(|to| cluster.inject(0, to, Message::Heartbeat { view: View(0), counter }));
+        cluster.run(100);
+        assert_eq!(excess(&cluster, 3), None);
+    }
+    assert_view_one_starts_within_limits(&mut cluster);
 }
 
 /// A peer closes the connection on an oversized message, which would then be sent again on every new connection.

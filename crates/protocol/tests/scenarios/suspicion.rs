@@ -223,6 +223,7 @@ fn r10_the_timeout_doubles_with_each_view_and_halves_with_each_quiet_checkpoint(
     let mut timeouts = vec![timeout(&cluster)];
     for checkpoint in 1..8 {
         cluster.submit_to_all("b");
+        cluster.request_checkpoint();
         cluster.run_until(5_000, |cluster| cluster.replica(1).low_watermark() == SequenceNumber(4 * checkpoint));
         timeouts.push(timeout(&cluster));
     }

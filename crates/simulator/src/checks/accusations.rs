@@ -74,7 +74,9 @@ impl Checker {
                 let change = self.observed.changes.get(&(id, commit.replica.0)).filter(|change| hides(change, commit));
                 lies.extend(change.map(|_| (commit.replica, EvidenceKind::HiddenPrepared, commit.view)));
             }
-            Message::Committed { certificate, .. } => lies.extend(self.conflicting_commits_in(id, certificate, replica)),
+            Message::Committed { certificate, .. } | Message::Certified(certificate) => {
+                lies.extend(self.conflicting_commits_in(id, certificate, replica))
+            }
             Message::Checkpoint(checkpoint) => self.compare_checkpoints(id, checkpoint, replica),
             Message::ViewChange(change) => lies.extend(self.lies_in_change(id, change, replica)),
             Message::NewView(new_view) => {
@@ -349,7 +351,7 @@ const fn twice(signer: u32, vote: &Vote) -> Lie {
 }
 
 /// Whether a view-change message omits a batch for which its sender signed `commit`.
-fn hides(change: &ViewChange, commit: &Commit) -> bool {
+pub(super) fn hides(change: &ViewChange, commit: &Commit) -> bool {
     let low = change.stable.as_ref().map_or(SequenceNumber::GENESIS, |stable| stable.sequence);
     let reported = change.prepared.iter().any(|prepared| prepared.sequence == commit.sequence && prepared.view >= commit.view);
     change.view > commit.view && low < commit.sequence && !reported

@@ -4,6 +4,7 @@ mod accusations;
 mod batches;
 mod certificates;
 mod checker;
+mod collusion;
 mod inspection;
 mod invariant;
 mod membership;
@@ -15,6 +16,7 @@ mod recovery;
 mod reference;
 mod signatures;
 mod suspicions;
+mod validity;
 mod view_changes;
 mod votes;
 

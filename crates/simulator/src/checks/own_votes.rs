@@ -29,7 +29,7 @@ impl Checker {
             }
         }
         match message {
-            Message::Committed { certificate, .. } => self.check_committed(id, certificate),
+            Message::Committed { certificate, .. } | Message::Certified(certificate) => self.check_committed(id, certificate),
             Message::Stable(certificate) => self.check_stable(certificate),
             Message::Evidence(evidence) => {
                 let durable = self.replicas[id as usize].durable.evidence.contains(&evidence.lie());

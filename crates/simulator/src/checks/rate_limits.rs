@@ -3,7 +3,7 @@
 use super::checker::Checker;
 use super::invariant::Invariant;
 use pbft_crypto::Digest;
-use pbft_message::{Message, View};
+use pbft_message::{LARGE_BODY_BYTES, Message, View};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -41,6 +41,8 @@ impl Checker {
         match message {
             Message::Evidence(evidence) => self.evidence_sent(id, to, evidence.lie()),
             Message::Body(_) => self.served_body(id, to, now),
+            // The peer has pulled it (R24).
+            Message::PrePrepare { body, .. } if body.len() >= LARGE_BODY_BYTES => self.served_body(id, to, now),
             Message::FetchBody { digest } => self.asked_for_body(id, to, *digest),
             Message::Witness(_)
             | Message::NewView(_)
@@ -48,6 +50,7 @@ impl Checker {
             | Message::Stable(_)
             | Message::Checkpoint(_)
             | Message::Committed { .. }
+            | Message::Certified(_)
             | Message::PrePrepare { .. }
             | Message::Prepare { .. }
             | Message::Commit(_) => self.answered_status(id, to, now),

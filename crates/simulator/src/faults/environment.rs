@@ -112,7 +112,8 @@ impl World {
         self.trace.event(self.now, [12, 0, 0], &[], || "the faults stop".to_owned());
         self.network.heal();
         self.apply_outages();
-        self.network.conditions = NetworkConditions { delay: self.plan.healed_delay, ..NetworkConditions::calm() };
+        let bandwidth = self.plan.network.bandwidth.filter(|_| self.plan.is_wide_area);
+        self.network.conditions = NetworkConditions { delay: self.plan.healed_delay, bandwidth, ..NetworkConditions::calm() };
         for process in 0..self.processes.len() as u32 {
             let dead = self.plan.lost.get(&process) == Some(&Outage::Dead);
             let node = &mut self.processes[process as usize];

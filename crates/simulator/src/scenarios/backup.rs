@@ -5,12 +5,18 @@ use crate::plan::Plan;
 use crate::run::start_all;
 use crate::world::World;
 use crate::world::disk::SharedDisk;
-use pbft_message::{Checkpoint, SequenceNumber, StableCertificate, codec};
+use pbft_message::{Blob, Checkpoint, CommitCertificate, SequenceNumber, StableCertificate, codec};
 use pbft_protocol::agreement::{Alarm, Record, verify_records};
 use pbft_protocol::execution::{FrozenState, SavedStateError};
-use pbft_replica::{BackupError, Recovered, RestoredInto, newest_stable_state, recover, restore_snapshot, verify_snapshot};
+use pbft_protocol::service::Service;
+use pbft_replica::{
+    Backup, BackupError, InvalidBackup, Recovered, RestoredInto, create_learner, import_restored_batches, newest_stable_state,
+    recover, replay_backup, restore_backup, restore_snapshot, verify_backup, verify_snapshot,
+};
 use pbft_services::kv::KeyValueStore;
-use pbft_storage::{Disk, Identity, Journal, MemoryDisk, SnapshotError, SnapshotReader, Snapshots, is_snapshot, write_snapshot};
+use pbft_storage::{
+    Disk, Identity, Journal, MemoryDisk, SnapshotError, SnapshotReader, Snapshots, is_snapshot, write_backup, write_snapshot,
+};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -22,12 +28,18 @@ fn handles(disk: MemoryDisk) -> (SharedDisk, SharedDisk) {
     (shared.clone(), shared)
 }
 
-/// Completes a run without faults. Also returns an early copy of replica 3's disk.
-fn finished_run() -> (World, MemoryDisk) {
+/// Starts a run without faults.
+fn started_run() -> World {
     let options = Options { lies: vec![], faults: BTreeSet::new(), replicas: Some(4), requests: Some(200) };
     let plan = Plan { snapshot_bytes: 4 << 10, ..Plan::draw(1, &options) };
     let mut world = World::new(1, plan, &[0, 1, 2, 3], |_| false, false);
     start_all(&mut world);
+    world
+}
+
+/// Completes a run without faults. Also returns an early copy of replica 3's disk.
+fn finished_run() -> (World, MemoryDisk) {
+    let mut world = started_run();
     while world.processes[3].running.as_ref().is_none_or(|running| running.replica.executed().0 == 0) {
         world.run_until(world.now + Duration::from_millis(1));
     }
@@ -223,4 +235,89 @@ fn restore_refuses_a_halted_diverged_or_foreign_replica() {
     let foreign = Identity { cluster: pbft_crypto::Digest::of("another", &[]), ..process.identity };
     let refused = restore(&world, &file, &SharedDisk::default(), &foreign).unwrap_err();
     assert!(matches!(refused, BackupError::Snapshot(SnapshotError::Foreign { .. })));
+}
+
+fn store(world: &World) -> KeyValueStore {
+    KeyValueStore::new(&world.authenticator.genesis().service)
+}
+
+fn extract(world: &World, disk: MemoryDisk) -> Result<Backup, BackupError> {
+    Backup::extract(handles(disk), store(world), &world.authenticator)
+}
+
+/// Runs until a backup of replica 0 ends with at least two batches, after a stable state or without one, and writes that backup.
+fn backup_with_batches(world: &mut World, has_state: bool) -> (MemoryDisk, SequenceNumber) {
+    let executed = |world: &World| world.processes[0].running.as_ref().map(|running| running.replica.executed());
+    while world.now < Duration::from_secs(60) {
+        let before = executed(world);
+        world.run_until(world.now + Duration::from_micros(200));
+        if executed(world) == before {
+            continue;
+        }
+        let Ok(backup) = extract(world, world.processes[0].disk.copy()) else { continue };
+        let contents = backup.contents();
+        if contents.certificate().is_some() == has_state && contents.last_sequence() >= contents.checkpoint().plus(2) {
+            let mut file = MemoryDisk::default();
+            backup.write(&mut file, FILE).unwrap();
+            return (file, contents.last_sequence());
+        }
+    }
+    panic!("no such backup");
+}
+
+#[test]
+fn r14_a_backup_holds_every_committed_batch_and_restores_them_with_or_without_a_journal() {
+    let mut world = started_run();
+    for has_state in [false, true] {
+        let (file, last) = backup_with_batches(&mut world, has_state);
+        let committed = |record| if let Record::Committed(certificate) = record { Some(certificate.sequence) } else { None };
+        assert_eq!(records(world.processes[0].disk.copy()).into_iter().filter_map(committed).max(), Some(last));
+        let contents = verify_backup(open(&file).unwrap(), &world.authenticator).unwrap();
+        assert_eq!(contents.last_sequence(), last);
+        let replayed = replay_backup(open(&file).unwrap(), store(&world), &world.authenticator).unwrap().snapshot();
+        let initial = store(&world).snapshot();
+        assert!((0..replayed.chunk_count()).any(|index| replayed.chunk(index) != initial.chunk(index)));
+
+        let (identity, segment_bytes) = (world.processes[3].identity, world.plan.segment_bytes);
+        for expected in [RestoredInto::Journal, RestoredInto::NoJournal] {
+            let disk = SharedDisk::default();
+            if expected == RestoredInto::Journal {
+                Journal::create(disk.clone(), &identity, &[3; 32], segment_bytes).unwrap();
+            }
+            let restore = || restore_backup((disk.clone(), disk.clone()), &identity, open(&file).unwrap(), &contents);
+            assert_eq!(restore().unwrap(), expected);
+            assert!(matches!(restore(), Err(BackupError::NotNewer { offered, .. }) if offered == last));
+            if expected == RestoredInto::NoJournal {
+                let mut journal = create_learner(disk.clone(), &identity, &[3; 32], segment_bytes).unwrap();
+                assert!(import_restored_batches(disk.clone(), &identity, &mut journal).unwrap().is_some());
+            }
+            assert_eq!(recovered(&world, 3, disk.copy()).replica.progress().committed, last);
+            assert_eq!(extract(&world, disk.copy()).unwrap().contents().last_sequence(), last);
+        }
+    }
+}
+
+#[test]
+fn a_backup_with_a_missing_forged_or_exchanged_batch_is_refused() {
+    type Batches = Vec<(CommitCertificate, Option<Blob>)>;
+    let mut world = started_run();
+    let (file, _) = backup_with_batches(&mut world, true);
+    let assert_refused = |change: fn(&mut Batches), expected: &str| {
+        let mut reader = open(&file).unwrap();
+        let mut batches: Batches = reader.take_attachments().iter().map(|batch| codec::decode(batch).unwrap()).collect();
+        change(&mut batches);
+        let (checkpoint, header) = (reader.sequence(), reader.header().to_vec());
+        let (origin, chunks) = ((&world.processes[0].identity, checkpoint), std::iter::from_fn(|| reader.next_chunk().transpose()));
+        let mut forged = MemoryDisk::default();
+        write_backup(&mut forged, FILE, origin, (&header, batches.iter().map(codec::encode).collect()), chunks).unwrap();
+        let error = verify_backup(open(&forged).unwrap(), &world.authenticator).unwrap_err();
+        assert!(matches!(error, InvalidBackup::Batch { sequence, .. } if sequence.0 == checkpoint + 1), "{error}");
+        assert!(error.to_string().contains(expected), "{error}");
+        assert!(replay_backup(open(&forged).unwrap(), store(&world), &world.authenticator).is_err());
+    };
+    assert_refused(|batches| drop(batches.remove(0)), "is for sequence number");
+    assert_refused(|batches| batches[0].0.commits.truncate(2), "its certificate fails");
+    assert_refused(|batches| batches[0].0.commits = batches[1].0.commits.clone(), "its certificate fails");
+    assert_refused(|batches| batches[0].1 = batches[1].1.clone(), "not the batch that its certificate names");
+    assert_refused(|batches| batches[0].1 = None, "not the batch that its certificate names");
 }

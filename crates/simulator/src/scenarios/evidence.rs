@@ -9,12 +9,14 @@ use std::time::Duration;
 
 /// Maximum time for evidence to spread once the network has healed.
 const SPREAD_TIME: Duration = Duration::from_secs(1);
+/// The batches that evidence may contain or wait behind, since it has the lowest lane.
+const QUEUED_BATCHES: u32 = 16;
 
 impl World {
     /// If one correct replica holds evidence against a liar, every correct replica that can receive messages must too.
     pub fn expect_evidence_everywhere(&mut self) {
         let proven_liars = self.proven_liars();
-        let end = self.now + SPREAD_TIME;
+        let end = self.now + SPREAD_TIME + self.batch_transmission_time() * QUEUED_BATCHES;
         while (self.missing_evidence(&proven_liars).is_some() || self.unsent_evidence().is_some()) && self.step(end) {}
         if let Some((replica, unsent)) = self.unsent_evidence() {
             self.checker.fail(Invariant::EvidenceIsEverywhere, || {

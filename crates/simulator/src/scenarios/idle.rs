@@ -9,12 +9,14 @@ use pbft_message::{SequenceNumber, View};
 use pbft_storage::{Disk, is_snapshot};
 use std::time::Duration;
 
-/// How long an idle cluster is observed. The log is padded after 0.5 s, and a silent primary is suspected after 0.5 to 4 s.
+/// How long an idle cluster is observed. On request the log is padded after 0.5 s, and a silent primary is suspected after 0.5 to 4 s.
 const IDLE_TIME: Duration = Duration::from_millis(2000);
 /// The number of snapshots that a replica keeps. The second is a fallback in case the newest is damaged.
 const MAX_SNAPSHOTS: usize = 2;
 /// The number of requests per client before the scripted scenarios.
 const WARM_UP_REQUESTS: u64 = 10;
+/// The number of requests in a trickle.
+const TRICKLE_REQUESTS: u32 = 4;
 
 impl World {
     /// Whether all replicas are correct, voting and active in the same view, on a fast network.
@@ -36,6 +38,18 @@ impl World {
     fn positions(&self) -> Vec<(SequenceNumber, SequenceNumber)> {
         let replicas = self.processes.iter().filter_map(|process| process.running.as_ref()).map(|running| &running.replica);
         replicas.map(|replica| (replica.executed(), replica.low_watermark())).collect()
+    }
+
+    /// Asks all replicas for a checkpoint, as `pbft status --wait-stable` does, and runs for `time`.
+    pub fn run_until_padded(&mut self, time: Duration) {
+        for process in 0..self.processes.len() as u32 {
+            let node = &mut self.processes[process as usize];
+            let now = node.now(self.now);
+            let Some(running) = &mut node.running else { continue };
+            running.replica.handle_checkpoint_request(now);
+            self.drain_effects(process);
+        }
+        self.run_until(self.now + time);
     }
 
     /// The checkpoint to which the log will be padded if no more requests arrive.
@@ -64,11 +78,11 @@ impl World {
         let interval = self.plan.parameters.checkpoint_interval;
         let mut last = self.positions().into_iter().map(|(executed, _)| executed).max().unwrap_or_default();
         let before = self.checker.suspicion_count();
-        self.run_until(self.now + IDLE_TIME);
+        self.run_until_padded(IDLE_TIME);
         // A long-delayed message may deliver a request that no replica had received.
         while self.checker.last_with_requests() > last {
             last = self.checker.last_with_requests();
-            self.run_until(self.now + IDLE_TIME);
+            self.run_until_padded(IDLE_TIME);
         }
         let suspicions = self.checker.suspicion_count() - before;
         if suspicions > 0 {
@@ -97,6 +111,27 @@ impl World {
         }
     }
 
+    /// One request a second is padded after the first pause at most, and again soon after the last request (R9).
+    pub(super) fn trickle(&mut self) {
+        let (client, pause) = (self.honest_client(), Duration::from_secs(1));
+        for round in 0..TRICKLE_REQUESTS {
+            let next = self.now + pause;
+            self.submit_one(client);
+            self.run_until(next);
+            let (last, positions) = (self.checker.last_with_requests(), self.positions());
+            // The first pause may follow one that was too long to learn from.
+            self.checker.expect(
+                round == 0 || positions.iter().all(|(executed, _)| *executed <= last),
+                Invariant::RestsWithoutWork,
+                || format!("the log is padded beyond {last} in a steady trickle of requests; (executed, h): {positions:?}"),
+            );
+        }
+        let is_stable = |world: &Self| world.positions().iter().all(|(executed, low)| executed == low);
+        if !self.wait_for(self.now + self.plan.timing.idle_checkpoint * 16, is_stable) {
+            self.fail_stuck(Invariant::RestsWithoutWork);
+        }
+    }
+
     /// Checks that snapshots bound the journal and that old snapshots are deleted.
     ///
     /// This must precede the scripted scenarios, whose view changes grow the journal without producing a newer state to save. One
@@ -109,11 +144,11 @@ impl World {
             self.schedule_submit(client);
         }
         self.wait_for(self.now + SETTLING_TIME * 20, Self::are_clients_done);
-        self.run_until(self.now + IDLE_TIME);
+        self.run_until_padded(IDLE_TIME);
         if let Some(client) = (0..).zip(&self.clients).find(|(_, client)| !client.lies).map(|(id, _)| id) {
             self.clients[client as usize].remaining += 1;
             self.schedule_submit(client);
-            self.run_until(self.now + IDLE_TIME);
+            self.run_until_padded(IDLE_TIME);
         }
         for process in &self.processes {
             let Some(running) = process.running.as_ref().filter(|running| running.saving.is_none()) else { continue };
@@ -152,7 +187,7 @@ impl World {
             running.map(|running| running.replica.low_watermark())
         };
         let lows: Vec<Option<SequenceNumber>> = self.processes.iter().map(low).collect();
-        self.run_until(self.now + SETTLING_TIME);
+        self.run_until_padded(SETTLING_TIME);
         let window = self.plan.parameters.log_window;
         for (id, before) in (0..).zip(lows) {
             let Some(running) = &self.processes[id as usize].running else { continue };

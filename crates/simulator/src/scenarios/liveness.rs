@@ -2,6 +2,7 @@
 
 use crate::checks::Invariant;
 use crate::plan::Outage;
+use crate::scenarios::support::FOLLOW_TIME;
 use crate::world::World;
 use crate::world::process::Process;
 use pbft_message::{Timestamp, View};
@@ -37,7 +38,10 @@ impl World {
         let views = self.authenticator.genesis().weak_quorum() as u32 + 1;
         let timing = &self.plan.timing;
         let round_trip = Duration::from_micros(self.plan.healed_delay.1) * 2;
-        (timing.max_timeout * 2 + timing.resend * 2 + round_trip) * views + Duration::from_secs(8)
+        // A client repeats a large request after 8 transmission times, and 5 batches may be ahead of it (R24).
+        let transmissions = self.request_transmission_time() * 8 + self.batch_transmission_time() * 5;
+        let transmissions = if self.plan.is_wide_area { transmissions } else { Duration::ZERO };
+        (timing.max_timeout * 2 + timing.resend * 2 + round_trip + transmissions) * views + Duration::from_secs(8)
     }
 
     /// Checks that all requests are answered and that the available replicas reach the same view and state.
@@ -68,6 +72,9 @@ impl World {
                 return;
             }
         }
+        if !self.wait_for(self.now + FOLLOW_TIME, Self::have_voters_entered) {
+            return self.fail_stuck(Invariant::ViewsMeet);
+        }
         let deadline = self.now + self.time_limit();
         while !self.have_converged() {
             if !self.step(deadline) {
@@ -79,6 +86,9 @@ impl World {
         let revokes_early = self.plan.operators > 0 && self.plan.slow_executor.is_some();
         if self.plan.is_faultless() && self.plan.value_bytes == 0 && !revokes_early {
             self.expect_quiet();
+        }
+        if self.plan.is_faultless() && self.plan.is_wide_area && self.plan.old_replicas.is_empty() {
+            self.expect_few_copies();
         }
     }
 
@@ -160,8 +170,14 @@ impl World {
         positions.all(|position| position == Some(first)) && self.views_agree()
     }
 
-    /// Whether all active replicas are in the same view. Up to f others may be changing to a higher view. They cannot return, and
-    /// the rest must not follow them, or a single liar could force view changes.
+    /// Whether no available replica that may vote is left waiting for a view.
+    fn have_voters_entered(&self) -> bool {
+        let mut replicas = self.available_replicas().filter_map(|process| process.running.as_ref()).map(|running| &running.replica);
+        replicas.all(|replica| replica.is_active() || replica.non_voting_reason().is_some())
+    }
+
+    /// Whether all active replicas are in the same view. Up to f others may be changing to a higher view, because the rest follow
+    /// them only at a limited rate.
     fn views_agree(&self) -> bool {
         let replicas = || self.available_replicas().filter_map(|process| process.running.as_ref()).map(|running| &running.replica);
         let entered: BTreeSet<_> = replicas().filter(|replica| replica.is_active()).map(|replica| replica.view()).collect();

@@ -1,6 +1,6 @@
 //! The phases that drive a cluster after the random faults have stopped, and check its response.
 //!
-//! In order: `liveness`, `evidence`, `idle`, `scripted` (with `absence`, `primaries` and `requests`) and `audit`.
+//! In order: `wide_area`, `liveness`, `evidence`, `idle`, `scripted` (with `absence`, `primaries` and `requests`) and `audit`.
 
 mod absence;
 mod audit;
@@ -13,3 +13,4 @@ mod primaries;
 mod requests;
 mod scripted;
 mod support;
+mod wide_area;

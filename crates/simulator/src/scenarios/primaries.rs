@@ -1,7 +1,7 @@
 //! Scenarios in which the primary is silent (R10) or slow (R18) and the backups must replace it.
 
 use crate::checks::Invariant;
-use crate::scenarios::support::{AGREEMENT_TIME, CLIENT_RETRY, HEARTBEAT_INTERVAL, RETRANSMIT_TIME, SETTLING_TIME};
+use crate::scenarios::support::{AGREEMENT_TIME, CLIENT_RETRY, FOLLOW_TIME, HEARTBEAT_INTERVAL, RETRANSMIT_TIME, SETTLING_TIME};
 use crate::world::World;
 use crate::world::event::Event;
 use crate::world::frame::Frame;
@@ -31,7 +31,7 @@ impl World {
         let client = self.honest_client();
         self.submit_one(client);
         self.expect_answer(client, self.now + AGREEMENT_TIME, "to an idle cluster");
-        self.run_until(self.now + SETTLING_TIME);
+        self.run_until_padded(SETTLING_TIME);
     }
 
     /// Silences the primary and checks that it is replaced neither too early nor too late.
@@ -104,6 +104,19 @@ impl World {
             self.checker.fail(Invariant::NoNeedlessViewChange, || {
                 format!("the primary of view {view} was replaced although only f replicas at a time could not hear it")
             });
+        }
+    }
+
+    /// Suspicions that reach only one backup make it leave alone. The others must move up to it, in one view change (R10).
+    pub(super) fn stranded_backup(&mut self) {
+        let (view, backups) = (self.view_of(0), self.backups());
+        let frame = Frame::of(&Message::Suspect { view });
+        for from in &backups[1..=self.authenticator.genesis().weak_quorum()] {
+            self.schedule(Duration::ZERO, Event::Frame { from: *from, to: backups[0], frame: frame.clone() });
+        }
+        let has_followed = |world: &Self| world.is_healthy() && world.view_of(0) == view.next();
+        if !self.wait_for(self.now + FOLLOW_TIME, has_followed) {
+            self.fail_stuck(Invariant::ViewsMeet);
         }
     }
 

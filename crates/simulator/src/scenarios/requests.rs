@@ -145,7 +145,7 @@ impl World {
         if self.are_clients_done() {
             // Checkpoints are being dropped: the log is padded to the next one, and no further until that is stable.
             let boundary = self.next_checkpoint();
-            self.run_until(self.now + Duration::from_millis(1300));
+            self.run_until_padded(Duration::from_millis(1300));
             self.expect_nothing_beyond(boundary);
         }
         self.drop_filter = None;

@@ -7,6 +7,8 @@ use crate::world::World;
 
 /// The number of scenarios per run. They are cheap compared with the phases before them.
 const SCENARIOS_PER_RUN: usize = 4;
+/// The scenarios time requests that are relayed whole. Larger ones are only offered, and have longer deadlines (R24).
+const MAX_RELAYED_VALUE_BYTES: usize = 200;
 
 /// A scripted fault. The position of each variant is part of the trace hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,10 +63,14 @@ enum Scenario {
     TwoCertificates,
     /// No new-view message arrives, and then one of the replicas that waited for it is cut off.
     LateJoin,
+    /// One backup leaves the view alone.
+    StrandedBackup,
+    /// A client submits one request a second.
+    Trickle,
 }
 
 impl Scenario {
-    const ALL: [Self; 25] = [
+    const ALL: [Self; 27] = [
         Self::OneBackupReachable,
         Self::LostRelay,
         Self::RelayToNextPrimary,
@@ -90,6 +96,8 @@ impl Scenario {
         Self::MissingBody,
         Self::TwoCertificates,
         Self::LateJoin,
+        Self::StrandedBackup,
+        Self::Trickle,
     ];
 }
 
@@ -115,6 +123,9 @@ impl World {
     }
 
     fn run_scenario(&mut self, scenario: Scenario) {
+        let is_absence = matches!(scenario, Scenario::ShortAbsence | Scenario::LongAbsence);
+        let value_bytes = if is_absence { self.plan.value_bytes } else { self.plan.value_bytes.min(MAX_RELAYED_VALUE_BYTES) };
+        self.clients.iter_mut().for_each(|client| client.value_bytes = value_bytes);
         match scenario {
             Scenario::OneBackupReachable => self.one_backup_reachable(),
             Scenario::LostRelay => self.lost_relay(),
@@ -141,6 +152,8 @@ impl World {
             Scenario::MissingBody => self.missing_body(),
             Scenario::TwoCertificates => self.two_certificates(),
             Scenario::LateJoin => self.late_join(),
+            Scenario::StrandedBackup => self.stranded_backup(),
+            Scenario::Trickle => self.trickle(),
         }
     }
 }

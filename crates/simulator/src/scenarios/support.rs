@@ -15,6 +15,8 @@ pub const CLIENT_RETRY: Duration = Duration::from_millis(300);
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 /// The time that replicas need to withdraw suspicions left over from a fault.
 pub const SETTLING_TIME: Duration = Duration::from_millis(1200);
+/// The time in which the others move up to a replica that waits alone in the next view, even for the seventh time in a run.
+pub const FOLLOW_TIME: Duration = Duration::from_secs(130);
 
 impl World {
     /// Restores the network and checks that the cluster soon converges.

@@ -18,6 +18,7 @@ use crate::world::event::Event;
 use crate::world::network::Network;
 use crate::world::process::Process;
 use pbft_message::Parameters;
+use pbft_protocol::Bandwidth;
 use pbft_protocol::agreement::{Limits, Timing};
 use pbft_random::Rng;
 use std::collections::BTreeMap;
@@ -141,6 +142,9 @@ impl TwinsScenario {
                 body_bytes: 8 << 20,
             },
             timing: Timing::default(),
+            is_wide_area: false,
+            min_bandwidth: Bandwidth::LAN,
+            old_replicas: [].into(),
             snapshot_bytes: 64 << 10,
             transfer_bytes_per_second: 32 << 20,
             segment_bytes: 16 << 10,

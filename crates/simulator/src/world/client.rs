@@ -2,12 +2,14 @@
 
 use crate::genesis::{DYNAMIC_CLIENTS, FIRST_DYNAMIC_CLIENT, client_entry, client_key};
 use crate::plan::Plan;
+use crate::plan::wide_area::LARGE_VALUE_BYTES;
 use crate::service::CLOCK_OPERATION;
 use crate::world::process::WALL_AT_START;
 use pbft_message::{
     Authenticator, Blob, Blobs, ClientEntry, ClientId, ClientMessage, ClientRole, MembershipOperation, ReplicaId, Request, Signed,
     Timestamp, sign_request,
 };
+use pbft_protocol::Bandwidth;
 use pbft_protocol::session::Session;
 use pbft_random::Rng;
 use pbft_services::kv::{Compare, Expected, Operation, RangeEnd, Relation, Step, Target};
@@ -27,7 +29,8 @@ pub struct Client {
     rng: Rng,
     operations: u64,
     keys: u64,
-    value_bytes: usize,
+    pub value_bytes: usize,
+    is_wide_area: bool,
     written: u64,
 }
 
@@ -39,7 +42,7 @@ impl Client {
         Self {
             id,
             name: ClientId(key.public()),
-            session: Session::new(authenticator.clone(), key),
+            session: session(id, authenticator, plan.min_bandwidth),
             lies,
             is_operator,
             remaining: if lies || is_operator { plan.requests.min(30) } else { plan.requests },
@@ -48,6 +51,7 @@ impl Client {
             operations: plan.operations,
             keys: plan.keys,
             value_bytes: plan.value_bytes,
+            is_wide_area: plan.is_wide_area,
             written: 0,
         }
     }
@@ -57,6 +61,7 @@ impl Client {
         let count = self.rng.between(1, self.operations);
         let encoded = |client: &mut Self| match client.is_operator {
             true => client.membership_operation().encode(),
+            false if client.is_wide_area => client.wide_area_operation().encode(),
             false if client.rng.percent(5) => CLOCK_OPERATION.to_vec(),
             false => client.operation().encode(),
         };
@@ -119,6 +124,18 @@ impl Client {
         }
     }
 
+    /// Draws a write of a large, medium or small value, or a read of one. The first operation is always large.
+    fn wide_area_operation(&mut self) -> Operation {
+        self.written += 1;
+        let bytes = match if self.written == 1 { 0 } else { self.rng.below(6) } {
+            0 | 1 => self.rng.between(LARGE_VALUE_BYTES.0, LARGE_VALUE_BYTES.1),
+            2 => self.rng.between(1000, LARGE_VALUE_BYTES.0),
+            3 | 4 => 0,
+            _ => return Operation::get(self.key()),
+        };
+        Operation::put(self.key(), format!("{}-{}{}", self.id, self.written, "-".repeat(bytes as usize)))
+    }
+
     fn comparison(&mut self, value: &str) -> Compare {
         let relation = self.rng.pick(&[Relation::Equal, Relation::NotEqual, Relation::Greater, Relation::Less]);
         let target = match self.rng.below(4) {
@@ -146,8 +163,8 @@ impl Client {
     }
 
     /// Replaces the session, as if a new process had taken over the client's key without knowing its earlier requests.
-    pub fn restart(&mut self, authenticator: &Authenticator) {
-        self.session = Session::new(authenticator.clone(), client_key(self.id));
+    pub fn restart(&mut self, authenticator: &Authenticator, min_bandwidth: Bandwidth) {
+        self.session = session(self.id, authenticator, min_bandwidth);
     }
 
     /// Draws a Byzantine client's next messages and their recipients. All are signed with the client's own key.
@@ -196,4 +213,10 @@ impl Client {
         let request = Request { client: victim, timestamp: Timestamp(timestamp), operations };
         sign_request(request, authenticator.domain(), &client_key(self.id))
     }
+}
+
+fn session(client: u32, authenticator: &Authenticator, min_bandwidth: Bandwidth) -> Session {
+    let mut session = Session::new(authenticator.clone(), client_key(client));
+    session.set_min_bandwidth(min_bandwidth);
+    session
 }

@@ -1,10 +1,12 @@
 //! The events in the simulator's queue.
 
 use crate::world::frame::Frame;
+use crate::world::transport::Route;
 use pbft_message::ReplicaId;
 use std::rc::Rc;
 
 /// An event scheduled for a point in simulated time.
+#[derive(Clone)]
 pub enum Event {
     /// A message from one replica process arrives at another.
     Frame { from: u32, to: u32, frame: Rc<Frame> },
@@ -12,6 +14,8 @@ pub enum Event {
     Request { client: u32, to: u32, bytes: Rc<[u8]> },
     /// A process's reply arrives at a client.
     Reply { from: ReplicaId, client: u32, bytes: Rc<[u8]> },
+    /// The last byte of a frame leaves on a link with limited bandwidth.
+    Departure { route: Route },
     /// A process has connected to a peer.
     PeerUp { process: u32, peer: ReplicaId },
     /// A client has connected to a replica.

@@ -4,8 +4,10 @@ use crate::checks::Invariant;
 use crate::world::World;
 use crate::world::event::Event;
 use crate::world::frame::Frame;
+use crate::world::link::Lane;
 use crate::world::network::Endpoint;
-use pbft_message::{Message, ReplicaId, ReplicaMessage, StateReply, VerifiedMessage};
+use crate::world::transport::lane;
+use pbft_message::{Message, Notice, ReplicaId, ReplicaMessage, StateReply, VerifiedMessage};
 use pbft_protocol::agreement::Rejection;
 use pbft_protocol::{Outgoing, Traffic};
 use pbft_replica::ExecutorCommand;
@@ -49,10 +51,16 @@ impl World {
     }
 
     pub(super) fn transmit(&mut self, process: u32, to: ReplicaId, frame: &Rc<Frame>) {
+        let sender = &self.processes[process as usize];
+        let (version, is_correct) = (self.wire_version(sender.id, to), sender.correct);
+        let message = frame.message().as_ref().ok();
+        if let Some(message) = message.filter(|message| message.wire_version() > version) {
+            return self.expect_valid(is_correct, process, || format!("replica {to} does not understand a {}", message.name()));
+        }
         for other in self.processes_of(to) {
-            for at in self.network.arrivals(self.now, Endpoint::Process(process), Endpoint::Process(other), frame.bytes.len()) {
-                self.schedule_at(at, Event::Frame { from: process, to: other, frame: frame.clone() });
-            }
+            let (route, lane) = ((Endpoint::Process(process), Endpoint::Process(other)), |message| lane(message, version));
+            let arrival = Event::Frame { from: process, to: other, frame: frame.clone() };
+            self.carry(route, frame.bytes.len(), || message.map_or(Lane::Votes, lane), arrival);
         }
     }
 
@@ -77,6 +85,9 @@ impl World {
         if !running.throttle.admits(sender, message, local.monotonic) {
             return;
         }
+        if let Message::Notice(Notice::Cancel(digest)) = message {
+            return self.cancel_transfer(to, from, *digest);
+        }
         if !node.obeys_recovery && matches!(message, Message::Witness(_)) {
             return;
         }
@@ -95,6 +106,9 @@ impl World {
                 self.expect_valid(sender_is_correct, from, || format!("{}: {invalid}", message.name()));
             }
             Ok(verified) => {
+                if !sender_is_correct {
+                    self.checker.expect_valid(sender, message);
+                }
                 let node = &self.processes[to as usize];
                 let (id, correct, obeys_recovery, participates) =
                     (node.id.0, node.correct, node.obeys_recovery, node.participates());
@@ -145,7 +159,11 @@ impl World {
             VerifiedMessage::State(reply) => self.queue_command(to, ExecutorCommand::State { from, reply: Box::new(reply) }),
             message => {
                 let local = self.processes[to as usize].now(self.now);
+                let version = self.wire_version(from, self.processes[to as usize].id);
                 let Some(running) = &mut self.processes[to as usize].running else { return Err(Rejection::NotForAgreement) };
+                if matches!(message, VerifiedMessage::Status(_)) {
+                    running.replica.handle_peer_version(from, version);
+                }
                 let result = running.replica.handle_message(local, from, message);
                 if let Err(rejection) = result {
                     self.trace.note(self.now, || format!("      {to} rejects it: {rejection}"));
@@ -201,7 +219,8 @@ pub fn describe(message: &Message) -> String {
             status.low_watermark,
             status.executed
         ),
-        Message::Committed { certificate, .. } => {
+        Message::Notice(notice) => format!("{name} {notice:?}"),
+        Message::Committed { certificate, .. } | Message::Certified(certificate) => {
             format!("{name} sequence {} in view {} digest {}", certificate.sequence, certificate.view, certificate.digest.short())
         }
         Message::Stable(certificate) => format!("{name} sequence {}", certificate.sequence),

@@ -5,22 +5,26 @@ pub mod disk;
 pub mod event;
 mod executor;
 pub mod frame;
+pub mod link;
 mod messages;
 pub mod network;
 pub mod process;
 mod replica;
 mod requests;
 pub mod trace;
+mod transport;
 
 use crate::checks::{Checker, Invariant};
 use crate::genesis::genesis;
 use crate::plan::Plan;
 use crate::world::client::Client;
 use crate::world::event::Event;
+use crate::world::link::Link;
 use crate::world::network::Network;
 use crate::world::process::Process;
 use crate::world::trace::Trace;
-use pbft_message::{Authenticator, Message, ReplicaId, Timestamp, View};
+use crate::world::transport::Route;
+use pbft_message::{Authenticator, ClientId, Message, ReplicaId, Timestamp, View};
 use pbft_random::Rng;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,6 +45,10 @@ pub struct World {
     pub processes: Vec<Process>,
     pub clients: Vec<Client>,
     pub network: Network,
+    /// The send queues of the links with limited bandwidth.
+    pub links: BTreeMap<Route, Link<Event>>,
+    /// The size of each large request (`false`) and of its reply (`true`), however often they were sent.
+    pub payloads: BTreeMap<(ClientId, Timestamp, bool), u64>,
     pub checker: Checker,
     pub trace: Trace,
     pub rng: Rng,
@@ -84,6 +92,8 @@ impl World {
             processes,
             clients,
             network,
+            links: BTreeMap::new(),
+            payloads: BTreeMap::new(),
             checker,
             trace: Trace::new(verbose),
             rng,
@@ -199,6 +209,7 @@ impl World {
             Event::Frame { from, to, frame } => self.on_frame(from, to, &frame),
             Event::Request { client, to, bytes } => self.on_request(client, to, &bytes),
             Event::Reply { from, client, bytes } => self.on_reply(from, client, &bytes),
+            Event::Departure { route } => self.on_departure(route),
             Event::PeerUp { process, peer } => {
                 if self.defer_if_paused(process, || Event::PeerUp { process, peer }) {
                     return;

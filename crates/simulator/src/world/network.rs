@@ -21,22 +21,19 @@ pub struct Network {
     cut: BTreeSet<(Endpoint, Endpoint)>,
     /// Directed links that hold back their messages until the given time.
     clogged: BTreeMap<(Endpoint, Endpoint), Duration>,
-    /// The time at which each link will have sent its backlog, if bandwidth is limited.
-    busy: BTreeMap<(Endpoint, Endpoint), Duration>,
 }
 
 impl Network {
     pub fn new(conditions: NetworkConditions, rng: Rng) -> Self {
-        Self { conditions, rng, cut: BTreeSet::new(), clogged: BTreeMap::new(), busy: BTreeMap::new() }
+        Self { conditions, rng, cut: BTreeSet::new(), clogged: BTreeMap::new() }
     }
 
-    /// The arrival times of a message: none if it is lost, several if it is duplicated.
-    pub fn arrivals(&mut self, now: Duration, from: Endpoint, to: Endpoint, bytes: usize) -> Vec<Duration> {
+    /// The arrival times of a message that leaves now: none if it is lost, several if it is duplicated.
+    pub fn arrivals(&mut self, now: Duration, from: Endpoint, to: Endpoint) -> Vec<Duration> {
         if self.cut.contains(&(from, to)) || self.rng.permille(self.conditions.loss) {
             return Vec::new();
         }
-        let departs = self.departure(now, from, to, bytes);
-        let mut arrives = departs + self.delay();
+        let mut arrives = now + self.delay();
         if let Some(until) = self.clogged.get(&(from, to)) {
             arrives = arrives.max(*until);
         }
@@ -58,17 +55,14 @@ impl Network {
         self.rng.micros(low, high)
     }
 
-    fn departure(&mut self, now: Duration, from: Endpoint, to: Endpoint, bytes: usize) -> Duration {
-        let Some(bandwidth) = self.conditions.bandwidth else { return now };
-        let busy = self.busy.entry((from, to)).or_insert(now);
-        *busy = (*busy).max(now) + Duration::from_micros(bytes as u64 * 1000 / bandwidth);
-        *busy
+    /// The shortest round trip.
+    pub const fn round_trip(&self) -> Duration {
+        Duration::from_micros(self.conditions.delay.0 * 2)
     }
 
     /// Restores all links and ends loss, duplication and long delays.
     pub fn heal(&mut self) {
         self.conditions = NetworkConditions::calm();
-        self.busy.clear();
         self.restore_links();
     }
 

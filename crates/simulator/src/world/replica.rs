@@ -116,6 +116,7 @@ impl World {
             2 => node.disk.clear_failure(),
             _ => node.disk.crash(|_| rng.percent(50)),
         }
+        self.drop_connections(process);
         self.trace.event(self.now, [6, u64::from(process), shape], &[], || format!("{process} crashes"));
         self.update_timer(process);
         if !self.plan.lost.contains_key(&process) || !self.healed {

@@ -3,9 +3,10 @@
 use crate::checks::Invariant;
 use crate::world::World;
 use crate::world::event::Event;
+use crate::world::link::{Lane, PAYLOAD_BYTES};
 use crate::world::network::Endpoint;
 use crate::world::process::WALL_AT_START;
-use pbft_message::{ClientMessage, ReplicaId, ReplicaMessage, Request, RequestRefusal, Signed, Timestamp, codec};
+use pbft_message::{ClientId, ClientMessage, ReplicaId, ReplicaMessage, Request, RequestRefusal, Signed, Timestamp, codec};
 use pbft_protocol::Traffic;
 use std::rc::Rc;
 
@@ -26,6 +27,10 @@ impl World {
             Some(Ok(request)) => {
                 let (before, leads) = (running.replica.held().requests, running.replica.is_active());
                 let refusal = running.replica.handle_request(local, request).err();
+                let is_premature = refusal == Some(RequestRefusal::TimestampReused);
+                self.checker.expect(!is_premature, Invariant::AnswersAreRight, || {
+                    format!("replica {to} refuses timestamp {} as reused, although no request with it is ordered", timestamp.0)
+                });
                 let is_new = leads && running.replica.held().requests > before;
                 let sender = &self.clients[client as usize];
                 if is_new && self.processes[to as usize].correct && !sender.lies && sender.name == name {
@@ -71,7 +76,7 @@ impl World {
             return self.schedule_submit(id);
         }
         if !self.healed && client.session.in_flight() == 0 && self.rng.percent(5) {
-            client.restart(&self.authenticator);
+            client.restart(&self.authenticator, self.plan.min_bandwidth);
         }
         let operations = client.next_operations();
         let wall = WALL_AT_START + now.as_micros() as u64;
@@ -137,7 +142,7 @@ impl World {
         if view > highest {
             self.checker.fail(Invariant::AnswersAreRight, || format!("client {client} assumes view {view}, which is too high"));
         }
-        let latest = self.now + pbft_protocol::session::RETRY_MAX;
+        let latest = self.now + pbft_protocol::session::RETRY_MAX + self.request_transmission_time() * self.plan.in_flight as u32;
         if session.in_flight() > 0 && timeout.is_none_or(|timeout| timeout > latest) {
             self.checker.fail(Invariant::RequestsAreAnswered, || format!("client {client} does not retry before {timeout:?}"));
         }
@@ -156,10 +161,18 @@ impl World {
 
     fn send_request(&mut self, client: u32, replica: ReplicaId, message: &ClientMessage) {
         let bytes: Rc<[u8]> = codec::encode(message).into();
+        if let ClientMessage::Request(request) = message {
+            self.count_payload((request.client, request.timestamp, false), bytes.len());
+        }
         for to in self.processes_of(replica) {
-            for at in self.network.arrivals(self.now, Endpoint::Client(client), Endpoint::Process(to), bytes.len()) {
-                self.schedule_at(at, Event::Request { client, to, bytes: bytes.clone() });
-            }
+            let arrival = Event::Request { client, to, bytes: bytes.clone() };
+            self.carry((Endpoint::Client(client), Endpoint::Process(to)), bytes.len(), || Lane::Votes, arrival);
+        }
+    }
+
+    fn count_payload(&mut self, key: (ClientId, Timestamp, bool), bytes: usize) {
+        if bytes >= PAYLOAD_BYTES {
+            self.payloads.insert(key, bytes as u64);
         }
     }
 
@@ -173,8 +186,10 @@ impl World {
     pub fn transmit_reply(&mut self, process: u32, client: u32, message: &ReplicaMessage) {
         let bytes: Rc<[u8]> = codec::encode(message).into();
         let from = self.processes[process as usize].id;
-        for at in self.network.arrivals(self.now, Endpoint::Process(process), Endpoint::Client(client), bytes.len()) {
-            self.schedule_at(at, Event::Reply { from, client, bytes: bytes.clone() });
+        if let ReplicaMessage::Replies(replies) = message {
+            replies.iter().for_each(|reply| self.count_payload((reply.client, reply.timestamp, true), codec::encoded_size(reply)));
         }
+        let route = (Endpoint::Process(process), Endpoint::Client(client));
+        self.carry(route, bytes.len(), || Lane::Votes, Event::Reply { from, client, bytes });
     }
 }

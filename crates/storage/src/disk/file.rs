@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const LOCK: &str = "LOCK";
+/// The lock file holds only a process id.
+const MAX_LOCK_BYTES: u64 = 32;
 
 /// Maximum size of one write system call. Linux caches a file in units as large as the writes that created it. Each later small
 /// write, such as a journal frame, scans a whole unit, so large units are slow.
@@ -89,14 +91,14 @@ impl FileDisk {
     /// unknown.
     pub fn holder(directory: &Path) -> Result<Option<u32>, LockError> {
         let io_error = |source| LockError::Io { directory: directory.to_owned(), source };
-        let mut lock = File::open(directory.join(LOCK)).map_err(io_error)?;
+        let lock = File::open(directory.join(LOCK)).map_err(io_error)?;
         match lock_result(lock.try_lock_shared(), directory) {
             Ok(()) => return Ok(None),
             Err(LockError::Locked { .. }) => {}
             Err(error) => return Err(error),
         }
         let mut process = String::new();
-        lock.read_to_string(&mut process).map_err(io_error)?;
+        lock.take(MAX_LOCK_BYTES).read_to_string(&mut process).map_err(io_error)?;
         process.parse().map(Some).map_err(|_| LockError::Locked { directory: directory.to_owned() })
     }
 

@@ -6,6 +6,9 @@
 //! chunk = length u32, crc32c u32, bytes
 //! ```
 //!
+//! Format 2 is for backups only. It inserts *attachments* after the header blob: their number as a chunk of 8 bytes, then each as
+//! a chunk. `chunks` does not count them.
+//!
 //! In every format version the magic and the version come first, and the first 92 bytes end with their checksum.
 
 use crate::Identity;
@@ -16,10 +19,13 @@ pub const HEADER: usize = 92;
 pub const CHUNK_HEADER: usize = 8;
 pub const DIGEST: usize = 32;
 pub const FORMAT: u32 = 1;
+pub const FORMAT_WITH_ATTACHMENTS: u32 = 2;
 const MAGIC: &[u8; 8] = b"PBFTSNAP";
 
 /// The fixed-size header of a snapshot file.
+#[derive(Debug)]
 pub struct Header {
+    pub format: u32,
     pub identity: Identity,
     pub sequence: u64,
     pub chunks: u32,
@@ -29,7 +35,7 @@ impl Header {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(HEADER);
         out.extend_from_slice(MAGIC);
-        out.extend_from_slice(&FORMAT.to_le_bytes());
+        out.extend_from_slice(&self.format.to_le_bytes());
         self.identity.encode(&mut out);
         out.extend_from_slice(&self.sequence.to_le_bytes());
         out.extend_from_slice(&self.chunks.to_le_bytes());
@@ -37,20 +43,23 @@ impl Header {
         out
     }
 
-    pub fn decode(bytes: &[u8]) -> Result<Self, HeaderError> {
+    /// Decodes a header of any format up to `newest`.
+    pub fn decode(bytes: &[u8], newest: u32) -> Result<Self, HeaderError> {
         let mut fields = FieldReader(strip_checksum(bytes).ok_or(HeaderError::Damaged)?);
         if fields.array().as_ref() != Some(MAGIC) {
             return Err(HeaderError::Damaged);
         }
         match fields.u32() {
-            Some(FORMAT) => Self::decode_fields(&mut fields).ok_or(HeaderError::Damaged),
+            Some(format) if (FORMAT..=newest).contains(&format) => {
+                Self::decode_fields(format, &mut fields).ok_or(HeaderError::Damaged)
+            }
             Some(other) => Err(HeaderError::Format(other)),
             None => Err(HeaderError::Damaged),
         }
     }
 
-    fn decode_fields(fields: &mut FieldReader<'_>) -> Option<Self> {
-        Some(Self { identity: Identity::decode(fields)?, sequence: fields.u64()?, chunks: fields.u32()? })
+    fn decode_fields(format: u32, fields: &mut FieldReader<'_>) -> Option<Self> {
+        Some(Self { format, identity: Identity::decode(fields)?, sequence: fields.u64()?, chunks: fields.u32()? })
     }
 }
 

@@ -270,3 +270,21 @@ fn a_snapshot_of_another_replica_is_adopted_completely_or_not_at_all() {
     let refused = own.adopt(SnapshotReader::open(theirs, &file).unwrap());
     assert!(matches!(refused, Err(SnapshotError::Foreign { found, .. }) if found == identity(2)));
 }
+
+#[test]
+fn attachments_are_read_back_and_any_damage_to_them_is_detected() {
+    let (mut disk, attachments) = (MemoryDisk::default(), vec![vec![1; 9], vec![2]]);
+    write_backup(&mut disk, "backup", (&identity(2), 7), (b"header", attachments.clone()), [Ok(vec![3; 5])]).unwrap();
+    let read = |disk: MemoryDisk| {
+        let mut reader = SnapshotReader::open(disk, "backup")?;
+        let chunks = std::iter::from_fn(|| reader.next_chunk().transpose()).collect::<Result<Vec<_>, _>>()?;
+        Ok::<_, SnapshotError>((reader.take_attachments(), chunks))
+    };
+    assert_eq!(read(disk.clone()).unwrap(), (attachments, vec![vec![3; 5]]));
+    for at in 0..disk.size("backup").unwrap() as usize {
+        let (mut flipped, mut cut) = (disk.clone(), disk.clone());
+        flipped.damage("backup", |bytes| bytes[at] ^= 1);
+        cut.damage("backup", |bytes| bytes.truncate(at));
+        assert!(read(flipped).is_err() && read(cut).is_err(), "byte {at}");
+    }
+}

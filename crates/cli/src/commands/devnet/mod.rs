@@ -3,11 +3,15 @@
 mod display;
 mod events;
 mod ports;
+mod restart;
 
 use super::strategies::{liars, parse_liar, strategies};
 use crate::cluster::{Cluster, QUERY_TIMEOUT, free_ports, keep_logs};
 use crate::failure::Failure;
+use crate::link_options::{LinkOptions, start_links};
 use crate::output::{Format, FormatOption, print_json, print_text};
+use crate::profile::Profile;
+use crate::signals::exit_signal;
 use crate::testnet::Service;
 use display::StatusDisplay;
 use events::{Event, Rates};
@@ -15,45 +19,57 @@ use pbft_byzantine::Lie;
 use pbft_client::Client;
 use pbft_localnet::ClusterStatus;
 use pbft_message::ReplicaId;
-use pbft_node::{ExitCode, TimingConfig};
+use pbft_node::ExitCode;
 use ports::consecutive_ports;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tokio::signal::unix::{SignalKind, signal};
 
 /// Time allowed for the replicas to start and connect to each other.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+/// The defaults for a new network.
+const REPLICAS: u32 = 4;
+const CLIENTS: u32 = 2;
+const BASE_PORT: u16 = 7100;
 
 /// Run a local cluster in the foreground, for experiments.
 ///
 /// Each replica is a separate process and logs to replica.log in its home. Ctrl-C or SIGTERM stops them all.
+/// Given the same --home again, it restarts that network with its keys, ports, settings and data.
 #[derive(clap::Args)]
 #[command(after_help = after_help())]
 pub struct Devnet {
-    /// Number of replicas, at least 4. A cluster of n replicas tolerates (n - 1) / 3 faulty ones.
-    #[arg(long, value_name = "N", default_value_t = 4)]
-    replicas: u32,
-    /// Number of clients to create keys and a home for.
-    #[arg(long, value_name = "C", default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    clients: u32,
+    /// Number of replicas, at least 4. A cluster of n replicas tolerates (n - 1) / 3 faulty ones. [default: 4]
+    #[arg(long, value_name = "N")]
+    replicas: Option<u32>,
+    /// Number of clients to create keys and a home for. [default: 2]
+    #[arg(long, value_name = "C", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    clients: Option<u32>,
     /// Make a replica Byzantine, for example 0=equivocate or 3=intermittent:mute. Can be repeated.
     #[arg(long, value_name = "ID=STRATEGY", value_parser = parse_liar)]
     byzantine: Vec<(ReplicaId, Lie)>,
-    /// Directory for the homes; must be missing or empty. The default is a temporary directory.
+    /// Directory for the homes: missing, empty, or holding a network to restart. The default is a temporary directory.
     #[arg(long, value_name = "DIR")]
     home: Option<PathBuf>,
     /// Replica i listens on local port P + i, for both QUIC (UDP) and HTTP monitoring (TCP). 0 picks free ports.
-    #[arg(long, value_name = "P", default_value_t = 7100)]
-    base_port: u16,
+    /// [default: 7100]
+    #[arg(long, value_name = "P")]
+    base_port: Option<u16>,
+    /// The network between the replicas, which sets the timers and the minimum bandwidth. [default: lan]
+    #[arg(long, value_enum)]
+    profile: Option<Profile>,
+    #[command(flatten)]
+    links: LinkOptions,
     #[command(flatten)]
     format: FormatOption,
 }
 
 fn after_help() -> String {
     let examples = "Examples:\n  pbft devnet\n  pbft devnet --replicas 7 --byzantine 0=equivocate --byzantine 3=mute\n  \
-                    pbft devnet --home net --base-port 9000 -o json\n\n\
+                    pbft devnet --home net --base-port 9000 -o json\n  \
+                    pbft devnet --profile wan --latency 150ms --loss 0.5 --bandwidth 100Mbit\n\n\
+                    Emulated links use N more UDP ports, after those of the replicas.\n\n\
                     To kill a replica and restart it from its journal: kill -9 PID; pbft replica --home DIR/replica-N\n\n\
                     Exits 0 after SIGTERM, 130 after Ctrl-C.";
     format!("{}\n\n{examples}", strategies())
@@ -76,22 +92,31 @@ impl Devnet {
         }
     }
 
+    fn create(&self, home: &Path, replicas: u32) -> Result<Cluster, Failure> {
+        // Check the ports before creating any files.
+        let link = self.links.link();
+        let ports = if link.is_some() { replicas.saturating_mul(2) } else { replicas };
+        let mut addresses = match self.base_port.unwrap_or(BASE_PORT) {
+            0 => free_ports(ports)?,
+            base => consecutive_ports(base, ports)?,
+        };
+        let proxies = addresses.split_off(replicas as usize);
+        let links = link.map(|link| start_links(&addresses, &proxies, link)).transpose()?;
+        let tuning = self.profile.unwrap_or_default().tuning();
+        Cluster::make(home, addresses, links, self.clients.unwrap_or(CLIENTS), Service::Kv, tuning)
+    }
+
     fn run_in(&self, home: &Path) -> Result<ExitCode, Failure> {
-        let liars = liars(&self.byzantine, self.replicas)?;
+        let existing = restart::reopen(home, self)?;
+        let replicas = existing.as_ref().map_or(self.replicas.unwrap_or(REPLICAS), |cluster| cluster.addresses.len() as u32);
+        let liars = liars(&self.byzantine, replicas)?;
         let runtime = tokio::runtime::Runtime::new().map_err(Failure::io)?;
         runtime.block_on(async {
-            let on = |kind| signal(kind).map_err(Failure::io);
-            let (mut terminate, mut interrupt) = (on(SignalKind::terminate())?, on(SignalKind::interrupt())?);
-            // Check the ports before creating any files.
-            let addresses = match self.base_port {
-                0 => free_ports(self.replicas)?,
-                base => consecutive_ports(base, self.replicas)?,
-            };
-            let mut cluster = Cluster::make(home, addresses, self.clients, Service::Kv, TimingConfig::default())?;
+            let signalled = exit_signal()?;
+            let mut cluster = existing.map_or_else(|| self.create(home, replicas), Ok)?;
             let ended = tokio::select! {
                 failed = start_and_watch(&mut cluster, &liars, self.format.format) => failed,
-                _ = terminate.recv() => Ok(ExitCode::Yes),
-                _ = interrupt.recv() => Ok(ExitCode::Interrupted),
+                code = signalled => Ok(code),
             };
             cluster.stop_all().await;
             ended

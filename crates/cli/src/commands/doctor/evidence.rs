@@ -2,11 +2,13 @@
 
 use super::finding::Finding;
 use super::observation::Observation;
-use crate::commands::evidence::describe;
+use crate::commands::evidence::describe_kind;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
     let finding = |id: pbft_message::ReplicaId| {
-        let proofs: Vec<String> = observed.evidence.iter().filter(|evidence| evidence.accused().0 == id).map(describe).collect();
+        let lies = observed.lies.iter().filter(|(accused, _, _)| *accused == id);
+        let proofs: Vec<String> =
+            lies.map(|(_, kind, view)| format!("it signed {}, for view {view}", describe_kind(*kind))).collect();
         let message = format!(
             "replica {id} is proven to have lied; proof 1 of {}: {}",
             proofs.len(),

@@ -4,7 +4,7 @@ use super::finding::Finding;
 use super::observation::Observation;
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Four healthy replicas in view 0.
@@ -23,7 +23,14 @@ pub fn healthy() -> Observation {
     };
     let reports = genesis.replica_ids().map(|id| (id, report(id, &genesis))).collect();
     let addresses = (0..4).map(|id| format!("127.0.0.1:710{id}")).collect();
-    Observation { genesis: Arc::new(genesis), addresses, reports, problems: BTreeMap::new(), evidence: Vec::new() }
+    Observation {
+        genesis: Arc::new(genesis),
+        addresses,
+        reports,
+        links: BTreeMap::new(),
+        problems: BTreeMap::new(),
+        lies: BTreeSet::new(),
+    }
 }
 
 fn report(replica: ReplicaId, genesis: &Genesis) -> ReplicaReport {

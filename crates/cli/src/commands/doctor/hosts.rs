@@ -1,15 +1,30 @@
-//! Finds full or nearly full disks, and replicas that run different versions.
+//! Finds full or nearly full disks, cloned replicas, and replicas that run different versions.
 
 use super::finding::Finding;
 use super::observation::{Observation, name_replicas};
-use pbft_message::{ReplicaId, ReplicaReport};
+use pbft_message::{PeerReport, ReplicaId, ReplicaReport};
+use pbft_network::KEY_USED_TWICE;
 use std::collections::BTreeMap;
 
 /// A disk with this much free space is not reported, even if that is less than a tenth of its size.
 const AMPLE_FREE_BYTES: u64 = 10 << 30;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
-    observed.reports.values().filter_map(disk).chain(versions(observed)).collect()
+    let clones = observed.genesis.replica_ids().filter_map(|id| cloned(observed, id));
+    observed.reports.values().filter_map(disk).chain(clones).chain(versions(observed)).collect()
+}
+
+/// Reports a replica whose key two processes use. One witness suffices, because a clone dials only the replicas above it.
+fn cloned(observed: &Observation, id: ReplicaId) -> Option<Finding> {
+    let is_cloned = |peer: &PeerReport| peer.replica == id && peer.problem.as_deref() == Some(KEY_USED_TWICE);
+    let witnesses = observed.reports.values().filter(|report| report.condition.peers.iter().any(is_cloned));
+    let witnesses: Vec<ReplicaId> = witnesses.map(|report| report.replica).collect();
+    if witnesses.is_empty() {
+        return None;
+    }
+    let message = format!("the key of replica {id} is in use twice: two processes connect with it to {}", name_replicas(witnesses));
+    let action = "Stop the copy and never start it again; the log event key_used_twice at those replicas has both addresses";
+    Some(Finding::critical("KeyUsedTwice", Some(id.0), message, action))
 }
 
 fn disk(report: &ReplicaReport) -> Option<Finding> {

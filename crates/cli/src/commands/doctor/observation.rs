@@ -1,12 +1,10 @@
 //! The input to `pbft doctor`'s checks, and helpers for reading replica reports.
 
-use pbft_message::{Evidence, Genesis, PeerReport, ReplicaId, ReplicaReport};
+use crate::observer::{MAX_SILENCE_MS, accused};
+use pbft_message::{Genesis, Lie, LinkReport, PeerReport, ReplicaId, ReplicaReport};
 use pbft_network::DialProblem;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// A peer that has been silent for this long is considered down.
-const MAX_SILENCE_MS: u64 = 3_000;
 
 /// One observation of a cluster: the replicas' unverified reports and this client's connection errors.
 #[derive(Clone, Debug)]
@@ -16,10 +14,12 @@ pub struct Observation {
     pub addresses: Vec<String>,
     /// Reports of the replicas that answered.
     pub reports: BTreeMap<ReplicaId, ReplicaReport>,
+    /// Link reports of the replicas that gave one.
+    pub links: BTreeMap<ReplicaId, LinkReport>,
     /// The reason for each failed connection from this client.
     pub problems: BTreeMap<ReplicaId, DialProblem>,
-    /// Verified evidence, one proof per offence.
-    pub evidence: Vec<Evidence>,
+    /// The faults that verified evidence proves.
+    pub lies: BTreeSet<Lie>,
 }
 
 impl Observation {
@@ -65,7 +65,7 @@ impl Observation {
 
     /// The replicas accused by verified evidence.
     pub fn proven_faulty(&self) -> BTreeSet<ReplicaId> {
-        self.evidence.iter().map(|evidence| evidence.accused().0).collect()
+        accused(&self.lies)
     }
 
     /// Whether the replica is a learner or has halted, so that restarting it does not restore its vote.
@@ -80,6 +80,7 @@ impl Observation {
             Some(report) if non_voting_reason(report) == "learner" => " (a learner)",
             Some(report) if non_voting_reason(report) == "halted" => " (stopped voting)",
             Some(report) if unready_reason(report) == "disk_full" => " (its disk is full)",
+            Some(report) if unready_reason(report) == "still" => " (stalled)",
             Some(report) if !is_voting(report) => " (not voting)",
             Some(_) if self.proven_faulty().contains(&replica) => " (proven faulty)",
             Some(_) => "",

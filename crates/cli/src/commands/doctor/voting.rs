@@ -1,11 +1,18 @@
-//! Finds replicas that are running but not voting.
+//! Finds replicas that are running but stalled or not voting.
 
 use super::finding::Finding;
 use super::observation::{Observation, non_voting_reason, unready_message, unready_reason};
+use crate::observer::NOT_VOTING;
 use pbft_message::ReplicaReport;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
-    observed.reports.values().filter_map(finding).collect()
+    observed.reports.values().flat_map(|report| stalled(report).into_iter().chain(finding(report))).collect()
+}
+
+fn stalled(report: &ReplicaReport) -> Option<Finding> {
+    let (id, action) = (report.replica, "Check its disk first, then its log; then restart it");
+    let is_stalled = matches!(unready_reason(report), "still" | "snapshot_stalled");
+    is_stalled.then(|| Finding::critical("Still", Some(id.0), format!("replica {id}: {}", unready_message(report)), action))
 }
 
 fn finding(report: &ReplicaReport) -> Option<Finding> {
@@ -18,6 +25,7 @@ fn finding(report: &ReplicaReport) -> Option<Finding> {
             "lost its journal: it follows the cluster as a learner and never votes under this key again",
             "Leave it running. The cluster now tolerates one fault fewer; replica keys cannot be replaced",
         ),
+        NOT_VOTING => warning("NotVoting", "does not vote", "Run pbft doctor with its home or a client's home to learn why"),
         "repairing" => warning(
             "Repairing",
             "is being repaired: it does not vote until it has stored a certified state",
@@ -32,10 +40,6 @@ fn finding(report: &ReplicaReport) -> Option<Finding> {
             let alarm = report.alarm.as_deref().unwrap_or_default().escape_debug();
             let action = "Copy its data/ directory first, then find the cause and follow the advice in the alarm";
             Some(Finding::critical("Halted", Some(id.0), format!("replica {id} stopped voting: {alarm}"), action))
-        }
-        _ if unready_reason(report) == "still" => {
-            let action = "Check its disk first, then its log; then restart it";
-            Some(Finding::critical("Still", Some(id.0), format!("replica {id}: {}", unready_message(report)), action))
         }
         _ => None,
     }
@@ -60,6 +64,16 @@ mod tests {
             assert_eq!(codes(&found), [(code, Some(2))]);
             assert!(!found[0].message.contains('\n'), "a replica must not be able to inject lines: {}", found[0].message);
         }
-        assert_eq!(codes(&find(&unready(2, "still"))), [("Still", Some(2))]);
+    }
+
+    #[test]
+    fn a_stall_is_reported_even_for_a_replica_that_does_not_vote() {
+        for reason in ["still", "snapshot_stalled"] {
+            let mut observed = unready(2, reason);
+            assert_eq!(codes(&find(&observed)), [("Still", Some(2))]);
+            assert_eq!(observed.voters().contains(&ReplicaId(2)), reason == "snapshot_stalled");
+            observed.reports.get_mut(&ReplicaId(2)).unwrap().condition.silence = Some("learner".to_owned());
+            assert_eq!(codes(&find(&observed)), [("Still", Some(2)), ("Learner", Some(2))]);
+        }
     }
 }

@@ -4,6 +4,7 @@ use super::list::collect;
 use super::{describe, file};
 use crate::client_home::{ClientOptions, Cluster};
 use crate::failure::Failure;
+use crate::id_prefix::find_by_prefix;
 use crate::output::print_text;
 use pbft_crypto::Digest;
 use pbft_message::Evidence;
@@ -15,7 +16,7 @@ use std::path::PathBuf;
 pub struct Export {
     /// The id shown by `pbft evidence list`, or a unique prefix of it.
     id: String,
-    /// The file to write.
+    /// The file to write. An earlier evidence file is replaced; any other file is not.
     file: PathBuf,
     #[command(flatten)]
     options: ClientOptions,
@@ -59,15 +60,8 @@ impl Export {
 }
 
 fn find_by_id<'a>(found: &'a [Evidence], id: &str) -> Result<&'a Evidence, Failure> {
-    let mut matching = found.iter().filter(|evidence| evidence.id().to_string().starts_with(id));
-    match (matching.next(), matching.next()) {
-        (Some(evidence), None) => Ok(evidence),
-        (None, _) => {
-            let message = format!("no reachable replica holds evidence with the id {id}: see pbft evidence list");
-            Err(Failure::new(ExitCode::No, "NoSuchEvidence", message))
-        }
-        (Some(_), Some(_)) => {
-            Err(Failure::new(ExitCode::Usage, "Ambiguous", format!("several ids begin with {id}: give a longer prefix")))
-        }
-    }
+    find_by_prefix(found, |evidence| evidence.id(), id)?.ok_or_else(|| {
+        let message = format!("no reachable replica holds evidence with the id {id:?}: see pbft evidence list");
+        Failure::new(ExitCode::No, "NoSuchEvidence", message)
+    })
 }

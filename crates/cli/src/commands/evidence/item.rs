@@ -1,24 +1,27 @@
 //! One row of the evidence listings of `pbft evidence list` and `pbft audit`.
 
-use super::describe;
-use crate::output::print_table;
-use pbft_message::Evidence;
+use super::describe_kind;
+use crate::output::{print_table, print_text};
+use pbft_message::{Evidence, EvidenceKind};
+use pbft_node::escape;
 use serde::Serialize;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+
+/// Number of leading digits of an id that the table shows.
+const ID_DIGITS: usize = 16;
 
 /// A proven offence and the file that holds its proof.
 #[derive(Serialize)]
 pub struct Item {
     id: String,
     accused: u32,
-    kind: &'static str,
+    kind: EvidenceKind,
     view: u64,
     /// `None` if the offence does not concern a single sequence number.
     sequence: Option<u64>,
     /// `None` if the proof was not exported.
     file: Option<PathBuf>,
-    #[serde(skip)]
-    description: String,
 }
 
 impl Item {
@@ -27,16 +30,26 @@ impl Item {
         Self {
             id: evidence.id().to_string(),
             accused: accused.0,
-            kind: evidence.kind().name(),
+            kind: evidence.kind(),
             view: view.0,
             sequence: sequence.map(|sequence| sequence.0),
             file,
-            description: describe(evidence),
         }
     }
 }
 
+/// Prints a table of at most 100 columns, the meaning of each kind in it, and the directory of the files.
 pub fn print_items(items: &[Item]) {
-    let file = |item: &Item| item.file.as_ref().map_or_else(String::new, |file| file.display().to_string());
-    print_table(&["offence", "file"], items.iter().map(|item| [item.description.clone(), file(item)]));
+    let row = |item: &Item| {
+        let sequence = item.sequence.map(|sequence| sequence.to_string()).unwrap_or_default();
+        let id = item.id.chars().take(ID_DIGITS).collect();
+        [id, item.accused.to_string(), item.kind.name().to_owned(), item.view.to_string(), sequence]
+    };
+    print_table(&["id", "replica", "offence", "view", "sequence"], items.iter().map(row));
+    for kind in items.iter().map(|item| item.kind).collect::<BTreeSet<_>>() {
+        print_text(&format!("{}: {}", kind.name(), describe_kind(kind)));
+    }
+    if let Some(folder) = items.iter().find_map(|item| item.file.as_ref()?.parent()) {
+        print_text(&format!("The proofs are saved, named by id, in\n{}", escape(&folder.display().to_string())));
+    }
 }

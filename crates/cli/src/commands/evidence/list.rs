@@ -58,7 +58,7 @@ pub async fn collect(cluster: Cluster) -> Result<Vec<Evidence>, Failure> {
 }
 
 /// Keeps one proof per offence, matching the count in `pbft status`. Replicas may hold different proofs of the same offence.
-pub fn one_per_offence(evidence: Vec<Evidence>) -> Vec<Evidence> {
+fn one_per_offence(evidence: Vec<Evidence>) -> Vec<Evidence> {
     let mut known: BTreeSet<Lie> = BTreeSet::new();
     evidence.into_iter().filter(|piece| known.insert(piece.lie())).collect()
 }

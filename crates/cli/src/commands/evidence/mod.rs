@@ -7,9 +7,8 @@ mod list;
 mod verify;
 
 pub use item::{Item, print_items};
-pub use list::one_per_offence;
 
-use pbft_message::Evidence;
+use pbft_message::{Evidence, EvidenceKind};
 use pbft_node::ExitCode;
 
 /// List, export and verify proofs that a replica misbehaved.
@@ -57,15 +56,19 @@ pub fn describe(evidence: &Evidence) -> String {
         Some(sequence) => format!("view {view}, sequence number {sequence}"),
         None => format!("view {view}"),
     };
-    let what = match evidence {
-        Evidence::PrePrepares(..) => "two pre-prepares with different digests",
-        Evidence::Prepares(..) => "two prepares with different digests",
-        Evidence::Commits(..) => "two commits with different digests",
-        Evidence::ViewChanges(..) => "two different view change messages",
-        Evidence::NewViews(..) => "two different new-view messages",
-        Evidence::HiddenPrepared(..) => "a commit, and a later view change message that omits its prepared certificate",
-        Evidence::InvalidBatch(..) => "a pre-prepare of an invalid batch",
-        Evidence::FalseNewView(..) => "a new-view message whose pre-prepares do not follow from its view change messages",
-    };
-    format!("replica {accused} signed {what}, for {place}")
+    format!("replica {accused} signed {}, for {place}", describe_kind(evidence.kind()))
+}
+
+/// Describes the messages that prove an offence.
+pub const fn describe_kind(kind: EvidenceKind) -> &'static str {
+    match kind {
+        EvidenceKind::TwoPrePrepares => "two pre-prepares with different digests",
+        EvidenceKind::TwoPrepares => "two prepares with different digests",
+        EvidenceKind::TwoCommits => "two commits with different digests",
+        EvidenceKind::TwoViewChanges => "two different view change messages",
+        EvidenceKind::TwoNewViews => "two different new-view messages",
+        EvidenceKind::HiddenPrepared => "a commit, and a later view change message that omits its prepared certificate",
+        EvidenceKind::InvalidBatch => "a pre-prepare of an invalid batch",
+        EvidenceKind::FalseNewView => "a new-view message whose pre-prepares do not follow from its view change messages",
+    }
 }

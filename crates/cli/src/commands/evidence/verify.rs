@@ -5,6 +5,7 @@ use crate::client_home::find_genesis;
 use crate::failure::Failure;
 use crate::output::{FormatOption, by_ok, print_text};
 use pbft_crypto::Digest;
+use pbft_files::ReadError;
 use pbft_message::{Authenticator, Genesis};
 use pbft_node::ExitCode;
 use serde::Serialize;
@@ -42,17 +43,22 @@ impl Verify {
 
     fn verify(&self) -> Result<Output, Failure> {
         let genesis = find_genesis(self.genesis.as_deref(), self.home.as_deref())?;
-        Ok(verify_bytes(genesis, &file::read(&self.file)?))
+        match file::read(&self.file) {
+            Ok(bytes) => Ok(verify_bytes(genesis, &bytes)),
+            Err(ReadError::Io(error)) => Err(Failure::io(format!("cannot read {}: {error}", self.file.display()))),
+            Err(error) => Ok(not_evidence(&error.to_string())),
+        }
     }
+}
+
+fn not_evidence(cause: &str) -> Output {
+    Output { ok: false, cluster_id: None, accused: None, kind: None, reason: format!("not an evidence file: {cause}") }
 }
 
 fn verify_bytes(genesis: Genesis, bytes: &[u8]) -> Output {
     let (cluster, evidence) = match file::decode(bytes) {
         Ok(decoded) => decoded,
-        Err(error) => {
-            let reason = format!("not an evidence file: {error}");
-            return Output { ok: false, cluster_id: None, accused: None, kind: None, reason };
-        }
+        Err(error) => return not_evidence(&error),
     };
     let (accused, kind) = (Some(evidence.accused().0.0), Some(evidence.kind().name()));
     let output = |ok, reason| Output { ok, cluster_id: Some(cluster), accused, kind, reason };
@@ -129,5 +135,8 @@ mod tests {
 
         let torn = verify_bytes(genesis("a"), bytes.get(..bytes.len() - 1).unwrap());
         assert_eq!((torn.ok, torn.accused, torn.kind), (false, None, None));
+        assert!((0..bytes.len()).all(|length| file::decode(&bytes[..length]).unwrap_err().contains("truncated")));
+        assert!(file::decode(b"pbft evidence 1\r\n").unwrap_err().contains("converted as text"));
+        assert!(file::decode(b"pbft evidence 2\n").unwrap_err().contains("newer format"));
     }
 }

@@ -1,17 +1,28 @@
 //! `pbft genesis add` and `finalise`: the key ceremony, which builds a genesis from the participants' public keys.
 
-use super::Output;
-use crate::client_home::{read_genesis, read_toml};
+use super::{Output, draft};
+use crate::client_home::read_genesis;
+use crate::commands::keygen::development_keys;
 use crate::failure::Failure;
-use crate::output::{FormatOption, print_text};
+use crate::files::{input_name, write_failure};
+use crate::output::{FormatOption, print_stderr, print_text};
+use crate::public_keys::PublicKeys;
 use clap::ValueEnum;
 use pbft_crypto::PublicKey;
-use pbft_message::{ClientEntry, ClientId, Genesis, Parameters, ReplicaEntry, ServiceParameters};
-use pbft_node::ExitCode;
-use serde::{Deserialize, Serialize};
-use std::fs::{self, OpenOptions};
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use pbft_files::{Kind, Limit, parent_directory, parse_toml, read_text};
+use pbft_message::Genesis;
+use pbft_node::{BUILT_IN_SERVICES, ExitCode, genesis_warnings};
+use serde::Serialize;
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::path::PathBuf;
+
+/// An existing draft is parsed before it is replaced, so its kind is known.
+const DRAFT: Kind = Kind { name: "a draft", private: false, replaces: Some(|_| true) };
+const GENESIS: Kind = Kind { name: "a genesis", private: false, replaces: None };
+
+/// Development keys can be recognised from their public half only by generating them, so only the first numbers are tried.
+const DEVELOPMENT_NUMBERS: u32 = 256;
 
 #[derive(clap::Args)]
 pub struct Add {
@@ -20,7 +31,7 @@ pub struct Add {
     /// The role of the keys' owner.
     #[arg(value_enum, value_name = "MEMBER")]
     who: Role,
-    /// File with the public keys, as printed by `pbft keygen`.
+    /// File with the public keys, as printed by `pbft keygen` or `pbft key show`; `-` is standard input.
     keys: PathBuf,
     #[command(flatten)]
     output: FormatOption,
@@ -45,14 +56,6 @@ pub struct Finalise {
     output: FormatOption,
 }
 
-/// The public keys that `pbft keygen` prints.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct PublicKeys {
-    pub signing_key: PublicKey,
-    pub transport_key: PublicKey,
-}
-
 #[derive(Serialize)]
 struct Added {
     ok: bool,
@@ -70,32 +73,51 @@ impl Add {
     }
 
     fn add(&self) -> Result<usize, Failure> {
-        let keys: PublicKeys = read_toml(&self.keys)?;
-        let mut draft: Genesis = if self.draft.exists() { read_toml(&self.draft)? } else { empty_draft() };
-        let failed = |problem: String| Failure::configuration(format!("{}: {problem}", self.keys.display()));
+        let keys = PublicKeys::read(&self.keys)?;
+        // Concurrent additions would overwrite each other. Not every file system has locks.
+        let _lock = File::open(parent_directory(&self.draft)).and_then(|directory| directory.lock().map(|()| directory));
+        let (text, genesis) = self.read_draft()?;
+        self.check_keys(keys, &genesis)?;
+        let (list, number) = match self.who {
+            Role::Replica => ("replicas", genesis.replicas.len()),
+            Role::Client => ("clients", genesis.clients.len()),
+            Role::Operator => ("operators", genesis.operators.len()),
+        };
+        let edited = draft::with_member(&text, list, keys).filter(|edited| parse_toml::<Genesis>(edited).is_ok());
+        let edited = edited
+            .ok_or_else(|| Failure::configuration(format!("{}: write the {list} as [[{list}]] tables", self.draft.display())))?;
+        DRAFT.write(&self.draft, edited.as_bytes()).map_err(|error| write_failure(&self.draft, &error))?;
+        Ok(number)
+    }
+
+    fn read_draft(&self) -> Result<(String, Genesis), Failure> {
+        let path = self.draft.display();
+        let invalid = |error| Failure::configuration(format!("{path}: {error}"));
+        let text = if self.draft.exists() { read_text(&self.draft, Limit::GENESIS).map_err(invalid)? } else { String::new() };
+        let text = if text.is_empty() { draft::empty()? } else { text };
+        let genesis = parse_toml(&text).map_err(invalid)?;
+        if draft::is_finalised(&self.draft, &text, &genesis) {
+            let message = format!(
+                "{path} is a finalised genesis, and a change would make it another cluster's. To add a client to its cluster, use \
+                 pbft client add. For a new cluster, add to a draft, or to a copy named draft.toml without the opening comment"
+            );
+            return Err(Failure::new(ExitCode::Configuration, "Finalised", message));
+        }
+        Ok((text, genesis))
+    }
+
+    fn check_keys(&self, keys: PublicKeys, draft: &Genesis) -> Result<(), Failure> {
+        let failed = |problem: String| Failure::configuration(format!("{}: {problem}", input_name(&self.keys)));
+        if keys.signing_key == keys.transport_key {
+            return Err(failed("the signing key and the transport key must differ".to_owned()));
+        }
         for key in [keys.signing_key, keys.transport_key] {
             key.check().map_err(|_| failed(format!("{key} is not a valid public key")))?;
-            if contains_key(&draft, key) {
+            if all_keys(draft).any(|other| other == key) {
                 return Err(failed(format!("the key {key} is already in {}", self.draft.display())));
             }
         }
-        let client = || ClientEntry { signing_key: ClientId(keys.signing_key), transport_key: keys.transport_key };
-        let number = match self.who {
-            Role::Replica => {
-                draft.replicas.push(ReplicaEntry { signing_key: keys.signing_key, transport_key: keys.transport_key });
-                draft.replicas.len()
-            }
-            Role::Client => {
-                draft.clients.push(client());
-                draft.clients.len()
-            }
-            Role::Operator => {
-                draft.operators.push(client());
-                draft.operators.len()
-            }
-        };
-        write_atomically(&self.draft, &draft)?;
-        Ok(number.saturating_sub(1))
+        Ok(())
     }
 }
 
@@ -113,44 +135,43 @@ impl Finalise {
 
     fn finalise(&self) -> Result<Genesis, Failure> {
         let genesis = read_genesis(&self.draft)?;
-        let failed = |error: std::io::Error| match error.kind() {
-            std::io::ErrorKind::AlreadyExists => {
-                let message = format!("{} exists: a genesis is never overwritten; choose another name", self.genesis.display());
-                Failure::new(ExitCode::Io, "Exists", message)
-            }
-            _ => Failure::io(format!("cannot write {}: {error}", self.genesis.display())),
-        };
-        let mut file = OpenOptions::new().write(true).create_new(true).open(&self.genesis).map_err(failed)?;
-        file.write_all(to_toml(&genesis)?.as_bytes()).map_err(failed)?;
+        self.check_startable(&genesis)?;
+        GENESIS
+            .write(&self.genesis, draft::finalised(&genesis)?.as_bytes())
+            .map_err(|error| write_failure(&self.genesis, &error))?;
+        for warning in warnings(&genesis) {
+            print_stderr(&format!("pbft: warning: {}: {warning}", self.draft.display()));
+        }
         Ok(genesis)
     }
-}
 
-fn empty_draft() -> Genesis {
-    Genesis {
-        name: "cluster".to_owned(),
-        test_network: false,
-        parameters: Parameters::default(),
-        service: ServiceParameters::default(),
-        replicas: Vec::new(),
-        operators: Vec::new(),
-        clients: Vec::new(),
+    /// Refuses a valid genesis with which a member could not start.
+    fn check_startable(&self, genesis: &Genesis) -> Result<(), Failure> {
+        let (path, service) = (self.draft.display(), &genesis.service.name);
+        if let Some(meant) = BUILT_IN_SERVICES.iter().find(|name| *name != service && name.eq_ignore_ascii_case(service.trim())) {
+            return Err(Failure::configuration(format!("{path}: there is no service {service:?}: write name = {meant:?}")));
+        }
+        let development: BTreeSet<PublicKey> =
+            (0..DEVELOPMENT_NUMBERS).flat_map(development_keys).map(|key| key.public()).collect();
+        if let Some(key) = all_keys(genesis).find(|key| development.contains(key) && !genesis.test_network) {
+            let message = format!("{path}: {key} is a public development key, which only test networks accept: use pbft keygen");
+            return Err(Failure::new(ExitCode::Configuration, "DevelopmentKey", message));
+        }
+        Ok(())
     }
 }
 
-fn contains_key(genesis: &Genesis, key: PublicKey) -> bool {
+fn warnings(genesis: &Genesis) -> Vec<String> {
+    let mut warnings = genesis_warnings(genesis);
+    let service = &genesis.service.name;
+    if !BUILT_IN_SERVICES.contains(&service.as_str()) {
+        warnings.push(format!("pbftd runs only kv and null, so the service {service:?} needs a daemon of your own"));
+    }
+    warnings
+}
+
+fn all_keys(genesis: &Genesis) -> impl Iterator<Item = PublicKey> {
     let replicas = genesis.replicas.iter().flat_map(|entry| [entry.signing_key, entry.transport_key]);
     let clients = genesis.clients.iter().chain(&genesis.operators).flat_map(|entry| [entry.signing_key.0, entry.transport_key]);
-    replicas.chain(clients).any(|other| other == key)
-}
-
-fn to_toml(genesis: &Genesis) -> Result<String, Failure> {
-    toml::to_string_pretty(genesis).map_err(Failure::configuration)
-}
-
-/// Writes through a temporary file, so that a failed write cannot destroy the keys collected so far.
-fn write_atomically(path: &Path, genesis: &Genesis) -> Result<(), Failure> {
-    let failed = |error: std::io::Error| Failure::io(format!("cannot write {}: {error}", path.display()));
-    let temporary = path.with_extension("new");
-    fs::write(&temporary, to_toml(genesis)?).and_then(|()| fs::rename(&temporary, path)).map_err(failed)
+    replicas.chain(clients)
 }

@@ -1,8 +1,7 @@
 //! `pbft genesis`: creates and inspects genesis files.
 
 mod ceremony;
-
-pub use ceremony::PublicKeys;
+mod draft;
 
 use crate::client_home::find_genesis;
 use crate::output::{FormatOption, print_table, print_text};
@@ -25,13 +24,14 @@ enum GenesisSubcommand {
     ///
     /// Each participant generates its own keys and sends the output of `pbft keygen`. Replicas are numbered in the order in which
     /// they are added. The draft is a TOML file; its name and parameters can be edited until it is finalised.
+    /// Comments in it are kept. A finalised genesis is never changed.
     #[command(after_help = "Examples:\
             \n  pbft keygen --replica --output home > alpha.toml\
             \n  pbft genesis add draft.toml replica alpha.toml\
             \n  pbft genesis add draft.toml client shop.toml")]
     Add(ceremony::Add),
     /// Validate a draft, write the final genesis, and show the values that participants should compare.
-    #[command(after_help = "Example:\n  pbft genesis finalise draft.toml genesis.toml")]
+    #[command(visible_alias = "finalize", after_help = "Example:\n  pbft genesis finalise draft.toml genesis.toml")]
     Finalise(ceremony::Finalise),
     /// Show the cluster id, the number of faults tolerated, and the fingerprints of all keys.
     ///

@@ -11,6 +11,7 @@ use serde::Serialize;
 /// Set a key only if it has the expected value or revision (compare-and-swap).
 ///
 /// The comparison and the write are atomic. On a mismatch nothing changes, the current value is shown, and the exit code is 1.
+/// Values compare as bytes: 1.0 differs from 1, and a trailing newline counts.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
         \n  pbft cas --home net/client-0 lock alice --expect-absent\

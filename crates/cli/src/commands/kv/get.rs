@@ -1,17 +1,18 @@
 //! `pbft get`: reads one key.
 
-use super::text::{EntryJson, KeyJson};
+use super::text::{EntryJson, KeyJson, line};
 use super::{ErrorBody, Position, RequestOptions, bytes, unexpected};
 use crate::failure::Failure;
-use crate::output::{print_bytes, print_stderr};
+use crate::output::{print_bytes, print_stderr, print_text};
 use pbft_node::ExitCode;
 use pbft_services::kv::{Entry, KvResult, Operation, StepResult};
 use serde::Serialize;
+use std::io::{IsTerminal, stdout};
 
 /// Read a key.
 ///
 /// The read is ordered like a write, so it sees every write that completed before it. The exit code is 1 if the key does not
-/// exist.
+/// exist. A file or pipe gets the value's exact bytes; on a terminal, control characters are escaped and binary data is base64.
 #[derive(clap::Args)]
 #[command(
     after_help = "Examples:\n  pbft get --home net/client-0 colour\n  pbft get colour > picture.png\n  pbft get -o json colour"
@@ -71,7 +72,8 @@ impl Get {
 
 fn show(output: &Output) {
     match output {
-        Output::Found { entry, .. } => print_bytes(&entry.value),
+        Output::Found { entry, .. } if !stdout().is_terminal() => print_bytes(&entry.value),
+        Output::Found { entry, .. } => print_text(&str::from_utf8(&entry.value).map_or_else(|_| line(&entry.value), str::to_owned)),
         Output::Missing { error, .. } => print_stderr(&format!("pbft: {}", error.message)),
     }
 }

@@ -1,4 +1,4 @@
-//! The key-value commands and their shared code. Each command sends one request that contains one operation.
+//! The key-value commands and their shared code. Each request contains one operation.
 
 mod cas;
 mod delete;
@@ -18,14 +18,20 @@ pub use txn::Txn;
 
 use crate::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
 use crate::failure::Failure;
+use crate::files::{input_name, read_input};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use pbft_files::{Limit, ReadError, decode_text};
 use pbft_message::Timestamp;
 use pbft_node::ExitCode;
-use pbft_services::kv::{KvError, KvResult, Operation};
+use pbft_services::kv::{KvError, KvResult, Operation, Step};
 use serde::Serialize;
-use std::fs;
-use std::io::Read;
+use std::path::Path;
+
+/// The largest value that any genesis allows.
+const VALUE_LIMIT: Limit = Limit { name: "a value", bytes: 8 << 20 };
+/// Allows for the largest request, with its data in base64 and its text in UTF-16.
+const TEXT_LIMIT: Limit = Limit { name: "a request as text", bytes: 32 << 20 };
 
 /// Options shared by the key-value commands.
 #[derive(Clone, Debug, clap::Args)]
@@ -69,23 +75,27 @@ pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
 impl RequestOptions {
     /// Submits an operation and waits for its result.
     fn execute(&self, operation: &Operation) -> Result<(KvResult, Position), Failure> {
-        let operations = vec![operation.encode()];
-        self.client.run(|cluster| self.request(cluster, operations))
+        self.client.run(|cluster| async move { Self::request(&cluster, operation, self.timestamp).await })
     }
 
-    async fn request(&self, cluster: Cluster, operations: Vec<Vec<u8>>) -> Result<(KvResult, Position), Failure> {
+    /// Sends an operation as a new request, or retries the request with `timestamp`.
+    async fn request(cluster: &Cluster, operation: &Operation, timestamp: Option<u64>) -> Result<(KvResult, Position), Failure> {
+        let operations = vec![operation.encode()];
         let service = &cluster.genesis.service.name;
         if service != "kv" {
             let message = format!("this cluster replicates the service {service:?}, not the key-value store (kv)");
             return Err(Failure::new(ExitCode::Configuration, "WrongService", message));
         }
-        let accepted = match self.timestamp {
+        let accepted = match timestamp {
             Some(timestamp) => cluster.client.retry(Timestamp(timestamp), operations).await,
             None => cluster.client.request(operations).await,
         };
         let accepted = accepted.map_err(|error| {
             let mut failure = cluster.failure(&error);
-            if let Some(timestamp) = timestamp_if_possibly_sent(&error) {
+            // A range may take several requests, and can simply be repeated.
+            if let Some(timestamp) =
+                timestamp_if_possibly_sent(&error).filter(|_| !matches!(operation, Operation::Step(Step::Range { .. })))
+            {
                 failure.message.push_str(&format!("; to retry safely, repeat the command with `--timestamp {timestamp}`"));
             }
             failure
@@ -135,20 +145,24 @@ fn value_bytes(text: &str, is_base64: bool) -> Result<Vec<u8>, Failure> {
     if text != "-" {
         return bytes("VALUE", text, is_base64);
     }
-    let input = read_input("-")?;
+    let stdin = Path::new("-");
     if !is_base64 {
-        return Ok(input);
+        return read_input(stdin, VALUE_LIMIT).map_err(|error| input_failure(stdin, &error));
     }
-    let text = String::from_utf8(input).map_err(|_| usage("standard input is not valid base64"))?;
-    bytes("standard input", text.trim(), true)
+    // `base64` wraps its output.
+    bytes("standard input", &read_text(stdin)?.split_whitespace().collect::<String>(), true)
 }
 
-/// Reads a file, or standard input if `path` is `-`.
-fn read_input(path: &str) -> Result<Vec<u8>, Failure> {
-    if path != "-" {
-        return fs::read(path).map_err(|error| Failure::io(format!("cannot read {path}: {error}")));
+/// Reads a text file, or standard input if `path` is `-`.
+fn read_text(path: &Path) -> Result<String, Failure> {
+    read_input(path, TEXT_LIMIT).and_then(|bytes| decode_text(&bytes)).map_err(|error| input_failure(path, &error))
+}
+
+fn input_failure(path: &Path, error: &ReadError) -> Failure {
+    let message = format!("{}: {error}", input_name(path));
+    match error {
+        ReadError::Io(_) => Failure::io(message),
+        ReadError::TooLarge(_) => Failure::new(ExitCode::Refused, "TooLarge", message),
+        ReadError::Invalid(_) => usage(message),
     }
-    let mut input = Vec::new();
-    std::io::stdin().read_to_end(&mut input).map_err(|error| Failure::io(format!("cannot read standard input: {error}")))?;
-    Ok(input)
 }

@@ -1,17 +1,19 @@
-//! `pbft range`: reads a range of keys.
+//! `pbft range`: reads a range of keys, page by page.
 
 use super::text::{EntryJson, cells};
 use super::{Position, RequestOptions, bytes, unexpected, usage};
+use crate::client_home::Cluster;
 use crate::failure::Failure;
-use crate::output::{print_table, print_text};
+use crate::output::{print_stderr, print_table, print_text};
 use pbft_node::ExitCode;
-use pbft_services::kv::{Entry, KvResult, Operation, RangeEnd};
+use pbft_services::kv::{Entry, KvResult, Operation, RangeEnd, StepResult};
 use serde::Serialize;
 
 /// Read a range of keys.
 ///
-/// Keys are returned in byte order from one consistent state. The cluster limits the size of a reply: if `more` is set,
-/// continue after the last key. The table truncates long keys and values; `-o json` does not.
+/// Keys compare as bytes and are returned in that order. The cluster limits the size of a reply, so a large range is read in
+/// several pages. If the store changes between them, a warning says that the result is not from one state. The table truncates
+/// long keys and values; `-o json` does not.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
         \n  pbft range --home net/client-0 --all\
@@ -29,7 +31,7 @@ pub struct Range {
     /// Read from START to the last key.
     #[arg(long)]
     all: bool,
-    /// Maximum number of entries; 0 uses the cluster's limit.
+    /// Maximum number of entries; 0 reads all.
     #[arg(long, value_name = "N", default_value_t = 0)]
     limit: u64,
     /// Decode START and END from base64.
@@ -44,7 +46,11 @@ struct Output {
     ok: bool,
     kvs: Vec<EntryJson>,
     more: bool,
+    /// The store's revision at the last page.
     revision: u64,
+    /// The revision at the first page, if it differs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    first_revision: Option<u64>,
     #[serde(flatten)]
     position: Position,
     #[serde(skip)]
@@ -62,13 +68,22 @@ impl Range {
             return Err(usage("no keys selected: give START, --prefix, --to, or --all for every key"));
         }
         let start = bytes("START", self.start.as_deref().unwrap_or_default(), self.key_base64)?;
-        let operation = Operation::range(start, self.end()?, self.limit);
-        let (result, position) = self.options.execute(&operation)?;
-        let KvResult::Step(pbft_services::kv::StepResult::Range { revision, entries, more }) = result else {
-            return Err(unexpected());
-        };
-        let kvs = entries.iter().map(EntryJson::from).collect();
-        Ok(Output { ok: true, kvs, more, revision, position, entries })
+        let end = self.end()?;
+        let output = self.options.client.run(|cluster| self.read_pages(cluster, start, end))?;
+        if let Some(first) = output.first_revision {
+            print_stderr(&format!(
+                "pbft: warning: the revision changed from {first} to {} between pages, so the result may mix states; stop the \
+                 writers and repeat the command",
+                output.revision
+            ));
+        }
+        Ok(output)
+    }
+
+    async fn read_pages(&self, cluster: Cluster, start: Vec<u8>, end: RangeEnd) -> Result<Output, Failure> {
+        let mut timestamp = self.options.timestamp;
+        let page = async |operation: Operation| RequestOptions::request(&cluster, &operation, timestamp.take()).await;
+        read_pages(start, end, self.limit, cluster.genesis.service.max_key_bytes, page).await
     }
 
     fn end(&self) -> Result<RangeEnd, Failure> {
@@ -83,9 +98,102 @@ impl Range {
     }
 }
 
+/// Requests pages until the range ends or `limit` entries are read. A limit of 0 is no limit.
+async fn read_pages(
+    mut start: Vec<u8>,
+    mut end: RangeEnd,
+    limit: u64,
+    max_key_bytes: usize,
+    mut request: impl AsyncFnMut(Operation) -> Result<(KvResult, Position), Failure>,
+) -> Result<Output, Failure> {
+    let (mut entries, mut first_revision) = (Vec::new(), None);
+    loop {
+        let remaining = limit.saturating_sub(entries.len() as u64);
+        let (result, position) = request(Operation::range(&start, end.clone(), remaining)).await?;
+        let KvResult::Step(StepResult::Range { revision, entries: page, more }) = result else { return Err(unexpected()) };
+        let first = *first_revision.get_or_insert(revision);
+        let is_full = limit > 0 && page.len() as u64 >= remaining;
+        let next = page.last().filter(|_| more && !is_full).and_then(|last| next_key(&last.key, max_key_bytes));
+        entries.extend(page);
+        let Some(next) = next else {
+            let (kvs, first_revision) = (entries.iter().map(EntryJson::from).collect(), (first != revision).then_some(first));
+            return Ok(Output { ok: true, kvs, more, revision, first_revision, position, entries });
+        };
+        if end == RangeEnd::Prefix {
+            end = prefix_end(&start).map_or(RangeEnd::Last, RangeEnd::before);
+        }
+        start = next;
+    }
+}
+
+/// The lowest valid key above `key`.
+fn next_key(key: &[u8], max_key_bytes: usize) -> Option<Vec<u8>> {
+    if key.len() < max_key_bytes { Some([key, &[0]].concat()) } else { prefix_end(key) }
+}
+
+/// The lowest key above all keys that begin with `prefix`.
+fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
+    let mut end = prefix.to_vec();
+    loop {
+        if let Some(byte) = end.pop()?.checked_add(1) {
+            end.push(byte);
+            return Some(end);
+        }
+    }
+}
+
 fn show(output: &Output) {
     print_table(&["key", "value", "create_revision", "mod_revision", "version"], output.entries.iter().map(cells));
     if output.more {
-        print_text("There are more keys: continue after the last one.");
+        print_text("There are more keys: raise or omit --limit.");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pbft_crypto::SecretKey;
+    use pbft_message::{ClientId, SequenceNumber, ServiceParameters};
+    use pbft_protocol::service::{Context, Service};
+    use pbft_services::kv::KeyValueStore;
+
+    const KEYS: [&[u8]; 8] = [b"a", b"a\0", b"a\x01", b"a\xff", b"b", b"\xff", b"\xff\0", b"\xff\xff"];
+
+    /// Reads from a store with two entries per page and keys of at most two bytes. `meanwhile` runs before every page.
+    async fn read(start: &[u8], end: RangeEnd, limit: u64, meanwhile: Operation) -> Output {
+        let mut store = KeyValueStore::new(&ServiceParameters { max_range_entries: 2, max_key_bytes: 2, ..Default::default() });
+        let client = ClientId(SecretKey::from_seed(&[1; 32]).public());
+        let context = Context { client, time: 0, sequence: SequenceNumber(1), max_result_bytes: 1 << 20 };
+        let mut execute = |operation: &Operation| KvResult::decode(&store.execute(&context, &operation.encode())).unwrap();
+        KEYS.iter().for_each(|key| drop(execute(&Operation::put(key, "value"))));
+        let request = async |operation: Operation| {
+            execute(&meanwhile);
+            Ok((execute(&operation), Position { sequence: 1, timestamp: 1 }))
+        };
+        read_pages(start.to_vec(), end, limit, 2, request).await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn every_kind_of_range_is_read_to_its_end_or_its_limit() {
+        for (start, end, limit, expected, more) in [
+            (&b""[..], RangeEnd::Last, 0, 0..8, false),
+            (b"", RangeEnd::Last, 5, 0..5, true),
+            (b"", RangeEnd::Last, 4, 0..4, true),
+            (b"", RangeEnd::Last, 8, 0..8, false),
+            (b"", RangeEnd::Prefix, 0, 0..8, false),
+            (b"a", RangeEnd::Prefix, 0, 0..4, false),
+            (b"\xff", RangeEnd::Prefix, 0, 5..8, false),
+            (b"a\0", RangeEnd::before(b"\xff"), 0, 1..5, false),
+        ] {
+            let output = read(start, end, limit, Operation::get("a")).await;
+            let keys: Vec<&[u8]> = output.entries.iter().map(|entry| &*entry.key).collect();
+            assert_eq!((keys.as_slice(), output.more, output.first_revision), (&KEYS[expected], more, None));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_write_between_pages_is_reported() {
+        let output = read(b"", RangeEnd::Last, 0, Operation::put("a", "new")).await;
+        assert_eq!((output.entries.len(), output.first_revision, output.revision), (8, Some(10), 13));
     }
 }

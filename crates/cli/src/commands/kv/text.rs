@@ -3,6 +3,7 @@
 use super::error_name;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use pbft_node::escape;
 use pbft_services::kv::{Entry, KvResult, StepResult};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -94,9 +95,7 @@ impl From<&StepResult> for StepJson {
 /// Formats bytes as one line: text with control characters escaped, or base64 if they are not UTF-8.
 pub fn line(bytes: &[u8]) -> String {
     match str::from_utf8(bytes) {
-        Ok(text) => {
-            text.chars().flat_map(|char| if char.is_control() { char.escape_default().collect() } else { vec![char] }).collect()
-        }
+        Ok(text) => escape(text),
         Err(_) => format!("base64:{}", BASE64.encode(bytes)),
     }
 }
@@ -170,7 +169,7 @@ mod tests {
 
     #[test]
     fn control_characters_are_escaped() {
-        assert_eq!(line("é\u{1b}[2J\n".as_bytes()), "é\\u{1b}[2J\\n");
+        assert_eq!(line("é\u{1b}[2J\n\u{202e}".as_bytes()), "é\\u{1b}[2J\\n\\u{202e}");
         assert_eq!(line(&[0xff]), "base64:/w==");
     }
 

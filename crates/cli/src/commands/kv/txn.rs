@@ -1,14 +1,16 @@
 //! `pbft txn`: parses a transaction from JSON and runs it.
 
 use super::text::{StepJson, step_line};
-use super::{COMPARE_FAILED, ErrorBody, Position, RequestOptions, bytes, read_input, unexpected, usage};
+use super::{COMPARE_FAILED, ErrorBody, Position, RequestOptions, bytes, read_text, unexpected, usage};
 use crate::failure::Failure;
+use crate::json::parse_json;
 use crate::output::{by_ok, print_stderr, print_text};
 use pbft_message::Blob;
 use pbft_node::ExitCode;
 use pbft_services::kv::{Compare, KvResult, Operation, RangeEnd, Relation, Step, StepResult, Target};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::path::PathBuf;
 
 /// Run a conditional transaction.
 ///
@@ -18,7 +20,7 @@ use serde_json::Value;
 #[command(after_help = FORMAT)]
 pub struct Txn {
     /// The transaction as JSON; `-` reads it from standard input.
-    file: String,
+    file: PathBuf,
     #[command(flatten)]
     options: RequestOptions,
 }
@@ -32,6 +34,7 @@ const FORMAT: &str = r#"Examples:
   END
 
 compare: target is value, version, create_revision or mod_revision; op is =, !=, > or <. An absent key has version and revisions 0.
+  Values compare as bytes, not as numbers: "9" > "10". Pad numbers to one width to order them.
 operations: {"op": "put", "key", "value"}, {"op": "get", "key"}, {"op": "delete", "key"}, and {"op": "range", "key"} with
   "prefix": true, "to": END or "all": true, and "limit": N.
 For binary data, use key_base64, value_base64 and to_base64 instead of key, value and to."#;
@@ -126,7 +129,7 @@ impl Txn {
     }
 
     fn transact(&self) -> Result<(Output, ExitCode), Failure> {
-        let operation = parse(&read_input(&self.file)?)?;
+        let operation = parse(&read_text(&self.file)?)?;
         let (result, position) = self.options.execute(&operation)?;
         let KvResult::Transaction { revision, succeeded, results: steps } = result else { return Err(unexpected()) };
         let results = steps.iter().map(StepJson::from).collect();
@@ -145,12 +148,20 @@ fn show(output: &Output) {
     }
 }
 
-fn parse(text: &[u8]) -> Result<Operation, Failure> {
-    let text: TxnInput = serde_json::from_slice(text)
+fn parse(text: &str) -> Result<Operation, Failure> {
+    let input: TxnInput = parse_json(text)
         .map_err(|error| usage(format!("the transaction is not valid: {error}; see pbft txn --help for the format")))?;
-    let steps = |steps: Vec<StepInput>| steps.into_iter().map(StepInput::step).collect::<Result<Vec<_>, _>>();
-    let compare = text.compare.into_iter().map(CompareInput::compare).collect::<Result<_, _>>()?;
-    Ok(Operation::Transaction { compare, success: steps(text.success)?, failure: steps(text.failure)? })
+    Ok(Operation::Transaction {
+        compare: convert("compare", input.compare, CompareInput::compare)?,
+        success: convert("success", input.success, StepInput::step)?,
+        failure: convert("failure", input.failure, StepInput::step)?,
+    })
+}
+
+/// Converts the items of a list. An error names its item, as in `success[2]`.
+fn convert<I, T>(list: &str, items: Vec<I>, convert: fn(I) -> Result<T, Failure>) -> Result<Vec<T>, Failure> {
+    let located = |(index, item)| convert(item).map_err(|failure| usage(format!("{list}[{index}]: {failure}")));
+    items.into_iter().enumerate().map(located).collect()
 }
 
 /// The bytes of a field that may be given as either `name` or `name_base64`.
@@ -164,7 +175,9 @@ fn field(name: &str, text: Option<&str>, base64: Option<&str>) -> Result<Option<
 }
 
 fn required_field(name: &str, text: Option<&str>, base64: Option<&str>) -> Result<Blob, Failure> {
-    field(name, text, base64)?.ok_or_else(|| usage(format!("{name} is missing in the transaction")))
+    field(name, text, base64)?.ok_or_else(|| {
+        usage(format!(r#"{name} is missing; write it as in {{"key": "a", "target": "value", "op": "=", "value": "1"}}"#))
+    })
 }
 
 impl CompareInput {
@@ -205,8 +218,10 @@ impl StepInput {
         let key = field("key", self.key.as_deref(), self.key_base64.as_deref())?;
         let value = field("value", self.value.as_deref(), self.value_base64.as_deref())?;
         let to = field("to", self.to.as_deref(), self.to_base64.as_deref())?;
-        if value.is_some() != (self.op == OpInput::Put) {
-            return Err(usage("value is required for put and not allowed for other operations"));
+        match (self.op == OpInput::Put, value.is_some()) {
+            (true, false) => return Err(usage(r#"put needs a value, as in {"op": "put", "key": "a", "value": "1"}"#)),
+            (false, true) => return Err(usage("value is only for put, and not allowed for other operations")),
+            _ => {}
         }
         let ends = [to.is_some(), self.prefix, self.all];
         if self.op != OpInput::Range && (ends.contains(&true) || self.limit > 0) {
@@ -224,7 +239,7 @@ impl StepInput {
         if self.op == OpInput::Range && end != RangeEnd::Start {
             return Ok(Step::Range { start: key.unwrap_or_default(), end, limit: self.limit });
         }
-        let key = key.ok_or_else(|| usage("key is missing in an operation of the transaction"))?;
+        let key = key.ok_or_else(|| usage(r#"key is missing; write it as in {"op": "get", "key": "a"}"#))?;
         Ok(match self.op {
             OpInput::Put => Step::Put { key, value: value.unwrap_or_default() },
             OpInput::Get => Step::Get { key },
@@ -262,7 +277,7 @@ mod tests {
                 Step::range("a", RangeEnd::before("c"), 0),
             ],
         };
-        assert_eq!(parse(text.as_bytes()), Ok(expected));
+        assert_eq!(parse(text), Ok(expected));
     }
 
     #[test]
@@ -270,7 +285,7 @@ mod tests {
         for (text, why) in [
             ("{", "not valid"),
             (r#"{"sucess": []}"#, "unknown field `sucess`"),
-            (r#"{"success": [{"op": "put", "key": "a"}]}"#, "value is required for put"),
+            (r#"{"success": [{"op": "put", "key": "a"}]}"#, "success[0]: put needs a value"),
             (r#"{"success": [{"op": "get", "key": "a", "value": "b"}]}"#, "not allowed for other operations"),
             (r#"{"success": [{"op": "get"}]}"#, "key is missing"),
             (r#"{"success": [{"op": "get", "key": "a", "limit": 1}]}"#, "only allowed for range"),
@@ -279,7 +294,7 @@ mod tests {
             (r#"{"compare": [{"key": "a", "target": "value", "op": "=", "value": 1}]}"#, "must be a string"),
             (r#"{"compare": [{"key": "a", "target": "value", "op": "=", "value_base64": "?"}]}"#, "not valid base64"),
         ] {
-            let failure = parse(text.as_bytes()).unwrap_err();
+            let failure = parse(text).unwrap_err();
             assert_eq!(failure.exit, ExitCode::Usage, "{text}");
             assert!(failure.message.contains(why), "{text}: {failure}");
         }

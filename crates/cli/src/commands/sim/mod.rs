@@ -5,6 +5,7 @@ mod interrupt;
 mod panic_hook;
 mod progress;
 mod report;
+mod trace;
 
 use super::strategies::strategies;
 use crate::client_home::parse_time;
@@ -18,12 +19,11 @@ use pbft_simulator::{Extent, Fault, Options, Outcome, Summary, UnknownFault, run
 use progress::SeedProgress;
 use report::Report;
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{BufWriter, Write};
 use std::num::NonZeroUsize;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use trace::TraceFile;
 
 /// Number of seeds run when no option sets it.
 const DEFAULT_SEEDS: u64 = 100;
@@ -119,13 +119,13 @@ impl Sim {
 
     fn simulate(&self) -> Result<(Report, ExitCode), Failure> {
         // Create the trace file first, so that a bad path fails before a long run.
-        let trace = self.trace.as_deref().map(create).transpose()?;
+        let trace = self.trace.as_deref().map(TraceFile::create).transpose()?;
         let panics = PanicCapture::begin();
         let interrupt = Interrupt::listen()?;
         let (summary, hash) = self.run_seeds(&interrupt);
         let first = summary.failed.first().map_or(self.first(), |(seed, _)| *seed);
-        if let Some((mut file, path)) = trace {
-            write(&mut file, &self.run_seed(first, true)).map_err(|error| cannot_write(path, &error))?;
+        if let Some(trace) = trace {
+            trace.write(&self.run_seed(first, true))?;
         }
         if self.format.format == Format::Table {
             for (seed, violation) in summary.failed.iter().take(MAX_FAILURE_REPORTS) {
@@ -203,30 +203,10 @@ impl Sim {
     }
 }
 
-fn create(path: &Path) -> Result<(BufWriter<File>, &Path), Failure> {
-    let file = File::create(path).map_err(|error| cannot_write(path, &error))?;
-    Ok((BufWriter::new(file), path))
-}
-
-fn cannot_write(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::io(format!("cannot write {}: {error}", path.display()))
-}
-
-fn write(file: &mut impl Write, outcome: &Outcome) -> std::io::Result<()> {
-    for line in &outcome.lines {
-        writeln!(file, "{line}")?;
-    }
-    if let Some(violation) = &outcome.violation {
-        writeln!(file, "{}: {}", violation.invariant.name(), violation.detail)?;
-    }
-    file.flush()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use clap::Parser;
-    use pbft_simulator::{Invariant, Violation};
 
     #[derive(Parser)]
     struct Line {
@@ -245,16 +225,6 @@ mod tests {
         assert_eq!(replayed("--twins 100"), "pbft sim --twins 1 --seed-start 7");
         let options = "--replicas 4 --byzantine mute,intermittent:censor --faults none --requests 50";
         assert_eq!(replayed(options), format!("pbft sim --seed 7 {options}"));
-    }
-
-    #[test]
-    fn a_trace_ends_with_the_violation() {
-        let violation = Violation { invariant: Invariant::Agreement, detail: "two batches".to_owned() };
-        let lines = vec!["first".to_owned(), "second".to_owned()];
-        let outcome = Outcome { seed: 1, hash: 2, events: 2, violation: Some(violation), lines };
-        let mut file = Vec::new();
-        write(&mut file, &outcome).unwrap();
-        assert_eq!(file, b"first\nsecond\nagreement: two batches\n");
     }
 
     #[test]

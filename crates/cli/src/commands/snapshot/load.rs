@@ -1,13 +1,13 @@
 //! `pbft snapshot load`: copies the keys and values in a lost cluster's snapshot into another cluster.
 
-use super::{failure, open};
+use super::{invalid, open};
 use crate::client_home::{ClientOptions, Cluster, read_genesis};
 use crate::failure::Failure;
 use crate::output::{print_stderr, print_text};
 use pbft_message::{Authenticator, Genesis, ServiceParameters};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
-use pbft_replica::read_service_state;
+use pbft_replica::replay_backup;
 use pbft_services::kv::{Compare, Entry, KeyValueStore, KvResult, Operation, RangeEnd, Relation, Step, StepResult, Target};
 use serde::Serialize;
 use std::path::PathBuf;
@@ -46,12 +46,16 @@ impl Load {
         self.client.run(|cluster| put_all(cluster, store, &lost.service))
     }
 
-    /// Restores a store from the snapshot, verifying every chunk against the certificate.
+    /// Verifies the backup, and returns the store as it was after the backup's last batch.
     fn store(&self, lost: &Arc<Genesis>) -> Result<KeyValueStore, Failure> {
         if lost.service.name != "kv" {
             return Err(wrong_service(&lost.service.name));
         }
-        let chunks = read_service_state(open(&self.file)?, &Authenticator::new(lost.clone())).map_err(failure)?;
+        // The batches must run under the lost cluster's exact limits, or operations that it refused would succeed.
+        let replayed = replay_backup(open(&self.file)?, KeyValueStore::new(&lost.service), &Authenticator::new(lost.clone()));
+        let state = replayed.map_err(invalid)?.snapshot();
+        let chunks = (0..state.chunk_count()).map(|index| state.chunk(index)).collect();
+        drop(state);
         let mut store = paging_store(&lost.service);
         store.restore(chunks).map_err(|error| Failure::new(ExitCode::No, "Invalid", error))?;
         Ok(store)

@@ -1,14 +1,18 @@
 //! `pbft snapshot`: saves, verifies and restores backups of a replica's state.
 
+mod destination;
+mod freshness;
 mod load;
 mod restore;
 mod save;
 mod verify;
 
 use crate::failure::Failure;
+use pbft_crypto::Digest;
 use pbft_node::ExitCode;
-use pbft_replica::BackupError;
+use pbft_replica::{BackupContents, BackupError, InvalidBackup};
 use pbft_storage::{FileDisk, SnapshotReader};
+use serde::Serialize;
 use std::path::Path;
 
 /// Save, verify and restore backups of a replica's state.
@@ -20,14 +24,15 @@ pub struct SnapshotCommand {
 
 #[derive(clap::Subcommand)]
 enum SnapshotSubcommand {
-    /// Write the newest stable state of a replica, with its certificate, to one file.
+    /// Write a replica's newest stable state and all later batches, with their certificates, to one file.
     ///
-    /// This only reads the replica's data, so the replica can keep running.
+    /// This only reads the replica's data, so the replica can keep running. It prints the backup's last sequence number, and
+    /// warns if it cannot confirm that the cluster had acknowledged nothing later.
     #[command(after_help = "Example:\n  pbft snapshot save net/replica-0 backup.snapshot")]
     Save(save::Save),
     /// Verify a snapshot offline, using only the genesis.
     ///
-    /// Exit code 0 if the file is intact and holds a state certified by a quorum, 1 otherwise.
+    /// Exit code 0 if the file is intact and a quorum certified its state and each of its batches, 1 otherwise.
     #[command(after_help = "Example:\n  pbft snapshot verify backup.snapshot --genesis net/genesis.toml")]
     Verify(verify::Verify),
     /// Restore a snapshot into the data directory of a stopped replica.
@@ -55,18 +60,50 @@ impl SnapshotCommand {
     }
 }
 
+/// The extent of a backup, as the commands print it.
+#[derive(Serialize)]
+struct Extent {
+    /// The stable checkpoint; 0 if there was none yet.
+    sequence: u64,
+    state_root: Digest,
+    /// The sequence number of the last batch, or else of the checkpoint.
+    last_sequence: u64,
+}
+
+impl Extent {
+    fn of(contents: &BackupContents) -> Self {
+        let state_root = contents.certificate().map_or(Digest::ZERO, |certificate| certificate.digest);
+        Self { sequence: contents.checkpoint().0, state_root, last_sequence: contents.last_sequence().0 }
+    }
+}
+
+impl std::fmt::Display for Extent {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { sequence, last_sequence, .. } = self;
+        let batches = last_sequence.saturating_sub(*sequence);
+        let noun = if batches == 1 { "batch" } else { "batches" };
+        write!(formatter, "up to sequence number {last_sequence} (the state at {sequence} and {batches} later {noun})")
+    }
+}
+
 /// Splits a snapshot's path into its directory and file name.
 fn folder_and_name(path: &Path) -> Result<(&Path, &str), Failure> {
     let name = path.file_name().and_then(|name| name.to_str());
     let name = name.ok_or_else(|| Failure::io(format!("{} is not a valid file name", path.display())))?;
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    Ok((folder, name))
+    Ok((pbft_files::parent_directory(path), name))
 }
 
 fn open(path: &Path) -> Result<SnapshotReader<FileDisk>, Failure> {
     let (folder, name) = folder_and_name(path)?;
     let folder = FileDisk::open_unlocked_to_read(folder).map_err(Failure::io)?;
     SnapshotReader::open(folder, name).map_err(|error| failure(error.into()))
+}
+
+fn invalid(error: InvalidBackup) -> Failure {
+    match error {
+        InvalidBackup::State(error) => failure(error),
+        other => Failure::new(ExitCode::No, "Invalid", other),
+    }
 }
 
 /// Maps a backup error to an exit code, distinguishing I/O errors, the wrong cluster or replica, and invalid data.

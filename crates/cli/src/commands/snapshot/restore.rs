@@ -1,6 +1,6 @@
 //! `pbft snapshot restore`: installs a verified snapshot in a stopped replica's data directory.
 
-use super::{failure, open};
+use super::{Extent, failure, invalid, open};
 use crate::commands::data::lock_failure;
 use crate::commands::replica::load;
 use crate::failure::Failure;
@@ -8,7 +8,7 @@ use crate::output::{FormatOption, print_text};
 use crate::testnet::make_folder;
 use pbft_message::Authenticator;
 use pbft_node::ExitCode;
-use pbft_replica::{RestoredInto, restore_snapshot, verify_snapshot};
+use pbft_replica::{RestoredInto, restore_backup, verify_backup};
 use pbft_storage::{FileDisk, Identity, Journal};
 use serde::Serialize;
 use std::path::PathBuf;
@@ -28,7 +28,8 @@ pub struct Restore {
 struct Output {
     ok: bool,
     replica: u32,
-    sequence: u64,
+    #[serde(flatten)]
+    extent: Extent,
     /// True if the replica has no journal and can therefore only rejoin as a learner (R16).
     learner: bool,
 }
@@ -41,22 +42,22 @@ impl Restore {
     fn restore(&self) -> Result<Output, Failure> {
         let home = load(&self.home)?;
         let authenticator = Authenticator::new(home.genesis.clone());
-        let (certificate, _) = verify_snapshot(open(&self.file)?, &authenticator).map_err(failure)?;
+        let contents = verify_backup(open(&self.file)?, &authenticator).map_err(invalid)?;
         let data = home.data();
         make_folder(&data)?;
         let disk = FileDisk::open(&data).map_err(lock_failure)?;
         let identity = Identity { cluster: home.genesis.cluster_id(), owner: home.signing_key.public() };
         // The journal of a replica that has never started is not bound to a cluster yet.
         Journal::bind(disk.share(), &identity).map_err(Failure::io)?;
-        let into = restore_snapshot((disk.share(), disk), &identity, open(&self.file)?, &certificate).map_err(failure)?;
+        let into = restore_backup((disk.share(), disk), &identity, open(&self.file)?, &contents).map_err(failure)?;
         let learner = into == RestoredInto::NoJournal;
-        Ok(Output { ok: true, replica: home.config.replica.0, sequence: certificate.sequence.0, learner })
+        Ok(Output { ok: true, replica: home.config.replica.0, extent: Extent::of(&contents), learner })
     }
 }
 
 fn show(output: &Output) {
-    let Output { replica, sequence, .. } = output;
-    print_text(&format!("restored the state at sequence number {sequence} to replica {replica}"));
+    let Output { replica, extent, .. } = output;
+    print_text(&format!("restored replica {replica} {extent}"));
     if output.learner {
         print_text("it has no journal and must not vote: start it as a learner with pbftd start --rejoin");
     }

@@ -1,31 +1,39 @@
-//! `pbft snapshot save`: writes a replica's newest stable state and its certificate to a file.
+//! `pbft snapshot save`: writes a replica's newest stable state and later batches, with their certificates, to a file.
 
-use super::{failure, folder_and_name};
+use super::destination::Destination;
+use super::freshness::acknowledged_sequence;
+use super::{Extent, failure};
 use crate::client_home::read_genesis;
 use crate::commands::data::data_directory;
 use crate::failure::Failure;
-use crate::output::{FormatOption, print_text};
+use crate::output::{FormatOption, print_stderr, print_text};
 use pbft_crypto::Digest;
-use pbft_message::{Authenticator, Genesis, StableCertificate};
+use pbft_message::{Authenticator, Genesis, SequenceNumber};
 use pbft_node::ExitCode;
-use pbft_protocol::execution::FrozenState;
-use pbft_replica::{BackupError, newest_stable_state};
+use pbft_replica::Backup;
 use pbft_services::{kv::KeyValueStore, null::NullService};
-use pbft_storage::{FileDisk, Identity, Journal, LockError, write_snapshot};
+use pbft_storage::{FileDisk, Journal, LockError};
 use serde::Serialize;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Maximum number of reads of a running replica's data, since it may compact its journal during a read.
 const MAX_ATTEMPTS: usize = 5;
+/// Time allowed for a replica to journal the batches that it has executed.
+const JOURNAL_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(clap::Args)]
 pub struct Save {
     /// The replica's home.
     #[arg(value_name = "DIR")]
     home: PathBuf,
-    /// The file to write.
+    /// The file to write. An earlier backup is replaced; any other file is not.
     file: PathBuf,
+    /// The replica's HTTP address, if it differs from the one in config.toml.
+    #[arg(long, env = "PBFT_HTTP", value_name = "ADDRESS")]
+    http: Option<SocketAddr>,
     #[command(flatten)]
     output: FormatOption,
 }
@@ -34,41 +42,60 @@ pub struct Save {
 struct Output {
     ok: bool,
     cluster_id: Digest,
-    sequence: u64,
-    state_root: Digest,
+    #[serde(flatten)]
+    extent: Extent,
     file: PathBuf,
+    /// Whether the backup is confirmed to hold all that was acknowledged before the command started.
+    current: bool,
+    /// The reason why it is not.
+    warning: Option<String>,
 }
 
 impl Save {
     pub fn run(self) -> ExitCode {
         self.output.format.end(self.save().map(|output| (output, ExitCode::Yes)), |output| {
-            print_text(&format!("{}: saved the state at sequence number {}", output.file.display(), output.sequence));
+            print_text(&format!("{}: saved {}", output.file.display(), output.extent));
         })
     }
 
     fn save(&self) -> Result<Output, Failure> {
         let genesis = Arc::new(read_genesis(&self.home.join("genesis.toml"))?);
-        let (identity, (state, certificate)) = read(&data_directory(&self.home), &genesis)?;
-        let (folder, name) = folder_and_name(&self.file)?;
-        let mut folder = FileDisk::open_unlocked(folder).map_err(Failure::io)?;
-        let label = (&identity, certificate.sequence.0);
-        write_snapshot(&mut folder, name, label, &state.header(&certificate), state.chunks().map(Ok))
-            .map_err(|error| failure(error.into()))?;
-        Ok(Output {
-            ok: true,
-            cluster_id: genesis.cluster_id(),
-            sequence: certificate.sequence.0,
-            state_root: certificate.digest,
-            file: self.file.clone(),
-        })
+        let mut destination = Destination::open(&self.file)?;
+        let data = data_directory(&self.home);
+        let acknowledged = acknowledged_sequence(&self.home, self.http, &genesis);
+        let mut backup = read(&data, &genesis)?;
+        if acknowledged.as_ref().is_ok_and(|acknowledged| backup.contents().last_sequence() < *acknowledged) {
+            std::thread::sleep(JOURNAL_DELAY);
+            backup = read(&data, &genesis)?;
+        }
+        backup.write(&mut destination, "backup").map_err(failure)?;
+        destination.commit()?;
+        let warning = warning(backup.contents().last_sequence(), backup.newest_commit(), acknowledged);
+        if let Some(warning) = &warning {
+            print_stderr(&format!("pbft: warning: {warning}"));
+        }
+        let (cluster_id, extent) = (genesis.cluster_id(), Extent::of(backup.contents()));
+        Ok(Output { ok: true, cluster_id, extent, file: self.file.clone(), current: warning.is_none(), warning })
     }
 }
 
-type StableState = (Identity, (FrozenState, StableCertificate));
+/// Explains why a backup that ends at `last` may lack acknowledged writes, if it may.
+fn warning(last: SequenceNumber, newest_commit: SequenceNumber, acknowledged: Result<SequenceNumber, String>) -> Option<String> {
+    let reason = match acknowledged {
+        Ok(acknowledged) if acknowledged <= last => return None,
+        Ok(acknowledged) => format!("other replicas have executed sequence number {acknowledged}"),
+        Err(_) if newest_commit > last => format!("the replica has not caught up with sequence number {newest_commit}"),
+        Err(reason) => reason,
+    };
+    Some(format!(
+        "cannot confirm that the backup is current: {reason}. Writes after sequence number {last} are not in it; \
+         save other replicas too, and keep the backup that reaches furthest"
+    ))
+}
 
-/// Reads the newest stable state. A running replica's files are read without the lock: a concurrent change causes an error
-/// and a retry, never a wrong state, because the result is checked against its certificate.
-fn read(data: &Path, genesis: &Arc<Genesis>) -> Result<StableState, Failure> {
+/// Extracts the backup. A running replica's files are read without the lock: a concurrent change causes an error
+/// and a retry, never a wrong state, because the result is checked against its certificates.
+fn read(data: &Path, genesis: &Arc<Genesis>) -> Result<Backup, Failure> {
     let named = |failure: Failure| Failure { message: format!("{}: {failure}", data.display()), ..failure };
     match FileDisk::open_to_read(data) {
         Ok(disk) => newest(disk, genesis).map_err(named),
@@ -84,21 +111,37 @@ fn read(data: &Path, genesis: &Arc<Genesis>) -> Result<StableState, Failure> {
     }
 }
 
-fn newest(disk: FileDisk, genesis: &Arc<Genesis>) -> Result<StableState, Failure> {
+fn newest(disk: FileDisk, genesis: &Arc<Genesis>) -> Result<Backup, Failure> {
     let authenticator = Authenticator::new(genesis.clone());
     let identity = Journal::read(disk.share(), |_, _| {}).map_err(|error| failure(error.into()))?.identity;
     if identity.cluster != genesis.cluster_id() {
         return Err(Failure::configuration(format!("the journal belongs to {identity}, which does not match this genesis")));
     }
     let disks = (disk.share(), disk);
-    let found: Result<_, BackupError> = match genesis.service.name.as_str() {
-        "kv" => newest_stable_state(disks, KeyValueStore::new(&genesis.service), &authenticator),
-        "null" => newest_stable_state(disks, NullService, &authenticator),
+    let found = match genesis.service.name.as_str() {
+        "kv" => Backup::extract(disks, KeyValueStore::new(&genesis.service), &authenticator),
+        "null" => Backup::extract(disks, NullService, &authenticator),
         other => {
             return Err(Failure::configuration(format!(
                 "the genesis names the service {other}, but only kv and null are built in"
             )));
         }
     };
-    Ok((identity, found.map_err(failure)?))
+    found.map_err(failure)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_backup_that_reaches_the_acknowledged_sequence_number_has_no_warning() {
+        let warns = |newest_commit, acknowledged: Result<u64, &str>| {
+            warning(SequenceNumber(7), SequenceNumber(newest_commit), acknowledged.map(SequenceNumber).map_err(str::to_owned))
+        };
+        assert_eq!(warns(9, Ok(7)), None);
+        assert!(warns(7, Ok(8)).unwrap().contains("other replicas have executed sequence number 8"));
+        assert!(warns(9, Err("stopped")).unwrap().contains("has not caught up with sequence number 9"));
+        assert!(warns(7, Err("stopped")).unwrap().contains(": stopped. Writes after sequence number 7"));
+    }
 }

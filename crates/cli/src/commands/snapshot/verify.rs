@@ -1,13 +1,13 @@
 //! `pbft snapshot verify`: checks a snapshot file offline against a genesis.
 
-use super::{failure, open};
+use super::{Extent, invalid, open};
 use crate::client_home::read_genesis;
 use crate::failure::Failure;
 use crate::output::{FormatOption, print_text};
 use pbft_crypto::Digest;
 use pbft_message::Authenticator;
 use pbft_node::ExitCode;
-use pbft_replica::verify_snapshot;
+use pbft_replica::verify_backup;
 use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,8 +27,8 @@ pub struct Verify {
 struct Output {
     ok: bool,
     cluster_id: Digest,
-    sequence: u64,
-    state_root: Digest,
+    #[serde(flatten)]
+    extent: Extent,
     /// The replicas whose signatures certify the state.
     signers: Vec<u32>,
 }
@@ -36,19 +36,20 @@ struct Output {
 impl Verify {
     pub fn run(self) -> ExitCode {
         self.output.format.end(self.verify().map(|output| (output, ExitCode::Yes)), |output| {
-            let Output { sequence, signers, state_root, .. } = output;
-            print_text(&format!(
-                "valid: state {} at sequence number {sequence}, certified by replicas {signers:?}",
-                state_root.short()
-            ));
+            let Output { extent, signers, .. } = output;
+            print_text(&format!("valid {extent}"));
+            if !signers.is_empty() {
+                print_text(&format!("state {} is certified by replicas {signers:?}", extent.state_root.short()));
+            }
         })
     }
 
     fn verify(&self) -> Result<Output, Failure> {
         let genesis = Arc::new(read_genesis(&self.genesis)?);
         let cluster_id = genesis.cluster_id();
-        let (certificate, _) = verify_snapshot(open(&self.file)?, &Authenticator::new(genesis)).map_err(failure)?;
-        let signers = certificate.checkpoints.iter().map(|(signer, _)| signer.0).collect();
-        Ok(Output { ok: true, cluster_id, sequence: certificate.sequence.0, state_root: certificate.digest, signers })
+        let contents = verify_backup(open(&self.file)?, &Authenticator::new(genesis)).map_err(invalid)?;
+        let signers =
+            contents.certificate().into_iter().flat_map(|stable| &stable.checkpoints).map(|(signer, _)| signer.0).collect();
+        Ok(Output { ok: true, cluster_id, extent: Extent::of(&contents), signers })
     }
 }

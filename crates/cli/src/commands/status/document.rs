@@ -1,9 +1,10 @@
 //! The JSON output of `pbft status`, and the check behind `--wait-stable`.
 
+use crate::observer::{NOT_VOTING, Reports};
 use pbft_crypto::Digest;
 use pbft_message::{Genesis, ReplicaId, ReplicaReport};
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The output of `pbft status -o json`.
 #[derive(Debug, Serialize)]
@@ -14,6 +15,11 @@ pub struct StatusDocument {
     pub f: usize,
     pub quorum: usize,
     pub replicas: Vec<ReplicaStatus>,
+    /// The replicas against which there is verified evidence.
+    pub proven_faulty: BTreeSet<ReplicaId>,
+    /// The replica whose view this is, if the home is a replica's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seen_by: Option<ReplicaId>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<StatusError>,
 }
@@ -34,21 +40,29 @@ pub struct ReplicaStatus {
     pub report: Option<Report>,
 }
 
-/// A replica's own, unverified report.
+/// A replica's unverified report.
 #[derive(Debug, Serialize)]
 pub struct Report {
-    pub pid: u32,
-    pub version: String,
-    /// primary, backup, learner, or halted.
+    /// primary, backup, learner or halted; `not voting` for another replica's peer that gave no reason.
     pub role: &'static str,
-    /// The reason why it halted, if it did.
-    pub alarm: Option<String>,
     pub view: u64,
     pub active: bool,
     pub executed: u64,
     pub stable_checkpoint: u64,
-    /// The root at the stable checkpoint.
-    pub state_root: Digest,
+    /// The root at the stable checkpoint. `None` if it is unknown.
+    pub state_root: Option<Digest>,
+    /// `None` if the report comes from another replica.
+    #[serde(flatten)]
+    pub details: Option<Details>,
+}
+
+/// The part of a report that only the replica itself can give.
+#[derive(Debug, Serialize)]
+pub struct Details {
+    pub pid: u32,
+    pub version: String,
+    /// The reason why it halted, if it did.
+    pub alarm: Option<String>,
     /// Number of other replicas that it is connected to.
     pub peers_up: usize,
     pub view_changes: u64,
@@ -60,11 +74,17 @@ pub struct Report {
 
 impl StatusDocument {
     /// Builds the document. `problem` is the error code and message, if the status is not ok.
-    pub fn new(genesis: &Genesis, reports: &[(ReplicaId, Option<ReplicaReport>)], problem: Option<(&'static str, String)>) -> Self {
-        let replica = |(id, report): &(ReplicaId, Option<ReplicaReport>)| ReplicaStatus {
+    pub fn new(
+        genesis: &Genesis,
+        reports: &Reports,
+        seen_by: Option<ReplicaId>,
+        proven_faulty: BTreeSet<ReplicaId>,
+        problem: Option<(&'static str, String)>,
+    ) -> Self {
+        let replica = |id: ReplicaId| ReplicaStatus {
             replica: id.0,
-            reachable: report.is_some(),
-            report: report.as_ref().map(|report| Report::new(*id, report, genesis)),
+            reachable: reports.contains_key(&id),
+            report: reports.get(&id).map(|report| Report::new(report, genesis, seen_by.is_none_or(|own| own == id))),
         };
         Self {
             ok: problem.is_none(),
@@ -72,36 +92,42 @@ impl StatusDocument {
             n: genesis.replica_count(),
             f: genesis.max_faulty(),
             quorum: genesis.quorum(),
-            replicas: reports.iter().map(replica).collect(),
+            replicas: genesis.replica_ids().map(replica).collect(),
+            proven_faulty,
+            seen_by,
             error: problem.map(|(code, message)| StatusError { code, message }),
         }
     }
 }
 
 impl Report {
-    fn new(id: ReplicaId, report: &ReplicaReport, genesis: &Genesis) -> Self {
+    fn new(report: &ReplicaReport, genesis: &Genesis, is_own: bool) -> Self {
         let role = match report.learner {
             true => "learner",
             false if report.alarm.is_some() => "halted",
-            false if genesis.primary(report.view) == id => "primary",
+            false if report.condition.silence.as_deref() == Some(NOT_VOTING) => NOT_VOTING,
+            false if genesis.primary(report.view) == report.replica => "primary",
             false => "backup",
         };
-        Self {
+        let details = || Details {
             pid: report.pid,
             version: report.version.clone(),
-            role,
             alarm: report.alarm.clone(),
-            view: report.view.0,
-            active: report.active,
-            executed: report.executed.0,
-            stable_checkpoint: report.stable_checkpoint.0,
-            state_root: report.state_root,
             peers_up: report.peers_up.len(),
             view_changes: report.view_changes,
             requests_executed: report.requests_executed,
             evidence: report.evidence,
             disk_full: report.disk_full,
             refused: report.refused.iter().cloned().collect(),
+        };
+        Self {
+            role,
+            view: report.view.0,
+            active: report.active,
+            executed: report.executed.0,
+            stable_checkpoint: report.stable_checkpoint.0,
+            state_root: Some(report.state_root).filter(|root| is_own || *root != Digest::ZERO),
+            details: is_own.then(details),
         }
     }
 }
@@ -151,24 +177,10 @@ mod tests {
     fn a_replica_status_serialises_with_its_json_keys() {
         let status = ReplicaStatus { replica: 2, reachable: false, report: None };
         assert_eq!(serde_json::to_value(&status).unwrap(), serde_json::json!({ "replica": 2, "reachable": false }));
-        let text = serde_json::to_value(Report {
-            role: "backup",
-            alarm: None,
-            pid: 1,
-            version: "0.1.0".to_owned(),
-            view: 0,
-            active: true,
-            executed: 64,
-            stable_checkpoint: 64,
-            state_root: Digest::from_bytes([7; 32]),
-            peers_up: 3,
-            view_changes: 0,
-            requests_executed: 9,
-            evidence: 0,
-            disk_full: false,
-            refused: BTreeMap::from([("TooOld".to_owned(), 2)]),
-        });
-        let text = text.unwrap();
+        let report = ReplicaReport { refused: vec![("TooOld".to_owned(), 2)], ..report(1, 64, 64, 7) };
+        let json = |is_own| serde_json::to_value(Report::new(&report, &healthy().genesis, is_own)).unwrap();
+        assert_eq!((json(false).get("pid"), &json(false)["executed"]), (None, &64.into()));
+        let text = json(true);
         assert_eq!(text["state_root"], "07".repeat(32));
         assert_eq!(text["refused"], serde_json::json!({ "TooOld": 2 }));
         assert_eq!((&text["peers_up"], &text["role"]), (&3.into(), &"backup".into()));

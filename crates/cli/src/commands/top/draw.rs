@@ -1,12 +1,14 @@
 //! Draws the `pbft top` screen.
 
 use super::history::History;
+use crate::observer::{accused, seen_by_note};
 use pbft_message::{Genesis, ReplicaReport};
+use pbft_node::escape;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Style, Stylize};
 use ratatui::text::Line;
-use ratatui::widgets::{Row, Sparkline, Table};
+use ratatui::widgets::{Paragraph, Row, Sparkline, Table, Wrap};
 
 /// Draws one frame on a terminal of at least 80x24. Replicas that do not fit are cut off at the bottom.
 pub fn draw(frame: &mut Frame<'_>, genesis: &Genesis, history: &History) {
@@ -27,9 +29,7 @@ pub fn draw(frame: &mut Frame<'_>, genesis: &Genesis, history: &History) {
     let delay = history.latency.back().copied().unwrap_or(0);
     let delay = format!("latency: {}.{} ms from arrival to commit", delay / 1000, delay % 1000 / 100);
     sparkline(frame, latency, delay, &history.latency);
-    for (line, area) in notices(genesis, history).into_iter().zip(notes.rows()) {
-        frame.render_widget(line, area);
-    }
+    frame.render_widget(Paragraph::new(notices(genesis, history)).wrap(Wrap { trim: true }), notes);
     frame.render_widget(Line::from("q: quit   figures are self-reported; run pbft doctor for a diagnosis").dim(), help);
 }
 
@@ -44,14 +44,15 @@ fn replica_table(genesis: &Genesis, history: &History) -> Table<'static> {
     let widths = [2, 10, 5, 8, 5, 8, 8, 5, 4, 7, 6].map(Constraint::Length);
     let newest = history.reports.values().map(|report| report.executed.0).max().unwrap_or(0);
     let rows = genesis.replica_ids().map(|id| match history.reports.get(&id) {
-        Some(report) => row(genesis, report, newest),
+        Some(report) => row(genesis, history, report, newest),
         None => Row::new([id.to_string(), "no answer".to_owned()]).red(),
     });
     Table::new(rows.collect::<Vec<_>>(), widths).header(Row::new(header).dim())
 }
 
-fn row(genesis: &Genesis, report: &ReplicaReport, newest: u64) -> Row<'static> {
-    let (role, style) = role(genesis, report);
+fn row(genesis: &Genesis, history: &History, report: &ReplicaReport, newest: u64) -> Row<'static> {
+    let has_lied = accused(&history.lies).contains(&report.replica);
+    let (role, style) = if has_lied { ("lied".to_owned(), Style::new().fg(Color::Red)) } else { role(genesis, report) };
     let refused = report.refused.iter().fold(0_u64, |sum, (_, count)| sum.saturating_add(*count));
     let cells = [
         report.replica.to_string(),
@@ -66,7 +67,9 @@ fn row(genesis: &Genesis, report: &ReplicaReport, newest: u64) -> Row<'static> {
         refused.to_string(),
         report.evidence.to_string(),
     ];
-    Row::new(cells).style(style)
+    // Another replica knows only the columns up to `stable`.
+    let known = if history.seen_by.is_some_and(|own| own != report.replica) { 6 } else { cells.len() };
+    Row::new(cells.into_iter().take(known)).style(style)
 }
 
 fn role(genesis: &Genesis, report: &ReplicaReport) -> (String, Style) {
@@ -92,9 +95,12 @@ fn sparkline(frame: &mut Frame<'_>, area: Rect, title: String, values: &std::col
     frame.render_widget(Sparkline::default().data(values).style(Style::new().fg(Color::Cyan)), line);
 }
 
-/// The lines below the charts: alarms, suspected primaries, and each replica's most frequent refusal reason.
+/// The lines below the charts, most important first.
 fn notices(genesis: &Genesis, history: &History) -> Vec<Line<'static>> {
-    let mut lines = Vec::new();
+    let lied = |replica| Line::from(format!("replica {replica} is proven to have lied: see pbft evidence list")).red().bold();
+    let mut lines: Vec<Line<'static>> = accused(&history.lies).into_iter().map(lied).collect();
+    lines.extend(history.problem.as_deref().map(|problem| Line::from(escape(problem)).red()));
+    lines.extend(history.seen_by.map(|replica| Line::from(seen_by_note(replica)).dim()));
     let reports = history.reports.values();
     for report in reports.clone() {
         if let Some(alarm) = &report.alarm {
@@ -126,7 +132,7 @@ fn notices(genesis: &Genesis, history: &History) -> Vec<Line<'static>> {
 mod tests {
     use super::*;
     use crate::commands::doctor::fixture::healthy;
-    use pbft_message::ReplicaId;
+    use pbft_message::{EvidenceKind, ReplicaId, View};
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
     use std::time::Duration;
@@ -154,12 +160,15 @@ mod tests {
         slow.condition.suspicion = Some("the primary is silent".to_owned());
         slow.refused = vec![("TooOld".to_owned(), 7)];
         history.add(later, Duration::from_secs(1));
+        history.lies.insert((ReplicaId(1), EvidenceKind::TwoPrepares, View(0)));
         let lines = drawn(&history);
         let shows = |text: &str| assert!(lines.iter().any(|line| line.contains(text)), "no {text:?} in {lines:#?}");
         shows("test: 3 of 4 replicas answer, a quorum is 3");
         shows("   role       view  executed lag   stable   high     peers VC   refused proofs");
         shows("0  primary    0     64       0     64       320      3     0    0       0");
         shows("2  backup     0     56       8");
+        shows("1  lied       0     64");
+        shows("replica 1 is proven to have lied");
         shows("3  no answer");
         shows("throughput: 1000 requests/s");
         shows("latency: 4.2 ms from arrival to commit");

@@ -1,7 +1,7 @@
 //! Derives recent throughput and latency samples from successive replica reports.
 
-use pbft_message::{ReplicaId, ReplicaReport};
-use std::collections::{BTreeMap, VecDeque};
+use pbft_message::{Lie, ReplicaId, ReplicaReport};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Number of samples kept, chosen to fit an 80-column terminal.
@@ -12,6 +12,12 @@ const MAX_SAMPLES: usize = 72;
 pub struct History {
     /// The latest report of each replica that answered.
     pub reports: BTreeMap<ReplicaId, ReplicaReport>,
+    /// The replica whose view the reports are, if the home is a replica's.
+    pub seen_by: Option<ReplicaId>,
+    /// The reason why too few replicas answer, if it is known.
+    pub problem: Option<String>,
+    /// The faults that verified evidence proves.
+    pub lies: BTreeSet<Lie>,
     /// Requests per second, oldest sample first.
     pub throughput: VecDeque<u64>,
     /// Mean time from a request's arrival at a replica to its commit there, in microseconds, oldest sample first.

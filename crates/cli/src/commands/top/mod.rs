@@ -3,22 +3,30 @@
 mod draw;
 mod history;
 
-use crate::client_home::{ClientOptions, Cluster};
 use crate::failure::Failure;
+use crate::observer::{Observer, ObserverOptions, Reports};
 use crate::output::Format;
 use history::History;
 use pbft_node::ExitCode;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
+use std::cell::RefCell;
+use std::convert::Infallible;
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
+use tokio::time::sleep;
 
 /// Time to wait for the replicas' reports on each refresh.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(400);
+/// Minimum interval between two downloads of evidence, which can be large.
+const EVIDENCE_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval between checks for a key press and for new evidence.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Watch a cluster in a terminal.
 ///
-/// Shows throughput, latency, suspected primaries, refusals, and each replica's role, view and progress. In the table, `stable`
-/// and `high` are the watermarks, `VC` counts view changes, and `?` marks a view that has not been entered yet.
+/// Shows throughput, latency, replicas that lied, suspected primaries, refusals, and each replica's role, view and progress. In
+/// the table, `stable` and `high` are the watermarks, `VC` counts view changes, `proofs` counts the evidence that the
+/// replica holds against others, and `?` marks a view that has not been entered yet.
 ///
 /// Needs a terminal of at least 80x24. Press q to quit.
 #[derive(clap::Args)]
@@ -28,47 +36,73 @@ pub struct Top {
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = crate::client_home::parse_time)]
     interval: Duration,
     #[command(flatten)]
-    options: ClientOptions,
+    options: ObserverOptions,
 }
 
 impl Top {
     pub fn run(self) -> ExitCode {
         if !std::io::stdout().is_terminal() {
             let message = "pbft top needs a terminal: use pbft status for one-off or JSON output";
-            return self.options.format.fail(&Failure::new(ExitCode::Usage, "Usage", message));
+            return self.options.client.format.fail(&Failure::new(ExitCode::Usage, "Usage", message));
         }
-        let result = self.options.run(|cluster| self.watch(cluster));
+        let result = self.options.run(async |observer| self.watch(observer).await);
         match result {
             Ok(()) => ExitCode::Yes,
             Err(failure) => Format::Table.fail(&failure),
         }
     }
 
-    async fn watch(&self, cluster: Cluster) -> Result<(), Failure> {
+    async fn watch(&self, observer: Observer) -> Result<(), Failure> {
         let mut terminal = ratatui::try_init().map_err(Failure::io)?;
-        let result = self.redraw(&cluster, &mut terminal).await;
+        let history = RefCell::new(History { seen_by: observer.seen_by(), ..History::default() });
+        let result = tokio::select! {
+            result = self.redraw(&observer, &history, &mut terminal) => result,
+            never = collect_lies(&observer, &history) => match never {},
+        };
         ratatui::restore();
         result
     }
 
-    async fn redraw(&self, cluster: &Cluster, terminal: &mut ratatui::DefaultTerminal) -> Result<(), Failure> {
-        let mut history = History::default();
+    async fn redraw(
+        &self,
+        observer: &Observer,
+        history: &RefCell<History>,
+        terminal: &mut ratatui::DefaultTerminal,
+    ) -> Result<(), Failure> {
         let mut before = Instant::now();
         loop {
-            let reports = cluster.client.reports(REPORT_TIMEOUT.min(self.interval)).await;
+            let (reports, problem) = match observer.reports(REPORT_TIMEOUT.min(self.interval)).await {
+                Ok(reports) => (reports, observer.connection_problem().await),
+                Err(failure) => (Reports::new(), Some(failure.message)),
+            };
             let now = Instant::now();
-            let reports = reports.into_iter().filter_map(|(id, report)| Some((id, report?))).collect();
-            history.add(reports, now.saturating_duration_since(before));
+            history.borrow_mut().add(reports, now.saturating_duration_since(before));
+            history.borrow_mut().problem = problem;
             before = now;
-            terminal.draw(|frame| draw::draw(frame, &cluster.genesis, &history)).map_err(Failure::io)?;
+            terminal.draw(|frame| draw::draw(frame, &observer.genesis, &history.borrow())).map_err(Failure::io)?;
             let next = now.checked_add(self.interval);
             while next.is_some_and(|next| Instant::now() < next) {
                 if quit_requested()? {
                     return Ok(());
                 }
-                tokio::time::sleep(Duration::from_millis(50)).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
+    }
+}
+
+/// Fetches evidence whenever a replica reports more than is known. It runs beside the drawing, which it must not delay.
+async fn collect_lies(observer: &Observer, history: &RefCell<History>) -> Infallible {
+    loop {
+        let known = history.borrow().lies.len() as u64;
+        if history.borrow().reports.values().all(|report| report.evidence <= known) {
+            sleep(POLL_INTERVAL).await;
+            continue;
+        }
+        let reports = history.borrow().reports.clone();
+        let lies = observer.lies(&reports).await;
+        history.borrow_mut().lies.extend(lies);
+        sleep(EVIDENCE_INTERVAL).await;
     }
 }
 

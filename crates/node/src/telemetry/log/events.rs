@@ -46,6 +46,9 @@ pub fn log_event(event: &Event, shared: &Shared) {
                 "a certified state has taken the place of the diverged one"
             );
         }
+        Event::PeerStranded { peer, view } => {
+            tracing::warn!(event = "peer_stranded", %peer, view = view.0, "a replica waits alone in the next view: moving up to it");
+        }
         Event::Alarm(alarm) => {
             meters.alarms.add(alarm.name(), 1);
             tracing::error!(event = "alarm", alarm = alarm.name(), view = in_view, "{alarm}");

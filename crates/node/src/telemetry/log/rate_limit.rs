@@ -1,5 +1,7 @@
 //! Rate limiting of log lines per call site.
 
+use crate::telemetry::log::output;
+use crate::telemetry::log::queue::LineQueue;
 use pbft_replica::Bucket;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -30,7 +32,7 @@ static UNREPORTED: Mutex<BTreeMap<String, u64>> = Mutex::new(BTreeMap::new());
 /// Returns the number of lines logged at each level, and the number dropped.
 pub fn line_counts() -> (impl Iterator<Item = (Level, u64)>, u64) {
     let counts = LEVELS.into_iter().zip(&LINES).map(|(level, count)| (level, count.load(Ordering::Relaxed)));
-    (counts, DROPPED.load(Ordering::Relaxed))
+    (counts, DROPPED.load(Ordering::Relaxed).saturating_add(output::queue().map_or(0, LineQueue::dropped)))
 }
 
 /// Periodically logs how many lines were dropped.
@@ -41,7 +43,11 @@ pub async fn report_dropped_periodically() {
     }
 }
 
-fn report_dropped() {
+/// Logs how many lines were dropped since the last report.
+pub fn report_dropped() {
+    if let Some(lines) = output::queue().and_then(LineQueue::take_unreported) {
+        tracing::warn!(event = "lines_left_out", what = "unwritten", lines, "dropped log lines that standard error did not accept");
+    }
     let unreported = std::mem::take(&mut *UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner));
     for (what, lines) in unreported {
         tracing::warn!(event = "lines_left_out", what, lines, "dropped log lines that exceeded the rate limit");

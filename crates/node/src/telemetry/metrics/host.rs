@@ -1,5 +1,6 @@
 //! Metrics for the process, CPU time by stage, queues, the disk and the log.
 
+use crate::escape::escape_lines;
 use crate::shared::MAX_JOURNAL_BACKLOG_BYTES;
 use crate::telemetry::cpu::process_cpu;
 use crate::telemetry::inspector::Inspector;
@@ -34,10 +35,11 @@ fn process_metrics(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     let bound = "Memory bound that follows from the limits, excluding the service's state.";
     writer.gauge("pbft_memory_limit_bytes", bound, inspector.memory_bound)?;
     let (replica, cluster) = (inspector.replica.to_string(), inspector.genesis.cluster_id().to_string());
+    let name = escape_lines(&inspector.genesis.name); // the encoder escapes newlines
     let labels = vec![
         ("replica", replica.as_str()),
         ("cluster", cluster.as_str()),
-        ("cluster_name", inspector.genesis.name.as_str()),
+        ("cluster_name", name.as_str()),
         ("version", crate::VERSION),
     ];
     writer.gauges("pbft_build_info", "Always 1; labelled with the replica ID, cluster and version.", [(labels, 1)])
@@ -70,7 +72,7 @@ fn disk(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     writer.flag("pbft_state_transfer_full", "Whether state transfer is waiting for free disk space.", full)?;
     let bytes = shared.meters.snapshot_bytes.load(Ordering::Relaxed);
     writer.gauge("pbft_snapshot_bytes", "Size of the last snapshot since startup; 0 if there is none.", bytes)?;
-    if let Some(space) = process::disk_space(&inspector.data) {
+    if let Some(space) = inspector.disk.space() {
         writer.gauge("pbft_disk_free_bytes", "Free space on the journal's disk.", space.free_bytes)?;
         writer.gauge("pbft_disk_size_bytes", "Size of the journal's disk.", space.size_bytes)?;
     }
@@ -82,5 +84,5 @@ fn log_lines(writer: &mut Writer<'_>) -> Result {
     let lines: Vec<(String, u64)> = lines.map(|(level, count)| (level.to_string().to_lowercase(), count)).collect();
     let lines = lines.iter().map(|(level, count)| (vec![("level", level.as_str())], *count));
     writer.counters("pbft_log_lines", "Log lines of the process, by level.", lines)?;
-    writer.counter("pbft_log_lines_left_out", "Log lines dropped by the rate limiter.", dropped)
+    writer.counter("pbft_log_lines_left_out", "Log lines dropped by the rate limiter, or not accepted by standard error.", dropped)
 }

@@ -98,6 +98,7 @@ impl Replica {
             return Err(Rejection::Stale);
         }
         self.apply_stable(certificate);
+        self.fetch_state_if_batch_is_gone();
         Ok(())
     }
 
@@ -106,6 +107,7 @@ impl Replica {
         self.advance_stable(certificate);
         self.collect_garbage();
         self.dispatch();
+        self.retry_parked();
         // The new-view may have been waiting for a body that is no longer needed (R12).
         self.try_new_view();
     }

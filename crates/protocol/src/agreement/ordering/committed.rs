@@ -8,7 +8,7 @@ use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
 use crate::execution::Ordered;
 use pbft_crypto::Digest;
-use pbft_message::{Batch, CommitCertificate, SequenceNumber, Verified};
+use pbft_message::{Batch, CommitCertificate, SequenceNumber, Verified, View};
 use std::collections::BTreeSet;
 
 impl Replica {
@@ -183,15 +183,21 @@ impl Replica {
         }
     }
 
-    fn retain_needed_bodies(&mut self) {
-        let needed = self.needed_bodies();
+    /// Evicts the bodies that were only proposed, in a view that this replica has left. Any replica that prepared one keeps it.
+    pub(super) fn evict_abandoned(&mut self) {
+        let needed = self.needed_bodies(self.view);
         self.bodies.retain(&needed);
     }
 
-    /// The digests that the log, commit certificates, view-changes or new-views refer to.
-    fn needed_bodies(&self) -> BTreeSet<Digest> {
+    fn retain_needed_bodies(&mut self) {
+        let needed = self.needed_bodies(View(0));
+        self.bodies.retain(&needed);
+    }
+
+    /// The digests that certificates, view-changes, new-views, or proposals from view `since` onwards refer to.
+    fn needed_bodies(&self, since: View) -> BTreeSet<Digest> {
         let slots = self.log.slots().flat_map(|(_, slot)| {
-            let header = slot.header.as_ref().map(|header| header.signed.digest);
+            let header = slot.header.as_ref().filter(|header| header.signed.view >= since).map(|header| header.signed.digest);
             let prepared = slot.prepared.as_ref().map(|certificate| certificate.digest);
             header.into_iter().chain(prepared)
         });

@@ -40,7 +40,7 @@ pub(crate) struct Slot {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
     pub signed: Verified<Signed<PrePrepare>>,
-    /// False while the pre-prepare is parked: its body is missing, or its time is too far in the future.
+    /// False while the pre-prepare is parked: its body is missing, its time is too far ahead, or it waits for a checkpoint.
     pub accepted: bool,
 }
 

@@ -42,10 +42,7 @@ impl Replica {
             }
         }
         if let Proposal::Valid(batch) = body {
-            if !self.free_space_for(&batch) && !self.must_store(sequence) {
-                return Err(Rejection::LogFull);
-            }
-            self.bodies.hold(batch, false);
+            self.store_body(batch, self.must_store(sequence))?;
         }
         if let Some(slot) = self.log.slot_mut(sequence) {
             slot.header.get_or_insert(Header { signed: header, accepted: false });
@@ -55,13 +52,21 @@ impl Replica {
         Ok(())
     }
 
-    /// Stores a body if it fits the memory limit (R19). `force` overrides the limit for a body without which nothing can be freed.
-    pub(crate) fn store_body(&mut self, batch: Verified<Batch>, force: bool) -> Result<(), Rejection> {
-        if !self.free_space_for(&batch) && !force {
+    /// Stores a body if it fits the memory limit (R19). `is_next` marks the next batch to execute, without which nothing is freed.
+    pub(crate) fn store_body(&mut self, batch: Verified<Batch>, is_next: bool) -> Result<(), Rejection> {
+        if !self.free_space_for(&batch) && !self.may_exceed_limit(batch.digest(), is_next) {
             return Err(Rejection::LogFull);
         }
         self.bodies.hold(batch, false);
         Ok(())
+    }
+
+    /// Whether to store a body that does not fit. The next batch may exceed the limit once; a checkpoint or a view change then
+    /// frees memory. Nothing frees it for the batches that a view change carries over, so those are never refused.
+    fn may_exceed_limit(&self, digest: Digest, is_next: bool) -> bool {
+        let is_cited = || self.view_changes.cited_digests(self.log.low()).any(|cited| cited == digest);
+        let builds_new_view = !self.active && self.is_primary();
+        (is_next && self.bodies.bytes() <= self.config.limits.body_bytes) || ((is_next || builds_new_view) && is_cited())
     }
 
     /// Whether to store a proposal despite the memory limit: without the next batch to execute, nothing is ever freed. The
@@ -74,14 +79,17 @@ impl Replica {
         sequence == self.ordering.executed_or_fetching().next()
     }
 
-    /// Returns whether the batch fits, evicting settled batches if needed. They are kept only for lagging peers, and a replica
-    /// that is catching up reaches no checkpoint that would free them.
+    /// Returns whether the batch fits, after evicting settled batches and abandoned proposals if needed. Settled batches are kept
+    /// only for lagging peers, and a replica that is catching up reaches no checkpoint that would free them.
     fn free_space_for(&mut self, batch: &Verified<Batch>) -> bool {
         let fits = |replica: &Self| replica.bodies.bytes().saturating_add(batch.bytes().len()) <= replica.config.limits.body_bytes;
         if self.bodies.holds(&batch.digest()) || fits(self) {
             return true;
         }
         self.evict_settled(self.config.limits.settled_bytes(), self.log.low());
+        if !fits(self) {
+            self.evict_abandoned();
+        }
         fits(self)
     }
 
@@ -102,7 +110,7 @@ impl Replica {
         if !self.bodies.holds(&header.digest) {
             return self.request_body(header.digest);
         }
-        if self.is_from_the_future(&header) {
+        if self.is_from_the_future(&header) || !self.has_log_memory_for(&header) {
             return;
         }
         self.journal_body(&header.digest);
@@ -119,6 +127,7 @@ impl Replica {
         self.send_prepare(&header);
         self.try_prepared(sequence);
         self.measure_proposal(sequence);
+        self.track_accepted(sequence, self.bodies.size(&header.digest));
     }
 
     /// Whether a new proposal's time is too far ahead. It then stays parked: it is not rejected and causes no suspicion (R3).
@@ -135,7 +144,8 @@ impl Replica {
         ahead > 0
     }
 
-    pub(crate) fn on_parked_timeout(&mut self) {
+    /// Accepts the parked pre-prepares that now meet all conditions.
+    pub(crate) fn retry_parked(&mut self) {
         let parked: Vec<SequenceNumber> = self
             .log
             .slots()

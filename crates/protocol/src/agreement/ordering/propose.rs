@@ -2,6 +2,7 @@
 
 use super::log::{Header, Slot};
 use super::state::LARGE_BATCH_DIVISOR;
+use crate::Now;
 use crate::agreement::effects::{Action, Deferred};
 use crate::agreement::record::Record;
 use crate::agreement::replica::Replica;
@@ -119,6 +120,14 @@ impl Replica {
         self.proposed_bytes() >= self.config.limits.body_bytes / 2
     }
 
+    /// Whether a backup may accept this new proposal: it takes no more above h than a correct primary proposes. Over half of the
+    /// correct replicas accept each prepared batch, so all that a view prepares then fits into the next primary (R19).
+    pub(super) fn has_log_memory_for(&self, header: &PrePrepare) -> bool {
+        let max = (self.config.limits.body_bytes / 2).saturating_add(self.genesis().parameters.max_batch_bytes);
+        let is_exempt = header.digest == NULL_DIGEST || header.sequence <= self.view_changes.reproposed_through;
+        is_exempt || self.bodies.bytes() <= max || self.proposed_bytes().saturating_add(self.bodies.size(&header.digest)) <= max
+    }
+
     fn proposed_bytes(&self) -> usize {
         let digests = self.log.slots().filter_map(|(_, slot)| slot.accepted()).map(|header| header.digest);
         digests.fold(0, |sum: usize, digest| sum.saturating_add(self.bodies.size(&digest)))
@@ -138,13 +147,27 @@ impl Replica {
         if let Some(batch) = body {
             self.config.authenticator.remember(&batch);
             self.bodies.hold(batch, false);
+            let (base, interval) = (self.config.timing.idle_checkpoint, self.genesis().parameters.checkpoint_interval);
+            self.proposer.idle.record_batch(now, base, interval);
+            self.timers.set(Timer::IdleCheckpoint, self.proposer.idle.deadline(base));
         }
         let header = header.into_inner();
+        self.announce_proposal(&header, &bytes);
         self.output.at_once(Action::Broadcast(Message::PrePrepare { header: header.clone(), body: bytes }));
         self.journal_body(&digest);
         self.output.record(Record::PrePrepare(header));
-        self.timers.set(Timer::IdleCheckpoint, now.saturating_add(self.config.timing.idle_checkpoint));
         self.try_prepared(sequence);
+    }
+
+    /// Reports that a client waits for a stable checkpoint. The primary then pads the log once it has been idle for
+    /// `timing.idle_checkpoint`, however long the recent pauses between requests were (R9).
+    pub fn handle_checkpoint_request(&mut self, now: Now) {
+        self.now = now;
+        self.proposer.idle.reset();
+        if self.may_propose() {
+            let deadline = self.proposer.idle.deadline(self.config.timing.idle_checkpoint);
+            self.timers.set_at_most(Timer::IdleCheckpoint, deadline.max(now.monotonic));
+        }
     }
 
     /// After an idle period, pads the log with null requests up to the next checkpoint, once (R9).

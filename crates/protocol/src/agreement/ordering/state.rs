@@ -1,5 +1,6 @@
 //! The committed batches, the progress of execution, and the primary's counters.
 
+use super::idle::IdleDelay;
 use pbft_crypto::Digest;
 use pbft_message::{CommitCertificate, PrePrepare, SequenceNumber, Verified};
 use std::collections::BTreeMap;
@@ -15,6 +16,13 @@ pub(crate) struct Proposer {
     pub next_sequence: SequenceNumber,
     /// The counter in the last heartbeat sent.
     pub heartbeat: u64,
+    pub(super) idle: IdleDelay,
+}
+
+impl Default for Proposer {
+    fn default() -> Self {
+        Self { next_sequence: SequenceNumber(1), heartbeat: 0, idle: IdleDelay::default() }
+    }
 }
 
 /// The committed batches, and the progress of execution.

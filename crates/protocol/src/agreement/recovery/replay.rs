@@ -151,6 +151,7 @@ impl Replica {
             }
             self.suspect_if_proven_faulty();
         }
+        self.act_on_view_changes();
         // Do this in any view: a full log may be waiting for this replica's checkpoint (R9).
         self.catch_up_on_votes();
     }

@@ -62,6 +62,11 @@ impl ClientQueue {
     fn is_full(&self, max: usize) -> bool {
         self.unproposed.len() >= max || self.requests.len() >= max.saturating_mul(2)
     }
+
+    /// The request in the client's reserved entry, which a proposal vacates. After a view change there may be several.
+    fn reserved(&self) -> Option<Timestamp> {
+        self.unproposed.iter().rev().copied().find(|timestamp| self.requests.get(timestamp).is_some_and(|pending| pending.reserved))
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,8 +76,8 @@ struct Pending {
     /// The time of arrival.
     since: Duration,
     watched: bool,
-    /// Whether it occupies the client's reserved entry: a replica relayed it, or it was admitted to a full pool.
-    relayed: bool,
+    /// Whether it was admitted to a full pool or queue, through the client's reserved entry.
+    reserved: bool,
 }
 
 /// The outcome of adding an acceptable request to the pool.
@@ -115,9 +120,9 @@ impl RequestPool {
         self.bytes
     }
 
-    /// The number of authorised clients.
-    pub fn clients(&self) -> usize {
-        self.windows.len()
+    /// The bound on `count`: the limit, as many again that were proposed from reserved entries, and each client's reserved entry.
+    pub fn max_count(&self) -> usize {
+        self.limits.count.saturating_mul(2).saturating_add(self.windows.len())
     }
 
     /// The ordered timestamps of each authorised client.
@@ -131,7 +136,8 @@ impl RequestPool {
     }
 
     /// Adds a request. With `watch`, its timer runs from `now` (R10). A request `relayed` by a replica may use its client's one
-    /// reserved entry, which is available until the pool reaches twice its byte limit (R19).
+    /// reserved entry, which is available until the pool reaches twice its limits (R19). It displaces a higher timestamp there:
+    /// backups time the lowest, so refusing it would let the client depose the primary.
     pub fn take(
         &mut self,
         request: Verified<Signed<Request>>,
@@ -150,7 +156,8 @@ impl RequestPool {
         let digest = request.digest(domain);
         if let Some(known) = self.waiting.get_mut(&client).and_then(|waiting| waiting.requests.get_mut(&timestamp)) {
             if known.digest != digest {
-                return Err(RequestRefusal::TimestampReused);
+                // Either request may still be executed, so only the client table can refuse one for good (R8).
+                return Err(RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS });
             }
             let newly_watched = watch && !known.watched;
             known.watched |= newly_watched;
@@ -163,15 +170,15 @@ impl RequestPool {
         let bytes = self.bytes.saturating_add(request.size());
         let full = self.count >= self.limits.count || bytes > self.limits.bytes;
         let waiting = self.waiting.get(&client);
-        let has_relayed = |waiting: &ClientQueue| waiting.requests.values().any(|pending| pending.relayed);
         let is_busy = full || waiting.is_some_and(|waiting| waiting.is_full(self.limits.per_client));
         // A client with no waiting request may use it too, so that a few clients cannot fill the pool and lock out the rest.
         let may_be_reserved = relayed || waiting.is_none();
-        let is_reserved = may_be_reserved && !waiting.is_some_and(has_relayed) && bytes <= self.limits.bytes.saturating_mul(2);
+        let displaced = waiting.filter(|_| is_busy && relayed).and_then(ClientQueue::reserved);
+        let has_entry = displaced.map_or(self.count < self.max_count(), |occupant| timestamp < occupant);
+        let is_reserved = may_be_reserved && has_entry && bytes <= self.limits.bytes.saturating_mul(2);
         if is_busy && !is_reserved {
             return Err(RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS });
         }
-        let relayed = relayed || is_busy;
         let waiting = self.waiting.entry(client).or_default();
         self.count = self.count.saturating_add(1);
         self.bytes = bytes;
@@ -180,7 +187,10 @@ impl RequestPool {
         }
         waiting.unproposed.insert(timestamp);
         self.unproposed = self.unproposed.saturating_add(1);
-        waiting.requests.insert(timestamp, Pending { request, digest, since: now, watched: watch, relayed });
+        waiting.requests.insert(timestamp, Pending { request, digest, since: now, watched: watch, reserved: is_busy });
+        if let Some(displaced) = displaced {
+            self.remove(client, displaced, now);
+        }
         if watch {
             self.watch_lowest(client, now);
             return Ok(Admitted::Watched);
@@ -242,6 +252,17 @@ impl RequestPool {
             Some((&pending.request, since))
         });
         lowest.min_by_key(|(_, since)| *since)
+    }
+
+    /// Returns the request if it is waiting.
+    pub fn get(&self, client: ClientId, timestamp: Timestamp) -> Option<&Verified<Signed<Request>>> {
+        self.waiting.get(&client)?.requests.get(&timestamp).map(|pending| &pending.request)
+    }
+
+    /// Whether the client may use this timestamp, and no request with it is waiting.
+    pub fn is_new(&self, client: ClientId, timestamp: Timestamp) -> bool {
+        let is_usable = self.windows.get(&client).is_some_and(|window| window.admits(timestamp) == Admission::New);
+        is_usable && self.get(client, timestamp).is_none()
     }
 
     /// Returns the request if it is waiting and not yet proposed.
@@ -382,6 +403,13 @@ impl RequestPool {
     /// The start of the oldest running request timer.
     pub fn watched_since(&self) -> Option<Duration> {
         self.watched.first().map(|(since, _)| *since)
+    }
+
+    /// The start of the oldest running request timer, and the size of its request.
+    pub fn oldest_watched(&self) -> Option<(Duration, usize)> {
+        let (since, client) = *self.watched.first()?;
+        let lowest = self.waiting.get(&client).and_then(|waiting| waiting.lowest_watched);
+        Some((since, lowest.and_then(|(timestamp, _)| self.get(client, timestamp)).map_or(0, |request| request.size())))
     }
 
     /// Moves the start of every request timer forward to at least `from`.

@@ -5,7 +5,7 @@ use crate::Now;
 use crate::agreement::effects::Action;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
-use pbft_message::{Message, Request, RequestRefusal, Signed, Verified};
+use pbft_message::{Request, RequestRefusal, Signed, Verified};
 
 impl Replica {
     /// Handles a request that came directly from its client.
@@ -26,9 +26,9 @@ impl Replica {
     /// (R2, R10). Broadcasting every request would cost n² messages each, just when load makes clients retry at all replicas.
     fn relay(&mut self, request: Signed<Request>) {
         if self.requests.mark_direct(request.client, request.timestamp) {
-            self.output.at_once(Action::Broadcast(Message::Request(request)));
+            self.relay_to_all(request);
         } else if self.active {
-            self.output.at_once(Action::Send(self.primary(), Message::Request(request)));
+            self.relay_to(self.primary(), request);
         }
     }
 
@@ -36,7 +36,7 @@ impl Replica {
     pub(crate) fn relay_new_lowest(&mut self) {
         let is_active_primary = self.is_active_primary();
         for request in self.requests.take_new_lowest().into_iter().filter(|_| !is_active_primary) {
-            self.output.at_once(Action::Broadcast(Message::Request(request.into_inner())));
+            self.relay_to_all(request.into_inner());
         }
     }
 

@@ -9,7 +9,6 @@ use crate::agreement::recovery::state::Repair;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
-use crate::transmission_time;
 use pbft_message::{Blob, Message, NULL_DIGEST, PrePrepare, RecoveryResponse, ReplicaId, SequenceNumber, Status};
 use std::time::Duration;
 
@@ -55,6 +54,7 @@ impl Replica {
         self.consider_state_transfer();
         self.check_full_log();
         self.remind_primary();
+        self.review_downloads();
         self.timers.set(Timer::Status, self.now.monotonic.saturating_add(self.status_period()));
     }
 
@@ -76,8 +76,12 @@ impl Replica {
         let primary = self.primary();
         let half = self.timeout().checked_div(2).unwrap_or_default();
         for request in self.requests.reminders(self.now.monotonic, half) {
-            let request = Message::Request(request.into_inner());
-            self.output.at_once(if self.active { Action::Send(primary, request) } else { Action::Broadcast(request) });
+            if self.active {
+                self.offer_to_backups(&request);
+                self.relay_to(primary, request.into_inner());
+            } else {
+                self.relay_to_all(request.into_inner());
+            }
         }
     }
 
@@ -142,6 +146,18 @@ impl Replica {
         }
     }
 
+    /// Starts a state transfer without waiting if a weak quorum has dropped the next batch, and no peer offers it (R14).
+    pub(crate) fn fetch_state_if_batch_is_gone(&mut self) {
+        let next = self.ordering.executed.next();
+        let statuses = || self.peers.values().filter_map(|peer| peer.status.as_ref());
+        let dropped = statuses().filter(|status| status.oldest_served > next).count();
+        let is_offered = statuses().any(|status| status.executed >= next && status.oldest_served <= next);
+        let is_missing = self.ordering.frontier < next && self.ordering.transferring.is_none() && !self.has_diverged();
+        if is_missing && !is_offered && dropped >= self.genesis().weak_quorum() {
+            self.fetch_newest_state();
+        }
+    }
+
     /// Raises an alarm, once, if the log stays full without a stable checkpoint. The quorum is never lowered (R9).
     fn check_full_log(&mut self) {
         let high = self.log.high();
@@ -176,6 +192,7 @@ impl Replica {
         peer.answered_at = Some(now);
         self.answer_recovery(from, &status);
         self.answer_view(from, &status);
+        self.follow_if_stranded(from, &status);
         self.answer_checkpoint(from, &status);
         // A recovering replica accepts no batches (R16). It asks for them with its next status.
         if status.asks.is_none() {
@@ -219,7 +236,7 @@ impl Replica {
     /// period, and at most half the timeout. Earlier copies of view-changes and new-views would congest a large cluster so much
     /// that it never enters a view (R23).
     pub(crate) fn retransmit_pause(&self, bytes: usize) -> Duration {
-        let time = transmission_time(bytes.saturating_mul(self.peers.len())).saturating_sub(self.config.timing.status);
+        let time = self.transmission_time(bytes.saturating_mul(self.peers.len())).saturating_sub(self.config.timing.status);
         time.min(self.timeout().checked_div(2).unwrap_or_default())
     }
 
@@ -243,12 +260,15 @@ impl Replica {
         let (mut served, mut sent) = (status.executed, 0_usize);
         let cutoff = self.now.monotonic.saturating_sub(self.retransmit_delay());
         let from_here = self.serve_from(from, status.executed);
-        for (sequence, committed) in self.ordering.committed_above(from_here).take(MAX_ANSWER_SLOTS) {
+        let horizon = self.catch_up_horizon(from, status.executed);
+        let in_reach =
+            self.ordering.committed_above(from_here).take_while(|(sequence, _)| horizon.is_none_or(|end| *sequence < end));
+        for (sequence, committed) in in_reach.take(MAX_ANSWER_SLOTS) {
             if has_bit(&status.committed, sequence, status.low_watermark) {
                 continue;
             }
             // The proposal may still be in flight, and later batches are useless without it.
-            if committed.at.saturating_add(transmission_time(self.bodies.size(&committed.certificate.digest))) > cutoff {
+            if committed.at.saturating_add(self.transmission_time(self.bodies.size(&committed.certificate.digest))) > cutoff {
                 break;
             }
             let certificate = (*committed.certificate).clone();
@@ -259,18 +279,19 @@ impl Replica {
                 break;
             }
             remaining = remaining.saturating_sub(body.len().saturating_add(512));
-            sent = sent.saturating_add(body.len());
-            answers.push(Message::Committed { certificate, body });
+            let answer = self.committed_batch(from, certificate, body);
+            sent = sent.saturating_add(if let Message::Committed { body, .. } = &answer { body.len() } else { 0 });
+            answers.push(answer);
             served = sequence;
         }
         if let (false, Some(peer)) = (answers.is_empty(), self.peers.get_mut(&from)) {
-            peer.served = (served, self.now.monotonic.saturating_add(transmission_time(sent)));
+            peer.served = (served, self.now.monotonic.saturating_add(self.bandwidth.transmission_time(sent)));
         }
         if answers.is_empty() && status.view == self.view && status.active && self.active {
             answers = self.own_messages_for(from, status, cutoff);
             let proposed =
                 answers.iter().map(|message| if let Message::PrePrepare { body, .. } = message { body.len() } else { 0 });
-            let time = transmission_time(proposed.sum());
+            let time = self.transmission_time(proposed.sum());
             if let (false, Some(peer)) = (time.is_zero(), self.peers.get_mut(&from)) {
                 peer.proposals_until = self.now.monotonic.saturating_add(time);
             }
@@ -308,7 +329,7 @@ impl Replica {
         for (sequence, slot) in slots.take(MAX_ANSWER_SLOTS) {
             if !has_bit(&status.prepared, sequence, status.low_watermark) {
                 let arrives =
-                    |header: &PrePrepare| slot.sent_at.saturating_add(transmission_time(self.bodies.size(&header.digest)));
+                    |header: &PrePrepare| slot.sent_at.saturating_add(self.transmission_time(self.bodies.size(&header.digest)));
                 let proposed = slot.accepted().filter(|header| header.replica == id && proposes && arrives(header) <= cutoff);
                 // A peer that has sent its prepare has the proposal.
                 if let Some(header) = proposed.filter(|_| !slot.prepares.contains_key(&peer)) {
@@ -317,7 +338,7 @@ impl Replica {
                         break;
                     }
                     remaining = remaining.saturating_sub(body.len());
-                    messages.push(Message::PrePrepare { header: (**header).clone(), body });
+                    messages.push(self.repeated_proposal(peer, header, body));
                 }
                 if let Some((prepare, pre_prepare)) = slot.prepares.get(&id) {
                     messages.push(Message::Prepare { prepare: (**prepare).clone(), pre_prepare: *pre_prepare });

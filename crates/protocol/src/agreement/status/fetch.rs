@@ -5,7 +5,7 @@ use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
 use pbft_crypto::Digest;
-use pbft_message::{Evidence, Message, Proposal, ReplicaId};
+use pbft_message::{Descriptor, Evidence, Message, Proposal, ReplicaId};
 
 /// Maximum bodies requested each time the fetch timer expires.
 const MAX_FETCHES: usize = 64;
@@ -22,6 +22,9 @@ impl Replica {
     }
 
     fn fetch(&mut self, digest: Digest) {
+        if self.is_in_transit(&digest) {
+            return;
+        }
         let Some(attempt) = self.bodies.wanted.get_mut(&digest) else { return };
         let others: Vec<ReplicaId> = self.peers.keys().copied().collect();
         // Different replicas begin with different peers.
@@ -38,6 +41,7 @@ impl Replica {
         if wanted.is_empty() {
             return;
         }
+        wanted.retain(|(_, digest)| !self.is_in_transit(digest));
         wanted.sort_unstable();
         for (_, digest) in wanted.into_iter().take(MAX_FETCHES) {
             self.fetch(digest);
@@ -47,6 +51,7 @@ impl Replica {
 
     pub(crate) fn on_fetch_body(&mut self, from: ReplicaId, digest: Digest) -> Result<(), Rejection> {
         let body = self.bodies.get(&digest).map(|batch| batch.bytes().clone()).ok_or(Rejection::Unsolicited)?;
+        self.announce_body(from, Descriptor::new(digest, body.len()));
         self.output.at_once(Action::Send(from, Message::Body(body)));
         Ok(())
     }
@@ -62,9 +67,7 @@ impl Replica {
                 let next = self.ordering.executed_or_fetching().next();
                 let proposed = self.log.slot(next).and_then(|slot| slot.header.as_ref()).map(|header| header.signed.digest);
                 let is_next = self.ordering.committed_digest(next).or(proposed) == Some(digest);
-                // A view cannot start without the bodies that it re-proposes.
-                let is_cited = || self.view_changes.cited_digests(self.log.low()).any(|cited| cited == digest);
-                self.store_body(batch, is_next || (!self.active && is_cited()))?;
+                self.store_body(batch, is_next)?;
                 self.body_arrived(digest);
                 Ok(())
             }

@@ -75,8 +75,7 @@ impl Replica {
             body_bytes: limits.body_bytes.saturating_add(genesis.parameters.max_batch_bytes),
             // Bodies named by the log, by commit certificates, by view-changes and by new-views.
             wanted_bodies: window.saturating_mul(replicas.saturating_add(6)),
-            // Each client has one reserved entry.
-            requests: limits.pending_requests.saturating_add(self.requests.clients()),
+            requests: self.requests.max_count(),
             // This replica's own checkpoints are held twice, plus their state digests.
             checkpoints: checkpoints.saturating_add(1).saturating_mul(replicas.saturating_add(2)),
             view_changes: replicas,

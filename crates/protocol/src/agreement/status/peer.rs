@@ -1,5 +1,7 @@
 //! The state that a replica keeps for each peer.
 
+use crate::agreement::transfer::downloads::Downloads;
+use crate::agreement::view_change::stranded::Strandings;
 use pbft_message::{SequenceNumber, Status, View, Votes};
 use std::time::Duration;
 
@@ -12,6 +14,8 @@ pub(crate) struct Peer {
     pub answered_at: Option<Duration>,
     /// The view whose primary it suspects, and the expiry time. A suspicion lapses unless it is repeated.
     pub suspects: Option<(View, Duration)>,
+    /// The times that it waited alone in the next view.
+    pub strandings: Strandings,
     /// Its highest heartbeat counter in this view.
     pub heartbeat: u64,
     /// The last committed batch sent to it, and the estimated time of arrival.
@@ -22,6 +26,10 @@ pub(crate) struct Peer {
     pub new_view_until: Duration,
     /// Its highest votes, which are reported back to it after it restarts (R16).
     pub votes: Votes,
+    /// Whether its wire version has notices (R24).
+    pub takes_notices: bool,
+    /// The bodies expected from it (R24).
+    pub downloads: Downloads,
 }
 
 impl Peer {

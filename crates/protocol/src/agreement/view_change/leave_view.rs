@@ -1,6 +1,7 @@
 //! Suspecting the primary, and leaving its view once a weak quorum agrees (R10, R11).
 
 use super::state::Suspicion;
+use super::stranded::Follow;
 use crate::Now;
 use crate::agreement::effects::{Action, Deferred, Event};
 use crate::agreement::reason::Reason;
@@ -9,7 +10,7 @@ use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::status::peer::Peer;
 use crate::agreement::timers::{Timer, micros};
-use pbft_message::{Message, ReplicaId, Signed, Statement, Verified, View, ViewChange};
+use pbft_message::{Message, ReplicaId, Signed, Statement, Status, Verified, View, ViewChange};
 use std::time::Duration;
 
 impl Replica {
@@ -156,10 +157,34 @@ impl Replica {
         if self.has_primary_left() {
             self.suspect(Suspicion::Proven(Reason::PrimaryLeft));
         }
+        self.act_on_view_changes();
+        Ok(())
+    }
+
+    /// Takes every step that the held view-changes call for. A retransmitted one is ignored as a duplicate, so this must also run
+    /// when the replica resumes voting.
+    pub(crate) fn act_on_view_changes(&mut self) {
         self.count_suspicion();
         self.join_higher_view();
         self.after_view_change();
-        Ok(())
+    }
+
+    /// Asks for a view change on behalf of a peer whose status shows it waiting in the next view, at a limited rate (R10). This
+    /// SUSPECT counts only at other replicas: a faulty peer that tells just this one must not strand it in turn.
+    pub(crate) fn follow_if_stranded(&mut self, from: ReplicaId, status: &Status) {
+        let view = self.view.next();
+        let has_asked = self.view_changes.received.get(&from).is_some_and(|change| change.view == view);
+        let is_stranded = has_asked && status.view == view && !status.active && status.votes;
+        if !is_stranded || !self.active || !self.is_voting() {
+            return;
+        }
+        let Some(peer) = self.peers.get_mut(&from) else { return };
+        match peer.strandings.observe(view, self.now.monotonic, &self.config.timing) {
+            Follow::NotYet => return,
+            Follow::Start => self.report(Event::PeerStranded { peer: from, view }),
+            Follow::Repeat => {}
+        }
+        self.output.at_once(Action::Broadcast(Message::Suspect { view: self.view }));
     }
 
     /// Whether the primary has asked for a higher view, and so will never vote in this one again (R10).

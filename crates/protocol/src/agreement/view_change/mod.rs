@@ -5,4 +5,5 @@ pub(super) mod monitor;
 mod new_view;
 mod slow_primary;
 pub(super) mod state;
+pub(super) mod stranded;
 mod timeouts;

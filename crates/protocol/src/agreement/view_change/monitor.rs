@@ -13,7 +13,7 @@ const SLOW_THRESHOLD: usize = 8;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PrimaryMonitor {
     /// The start of the view. Waiting times count from here at the earliest.
-    pub(super) began: Duration,
+    pub began: Duration,
     /// The request being timed.
     pub(super) probe: Option<Probe>,
     /// The start of the current period in which a request waits and no batch is in flight.

@@ -11,6 +11,7 @@ use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
+use crate::agreement::transfer::flights::Flights;
 use pbft_crypto::Digest;
 use pbft_message::{
     Evidence, Message, NewView, NewViewPlan, PrePrepare, SequenceNumber, Signed, Statement, TooManyFaults, Verified, View,
@@ -145,10 +146,7 @@ impl Replica {
         self.timers.set(Timer::Status, now);
         self.report(Event::ViewEntered { view: self.view, primary: self.primary() });
         self.suspect_if_proven_faulty();
-        let parked: Vec<SequenceNumber> = self.log.slots().filter(|(_, slot)| slot.header.is_some()).map(|(s, _)| s).collect();
-        for sequence in parked {
-            self.try_accept(sequence);
-        }
+        self.retry_parked();
     }
 
     /// Suspects the primary on grounds that arrived before its new-view, or while this replica was not voting (R10).
@@ -176,6 +174,7 @@ impl Replica {
         self.drop_old_proposals(new_view);
         self.requests.requeue(self.now.monotonic);
         self.monitor.begin(self.now.monotonic);
+        self.flights = Flights::default();
         self.view_changes.suspicion = None;
         self.view_changes.grace = None;
         self.view_changes.built = None;
@@ -231,9 +230,9 @@ impl Replica {
         if self.is_primary() {
             return;
         }
-        let primary = self.primary();
-        for request in self.requests.all_unproposed() {
-            self.output.at_once(Action::Send(primary, Message::Request((**request).clone())));
+        let waiting: Vec<_> = self.requests.all_unproposed().cloned().collect();
+        for request in waiting {
+            self.relay_to(self.primary(), request.into_inner());
         }
     }
 }

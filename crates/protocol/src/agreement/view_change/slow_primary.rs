@@ -9,14 +9,12 @@
 //! batch accounts for as much idle time as its bytes need at the minimum assumed bandwidth.
 
 use super::monitor::Probe;
-use crate::agreement::effects::Action;
 use crate::agreement::ordering::log::Slot;
 use crate::agreement::ordering::state::LARGE_BATCH_DIVISOR;
 use crate::agreement::reason::Reason;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
-use crate::transmission_time;
-use pbft_message::{ClientId, Message, SequenceNumber};
+use pbft_message::{ClientId, LARGE_BODY_BYTES, SequenceNumber};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -45,7 +43,7 @@ impl Replica {
                 self.monitor.idle_since = None;
                 // Count only idle time ended by a proposal. A certificate or a state instead means that this replica lags.
                 if self.is_monitoring() && self.is_next_accepted() {
-                    self.record_sample(idle > self.tolerance());
+                    self.record_sample(idle > self.tolerance().saturating_add(self.next_transmission_time()));
                 }
             }
             _ => {}
@@ -69,7 +67,7 @@ impl Replica {
         let Some((request, _)) = self.requests.longest_unproposed() else { return };
         let (client, timestamp, since) = (request.client, request.timestamp, self.now.monotonic);
         self.monitor.probe =
-            Some(Probe { client, timestamp, since, repeated: since, transit: transmission_time(request.size()), others: 0 });
+            Some(Probe { client, timestamp, since, repeated: since, transit: self.transmission_time(request.size()), others: 0 });
         self.relay_probe();
     }
 
@@ -78,7 +76,7 @@ impl Replica {
         let Some(probe) = &mut self.monitor.probe else { return };
         let Some(request) = self.requests.unproposed(probe.client, probe.timestamp) else { return };
         probe.repeated = now;
-        self.output.at_once(Action::Send(primary, Message::Request((**request).clone())));
+        self.relay_to(primary, (**request).clone());
     }
 
     /// Whether a request waits although the primary could propose it: the re-proposals are committed, the log window is open,
@@ -96,6 +94,13 @@ impl Replica {
 
     fn is_next_accepted(&self) -> bool {
         self.is_accepted(self.ordering.frontier.next())
+    }
+
+    /// The transmission time of the next proposal, if it is large. Smaller proposals may have overtaken it (R24).
+    fn next_transmission_time(&self) -> Duration {
+        let header = self.log.slot(self.ordering.frontier.next()).and_then(Slot::accepted);
+        let bytes = header.map(|header| self.bodies.size(&header.digest)).filter(|bytes| *bytes >= LARGE_BODY_BYTES);
+        self.transmission_time(bytes.unwrap_or(0))
     }
 
     fn is_accepted(&self, sequence: SequenceNumber) -> bool {
@@ -137,7 +142,7 @@ impl Replica {
         let bytes = batch.map_or(0, |batch| batch.bytes().len());
         let large = self.is_large(requests.len(), bytes);
         let (now, tolerance) = (self.now.monotonic, self.tolerance());
-        let was_delayed = self.monitor.idle_for(now) > tolerance.saturating_add(transmission_time(bytes));
+        let was_delayed = self.monitor.idle_for(now) > tolerance.saturating_add(self.transmission_time(bytes));
         let backlog = self.genesis().parameters.requests_in_flight.div_ceil(BACKLOG_DIVISOR);
         let passed_over = self.monitor.probe.as_mut().is_some_and(|probe| {
             let others = requests.iter().filter(|other| other.client == probe.client).count();

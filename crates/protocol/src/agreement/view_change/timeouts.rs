@@ -16,7 +16,7 @@ impl Replica {
         if !self.active || self.is_primary() || exempt {
             return None;
         }
-        self.requests.watched_since().map(|since| since.saturating_add(self.timeout()))
+        self.request_deadline()
     }
 
     /// Suspects the primary for a missed deadline, unless this replica lags: then it first gets a grace period to catch up. It
@@ -108,7 +108,7 @@ impl Replica {
 
     fn is_anything_late(&self) -> bool {
         let now = self.now.monotonic;
-        let request = self.requests.watched_since().is_some_and(|since| since.saturating_add(self.timeout()) <= now);
+        let request = self.request_deadline().is_some_and(|deadline| deadline <= now);
         // These two timers stay unset after they expire, until the awaited event sets them again.
         let silent = !self.timers.runs(Timer::PrimaryAlive);
         let reproposed = !self.view_changes.outstanding.is_empty() && !self.timers.runs(Timer::Reproposed);

@@ -46,6 +46,19 @@ fn r08_a_timestamp_below_a_full_window_is_too_old() {
 }
 
 #[test]
+fn r08_the_timestamp_floor_is_the_highest_plausible_timestamp() {
+    let mut fixture = Fixture::new();
+    let mut floor_after = |timestamps: &[u64]| {
+        fixture.batch(timestamps.iter().map(|timestamp| request(0, *timestamp, &["append a x"])).collect());
+        fixture.executor.timestamp_floor(client(0)).0
+    };
+    assert_eq!(floor_after(&[20, 40, 30]), 40);
+    assert_eq!(floor_after(&[u64::MAX]), 40);
+    assert_eq!(floor_after(&[u64::MAX - 9, u64::MAX - 8, u64::MAX - 7]), u64::MAX - 9);
+    assert_eq!([1, 99].map(|number| fixture.executor.timestamp_floor(client(number))), [Timestamp(0); 2]);
+}
+
+#[test]
 fn r08_a_timestamp_used_for_another_request_is_refused() {
     let mut fixture = Fixture::new();
     let (first, second) = (fixture.request(0, 5, &["append a x"]), fixture.request(0, 5, &["append a y"]));

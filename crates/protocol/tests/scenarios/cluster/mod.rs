@@ -426,6 +426,13 @@ impl Cluster {
         self.with_replica(id, |replica, now| replica.hand_over(now)).unwrap()
     }
 
+    /// Tells all running replicas that a client waits for a stable checkpoint.
+    pub fn request_checkpoint(&mut self) {
+        for id in self.alive() {
+            self.with_replica(id, |replica, now| replica.handle_checkpoint_request(now));
+        }
+    }
+
     /// Kills a replica. Everything that is not durable is lost.
     pub fn crash(&mut self, id: u32) {
         let node = &mut self.nodes[id as usize];

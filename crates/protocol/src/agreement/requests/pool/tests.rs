@@ -195,6 +195,22 @@ fn r19_relayed_requests_have_a_bounded_reserve() {
 }
 
 #[test]
+fn r19_a_relayed_request_displaces_a_higher_one_from_the_reserved_entry() {
+    let mut fixture = Fixture::new();
+    let domain = *fixture.authenticator.domain();
+    fixture.take_all(&(50..).take(IN_FLIGHT).map(|timestamp| (0, timestamp)).collect::<Vec<_>>());
+    fixture.take_all(&[(1, 1)]);
+    let relay = |fixture: &mut Fixture, timestamp: u64| {
+        let request = fixture.request(0, timestamp, b"");
+        fixture.requests.take(request, &domain, ms(0), false, true).is_ok()
+    };
+    assert_eq!([99, 100, 7, 8, 6].map(|timestamp| relay(&mut fixture, timestamp)), [true, false, true, false, true]);
+    assert_eq!(fixture.requests.count(), IN_FLIGHT + 2);
+    assert_eq!(fixture.next_batch(2), [(0, 6), (1, 1)]);
+    assert!(relay(&mut fixture, 8), "the proposal has vacated the entry");
+}
+
+#[test]
 fn r18_the_lowest_request_of_each_client_is_measured() {
     let mut fixture = Fixture::new();
     for (timestamp, at) in [(2, 5), (1, 7)] {
@@ -219,7 +235,7 @@ fn r10_a_waiting_request_can_become_watched() {
     assert_eq!(fixture.take(&request, 3, true), Ok(Admitted::Waiting), "`Watched` is returned only once");
     assert_eq!(fixture.requests.watched_since(), Some(ms(2)));
     let other = fixture.request(0, 1, b"other");
-    assert_eq!(fixture.take(&other, 4, true), Err(RequestRefusal::TimestampReused));
+    assert_eq!(fixture.take(&other, 4, true), Err(RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS }));
 }
 
 #[test]

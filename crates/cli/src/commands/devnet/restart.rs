@@ -1,0 +1,70 @@
+//! Finds the network that an earlier `pbft devnet` or `pbft testnet` left in a directory.
+
+use super::Devnet;
+use crate::client_home::read_genesis;
+use crate::cluster::Cluster;
+use crate::commands::replica::load;
+use crate::failure::Failure;
+use crate::link_options::start_links;
+use crate::output::print_stderr;
+use crate::profile::Profile;
+use crate::testnet::Network;
+use pbft_localnet::check_port;
+use pbft_node::{ExitCode, Home};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+/// Opens the network in `folder`, or returns `None` if it holds none. Options that would change the network are refused.
+pub fn reopen(folder: &Path, options: &Devnet) -> Result<Option<Cluster>, Failure> {
+    if !folder.join("genesis.toml").exists() || !folder.join("replica-0").exists() {
+        return Ok(None);
+    }
+    let refuse = |problem: String| Failure::new(ExitCode::Io, "Exists", format!("{} holds a network {problem}", folder.display()));
+    let genesis = read_genesis(&folder.join("genesis.toml"))?;
+    let homes = |role: &str, count: usize| (0..count).map(|id| folder.join(format!("{role}-{id}"))).collect::<Vec<PathBuf>>();
+    let (replicas, clients) = (homes("replica", genesis.replica_count()), homes("client", genesis.clients.len()));
+    let loaded: Vec<Home> = replicas.iter().map(|home| load(home)).collect::<Result<_, _>>()?;
+    let addresses: Vec<SocketAddr> = loaded.iter().map(|home| home.config.listen_clients.unwrap_or(home.config.listen)).collect();
+    if !genesis.test_network || !addresses.iter().all(|address| address.ip().is_loopback()) {
+        return Err(refuse("that is not a local test network: start its replicas with pbftd start".to_owned()));
+    }
+    let base_port = addresses.first().map_or(0, SocketAddr::port);
+    for (option, wanted, found) in [
+        ("--replicas", options.replicas.map(|count| count as usize), replicas.len()),
+        ("--clients", options.clients.map(|count| count as usize), clients.len()),
+        ("--base-port", options.base_port.filter(|port| *port != 0).map(usize::from), base_port.into()),
+    ] {
+        if wanted.is_some_and(|wanted| wanted != found) {
+            return Err(refuse(format!("made with {option} {found}: omit {option} to restart it, or choose another directory")));
+        }
+    }
+    if let Some(tuning) = options.profile.map(Profile::tuning)
+        && !loaded.iter().all(|home| home.config.timing == tuning.timing && home.network().ok() == Some(tuning.network))
+    {
+        return Err(refuse("with other settings: omit --profile to restart it, or choose another directory".to_owned()));
+    }
+    let (link, proxies) = (options.links.link(), proxies(&loaded));
+    if link.is_some() && proxies.is_none() {
+        let advice = "omit --latency, --loss and --bandwidth to restart it, or choose another directory";
+        return Err(refuse(format!("made without emulated links: {advice}")));
+    }
+    for address in &addresses {
+        check_port(*address).map_err(|error| {
+            let message = format!("the network in {} needs port {address} ({error}): is it still running?", folder.display());
+            Failure::new(ExitCode::Io, "Port", message)
+        })?;
+    }
+    let links = proxies.map(|proxies| start_links(&addresses, &proxies, link.unwrap_or_default())).transpose()?;
+    if links.is_some() && link.is_none() {
+        print_stderr("pbft: this network has emulated links, which are perfect without --latency, --loss or --bandwidth");
+    }
+    Ok(Some(Cluster::new(Network { genesis, replicas, clients }, addresses, links)))
+}
+
+/// The addresses of the proxies, if the network was made with emulated links: no replica is then dialled where it listens.
+fn proxies(homes: &[Home]) -> Option<Vec<SocketAddr>> {
+    let proxy = |(home, address): (&Home, &String)| {
+        address.parse().ok().filter(|proxy: &SocketAddr| proxy.ip().is_loopback() && *proxy != home.config.listen)
+    };
+    homes.iter().zip(&homes.first()?.config.replicas).map(proxy).collect()
+}

@@ -1,0 +1,90 @@
+//! The text of a draft genesis. Members are added by editing the text, so that its comments and layout stay.
+
+use crate::failure::Failure;
+use crate::public_keys::PublicKeys;
+use pbft_message::{Genesis, Parameters, ServiceParameters};
+use std::path::Path;
+use toml::de::DeTable;
+
+/// The first line of a new draft.
+const DRAFT_HEADER: &str = "# Draft genesis: add members with pbft genesis add, edit the rest, then run pbft genesis finalise.";
+/// The first line of a finalised genesis.
+const FINAL_HEADER: &str = "# Finalised genesis: changing any value makes it the genesis of another cluster.";
+
+/// The text of a draft without members.
+pub fn empty() -> Result<String, Failure> {
+    let genesis = Genesis {
+        name: "cluster".to_owned(),
+        test_network: false,
+        parameters: Parameters::default(),
+        service: ServiceParameters::default(),
+        replicas: Vec::new(),
+        operators: Vec::new(),
+        clients: Vec::new(),
+    };
+    with_header(DRAFT_HEADER, &genesis)
+}
+
+/// The text of a finalised genesis.
+pub fn finalised(genesis: &Genesis) -> Result<String, Failure> {
+    with_header(FINAL_HEADER, genesis)
+}
+
+fn with_header(header: &str, genesis: &Genesis) -> Result<String, Failure> {
+    Ok(format!("{header}\n{}", toml::to_string_pretty(genesis).map_err(Failure::configuration)?))
+}
+
+/// Whether a cluster may depend on this file. Test networks and earlier releases write no header, so a valid `genesis.toml` counts
+/// too, unless it is marked as a draft and is outside a home.
+pub fn is_finalised(path: &Path, text: &str, genesis: &Genesis) -> bool {
+    let is_draft = text.contains(DRAFT_HEADER) && !path.with_file_name("config.toml").exists();
+    text.contains(FINAL_HEADER) || (path.ends_with("genesis.toml") && !is_draft && genesis.check().is_ok())
+}
+
+/// Adds a member at the end of `list`. Returns `None` if the text has no such list.
+pub fn with_member(text: &str, list: &str, keys: PublicKeys) -> Option<String> {
+    let document = DeTable::parse(text).ok()?;
+    let (name, value) = document.get_ref().iter().find(|(name, _)| name.get_ref() == list)?;
+    let mut edited = text.to_owned();
+    if text.get(name.span().end..)?.trim_start().starts_with('=') {
+        // The list is written as `list = [...]`.
+        let PublicKeys { signing_key, transport_key } = keys;
+        let entry = format!("{{ signing_key = \"{signing_key}\", transport_key = \"{transport_key}\" }}");
+        if let Some(last) = value.get_ref().as_array()?.last() {
+            edited.insert_str(last.span().end, &format!(", {entry}"));
+            return Some(edited);
+        }
+        if text.get(value.span())?.contains('#') {
+            edited.insert_str(value.span().start.saturating_add(1), &entry);
+            return Some(edited);
+        }
+        let rest = text.get(value.span().end..)?;
+        let rest = rest.strip_prefix("\r\n").or_else(|| rest.strip_prefix('\n')).unwrap_or(rest);
+        edited = [text.get(..name.span().start)?, rest].concat();
+    }
+    let table = format!("{}\n[[{list}]]\n{keys}\n", if edited.ends_with('\n') { "" } else { "\n" });
+    Some(edited + &if text.contains("\r\n") { table.replace('\n', "\r\n") } else { table })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pbft_crypto::PublicKey;
+
+    #[test]
+    fn a_member_is_added_to_a_list_in_any_style_and_the_rest_stays() {
+        let keys = PublicKeys { signing_key: PublicKey::from_bytes([1; 32]), transport_key: PublicKey::from_bytes([2; 32]) };
+        let table = format!("[[clients]]\n{keys}\n");
+        let entry = format!("{{ signing_key = \"{}\", transport_key = \"{}\" }}", keys.signing_key, keys.transport_key);
+        for (before, after) in [
+            ("# a\nclients = []\n[service] # b".to_owned(), format!("# a\n[service] # b\n\n{table}")),
+            ("clients = [] # none\n".to_owned(), format!(" # none\n\n{table}")),
+            (format!("# a\n{table}[service]\n"), format!("# a\n{table}[service]\n\n{table}")),
+            (table.replace('\n', "\r\n"), format!("{table}\n{table}").replace('\n', "\r\n")),
+            ("clients = [ # none\n]\n".to_owned(), format!("clients = [{entry} # none\n]\n")),
+            (format!("clients = [\n{entry}, # a\n]\n"), format!("clients = [\n{entry}, {entry}, # a\n]\n")),
+        ] {
+            assert_eq!(with_member(&before, "clients", keys), Some(after));
+        }
+    }
+}

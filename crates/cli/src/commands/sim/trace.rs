@@ -1,0 +1,55 @@
+//! The file that `pbft sim --trace` writes.
+
+use crate::failure::Failure;
+use crate::files::write_failure;
+use pbft_files::{Kind, Output};
+use pbft_simulator::Outcome;
+use std::io::{self, BufWriter, Write};
+use std::path::Path;
+
+/// Every trace starts with the run's plan, at time zero.
+const TRACE: Kind =
+    Kind { name: "a trace", private: false, replaces: Some(|start| start.trim_ascii_start().starts_with(b"0.000 ms  Plan {")) };
+
+/// A trace file that appears once it is written.
+pub struct TraceFile<'a> {
+    path: &'a Path,
+    output: Output,
+}
+
+impl<'a> TraceFile<'a> {
+    pub fn create(path: &'a Path) -> Result<Self, Failure> {
+        TRACE.create(path).map(|output| Self { path, output }).map_err(|error| write_failure(path, &error))
+    }
+
+    pub fn write(self, outcome: &Outcome) -> Result<(), Failure> {
+        let written = write_lines(BufWriter::new(self.output.file()), outcome);
+        written.and_then(|()| self.output.commit()).map_err(|error| write_failure(self.path, &error))
+    }
+}
+
+fn write_lines(mut file: impl Write, outcome: &Outcome) -> io::Result<()> {
+    for line in &outcome.lines {
+        writeln!(file, "{line}")?;
+    }
+    if let Some(violation) = &outcome.violation {
+        writeln!(file, "{}: {}", violation.invariant.name(), violation.detail)?;
+    }
+    file.flush()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pbft_simulator::{Invariant, Violation};
+
+    #[test]
+    fn a_trace_ends_with_the_violation() {
+        let violation = Violation { invariant: Invariant::Agreement, detail: "two batches".to_owned() };
+        let lines = vec!["first".to_owned(), "second".to_owned()];
+        let outcome = Outcome { seed: 1, hash: 2, events: 2, violation: Some(violation), lines };
+        let mut file = Vec::new();
+        write_lines(&mut file, &outcome).unwrap();
+        assert_eq!(file, b"first\nsecond\nagreement: two batches\n");
+    }
+}

@@ -1,0 +1,66 @@
+//! Finds out how far a backup must reach to be current, by asking the running replica what its peers have executed.
+
+use crate::commands::data::data_directory;
+use pbft_files::{Limit, read_toml};
+use pbft_message::{Genesis, SequenceNumber};
+use pbft_node::{ReplicaConfig, fetch_status};
+use pbft_protocol::agreement::Timing;
+use pbft_storage::FileDisk;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// Time allowed for the peers' reports and for the replica to catch up with them.
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// Allowance for the time that a peer's report takes to appear in `/status`.
+const REPORT_DELAY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Returns a sequence number that covers every request acknowledged before the call, or the reason why none is known. Waits
+/// briefly for the replica to execute it.
+pub fn acknowledged_sequence(home: &Path, http: Option<SocketAddr>, genesis: &Genesis) -> Result<SequenceNumber, String> {
+    let started = Instant::now();
+    if FileDisk::open_to_read(&data_directory(home)).is_ok() {
+        return Err("the replica is not running".to_owned());
+    }
+    let config: ReplicaConfig =
+        read_toml(&home.join("config.toml"), Limit::CONFIG).map_err(|error| format!("config.toml: {error}"))?;
+    let address = http.unwrap_or_else(|| config.http_address());
+    // Peers report periodically, so one that is heard after this interval has reported since the start.
+    let interval = config.timing.status.max(Timing::default().idle_status).saturating_add(REPORT_DELAY);
+    let mut acknowledged = None;
+    loop {
+        let since_interval = started.elapsed().saturating_sub(interval);
+        let status =
+            fetch_status(address).map_err(|error| format!("http://{address}/status does not answer ({error}; see --http)"))?;
+        if (status.replica, &status.cluster) != (config.replica, &genesis.cluster_id().to_string()) {
+            return Err(format!("another replica answers at http://{address}/status (see --http)"));
+        }
+        let is_fresh = |silent_ms| Duration::from_millis(silent_ms) < since_interval;
+        let fresh = status.peers.iter().filter(|peer| peer.silent_ms.is_some_and(is_fresh)).filter_map(|peer| peer.executed);
+        acknowledged = acknowledged.or_else(|| covering(fresh.chain([status.executed]).collect(), genesis.quorum()));
+        if acknowledged.is_some_and(|acknowledged| status.executed >= acknowledged) || since_interval >= TIMEOUT {
+            return acknowledged.map(SequenceNumber).ok_or_else(|| "the replica does not hear from a quorum".to_owned());
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// The highest sequence number that the slowest quorum has executed. A request is acknowledged by f + 1 replicas, and every
+/// quorum includes one of them. Choosing the slowest keeps a liar from demanding a sequence number that does not exist.
+fn covering(mut executed: Vec<u64>, quorum: usize) -> Option<u64> {
+    executed.sort_unstable();
+    executed.get(quorum.checked_sub(1)?).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quorum_must_report_and_one_inflated_report_is_ignored() {
+        assert_eq!(covering(vec![9, 9], 3), None);
+        assert_eq!(covering(vec![5, 9, 5], 3), Some(9));
+        assert_eq!(covering(vec![u64::MAX, 5, 9, 7], 3), Some(9));
+    }
+}

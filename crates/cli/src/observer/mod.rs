@@ -1,0 +1,158 @@
+//! The source of the reports that `pbft status`, `top` and `doctor` show: every replica, or one replica's view of the others.
+
+mod local_replica;
+
+pub use local_replica::{MAX_SILENCE_MS, NOT_VOTING};
+
+use crate::client_home::{ClientOptions, client_failure, run_until_interrupted};
+use crate::failure::Failure;
+use local_replica::LocalReplica;
+use pbft_client::{Client, ClientHome, HomeError};
+use pbft_message::{Authenticator, Genesis, Lie, LinkReport, ReplicaId, ReplicaReport};
+use pbft_network::DialProblem;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Time to wait for the replicas' reports. Running replicas normally answer within milliseconds.
+pub const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout of the second attempt to fetch evidence.
+const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The unverified reports of the replicas that answered.
+pub type Reports = BTreeMap<ReplicaId, ReplicaReport>;
+
+/// Options of the commands that accept a client's or a replica's home.
+#[derive(clap::Args)]
+#[command(mut_arg("home", |home| home.help("A client's home, to ask every replica; or a replica's home, to ask only that one")))]
+pub struct ObserverOptions {
+    #[command(flatten)]
+    pub client: ClientOptions,
+    /// With a replica's home: its HTTP address, if it was started with another than that in config.toml.
+    #[arg(long, env = "PBFT_HTTP", value_name = "ADDRESS")]
+    http: Option<SocketAddr>,
+}
+
+/// A command's read-only access to a cluster.
+pub struct Observer {
+    pub genesis: Arc<Genesis>,
+    /// Replica addresses (`host:port`), indexed by replica id.
+    pub addresses: Vec<String>,
+    /// The value of `--timeout`.
+    pub timeout: Duration,
+    source: Source,
+}
+
+enum Source {
+    Client(Client),
+    /// A replica has no client keys, and connecting with its own keys would replace its connections.
+    Replica(LocalReplica),
+}
+
+impl ObserverOptions {
+    /// Runs `work` with an observer for the home. Ctrl-C cancels it.
+    pub fn run<T>(&self, work: impl AsyncFnOnce(Observer) -> Result<T, Failure>) -> Result<T, Failure> {
+        let ClientOptions { home, timeout, .. } = &self.client;
+        if !matches!(ClientHome::load(home), Err(HomeError::ReplicaHome(_))) {
+            return self.client.run(|cluster| {
+                let (genesis, addresses, source) = (cluster.genesis, cluster.addresses, Source::Client(cluster.client));
+                work(Observer { genesis, addresses, timeout: *timeout, source })
+            });
+        }
+        let replica = LocalReplica::load(home, self.http)?;
+        let (genesis, addresses) = (replica.genesis.clone(), replica.config.replicas.clone());
+        run_until_interrupted(work(Observer { genesis, addresses, timeout: *timeout, source: Source::Replica(replica) }))
+    }
+}
+
+impl Observer {
+    /// The replica whose view this is, if it is not a client's. Reports on the others then hold only their view and progress.
+    pub const fn seen_by(&self) -> Option<ReplicaId> {
+        match &self.source {
+            Source::Client(_) => None,
+            Source::Replica(replica) => Some(replica.config.replica),
+        }
+    }
+
+    /// Waits until a client is connected to a quorum.
+    pub async fn wait_for_quorum(&self, time: Duration) -> Result<(), Failure> {
+        let Source::Client(client) = &self.source else { return Ok(()) };
+        client.wait_for_quorum(time).await.map_err(|error| client_failure(client, &error))
+    }
+
+    /// The reason why a client is not connected to a quorum, if it is known.
+    pub async fn connection_problem(&self) -> Option<String> {
+        let Source::Client(client) = &self.source else { return None };
+        client.explain(&client.wait_for_quorum(Duration::ZERO).await.err()?)
+    }
+
+    /// The reason for each failed connection of a client.
+    pub fn dial_problems(&self) -> BTreeMap<ReplicaId, DialProblem> {
+        match &self.source {
+            Source::Client(client) => client.dial_problems(),
+            Source::Replica(_) => BTreeMap::new(),
+        }
+    }
+
+    /// Asks for a prompt checkpoint. A replica's home cannot, because HTTP is read-only: it waits until the primary is idle.
+    pub async fn request_checkpoint(&self) {
+        if let Source::Client(client) = &self.source {
+            client.request_checkpoint().await;
+        }
+    }
+
+    /// Collects the reports. Fails only if the home is a replica's and that replica does not answer.
+    pub async fn reports(&self, time: Duration) -> Result<Reports, Failure> {
+        match &self.source {
+            Source::Client(client) => {
+                Ok(client.reports(time).await.into_iter().filter_map(|(id, report)| Some((id, report?))).collect())
+            }
+            Source::Replica(replica) => replica.reports().await,
+        }
+    }
+
+    /// Collects the link reports.
+    pub async fn link_reports(&self, time: Duration) -> BTreeMap<ReplicaId, LinkReport> {
+        match &self.source {
+            Source::Client(client) => client.link_reports(time).await,
+            Source::Replica(replica) => {
+                replica.fetch().await.into_iter().map(|local| (local.report.replica, local.links)).collect()
+            }
+        }
+    }
+
+    /// Fetches the evidence that `reports` mention, and returns the faults that it proves.
+    pub async fn lies(&self, reports: &Reports) -> BTreeSet<Lie> {
+        let holders: Vec<ReplicaId> = reports.values().filter(|report| report.evidence > 0).map(|report| report.replica).collect();
+        let client = match &self.source {
+            _ if holders.is_empty() => return BTreeSet::new(),
+            Source::Replica(replica) => return replica.fetch().await.into_iter().flat_map(|local| local.lies).collect(),
+            Source::Client(client) => client,
+        };
+        let mut evidence = client.evidence(REPORT_TIMEOUT).await;
+        // Proofs can be large, so retry with a longer timeout for slow links.
+        if holders.iter().any(|holder| evidence.iter().all(|(replica, _)| replica != holder)) {
+            evidence.extend(client.evidence(EVIDENCE_TIMEOUT.min(self.timeout)).await);
+        }
+        let authenticator = Authenticator::new(self.genesis.clone());
+        let mut lies = BTreeSet::new();
+        for piece in evidence.into_iter().flat_map(|(_, pieces)| pieces) {
+            let lie = piece.lie();
+            if !lies.contains(&lie) && authenticator.verify_evidence(piece).is_ok() {
+                lies.insert(lie);
+            }
+        }
+        lies
+    }
+}
+
+/// The replicas that are proven to have lied.
+pub fn accused(lies: &BTreeSet<Lie>) -> BTreeSet<ReplicaId> {
+    lies.iter().map(|(replica, _, _)| *replica).collect()
+}
+
+/// The note that goes with output that is one replica's view.
+pub fn seen_by_note(replica: ReplicaId) -> String {
+    format!("as seen by replica {replica}; pass a client's home to ask every replica")
+}

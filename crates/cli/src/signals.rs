@@ -1,0 +1,29 @@
+//! Signal handling for the commands that run a local cluster in the foreground.
+
+use crate::failure::Failure;
+use pbft_node::ExitCode;
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::oneshot;
+
+/// Time that a command has to stop its replicas after a signal.
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Returns a future that completes with exit code 0 on SIGTERM and 130 on Ctrl-C. Needs a multi-threaded tokio runtime.
+///
+/// A command that does not end in time, for example because nobody reads its output, is ended. Its replicas then stop by
+/// themselves.
+pub fn exit_signal() -> Result<impl Future<Output = ExitCode>, Failure> {
+    let on = |kind| signal(kind).map_err(Failure::io);
+    let (mut terminate, mut interrupt) = (on(SignalKind::terminate())?, on(SignalKind::interrupt())?);
+    let (sender, received) = oneshot::channel();
+    tokio::spawn(async move {
+        let _ = sender.send(tokio::select! {
+            _ = terminate.recv() => ExitCode::Yes,
+            _ = interrupt.recv() => ExitCode::Interrupted,
+        });
+        tokio::time::sleep(STOP_TIMEOUT).await;
+        std::process::exit(i32::from(ExitCode::Interrupted as u8));
+    });
+    Ok(async { received.await.unwrap_or(ExitCode::Interrupted) })
+}

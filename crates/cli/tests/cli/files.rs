@@ -1,0 +1,148 @@
+//! Tests how commands read and write files: encodings, size limits, drafts, and files that must not be replaced.
+
+use crate::harness::{Outcome, assert_error, command, path, pbft, pbft_json};
+use crate::offline::{error, public_keys, testnet};
+use serde_json::json;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+/// The text as Windows PowerShell's `>` saves it.
+fn powershell(text: &str) -> Vec<u8> {
+    format!("\u{feff}{}", text.replace('\n', "\r\n")).encode_utf16().flat_map(u16::to_le_bytes).collect()
+}
+
+fn edit(file: &Path, from: &str, to: &str) {
+    let text = fs::read_to_string(file).unwrap();
+    assert!(text.contains(from), "{text}");
+    fs::write(file, text.replace(from, to)).unwrap();
+}
+
+/// Creates a draft with four replicas and nobody else.
+fn draft(folder: &Path, name: &str) -> PathBuf {
+    let draft = folder.join(name);
+    for id in 0..4 {
+        let keys = public_keys(folder, &format!("replica-{id}"));
+        assert_eq!(pbft(&["genesis", "add", path(&draft), "replica", path(&keys)]).code, 0);
+    }
+    draft
+}
+
+#[test]
+fn no_command_replaces_a_file_of_another_kind() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = testnet(folder.path()).join("replica-0");
+    let keys = public_keys(folder.path(), "new");
+    for victim in ["keys/signing.key", "config.toml", "genesis.toml", "data/journal-00000001.log"].map(|name| home.join(name)) {
+        let (before, file) = (fs::read(&victim).unwrap(), path(&victim));
+        assert_error(pbft_json(&["snapshot", "save", path(&home), file]), 6, "Exists");
+        assert_error(pbft_json(&["sim", "--seed", "1", "--trace", file]), 6, "Exists");
+        assert_error(pbft_json(&["bench", "--sweep", "--plot", file]), 6, "Exists");
+        assert_error(pbft_json(&["genesis", "finalise", path(&home.join("genesis.toml")), file]), 6, "Exists");
+        assert_eq!(error(&["genesis", "add", file, "client", path(&keys)]).0, 3);
+        assert!(fs::read(&victim).unwrap() == before, "{file}");
+    }
+    let own = home.join("data/snapshot-00000000000000000064.bin");
+    assert_error(pbft_json(&["snapshot", "save", path(&home), path(&own)]), 6, "Exists");
+
+    let backups = tempfile::tempdir().unwrap();
+    assert_ne!(pbft(&["snapshot", "save", path(folder.path()), path(&backups.path().join("backup"))]).code, 0);
+    assert_eq!(fs::read_dir(backups.path()).unwrap().count(), 0, "a failed command leaves nothing");
+}
+
+#[test]
+fn oversized_and_endless_inputs_are_refused_with_their_limit() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = testnet(folder.path()).join("client-0");
+    for (arguments, code, limit) in [
+        (&["put", "k", "-"][..], 4, "8 MiB"),
+        (&["put", "k", "-", "--value-base64"], 4, "32 MiB"),
+        (&["txn", "-"], 4, "32 MiB"),
+        (&["client", "add", "-"], 3, "64 KiB"),
+        (&["evidence", "verify", "/dev/zero"], 1, "65 MiB"),
+    ] {
+        let output =
+            command().args(arguments).args(["--home", path(&home), "-o", "json"]).stdin(File::open("/dev/zero").unwrap()).output();
+        let outcome = Outcome::from(output.unwrap());
+        assert!(outcome.code == code && outcome.text().contains(limit), "{arguments:?}: {outcome:?}");
+    }
+    for (name, limit) in [("keys/signing.key", "64 KiB"), ("config.toml", "1 MiB"), ("genesis.toml", "256 MiB")] {
+        File::options().write(true).open(home.join(name)).unwrap().set_len(2 << 30).unwrap();
+        let (code, _, message) = error(&["get", "a", "--home", path(&home)]);
+        assert!(code == 3 && message.contains(name) && message.contains(limit), "{message}");
+    }
+}
+
+#[test]
+fn public_keys_are_read_back_in_every_form_in_which_they_are_printed() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let file = public_keys(folder, "home");
+    let (toml, home) = (fs::read_to_string(&file).unwrap(), folder.join("home"));
+    assert_eq!(pbft(&["key", "show", "--home", path(&home)]).text(), toml);
+    let shown = pbft(&["key", "show", "--home", path(&home), "-o", "json"]);
+    let key = shown.json()["signing_key"].as_str().unwrap().to_owned();
+    let draft = folder.join("draft.toml");
+    let arguments = ["genesis", "add", path(&draft), "client", path(&file)];
+    let draft_from = |bytes: Vec<u8>| {
+        fs::write(&file, bytes).unwrap();
+        fs::write(&draft, "").unwrap();
+        assert_eq!(pbft_json(&arguments), (0, json!({ "ok": true, "number": 0 })));
+        fs::read_to_string(&draft).unwrap()
+    };
+    let expected = draft_from(toml.clone().into());
+    assert!(expected.contains(&toml));
+    for bytes in [powershell(&toml), powershell(shown.text()), shown.stdout, toml.replace(&key, &key.to_uppercase()).into()] {
+        assert_eq!(draft_from(bytes), expected);
+    }
+
+    let secret = fs::read_to_string(home.join("keys/signing.key")).unwrap();
+    fs::write(&file, format!("signing_key = \"{}\"", secret.trim())).unwrap();
+    let (code, _, message) = error(&arguments);
+    assert!(code == 3 && message.contains("holds a secret key") && !message.contains(secret.trim()), "{message}");
+}
+
+#[test]
+fn a_draft_keeps_its_comments_and_a_finalised_genesis_stays_unchanged() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    // A draft may have the name of a genesis.
+    let draft = draft(folder, "genesis.toml");
+    edit(&draft, "max_value_bytes = 1048576", "# Agreed by phone.\nmax_value_bytes = \"512KiB\" # for now");
+    let before = fs::read_to_string(&draft).unwrap();
+    let (client, late) = (public_keys(folder, "client"), public_keys(folder, "late"));
+    assert_eq!(pbft(&["genesis", "add", path(&draft), "client", path(&client)]).code, 0);
+    let added = format!("{}\n[[clients]]\n{}", before.replace("clients = []\n", ""), fs::read_to_string(&client).unwrap());
+    assert_eq!(fs::read_to_string(&draft).unwrap(), added);
+
+    let genesis = folder.join("final.toml");
+    assert_eq!(pbft(&["genesis", "finalize", path(&draft), path(&genesis)]).code, 0);
+    assert!(fs::read_to_string(&genesis).unwrap().contains("max_value_bytes = 524288\n"));
+    for finalised in [genesis, testnet(folder).join("genesis.toml")] {
+        let before = fs::read(&finalised).unwrap();
+        assert_error(pbft_json(&["genesis", "add", path(&finalised), "client", path(&late)]), 3, "Finalised");
+        assert_eq!(fs::read(&finalised).unwrap(), before);
+    }
+}
+
+#[test]
+fn finalise_refuses_what_a_start_would_and_warns_of_an_unusable_cluster() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let (draft, genesis) = (draft(folder, "draft.toml"), folder.join("genesis.toml"));
+    let finalise = ["genesis", "finalise", path(&draft), path(&genesis)];
+    edit(&draft, "\"kv\"", "\"KV\"");
+    let (code, _, message) = error(&finalise);
+    assert!(code == 3 && message.contains("write name = \"kv\"") && !genesis.exists(), "{message}");
+
+    edit(&draft, "\"KV\"", "\"ledger\"");
+    let made = pbft(&finalise);
+    assert!(
+        made.code == 0 && made.stderr.contains("no clients and no operators") && made.stderr.contains("\"ledger\""),
+        "{made:?}"
+    );
+
+    let keys = folder.join("development.json");
+    fs::write(&keys, pbft(&["keygen", "--development", "3", "--output", path(&folder.join("dev")), "-o", "json"]).stdout).unwrap();
+    assert_eq!(pbft(&["genesis", "add", path(&draft), "client", path(&keys)]).code, 0);
+    assert_error(pbft_json(&finalise), 3, "DevelopmentKey");
+}

@@ -1,0 +1,49 @@
+//! Classifies and describes the reasons why a client is not connected to replicas.
+
+use pbft_message::{Genesis, ReplicaId};
+use pbft_network::DialProblem;
+use std::collections::BTreeMap;
+
+/// Whether connecting fails until someone changes keys, a genesis, addresses or a program.
+pub(crate) const fn is_permanent(problem: DialProblem) -> bool {
+    matches!(problem, DialProblem::Refused | DialProblem::Hello | DialProblem::WrongKey | DialProblem::Version)
+}
+
+/// Whether a server answered, but no connection came about.
+pub(crate) const fn is_refusal(problem: DialProblem) -> bool {
+    is_permanent(problem) || matches!(problem, DialProblem::NoRoom)
+}
+
+/// Names each cause once, with the replicas that it concerns. `None` if there are no problems.
+pub(crate) fn describe(problems: &BTreeMap<ReplicaId, DialProblem>, genesis: &Genesis) -> Option<String> {
+    let mut by_cause: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (replica, problem) in problems {
+        by_cause.entry(cause(*problem, genesis)).or_default().push(replica.to_string());
+    }
+    let line = |(cause, ids): (&String, &Vec<String>)| {
+        format!("{} {}: {cause}", if ids.len() == 1 { "replica" } else { "replicas" }, ids.join(", "))
+    };
+    (!by_cause.is_empty()).then(|| by_cause.iter().map(line).collect::<Vec<_>>().join("; "))
+}
+
+fn cause(problem: DialProblem, genesis: &Genesis) -> String {
+    let cause = match problem {
+        DialProblem::Hello => {
+            let cluster = genesis.cluster_id().short();
+            return format!("this client's genesis is for another cluster ({cluster}); compare the ids with `pbft genesis show`");
+        }
+        DialProblem::WrongKey => {
+            "the server's key is not the one in this client's genesis, so the genesis is for another cluster or the address is wrong"
+        }
+        DialProblem::Refused => "this client's transport key is unknown or revoked, or the port is not for clients",
+        DialProblem::NoRoom => {
+            "the connection limit is reached; stop other programs that use this client's keys, give each its own keys, or check \
+             limits.client_connections"
+        }
+        DialProblem::Version => "no wire version in common; upgrade the older program",
+        DialProblem::Unresolved => "the host name does not resolve",
+        DialProblem::Unreachable => "no answer",
+        DialProblem::Failed => "the connection failed",
+    };
+    cause.to_owned()
+}

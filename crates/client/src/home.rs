@@ -1,0 +1,118 @@
+//! Loads a client's home directory.
+
+use crate::clock::Clock;
+use crate::{Client, ClientConfig, ClientError};
+use pbft_crypto::{KeyFileError, SecretKey, read_secret_key};
+use pbft_files::{Limit, parse_toml, read_text, read_toml};
+use pbft_message::Genesis;
+use pbft_network::NetworkConfig;
+use serde::Deserialize;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// A client's validated home directory: `config.toml`, `genesis.toml`, `keys/signing.key` and `keys/transport.key`.
+#[derive(Clone, Debug)]
+pub struct ClientHome {
+    /// The configuration that the files describe. It may be changed before [`connect`](Self::connect).
+    pub config: ClientConfig,
+    /// The `[network]` table of `config.toml`.
+    pub network: NetworkConfig,
+    path: PathBuf,
+}
+
+/// An error from opening a client's home directory.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum HomeError {
+    /// A file is missing, malformed or contradicts the genesis.
+    #[error("{}: {problem}", path.display())]
+    File {
+        /// The file.
+        path: PathBuf,
+        /// The problem and its position.
+        problem: String,
+    },
+    /// The directory belongs to a replica.
+    #[error("{} is a replica's home: pass a client's home instead", .0.display())]
+    ReplicaHome(PathBuf),
+    /// A key file is unusable.
+    #[error(transparent)]
+    Key(#[from] KeyFileError),
+    /// A published development key is used outside a test network.
+    #[error("{} is a public development key, which only test networks accept: create keys with pbft keygen", .0.display())]
+    DevelopmentKey(PathBuf),
+    /// The home is valid, but the client could not be started.
+    #[error(transparent)]
+    Connect(#[from] ClientError),
+}
+
+/// A client's `config.toml`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ConfigFile {
+    replicas: Vec<String>,
+    #[serde(default)]
+    network: NetworkConfig,
+}
+
+impl ClientHome {
+    /// Reads and validates a client's home directory.
+    pub fn load(path: impl AsRef<Path>) -> Result<Self, HomeError> {
+        let path = path.as_ref();
+        let genesis = read_genesis(&path.join("genesis.toml"))?;
+        let ConfigFile { replicas, network } = read_config(path, &genesis)?;
+        let (signing_key, transport_key) = (read_key(path, "signing.key", &genesis)?, read_key(path, "transport.key", &genesis)?);
+        Ok(Self {
+            config: ClientConfig::new(Arc::new(genesis), signing_key, transport_key, replicas),
+            network,
+            path: path.to_owned(),
+        })
+    }
+
+    /// Like [`Client::connect`]. If the client's clock turns out to be behind its earlier requests, the client records this in
+    /// the file `timestamp-floor` in the home, so that later processes are not refused.
+    pub fn connect(&self) -> Result<Client, ClientError> {
+        Client::connect_with_clock(self.config.clone(), self.network, Clock::new(Some(self.path.join("timestamp-floor"))))
+    }
+}
+
+fn invalid(path: &Path, problem: impl ToString) -> HomeError {
+    HomeError::File { path: path.to_owned(), problem: problem.to_string() }
+}
+
+fn read_genesis(path: &Path) -> Result<Genesis, HomeError> {
+    let hint = if path.exists() { "" } else { "; a client's home must contain config.toml, genesis.toml and keys/" };
+    let genesis: Genesis = read_toml(path, Limit::GENESIS).map_err(|error| invalid(path, format!("{error}{hint}")))?;
+    genesis.check().map_err(|error| invalid(path, error))?;
+    Ok(genesis)
+}
+
+fn read_config(home: &Path, genesis: &Genesis) -> Result<ConfigFile, HomeError> {
+    let path = home.join("config.toml");
+    let text = read_text(&path, Limit::CONFIG).map_err(|error| invalid(&path, error))?;
+    if parse_toml::<toml::Table>(&text).is_ok_and(|settings| settings.contains_key("listen")) {
+        return Err(HomeError::ReplicaHome(home.to_owned()));
+    }
+    let ConfigFile { replicas, network } = parse_toml(&text).map_err(|error| invalid(&path, error))?;
+    let (found, expected) = (replicas.len(), genesis.replica_count());
+    if found != expected {
+        return Err(invalid(&path, format!("replicas lists {found} addresses, the genesis has {expected} replicas")));
+    }
+    if let Some(address) = replicas.iter().find(|address| !is_host_and_port(address)) {
+        return Err(invalid(&path, format!("{address:?} in replicas is not host:port, such as \"alpha.example.org:7100\"")));
+    }
+    Ok(ConfigFile { replicas, network })
+}
+
+fn is_host_and_port(address: &str) -> bool {
+    address.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok())
+}
+
+fn read_key(home: &Path, name: &str, genesis: &Genesis) -> Result<SecretKey, HomeError> {
+    let path = home.join("keys").join(name);
+    let key = read_secret_key(&path)?;
+    if key.is_development() && !genesis.test_network {
+        return Err(HomeError::DevelopmentKey(path));
+    }
+    Ok(key)
+}

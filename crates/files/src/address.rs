@@ -1,0 +1,46 @@
+//! Detects replica addresses that can never be reached.
+
+use std::net::{IpAddr, SocketAddr};
+
+/// Explains why nothing can connect to this `host:port`, if that is evident without a lookup.
+pub fn address_mistake(address: &str) -> Option<String> {
+    if let Some((scheme, rest)) = address.split_once("://") {
+        let (scheme, rest) = (scheme.escape_debug(), rest.trim_end_matches('/'));
+        return Some(format!("{address:?} is a URL: remove {scheme}:// and write {rest:?}"));
+    }
+    let Some((host, port)) = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?))) else {
+        return Some(format!("{address:?} is not host:port, such as \"alpha.example.org:7100\""));
+    };
+    let ip = address.parse::<SocketAddr>().map(|address| address.ip()).or_else(|_| host.parse::<IpAddr>());
+    let is_name = !host.is_empty() && host.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '.' | '-' | '_'));
+    let cause = match ip {
+        _ if port == 0 => "has port 0: write the port that the replica listens on",
+        Ok(ip) if ip.is_unspecified() => "is only for listening: write the address at which the others reach that replica",
+        // An IPv6 address may have a zone, which only the resolver can check.
+        Err(_) if !is_name && !host.contains('%') => "has neither a host name nor an IP address: write one, such as \"[::1]:7100\"",
+        _ => return None,
+    };
+    Some(format!("{address:?} {cause}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_unreachable_addresses_are_mistakes() {
+        for address in ["a-1.example.org:7100", "10.0.0.1:1", "[::1]:7100", "[fe80::1%2]:7100", "replica_0:7100"] {
+            assert_eq!(address_mistake(address), None);
+        }
+        for (address, cause) in [
+            ("https://a:7100/", "remove https:// and write \"a:7100\""),
+            ("a", "not host:port"),
+            ("a:0", "port 0"),
+            ("0.0.0.0:7100", "only for listening"),
+            (" a:7100", "neither a host name"),
+            ("a:7100,b:7100", "neither a host name"),
+        ] {
+            assert!(address_mistake(address).unwrap().contains(cause), "{address}");
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Durations such as `500ms` or `2m`, for command lines and `#[serde(with)]`.
+
+use humantime_serde::re::humantime::{format_duration, parse_duration};
+use serde::Deserializer;
+use serde::de::{Error, Visitor};
+use std::fmt;
+use std::time::Duration;
+
+pub use humantime_serde::serialize;
+
+const EXPECTED: &str = "a duration such as \"500ms\", \"10s\" or \"2m\"";
+
+/// Parses a duration on a command line. The unit `M` is refused, because it means months.
+pub fn parse(text: &str) -> Result<Duration, String> {
+    let duration = parse_any_unit(text)?;
+    if text.contains('M') {
+        return Err(format!("M means months: for minutes, write {}", text.replace('M', "m")));
+    }
+    Ok(duration)
+}
+
+/// Formats a duration in the form that [`parse`] accepts.
+pub fn display(duration: Duration) -> String {
+    format_duration(duration).to_string()
+}
+
+/// Deserialises a duration. Months are accepted, so that existing files keep loading; `pbftd` warns of them.
+pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+    deserializer.deserialize_str(DurationVisitor)
+}
+
+fn parse_any_unit(text: &str) -> Result<Duration, String> {
+    parse_duration(text).map_err(|_| match text.trim().parse::<f64>() {
+        Ok(number) if number.is_finite() && number >= 0.0 => no_unit(number),
+        _ => format!("{text:?} is not {EXPECTED}"),
+    })
+}
+
+fn no_unit(number: impl fmt::Display) -> String {
+    format!("{number} has no unit: write \"{number}ms\" or \"{number}s\"")
+}
+
+struct DurationVisitor;
+
+impl Visitor<'_> for DurationVisitor {
+    type Value = Duration;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(EXPECTED)
+    }
+
+    fn visit_i64<E: Error>(self, number: i64) -> Result<Duration, E> {
+        Err(E::custom(no_unit(number.unsigned_abs())))
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Duration, E> {
+        parse_any_unit(text).map_err(E::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duration_needs_a_clear_unit() {
+        assert_eq!(parse("1m 30s"), Ok(Duration::from_secs(90)));
+        assert_eq!(parse("30"), Err("30 has no unit: write \"30ms\" or \"30s\"".to_owned()));
+        assert_eq!(parse("5M"), Err("M means months: for minutes, write 5m".to_owned()));
+        assert_eq!(parse("soon"), Err(format!("\"soon\" is not {EXPECTED}")));
+    }
+}

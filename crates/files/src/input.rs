@@ -1,0 +1,85 @@
+//! Reads files and streams up to a size limit.
+
+use crate::{decode_text, size};
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+/// The maximum size of one kind of input. `docs/limits.md` lists them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limit {
+    /// The kind of input, with its article: "a genesis".
+    pub name: &'static str,
+    /// The maximum size in bytes.
+    pub bytes: u64,
+}
+
+impl Limit {
+    /// A replica's or client's `config.toml`.
+    pub const CONFIG: Self = Self { name: "a configuration file", bytes: 1 << 20 };
+    /// A genesis or a draft. The largest valid one has a million clients.
+    pub const GENESIS: Self = Self { name: "a genesis", bytes: 256 << 20 };
+    /// A secret key, or a member's public keys.
+    pub const KEY: Self = Self { name: "a key file", bytes: 64 << 10 };
+}
+
+/// An error reading an input.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError {
+    /// The input is missing or unreadable.
+    #[error("cannot be read: {0}")]
+    Io(#[from] io::Error),
+    /// The input exceeds its limit.
+    #[error("too large: the limit for {} is {}", .0.name, size::display(.0.bytes))]
+    TooLarge(Limit),
+    /// The input is not text, or does not have the expected form.
+    #[error("{0}")]
+    Invalid(String),
+}
+
+/// Reads a file, pipe or device. An oversized file is refused without reading it.
+pub fn read_bytes(path: &Path, limit: Limit) -> Result<Vec<u8>, ReadError> {
+    let file = File::open(path)?;
+    let metadata = file.metadata()?;
+    let length = if metadata.is_file() { metadata.len() } else { 0 };
+    if length > limit.bytes {
+        return Err(ReadError::TooLarge(limit));
+    }
+    // A buffer that grows would leave copies of a secret key in freed memory.
+    read_into(Vec::with_capacity(usize::try_from(length).unwrap_or(0)), file, limit)
+}
+
+/// Reads a stream, such as standard input, to its end. Stops as soon as it exceeds the limit.
+pub fn read_stream(stream: impl Read, limit: Limit) -> Result<Vec<u8>, ReadError> {
+    read_into(Vec::new(), stream, limit)
+}
+
+/// Reads a text file in any encoding that [`decode_text`] accepts.
+pub fn read_text(path: &Path, limit: Limit) -> Result<String, ReadError> {
+    decode_text(&read_bytes(path, limit)?)
+}
+
+fn read_into(mut bytes: Vec<u8>, stream: impl Read, limit: Limit) -> Result<Vec<u8>, ReadError> {
+    stream.take(limit.bytes.saturating_add(1)).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > limit.bytes { Err(ReadError::TooLarge(limit)) } else { Ok(bytes) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_input_may_reach_its_limit_but_not_exceed_it() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        file.as_file().set_len(Limit::KEY.bytes).unwrap();
+        assert_eq!(read_bytes(file.path(), Limit::KEY).unwrap().len(), 65_536);
+        file.as_file().set_len(65_537).unwrap();
+        assert_eq!(read_bytes(file.path(), Limit::KEY).unwrap_err().to_string(), "too large: the limit for a key file is 64 KiB");
+    }
+
+    #[test]
+    fn an_endless_input_is_refused() {
+        assert!(matches!(read_stream(io::repeat(0), Limit::KEY), Err(ReadError::TooLarge(Limit::KEY))));
+        assert!(matches!(read_bytes(Path::new("/dev/zero"), Limit::CONFIG), Err(ReadError::TooLarge(Limit::CONFIG))));
+    }
+}

@@ -1,0 +1,25 @@
+//! Reading and writing the files that people handle: configuration, keys, transactions, backups and reports.
+//!
+//! Every input has a [`Limit`]. Text is accepted as editors and shells save it, and a mistake is reported in one printable line,
+//! with its position and a valid form. Errors do not include the path, so callers prefix it. An [`Output`] appears complete and
+//! durable or not at all, and never replaces a file of another [`Kind`].
+//!
+//! Every library builds on this crate, so it must not depend on `serde_json`: its `PartialEq` impls for integers break type
+//! inference in the programs that use those libraries.
+
+mod address;
+mod directory;
+mod document;
+pub mod duration;
+pub mod hint;
+mod input;
+mod output;
+pub mod size;
+mod text;
+
+pub use address::address_mistake;
+pub use directory::{create_directory, parent_directory, sync_directory};
+pub use document::{located_mistake, parse_toml, read_toml, toml_mistake};
+pub use input::{Limit, ReadError, read_bytes, read_stream, read_text};
+pub use output::{Kind, Output};
+pub use text::decode_text;

@@ -1,0 +1,64 @@
+//! Measures the capacity of a path: the bytes that it delivers in one minimum round trip.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+/// The capacity is the highest of this many samples, so it falls within as many round trips when the path slows down.
+const SAMPLES: usize = 10;
+
+/// The recent samples of a path's capacity, each taken over at least a round trip.
+#[derive(Clone, Debug)]
+pub(super) struct Capacity {
+    samples: VecDeque<u64>,
+    started: Instant,
+    bytes: u64,
+    /// Whether the sender ran out of data during the current sample, which then understates the capacity.
+    was_idle: bool,
+}
+
+impl Capacity {
+    pub fn new(now: Instant, initial_bytes: u64) -> Self {
+        Self { samples: VecDeque::from([initial_bytes]), started: now, bytes: 0, was_idle: true }
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.samples.iter().copied().max().unwrap_or(0)
+    }
+
+    pub fn on_ack(&mut self, now: Instant, bytes: u64, is_idle: bool, min_round_trip: Duration) {
+        self.bytes = self.bytes.saturating_add(bytes);
+        self.was_idle |= is_idle;
+        let elapsed = now.saturating_duration_since(self.started);
+        if elapsed < min_round_trip {
+            return;
+        }
+        let sample = (self.bytes as f64 * min_round_trip.div_duration_f64(elapsed)) as u64;
+        if !self.was_idle || sample > self.bytes() {
+            self.samples.push_front(sample);
+            self.samples.truncate(SAMPLES);
+        }
+        (self.started, self.bytes, self.was_idle) = (now, 0, false);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_capacity_rises_at_once_and_falls_only_while_there_is_data_to_send() {
+        let (mut now, round_trip) = (Instant::now(), Duration::from_millis(100));
+        let mut capacity = Capacity::new(now, 500);
+        let mut after = |samples, bytes, is_idle| {
+            for _ in 0..samples {
+                now = now.checked_add(round_trip.saturating_mul(2)).unwrap();
+                capacity.on_ack(now, bytes, is_idle, round_trip);
+            }
+            capacity.bytes()
+        };
+        assert_eq!(after(50, 10, true), 500);
+        assert_eq!(after(1, 4_000, true), 2_000);
+        assert_eq!(after(9, 600, false), 2_000);
+        assert_eq!(after(1, 600, false), 300);
+    }
+}

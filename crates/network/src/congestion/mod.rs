@@ -1,0 +1,91 @@
+//! Congestion control: Cubic within a site, BBR between sites.
+//!
+//! Cubic takes every lost packet for congestion, so random loss on a long path leaves it a small fraction of the bandwidth. BBR
+//! measures the path instead. Within a site the round trip is so short that Cubic recovers at once.
+//!
+//! quinn's BBR overestimates a narrow path and never lowers its estimate, so most of its packets overflow the path's queue. Its
+//! window is therefore limited to twice the measured capacity.
+
+mod capacity;
+
+use capacity::Capacity;
+use quinn::congestion::{BbrConfig, Controller, ControllerFactory, ControllerMetrics, CubicConfig};
+use quinn_proto::RttEstimator;
+use std::any::Any;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// A path is within a site once a round trip has taken less than this.
+const SITE_ROUND_TRIP: Duration = Duration::from_millis(5);
+
+/// The limit on the window never falls below this, which leaves room for votes.
+const MIN_LIMIT_BYTES: u64 = 32 << 10;
+
+/// Creates the controller of each connection.
+pub(crate) struct ByDistanceFactory;
+
+impl ControllerFactory for ByDistanceFactory {
+    fn build(self: Arc<Self>, now: Instant, mtu: u16) -> Box<dyn Controller> {
+        let current = Arc::new(BbrConfig::default()).build(now, mtu);
+        let capacity = Some(Capacity::new(now, current.initial_window() / 2));
+        Box::new(ByDistance { current, capacity, mtu })
+    }
+}
+
+/// Starts as BBR, and changes to Cubic for good when the path proves short.
+struct ByDistance {
+    current: Box<dyn Controller>,
+    /// Measured while the controller is BBR.
+    capacity: Option<Capacity>,
+    mtu: u16,
+}
+
+impl Controller for ByDistance {
+    fn on_sent(&mut self, now: Instant, bytes: u64, last_packet_number: u64) {
+        self.current.on_sent(now, bytes, last_packet_number);
+    }
+
+    fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, app_limited: bool, rtt: &RttEstimator) {
+        if self.capacity.take_if(|_| rtt.min() < SITE_ROUND_TRIP).is_some() {
+            self.current = Arc::new(CubicConfig::default()).build(now, self.mtu);
+        }
+        if let Some(capacity) = &mut self.capacity {
+            capacity.on_ack(now, bytes, app_limited, rtt.min());
+        }
+        self.current.on_ack(now, sent, bytes, app_limited, rtt);
+    }
+
+    fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest_acked: Option<u64>) {
+        self.current.on_end_acks(now, in_flight, app_limited, largest_acked);
+    }
+
+    fn on_congestion_event(&mut self, now: Instant, sent: Instant, is_persistent: bool, lost_bytes: u64) {
+        self.current.on_congestion_event(now, sent, is_persistent, lost_bytes);
+    }
+
+    fn on_mtu_update(&mut self, mtu: u16) {
+        self.mtu = mtu;
+        self.current.on_mtu_update(mtu);
+    }
+
+    fn window(&self) -> u64 {
+        let limit = self.capacity.as_ref().map_or(u64::MAX, |capacity| capacity.bytes().saturating_mul(2).max(MIN_LIMIT_BYTES));
+        self.current.window().min(limit)
+    }
+
+    fn metrics(&self) -> ControllerMetrics {
+        self.current.metrics()
+    }
+
+    fn clone_box(&self) -> Box<dyn Controller> {
+        Box::new(Self { current: self.current.clone_box(), capacity: self.capacity.clone(), mtu: self.mtu })
+    }
+
+    fn initial_window(&self) -> u64 {
+        self.current.initial_window()
+    }
+
+    fn into_any(self: Box<Self>) -> Box<dyn Any> {
+        self
+    }
+}

@@ -1,0 +1,88 @@
+//! Tells a restarted replica from a cloned one, when a second connection arrives with a key that is already connected.
+//!
+//! A restarted replica's old connection is dead and is replaced. A connection that still acknowledges packets belongs to another
+//! running process. It stays, or the two would keep displacing each other. Only a process at the replica's configured address
+//! displaces one that is elsewhere.
+
+use crate::endpoint::Shared;
+use crate::table::Link;
+use quinn::{Connection, VarInt};
+use std::net::SocketAddr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::net::lookup_host;
+use tokio::time::{Instant, sleep, timeout};
+
+/// The name under which counters and status reports show a key that two processes use.
+pub const KEY_USED_TWICE: &str = "key_used_twice";
+
+/// Time allowed for an acknowledgement, in addition to four round trips.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
+/// The same for a connection that a clone has challenged recently. It is longer, because the clone keeps trying.
+const CONTESTED_PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest round trip that extends a probe.
+const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// A key counts as used twice for this long after a refusal. A running clone tries again at least every 2 s.
+const CONTEST_DURATION: Duration = Duration::from_secs(10);
+
+/// The time at which a second process was last refused in favour of a connection.
+#[derive(Debug, Default)]
+pub(crate) struct Contest(Mutex<Option<Instant>>);
+
+impl Contest {
+    pub fn is_recent(&self) -> bool {
+        self.lock().is_some_and(|refused| refused.elapsed() < CONTEST_DURATION)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns whether `challenger` must be refused in favour of `incumbent`, and records that if so.
+pub(crate) async fn stays(shared: &Shared, incumbent: &Link, challenger: &Connection) -> bool {
+    let (connected, refused) = (incumbent.connection.remote_address(), challenger.remote_address());
+    let was_contested = incumbent.contest.is_recent();
+    let timeout = if was_contested { CONTESTED_PROBE_TIMEOUT } else { PROBE_TIMEOUT };
+    // Two processes cannot share an address.
+    if connected == refused || !responds(&incumbent.connection, shared.settings.replicas.window, timeout).await {
+        return false;
+    }
+    let expected = shared.expected.lock().unwrap_or_else(PoisonError::into_inner).get(&incumbent.peer).cloned();
+    if let Some(expected) = expected
+        && names_only(&expected, refused, connected).await
+    {
+        return false;
+    }
+    *incumbent.contest.lock() = Some(Instant::now());
+    if !was_contested {
+        let peer = incumbent.peer;
+        tracing::error!(event = KEY_USED_TWICE, ?peer, %connected, %refused, "a replica's key is in use twice: stop the copy");
+    }
+    true
+}
+
+/// Whether the `host:port` in `name` resolves to `one` and not to `other`.
+async fn names_only(name: &str, one: SocketAddr, other: SocketAddr) -> bool {
+    let Ok(Ok(found)) = timeout(LOOKUP_TIMEOUT, lookup_host(name)).await else { return false };
+    let found: Vec<SocketAddr> = found.collect();
+    // A dual-stack socket reports IPv4 peers with mapped addresses.
+    let names = |address: SocketAddr| found.contains(&SocketAddr::new(address.ip().to_canonical(), address.port()));
+    names(one) && !names(other)
+}
+
+/// Sends a packet and returns whether the peer acknowledges any in time.
+async fn responds(connection: &Connection, window: u32, timeout: Duration) -> bool {
+    let acknowledgements = || connection.stats().frame_rx.acks;
+    let (before, started) = (acknowledgements(), Instant::now());
+    // quinn cannot send a PING on request, but it announces a larger window at once, and every peer acknowledges that.
+    connection.set_receive_window(VarInt::from_u32(window.saturating_add(1)));
+    connection.set_receive_window(VarInt::from_u32(window));
+    let timeout = timeout.saturating_add(connection.rtt().min(MAX_ROUND_TRIP).saturating_mul(4));
+    while connection.close_reason().is_none() && acknowledgements() == before && started.elapsed() < timeout {
+        sleep(POLL_INTERVAL).await;
+    }
+    connection.close_reason().is_none() && acknowledgements() > before
+}

@@ -1,0 +1,91 @@
+//! Parses the command lines of `pbft` and `pbftd`: common options may precede the subcommand, and errors are safe to print.
+
+use crate::escape::{escape, escape_lines};
+use clap::error::{ContextKind, ContextValue};
+use clap::{Command, Parser};
+use std::ffi::OsString;
+
+/// The options that may precede the subcommand. Each takes a value.
+const COMMON_OPTIONS: [&str; 4] = ["--home", "--format", "-o", "--timeout"];
+
+/// Parses the arguments of this process.
+pub fn parse_command_line<P: Parser>() -> Result<P, clap::Error> {
+    P::try_parse_from(move_common_options(&P::command(), std::env::args_os())).map_err(escape_error)
+}
+
+/// Moves common options behind the innermost subcommand. Clap's global options would not do: they cannot be required, and every
+/// subcommand would have to accept them with one meaning.
+fn move_common_options(mut command: &Command, mut arguments: impl Iterator<Item = OsString>) -> Vec<OsString> {
+    let mut moved: Vec<OsString> = arguments.next().into_iter().collect();
+    let mut options = Vec::new();
+    while command.has_subcommands()
+        && let Some(argument) = arguments.next()
+    {
+        let text = argument.to_string_lossy().into_owned();
+        let name = text.split_once('=').map_or(&*text, |(name, _)| name);
+        if COMMON_OPTIONS.contains(&&*text) {
+            options.push(argument);
+            options.extend(arguments.next());
+        } else if COMMON_OPTIONS.contains(&name) || text.starts_with("-o") {
+            options.push(argument);
+        } else {
+            moved.push(argument);
+            let Some(subcommand) = command.find_subcommand(&text) else { break };
+            command = subcommand;
+        }
+    }
+    // Without a subcommand, the options would only hide clap's help or its error.
+    if !command.has_subcommands() {
+        moved.extend(options);
+    }
+    moved.extend(arguments);
+    moved
+}
+
+/// Escapes the arguments that an error quotes. Such an error loses its colours, which look the same as the arguments' escapes.
+fn escape_error(mut error: clap::Error) -> clap::Error {
+    let escaped = |(kind, value): (ContextKind, &ContextValue)| match value {
+        ContextValue::String(text) if escape(text) != *text => Some((kind, ContextValue::String(escape(text)))),
+        _ => None,
+    };
+    let changes: Vec<_> = error.context().filter_map(escaped).collect();
+    if changes.is_empty() {
+        return error;
+    }
+    for (kind, value) in changes {
+        error.insert(kind, value);
+    }
+    error.remove(ContextKind::Suggested); // repeats the argument
+    let message = escape_lines(&error.to_string());
+    clap::Error::raw(error.kind(), message.trim_start_matches("error: "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::setup::arguments::Arguments;
+
+    fn moved(line: &str) -> String {
+        let group = Command::new("evidence").subcommand(Command::new("list"));
+        let command = Command::new("pbft").subcommand(Command::new("put")).subcommand(group);
+        move_common_options(&command, line.split(' ').map(OsString::from)).join(" ".as_ref()).into_string().unwrap()
+    }
+
+    #[test]
+    fn common_options_move_behind_the_subcommand() {
+        assert_eq!(moved("pbft --home put -o json put k -- -o"), "pbft put --home put -o json k -- -o");
+        assert_eq!(moved("pbft --home=h evidence -ojson list --timeout 1s"), "pbft evidence list --home=h -ojson --timeout 1s");
+        assert_eq!(moved("pbft --home h help put"), "pbft help put");
+        assert_eq!(moved("pbft --home h --limit 1 put"), "pbft --limit 1 put");
+        assert_eq!(moved("pbft --home"), "pbft");
+    }
+
+    #[test]
+    fn an_error_shows_the_arguments_escaped() {
+        for line in [["pbftd", "check", "--http=\u{1b}[2J\n\u{202e}"], ["pbftd", "check", "--\u{1b}[2J\n\u{202e}"]] {
+            let error = escape_error(Arguments::try_parse_from(line).err().unwrap());
+            let message = error.render().ansi().to_string();
+            assert!(message.contains(r"\u{1b}[2J\n\u{202e}") && !message.contains("\u{1b}[2J") && !message.contains('\u{202e}'));
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! The JSON document served at `/report`, which `pbft status`, `top` and `doctor` read when given a replica's home.
+
+use crate::telemetry::healthcheck::get;
+use crate::telemetry::inspector::Inspector;
+use pbft_crypto::Digest;
+use pbft_message::{Evidence, Lie, LinkReport, ReplicaId, ReplicaReport, SequenceNumber, View};
+use pbft_protocol::agreement::PeerProgress;
+use serde::{Deserialize, Serialize};
+use std::io;
+use std::net::SocketAddr;
+
+/// A replica's report on itself and its knowledge of the others.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LocalReport {
+    /// The cluster id.
+    pub cluster: Digest,
+    /// The report that the replica also sends to clients.
+    pub report: ReplicaReport,
+    /// The peers that have sent their status.
+    pub peers: Vec<PeerStatus>,
+    /// The faults for which the replica holds verified evidence.
+    pub lies: Vec<Lie>,
+    /// The replica's round-trip times.
+    pub links: LinkReport,
+}
+
+/// The last status that a peer sent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerStatus {
+    /// The peer.
+    pub replica: ReplicaId,
+    /// Its view.
+    pub view: View,
+    /// Whether it has entered the view.
+    pub active: bool,
+    /// Its last executed sequence number.
+    pub executed: SequenceNumber,
+    /// The sequence number of its stable checkpoint.
+    pub stable_checkpoint: SequenceNumber,
+    /// Whether it votes.
+    pub votes: bool,
+    /// Whether it is waiting for a quorum to report its earlier votes.
+    pub recovering: bool,
+}
+
+/// Fetches the document from the replica whose HTTP address is `address`. Blocks for a few seconds at most.
+pub fn local_report(address: SocketAddr) -> io::Result<LocalReport> {
+    match get(address, "/report")? {
+        (true, body) => Ok(serde_json::from_str(&body)?),
+        (false, _) => Err(io::Error::new(io::ErrorKind::Unsupported, "the server has no such page: it may be an older pbftd")),
+    }
+}
+
+/// Renders the document.
+pub(super) fn page(inspector: &Inspector) -> String {
+    let peers = inspector.shared.details().iter().flat_map(|details| &details.peers).filter_map(peer_status).collect();
+    let lies = inspector.shared.evidence().iter().map(Evidence::lie).collect();
+    let document = LocalReport {
+        cluster: inspector.genesis.cluster_id(),
+        report: inspector.report(),
+        peers,
+        lies,
+        links: inspector.link_report(),
+    };
+    // Serialization cannot fail: the document has no maps.
+    serde_json::to_string(&document).unwrap_or_default() + "\n"
+}
+
+fn peer_status(peer: &PeerProgress) -> Option<PeerStatus> {
+    let status = peer.status.as_ref()?;
+    Some(PeerStatus {
+        replica: peer.replica,
+        view: status.view,
+        active: status.active,
+        executed: status.executed,
+        stable_checkpoint: status.low_watermark,
+        votes: status.votes,
+        recovering: status.asks.is_some(),
+    })
+}

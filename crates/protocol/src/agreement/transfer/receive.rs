@@ -1,0 +1,111 @@
+//! The receiving side: pulls each offered body from one peer at a time, and cancels those that are no longer needed (R24).
+
+use super::downloads::Download;
+use crate::agreement::rejection::Rejection;
+use crate::agreement::replica::Replica;
+use pbft_crypto::Digest;
+use pbft_message::{Descriptor, Item, Notice, ReplicaId, SequenceNumber};
+
+impl Replica {
+    pub(crate) fn on_notice(&mut self, from: ReplicaId, notice: Notice) -> Result<(), Rejection> {
+        match notice {
+            Notice::Offer(item, body) => self.on_offer(from, item, body),
+            Notice::Pull(item) => self.on_pull(from, item),
+            Notice::Proposing(view, sequence, body) => {
+                let item = Item::Proposal(view, sequence);
+                self.check_notice(from, Some(item), body)?;
+                self.flights.begin(sequence, self.now.monotonic, self.transmission_time(body.bytes()));
+                self.expect(from, Some(item), body)
+            }
+            Notice::Sending(body) => self.on_sending(from, body),
+            Notice::Cancel(_) => Err(Rejection::NotForAgreement),
+        }
+    }
+
+    fn on_offer(&mut self, from: ReplicaId, item: Item, body: Descriptor) -> Result<(), Rejection> {
+        self.check_notice(from, Some(item), body)?;
+        // Compare the sizes too, or a peer could gain time by claiming a larger one.
+        if self.promised(&body.digest).any(|promised| promised == body) {
+            return Err(Rejection::Duplicate);
+        }
+        self.expect(from, Some(item), body)?;
+        self.notify(from, Notice::Pull(item));
+        Ok(())
+    }
+
+    fn on_sending(&mut self, from: ReplicaId, body: Descriptor) -> Result<(), Rejection> {
+        self.check_notice(from, None, body)?;
+        let now = self.now.monotonic;
+        let mut others = self.peers.iter().filter(|(id, _)| **id != from);
+        if others.any(|(_, peer)| peer.downloads.promised(&body.digest, now) == Some(body)) {
+            self.notify(from, Notice::Cancel(body.digest));
+            return Err(Rejection::Duplicate);
+        }
+        // A re-proposal has no announcement of its own.
+        let is_parked = |sequence: &SequenceNumber| self.proposed_digest(*sequence) == Some(body.digest);
+        if let Some(sequence) = self.view_changes.outstanding.iter().copied().find(is_parked) {
+            self.flights.begin(sequence, now, self.transmission_time(body.bytes()));
+        }
+        self.expect(from, None, body)
+    }
+
+    /// Checks that the sender may have the body, and that this replica needs it.
+    fn check_notice(&self, from: ReplicaId, item: Option<Item>, body: Descriptor) -> Result<(), Rejection> {
+        let parameters = &self.genesis().parameters;
+        let max_bytes = match item {
+            Some(Item::Proposal(view, _)) if from != self.genesis().primary(view) => return Err(Rejection::NotPrimary),
+            Some(Item::Request(..)) => parameters.max_request_bytes,
+            Some(Item::Proposal(..)) | None => parameters.max_batch_bytes,
+        };
+        if body.bytes() <= max_bytes && self.needs(item, &body.digest) { Ok(()) } else { Err(Rejection::Unsolicited) }
+    }
+
+    fn needs(&self, item: Option<Item>, digest: &Digest) -> bool {
+        match item {
+            Some(Item::Request(client, timestamp)) => self.requests.is_new(client, timestamp),
+            Some(Item::Proposal(view, sequence)) => {
+                let is_open = view == self.view && sequence > self.ordering.frontier && self.log.contains(sequence);
+                is_open && self.proposed_digest(sequence).is_none_or(|proposed| !self.bodies.holds(&proposed))
+            }
+            None => self.bodies.wanted.contains_key(digest),
+        }
+    }
+
+    /// The digest of the current view's proposal for `sequence`, if its header is known.
+    fn proposed_digest(&self, sequence: SequenceNumber) -> Option<Digest> {
+        let header = &self.log.slot(sequence)?.header.as_ref()?.signed;
+        (header.view == self.view).then_some(header.digest)
+    }
+
+    /// Starts waiting for a body. A batch may queue behind the others from that peer. A request gets no such allowance, because
+    /// the backups' timers have none (R10).
+    fn expect(&mut self, from: ReplicaId, item: Option<Item>, body: Descriptor) -> Result<(), Rejection> {
+        let queued = self.peers.get(&from).into_iter().flat_map(|peer| peer.downloads.iter());
+        let ahead = queued.filter(|other| !matches!(item, Some(Item::Request(..))) && self.needs(other.item, &other.body.digest));
+        let allowed = self.delivery_time(ahead.fold(body.bytes(), |sum, other| sum.saturating_add(other.body.bytes())));
+        let download = Download { body, item, began: self.now.monotonic, allowed };
+        self.peers.get_mut(&from).is_some_and(|peer| peer.downloads.insert(download)).then_some(()).ok_or(Rejection::Duplicate)
+    }
+
+    fn promised(&self, digest: &Digest) -> impl Iterator<Item = Descriptor> {
+        self.peers.values().filter_map(move |peer| peer.downloads.promised(digest, self.now.monotonic))
+    }
+
+    /// Whether a peer is sending this body, and can still do so in time.
+    pub(crate) fn is_in_transit(&self, digest: &Digest) -> bool {
+        self.promised(digest).next().is_some()
+    }
+
+    /// Runs once per status period: cancels the downloads that are no longer needed, and gives up on those that are overdue.
+    pub(crate) fn review_downloads(&mut self) {
+        let all = self.peers.iter().flat_map(|(id, peer)| peer.downloads.iter().map(|download| (*id, *download)));
+        let obsolete: Vec<(ReplicaId, Download)> = all.filter(|(_, one)| !self.needs(one.item, &one.body.digest)).collect();
+        for (id, Download { body, .. }) in obsolete {
+            self.peers.entry(id).and_modify(|peer| peer.downloads.remove(&body.digest));
+            if body.is_large() {
+                self.notify(id, Notice::Cancel(body.digest));
+            }
+        }
+        self.peers.values_mut().for_each(|peer| peer.downloads.expire(self.now.monotonic));
+    }
+}

@@ -1,0 +1,178 @@
+//! Tests of large bodies on slow links: each crosses a link once, and deadlines allow for it (R24).
+
+use crate::cluster::{Cluster, MS};
+use pbft_crypto::Digest;
+use pbft_message::*;
+use pbft_protocol::Bandwidth;
+use pbft_protocol::agreement::*;
+
+/// A body of this size takes two seconds at the minimum bandwidth: four times the timeout.
+const BYTES: usize = 64 << 10;
+const BANDWIDTH: Bandwidth = Bandwidth::new(32 << 10);
+
+/// Four replicas whose links carry large bodies at the minimum bandwidth. Those in `current` are known to take notices.
+fn slow_cluster_with(current: &[u32]) -> Cluster {
+    let mut cluster = Cluster::with(4, Parameters::default());
+    for id in 0..4 {
+        cluster.with_replica(id, |replica, _| {
+            replica.set_min_bandwidth(BANDWIDTH);
+            let peers = current.iter().filter(|_| current.contains(&id));
+            peers.for_each(|peer| replica.handle_peer_version(ReplicaId(*peer), TRANSFER_VERSION));
+        });
+    }
+    cluster.delay =
+        Box::new(|_, _, message| if has_body(message) { 10 * MS + BANDWIDTH.transmission_time(BYTES) } else { 10 * MS });
+    cluster
+}
+
+fn slow_cluster() -> Cluster {
+    slow_cluster_with(&[0, 1, 2, 3])
+}
+
+fn has_body(message: &Message) -> bool {
+    codec::encoded_size(message) >= BYTES
+}
+
+fn large() -> String {
+    "x".repeat(BYTES)
+}
+
+/// The receiver of each body sent so far, in ascending order.
+fn body_receivers(cluster: &Cluster) -> Vec<u32> {
+    let mut receivers: Vec<u32> = cluster.sent.iter().filter(|(.., message)| has_body(message)).map(|(_, to, _)| *to).collect();
+    receivers.sort_unstable();
+    receivers
+}
+
+fn assert_nobody_suspected(cluster: &Cluster) {
+    assert_eq!(cluster.count_sent(|_, _, message| matches!(message, Message::Suspect { .. })), 0);
+}
+
+#[test]
+fn r24_a_slow_proposal_is_sent_once_and_excuses_the_requests_behind_it() {
+    let mut cluster = slow_cluster();
+    cluster.submit(0, &large()).unwrap();
+    cluster.submit_as(1, 0..4, "small");
+    cluster.run_until(2_100, |cluster| cluster.all_executed(2));
+    cluster.run(5_000);
+    assert_eq!(body_receivers(&cluster), [1, 2, 3]);
+    assert_nobody_suspected(&cluster);
+}
+
+#[test]
+fn r24_the_primary_pulls_one_copy_of_a_request_that_all_backups_offer() {
+    let mut cluster = slow_cluster();
+    cluster.submit_as(0, 1..4, &large());
+    cluster.run_until(4_200, |cluster| cluster.all_executed(1));
+    assert_eq!(body_receivers(&cluster), [0, 1, 2, 3]);
+    assert_nobody_suspected(&cluster);
+}
+
+#[test]
+fn r24_a_peer_that_keeps_offering_a_request_and_never_delivers_cannot_depose_the_primary() {
+    let mut cluster = slow_cluster();
+    let request = cluster.request(0, &large());
+    let offer = Notice::Offer(Item::Request(request.client, request.timestamp), Descriptor::of_request(&request));
+    cluster.drop_messages(|from, _, message| from == 3 && has_body(message));
+    cluster.inject(3, 0, Message::Notice(offer));
+    cluster.run(2);
+    [1, 2].into_iter().for_each(|id| cluster.send_request(id, &request).unwrap());
+    for _ in 0..700 {
+        cluster.inject(3, 0, Message::Notice(offer));
+        cluster.run(10);
+    }
+    assert!(cluster.all_executed(1), "{}", cluster.describe());
+    assert_nobody_suspected(&cluster);
+}
+
+#[test]
+fn r24_a_lost_proposal_is_offered_and_pulled() {
+    let mut cluster = slow_cluster();
+    cluster.drop_messages(|_, _, message| has_body(message));
+    cluster.submit(0, &large()).unwrap();
+    cluster.clear_filter();
+    cluster.run_until(5_000, |cluster| cluster.all_executed(1));
+    assert_eq!((body_receivers(&cluster), cluster.views()), (vec![1, 2, 3], vec![0; 4]));
+}
+
+#[test]
+fn r24_a_lagging_replica_fetches_each_body_from_one_peer() {
+    let mut cluster = slow_cluster();
+    cluster.isolate(3, true);
+    for _ in 0..3 {
+        cluster.submit(0, &large()).unwrap();
+        cluster.request_checkpoint();
+        cluster.run(2_100);
+    }
+    cluster.sent.clear();
+    cluster.isolate(3, false);
+    cluster.run_until(5_000, |cluster| cluster.all_executed(3));
+    assert_eq!(body_receivers(&cluster), [3, 3, 3]);
+}
+
+#[test]
+fn r24_a_primary_that_announces_bodies_and_sends_none_is_replaced() {
+    let mut cluster = slow_cluster();
+    cluster.drop_messages(|from, _, message| from == 0 && matches!(message, Message::PrePrepare { .. }));
+    cluster.submit_as(0, 1..4, "small");
+    for (sequence, to) in (1..=20).flat_map(|sequence| (1..4).map(move |to| (sequence, to))) {
+        let body = Descriptor::new(Digest::from_bytes([sequence; 32]), BYTES);
+        cluster.inject(0, to, Message::Notice(Notice::Proposing(View(0), SequenceNumber(sequence.into()), body)));
+    }
+    cluster.run(2_450);
+    assert_eq!(cluster.views(), [0; 4], "one transmission time and one timeout have not passed");
+    cluster.run_until(300, |cluster| cluster.all_executed(1));
+    assert_eq!(cluster.views(), [1; 4]);
+}
+
+#[test]
+fn r24_a_view_change_cancels_the_proposals_in_transit() {
+    let mut cluster = slow_cluster();
+    cluster.submit(0, &large()).unwrap();
+    cluster.run(50);
+    cluster.hand_over(0);
+    cluster.run(300);
+    let cancellations = cluster.count_sent(|_, to, message| to == 0 && matches!(message, Message::Notice(Notice::Cancel(_))));
+    assert_eq!((cancellations, cluster.views()), (3, vec![1; 4]));
+}
+
+#[test]
+fn r24_a_request_known_to_one_backup_reaches_the_others_if_the_primary_ignores_it() {
+    let mut cluster = slow_cluster();
+    cluster.drop_messages(|_, to, message| to == 0 && matches!(message, Message::Notice(Notice::Offer(..))));
+    cluster.submit(2, &large()).unwrap();
+    cluster.run_until(15_000, |cluster| cluster.all_executed(1));
+    assert_eq!(cluster.views(), [1; 4]);
+}
+
+#[test]
+fn r24_a_peer_of_wire_version_1_gets_whole_messages_only() {
+    let mut cluster = slow_cluster_with(&[1, 2, 3]);
+    cluster.submit(2, &large()).unwrap();
+    cluster.run_until(4_200, |cluster| cluster.all_executed(1));
+    assert_eq!(cluster.count_sent(|from, to, message| (from == 0 || to == 0) && message.wire_version() > 1), 0);
+    assert_eq!(cluster.count_events(0, |event| matches!(event, Event::ViewEntered { .. })), 0);
+}
+
+#[test]
+fn r24_false_notices_are_rejected() {
+    let mut cluster = slow_cluster();
+    let body = Descriptor::new(Digest::ZERO, BYTES);
+    let oversize = Descriptor { size: u32::MAX, ..body };
+    let stranger = Item::Request(ClientId(crate::cluster::key(9).public()), Timestamp(1));
+    let cases = [
+        (2, Notice::Proposing(View(0), SequenceNumber(1), body), Rejection::NotPrimary),
+        (2, Notice::Proposing(View(2), SequenceNumber(1), body), Rejection::Unsolicited),
+        (0, Notice::Proposing(View(0), SequenceNumber(1), oversize), Rejection::Unsolicited),
+        (0, Notice::Proposing(View(0), SequenceNumber(u64::MAX), body), Rejection::Unsolicited),
+        (2, Notice::Sending(body), Rejection::Unsolicited),
+        (2, Notice::Offer(stranger, body), Rejection::Unsolicited),
+        (2, Notice::Pull(stranger), Rejection::Unsolicited),
+        (2, Notice::Pull(Item::Proposal(View(0), SequenceNumber(1))), Rejection::Unsolicited),
+    ];
+    for (from, notice, rejection) in cases {
+        let result =
+            cluster.with_replica(1, |replica, now| replica.handle_message(now, ReplicaId(from), VerifiedMessage::Notice(notice)));
+        assert_eq!(result, Some(Err(rejection)), "{notice:?}");
+    }
+}

@@ -1,0 +1,131 @@
+//! Verifies and reads a backup, using only the genesis.
+
+use super::BackupError;
+use super::contents::{BackupContents, CommittedBatch};
+use pbft_message::{Authenticator, CheckpointState, SequenceNumber, StableCertificate, StatePart, Verified};
+use pbft_protocol::execution::{Executor, InstalledState, SavedStateError, SnapshotVerifier};
+use pbft_protocol::service::Service;
+use pbft_storage::{Disk, SnapshotReader};
+
+/// The reason why a backup was refused.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum InvalidBackup {
+    /// The file or its state is not usable.
+    #[error(transparent)]
+    State(#[from] BackupError),
+    /// A batch is not proven to be committed at its position.
+    #[error("the backup's batch at sequence number {sequence} is invalid: {reason}")]
+    Batch {
+        /// The batch's position.
+        sequence: SequenceNumber,
+        /// The defect.
+        reason: String,
+    },
+}
+
+/// Checks that a backup is intact, that a quorum certified its state, and that a quorum committed each of its batches.
+pub fn verify_backup<D: Disk>(mut file: SnapshotReader<D>, authenticator: &Authenticator) -> Result<BackupContents, InvalidBackup> {
+    let attachments = file.take_attachments();
+    let certificate = check_state(file, authenticator, !attachments.is_empty(), |_, _| {})?;
+    check_batches(certificate, attachments, authenticator)
+}
+
+/// Checks a backup as [`verify_backup`] does, and returns `service` in the state after the backup's last batch.
+///
+/// `service` must be in its initial state, with the parameters of the backup's genesis.
+pub fn replay_backup<D: Disk, S: Service>(
+    mut file: SnapshotReader<D>,
+    service: S,
+    authenticator: &Authenticator,
+) -> Result<S, InvalidBackup> {
+    let (attachments, header, mut chunks) = (file.take_attachments(), file.header().to_vec(), Vec::new());
+    let certificate = check_state(file, authenticator, !attachments.is_empty(), |_, chunk| chunks.push(chunk))?;
+    let contents = check_batches(certificate, attachments, authenticator)?;
+    let mut executor = Executor::new(authenticator.genesis().clone(), service);
+    if contents.certificate.is_some() {
+        let state = InstalledState::from_saved(&header, chunks, authenticator).map_err(BackupError::from)?;
+        executor.install(state).map_err(BackupError::from)?;
+    }
+    for batch in &contents.batches {
+        executor.execute(&batch.ordered()).map_err(BackupError::from)?;
+    }
+    Ok(executor.into_service())
+}
+
+/// Checks the state and returns its certificate. A backup from before the first stable checkpoint has batches only.
+fn check_state<D: Disk>(
+    mut file: SnapshotReader<D>,
+    authenticator: &Authenticator,
+    has_batches: bool,
+    each: impl FnMut(StatePart, Vec<u8>),
+) -> Result<Option<StableCertificate>, BackupError> {
+    if !has_batches || !file.header().is_empty() {
+        return Ok(Some(check_chunks(file, authenticator, each)?.0.into_inner()));
+    }
+    check_cluster(&file, authenticator)?;
+    if file.next_chunk()?.is_some() || file.sequence() != 0 {
+        return Err(SavedStateError::WrongState.into());
+    }
+    Ok(None)
+}
+
+fn check_batches(
+    certificate: Option<StableCertificate>,
+    attachments: Vec<Vec<u8>>,
+    authenticator: &Authenticator,
+) -> Result<BackupContents, InvalidBackup> {
+    let mut contents = BackupContents { certificate, batches: Vec::new() };
+    for attachment in attachments {
+        let sequence = contents.last_sequence().next();
+        let batch = CommittedBatch::verify(&attachment, sequence, authenticator);
+        contents.batches.push(batch.map_err(|reason| InvalidBackup::Batch { sequence, reason })?);
+    }
+    Ok(contents)
+}
+
+fn check_cluster<D: Disk>(file: &SnapshotReader<D>, authenticator: &Authenticator) -> Result<(), BackupError> {
+    if file.identity().cluster == authenticator.genesis().cluster_id() { Ok(()) } else { Err(file.foreign().into()) }
+}
+
+/// Checks, chunk by chunk, that a snapshot is intact, that its certificate is valid in this cluster, and that its chunks match
+/// the certified state. Use [`verify_backup`] to include the later batches of a backup.
+pub fn verify_snapshot<D: Disk>(
+    snapshot: SnapshotReader<D>,
+    authenticator: &Authenticator,
+) -> Result<(Verified<StableCertificate>, CheckpointState), BackupError> {
+    check_chunks(snapshot, authenticator, |_, _| {})
+}
+
+/// Checks a snapshot as [`verify_snapshot`] does, and returns the chunks of the service's state at the checkpoint. Use
+/// [`replay_backup`] to include the later batches of a backup.
+pub fn read_service_state<D: Disk>(
+    snapshot: SnapshotReader<D>,
+    authenticator: &Authenticator,
+) -> Result<Vec<Vec<u8>>, BackupError> {
+    let mut chunks = Vec::new();
+    check_chunks(snapshot, authenticator, |part, chunk| {
+        if part == StatePart::Service {
+            chunks.push(chunk);
+        }
+    })?;
+    Ok(chunks)
+}
+
+fn check_chunks<D: Disk>(
+    mut snapshot: SnapshotReader<D>,
+    authenticator: &Authenticator,
+    mut each: impl FnMut(StatePart, Vec<u8>),
+) -> Result<(Verified<StableCertificate>, CheckpointState), BackupError> {
+    check_cluster(&snapshot, authenticator)?;
+    let mut check = SnapshotVerifier::begin(snapshot.header(), authenticator)?;
+    while let Some(chunk) = snapshot.next_chunk()? {
+        each(check.add(&chunk)?, chunk);
+    }
+    let (certificate, state) = check.finish()?;
+    // The sequence number in the file header is unsigned. A forged higher one would make this the newest snapshot at every start.
+    if snapshot.sequence() != certificate.sequence.0 {
+        return Err(SavedStateError::WrongState.into());
+    }
+    Ok((certificate, state))
+}

@@ -1,0 +1,100 @@
+//! Checks of wide-area runs: bodies are not sent more often than necessary, and a trickling primary is replaced (R24).
+
+use crate::checks::Invariant;
+use crate::world::World;
+use crate::world::link::Link;
+use pbft_byzantine::{Lie, Strategy};
+use pbft_message::View;
+use std::time::Duration;
+
+/// Maximum payload on the links, in percent of the necessary payload.
+const MAX_PAYLOAD_PERCENT: u64 = 150;
+/// The same with more than two clients. A client cannot see the others' requests queued ahead of its own, and so may broadcast it.
+const MAX_CONTENDED_PAYLOAD_PERCENT: u64 = 200;
+
+impl World {
+    /// The time that the largest request takes on one link.
+    pub fn request_transmission_time(&self) -> Duration {
+        self.plan.min_bandwidth.transmission_time(self.plan.parameters.max_request_bytes)
+    }
+
+    /// The time that the largest batch takes on one link.
+    pub fn batch_transmission_time(&self) -> Duration {
+        self.plan.min_bandwidth.transmission_time(self.plan.parameters.max_batch_bytes)
+    }
+
+    /// Checks the bytes sent in a run without faults. Each request must reach each replica once, and each reply its client once.
+    pub fn expect_few_copies(&mut self) {
+        let sent: u64 = self.links.values().map(Link::payload_bytes).sum();
+        let necessary = self.payloads.values().sum::<u64>() * u64::from(self.plan.replicas);
+        let percent = if self.plan.clients > 2 { MAX_CONTENDED_PAYLOAD_PERCENT } else { MAX_PAYLOAD_PERCENT };
+        self.checker.expect(sent * 100 <= necessary * percent, Invariant::AnswersAreRationed, || {
+            format!("the links carried {sent} bytes of requests, batches and replies, where {necessary} are necessary")
+        });
+    }
+
+    /// If the only fault is a first primary that trickles large proposals, checks that it is replaced in time.
+    pub fn expect_trickler_replaced(&mut self) {
+        let trickles = self.plan.liars.get(&0) == Some(&Lie::from(Strategy::Trickler));
+        if !self.plan.is_wide_area || !trickles || self.plan.liars.len() > 1 || !self.plan.safety.is_zero() {
+            return;
+        }
+        // The client waits for three transmissions and broadcasts behind its other requests. The backups allow for f + 1 relays
+        // and one overdue proposal, and for another if they have to fetch it.
+        let relays = self.authenticator.genesis().weak_quorum() as u32;
+        let transmissions = self.request_transmission_time() * (3 + self.plan.in_flight as u32 + relays);
+        let limit = transmissions + self.batch_transmission_time() * 2 + self.plan.timing.base_timeout * (3 + relays);
+        if !self.wait_for(self.now + limit, |world| world.checker.highest_view() > View(0)) {
+            self.fail_stuck(Invariant::SilentPrimariesAreLeft);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::Options;
+    use crate::plan::Plan;
+    use crate::run::{run_phases, start_all};
+    use pbft_protocol::Bandwidth;
+
+    /// The first plan with four replicas and two clients on the slowest links that `matches`.
+    fn slow_plan(matches: impl Fn(&Plan) -> bool) -> Plan {
+        let options = Options { replicas: Some(4), ..Options::default() };
+        let mut plans = (0..).map(|seed| Plan::draw(seed, &options));
+        plans.find(|plan| plan.min_bandwidth < Bandwidth::WAN && plan.clients == 2 && matches(plan)).unwrap()
+    }
+
+    fn world(plan: Plan) -> World {
+        let faulty = plan.faulty();
+        World::new(1, plan, &[0, 1, 2, 3], |id| faulty.contains(&id), false)
+    }
+
+    #[test]
+    fn r24_slow_links_cause_no_view_change_and_few_copies() {
+        let mut world = world(slow_plan(Plan::is_faultless));
+        run_phases(&mut world);
+        assert_eq!((world.checker.violation(), world.checker.highest_view()), (None, View(0)));
+    }
+
+    #[test]
+    fn r24_wire_version_1_with_the_default_bandwidth_fails_both_checks() {
+        let plan = Plan { old_replicas: (0..4).collect(), min_bandwidth: Bandwidth::LAN, ..slow_plan(Plan::is_faultless) };
+        let mut world = world(plan);
+        start_all(&mut world);
+        world.heal();
+        world.wait_for(Duration::from_secs(60), World::are_clients_done);
+        assert_eq!(world.checker.violation(), None);
+        assert!(world.checker.highest_view() > View(0));
+        world.expect_few_copies();
+        assert_eq!(world.checker.violation().map(|violation| violation.invariant), Some(Invariant::AnswersAreRationed));
+    }
+
+    #[test]
+    fn r24_a_trickling_primary_is_replaced() {
+        let trickles = |plan: &Plan| plan.safety.is_zero() && plan.liars.get(&0) == Some(&Strategy::Trickler.into());
+        let mut world = world(slow_plan(trickles));
+        run_phases(&mut world);
+        assert_eq!((world.checker.violation(), world.checker.highest_view()), (None, View(1)));
+    }
+}

@@ -1,0 +1,87 @@
+//! A hung disk or service: the replica is unready, `pbft doctor` names the thread, and the replica resumes afterwards.
+
+use crate::doctor::{DOCTOR, wait_for_finding};
+use crate::http::wait_until_ready;
+use crate::replica;
+use pbft_node::Home;
+use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
+use pbft_services::kv::{KeyValueStore, Operation};
+use pbft_tests::{Network, Plan};
+use std::sync::{Arc, mpsc};
+use tokio_util::sync::CancellationToken;
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hung_journal_and_a_hung_snapshot_are_named_even_when_all_queues_are_full() {
+    use crate::{OBSERVER, assert_healthy, wait_for_event};
+    use pbft_tests::{Load, Samples};
+
+    let mut network = Network::new(&Plan::of(4).with_short_log()).await;
+    let [library, hang] = ["hang_disk.so", "hang"].map(|name| network.home(replica(0)).join(name).to_str().unwrap().to_owned());
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/hang_disk.c");
+    assert!(std::process::Command::new("cc").args(["-shared", "-fPIC", source, "-o", &library]).status().unwrap().success());
+    let hung = [(replica(2), "/journal-", "the journal"), (replica(3), "/snapshot-", "the snapshot writer")];
+    network.start(replica(0));
+    network.start(replica(1));
+    for (id, file, _) in hung {
+        network.start_with(id, &[("LD_PRELOAD", &library), ("HANG_ON", file), ("HANG_WHILE", &hang)]);
+    }
+    wait_until_ready(&network).await;
+
+    std::fs::write(&hang, "").unwrap();
+    let load = Load::start(&network, 95);
+    let is_full = |metrics: &Samples| {
+        metrics.of("pbft_queue_length{queue=\"core_replicas\"}") == metrics.of("pbft_queue_limit{queue=\"core_replicas\"}")
+    };
+    network.wait_for_metrics(replica(2), "the core is blocked", is_full).await;
+    network.wait_for_readiness(replica(3), 503, "the snapshot writer").await;
+    let (history, doctor) = (load.finish().await, network.client_home(DOCTOR));
+    for (id, _, thread) in hung {
+        let words = format!("{thread} has been stalled");
+        network.wait_for_readiness(id, 503, &words).await;
+        wait_for_finding(&doctor, "Still", Some(id), &[&words]).await;
+        wait_for_event(&network, id, "stalled").await;
+    }
+
+    std::fs::remove_file(&hang).unwrap();
+    wait_until_ready(&network).await;
+    wait_for_event(&network, replica(2), "resumed").await;
+    assert_healthy(&network, &network.client(OBSERVER), history).await;
+}
+
+/// A key-value store that executes nothing until the sender of its channel is dropped.
+struct GatedStore(KeyValueStore, mpsc::Receiver<()>);
+
+impl Service for GatedStore {
+    fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
+        let _ = self.1.recv();
+        self.0.execute(context, operation)
+    }
+
+    fn snapshot(&self) -> Arc<dyn Snapshot> {
+        self.0.snapshot()
+    }
+
+    fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
+        self.0.restore(chunks)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hung_service_is_named() {
+    let (mut network, id) = (Network::new(&Plan::of(4)).await, replica(2));
+    network.others(id).into_iter().for_each(|other| network.start(other));
+    let ((gate, closed), stop) = (mpsc::channel(), CancellationToken::new());
+    let service = GatedStore(KeyValueStore::new(&network.genesis.service), closed);
+    let running = tokio::spawn(pbft_node::run(Home::load(&network.home(id)).unwrap(), service, None, stop.clone()));
+    wait_until_ready(&network).await;
+
+    network.client(0).request(vec![Operation::put("key", "value").encode()]).await.unwrap();
+    network.wait_for_readiness(id, 503, "the executor has been stalled").await;
+    wait_for_finding(&network.client_home(DOCTOR), "Still", Some(id), &["the executor has been stalled"]).await;
+
+    drop(gate);
+    network.wait_for_readiness(id, 200, "ready").await;
+    stop.cancel();
+    running.await.unwrap().unwrap();
+}
