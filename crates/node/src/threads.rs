@@ -93,10 +93,11 @@ impl Threads {
         if std::thread::Builder::new().name("join".to_owned()).spawn(join).is_ok() {
             let _ = tokio::time::timeout(Duration::from_secs(5), all).await;
         }
-        while result.is_ok()
+        // A failing thread closes its channels before it reports, so another thread's exit can arrive ahead of the cause.
+        while matches!(result, Ok(()) | Err(RunError::ThreadEnded(_)))
             && let Ok(error) = self.failed.try_recv()
         {
-            result = ignore_normal_exit(error);
+            result = ignore_normal_exit(error).and(result);
         }
         result
     }
@@ -280,5 +281,15 @@ mod tests {
             let threads = Threads { stop_core, stop_ingress: stop.clone(), executor, threads: vec![], failed };
             assert!(matches!(threads.wait(stop).await, Err(RunError::Thread(_))));
         }
+    }
+
+    #[tokio::test]
+    async fn failure_is_reported_instead_of_the_exits_that_it_caused() {
+        let ((stop_core, _core), (executor, _inbox), (fail, failed)) = (bounded(1), bounded(1), mpsc::channel(4));
+        let stop = CancellationToken::new();
+        ["core", "journal"].iter().for_each(|name| fail.try_send(RunError::ThreadEnded(name)).unwrap());
+        fail.try_send(RunError::Thread(std::io::Error::other("the disk is gone"))).unwrap();
+        let threads = Threads { stop_core, stop_ingress: stop.clone(), executor, threads: vec![], failed };
+        assert!(matches!(threads.wait(stop).await, Err(RunError::Thread(_))));
     }
 }
