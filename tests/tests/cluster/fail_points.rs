@@ -16,7 +16,7 @@ const STEPS: [(&str, u64); 16] = [
     ("sync directory", 4),
     ("remove journal", 4),
     ("create snapshot", 4),
-    ("write snapshot", 3000),
+    ("write snapshot", 20),
     ("sync snapshot", 4),
     ("rename snapshot", 4),
     ("remove snapshot", 4),
@@ -35,7 +35,7 @@ async fn r15_a_replica_that_crashes_at_any_step_never_contradicts_itself() {
 #[ignore = "builds the daemon a second time, with fail points"]
 async fn r14_a_replica_that_crashes_while_installing_a_state_has_the_old_or_the_new_one() {
     let steps =
-        ["install state 1", "create snapshot 1", "write snapshot 700", "sync snapshot 1", "rename snapshot 1", "create journal 1"];
+        ["install state 1", "create snapshot 1", "write snapshot 2", "sync snapshot 1", "rename snapshot 1", "create journal 1"];
     fail_during_state_transfer(32, &steps.map(|step| (step, Failure::Crash))).await;
 }
 
@@ -50,7 +50,7 @@ const FAULTS: [(&str, u64, &str); 13] = [
     ("remove journal", 3, "cannot remove journal-"),
     ("sync directory", 3, "cannot sync the directory"),
     ("create snapshot", 3, "cannot create snapshot-"),
-    ("write snapshot", 200, "cannot write snapshot-"),
+    ("write snapshot", 20, "cannot write snapshot-"),
     ("sync snapshot", 3, "cannot sync snapshot-"),
     ("rename snapshot", 3, "cannot rename snapshot-"),
     ("remove snapshot", 3, "cannot remove snapshot-"),
