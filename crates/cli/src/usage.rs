@@ -1,7 +1,9 @@
 //! Reports command-line usage errors as text and, if requested, as JSON.
 
 use crate::output::{print_json, record_write_error};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use pbft_node::ExitCode;
+use std::io::{Write, stderr};
 
 /// Prints a clap error and returns the exit code. Also handles `--help` and `--version`, which clap returns as errors.
 pub fn end(error: &clap::Error) -> ExitCode {
@@ -9,6 +11,9 @@ pub fn end(error: &clap::Error) -> ExitCode {
     if !error.use_stderr() {
         record_write_error(shown);
         return ExitCode::Yes;
+    }
+    if lacks_home(error) {
+        let _ = writeln!(stderr(), "Instead of --home, you can set the environment variable PBFT_HOME.");
     }
     if wants_json(std::env::args_os().map(|argument| argument.to_string_lossy().into_owned())) {
         let message = error.to_string();
@@ -18,6 +23,11 @@ pub fn end(error: &clap::Error) -> ExitCode {
         }));
     }
     ExitCode::Usage
+}
+
+fn lacks_home(error: &clap::Error) -> bool {
+    let Some(ContextValue::Strings(missing)) = error.get(ContextKind::InvalidArg) else { return false };
+    error.kind() == ErrorKind::MissingRequiredArgument && missing.iter().any(|name| name.starts_with("--home"))
 }
 
 /// Whether the raw arguments ask for JSON output. Used when clap could not parse them.

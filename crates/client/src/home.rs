@@ -59,6 +59,11 @@ impl ClientHome {
     /// Reads and validates a client's home directory.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, HomeError> {
         let path = path.as_ref();
+        if !path.join("config.toml").exists() && path.join("client-0").is_dir() {
+            let problem =
+                format!("this folder holds a whole network: pass a client's home, such as {}", path.join("client-0").display());
+            return Err(invalid(path, problem));
+        }
         let genesis = read_genesis(&path.join("genesis.toml"))?;
         let ConfigFile { replicas, network } = read_config(path, &genesis)?;
         let (signing_key, transport_key) = (read_key(path, "signing.key", &genesis)?, read_key(path, "transport.key", &genesis)?);

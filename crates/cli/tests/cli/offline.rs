@@ -252,6 +252,17 @@ fn a_path_that_json_cannot_represent_is_an_error() {
 }
 
 #[test]
+fn a_missing_or_wrong_home_gets_a_suggestion() {
+    let missing = pbft(&["get", "key"]);
+    assert!(missing.code == 2 && missing.stderr.contains("PBFT_HOME"), "{missing:?}");
+
+    let folder = tempfile::tempdir().unwrap();
+    let network = testnet(folder.path());
+    let (_, _, message) = error(&["get", "key", "--home", path(&network)]);
+    assert!(message.ends_with(&format!("such as {}", path(&network.join("client-0")))), "{message}");
+}
+
+#[test]
 fn every_command_has_help_with_examples() {
     for command in [
         &["testnet"][..],
