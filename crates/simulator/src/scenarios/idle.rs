@@ -9,7 +9,7 @@ use pbft_message::{SequenceNumber, View};
 use pbft_storage::{Disk, is_snapshot};
 use std::time::Duration;
 
-/// How long an idle cluster is observed. On request the log is padded after 0.5 s, and a silent primary is suspected after 0.5 to 4 s.
+/// The length of an idle period. It covers the 0.5 s after which the log is padded or a silent primary is first suspected.
 const IDLE_TIME: Duration = Duration::from_millis(2000);
 /// The number of snapshots that a replica keeps. The second is a fallback in case the newest is damaged.
 const MAX_SNAPSHOTS: usize = 2;
