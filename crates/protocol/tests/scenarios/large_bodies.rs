@@ -176,3 +176,122 @@ fn r24_false_notices_are_rejected() {
         assert_eq!(result, Some(Err(rejection)), "{notice:?}");
     }
 }
+
+fn offer_of(request: &Signed<Request>) -> Notice {
+    Notice::Offer(Item::Request(request.client, request.timestamp), Descriptor::of_request(request))
+}
+
+fn pulls(cluster: &Cluster, peer: u32) -> usize {
+    cluster.count_sent(|_, to, message| to == peer && matches!(message, Message::Notice(Notice::Pull(_))))
+}
+
+#[test]
+fn r24_an_offer_that_names_another_items_digest_does_not_delay_the_pull() {
+    let mut cluster = slow_cluster();
+    let request = cluster.request_at(0, 5, &large());
+    let decoy = Item::Request(request.client, Timestamp(6));
+    cluster.inject(3, 0, Message::Notice(Notice::Offer(decoy, Descriptor::of_request(&request))));
+    cluster.run(20);
+    cluster.send_request(1, &request).unwrap();
+    cluster.run(20);
+    assert_eq!(pulls(&cluster, 1), 1);
+}
+
+#[test]
+fn r24_an_offer_that_names_a_missing_batch_does_not_delay_the_fetch() {
+    let mut cluster = slow_cluster();
+    cluster.drop_messages(|_, to, _| to == 3);
+    cluster.submit(0, &large()).unwrap();
+    cluster.run(2_100);
+    let announced = cluster.sent.iter().find_map(|(.., message)| match message {
+        Message::Notice(Notice::Proposing(.., body)) => Some(*body),
+        _ => None,
+    });
+    let decoy = Item::Request(cluster.request(1, "").client, Timestamp(u64::MAX));
+    cluster.clear_filter();
+    cluster.inject(2, 3, Message::Notice(Notice::Offer(decoy, announced.unwrap())));
+    cluster.run_until(700, |cluster| {
+        cluster.count_sent(|from, _, message| from == 3 && matches!(message, Message::FetchBody { .. })) > 0
+    });
+}
+
+#[test]
+fn r24_a_primary_gains_no_time_by_announcing_ever_lower_sequence_numbers() {
+    let mut cluster = slow_cluster();
+    cluster.drop_messages(|from, _, message| from == 0 && matches!(message, Message::PrePrepare { .. }));
+    cluster.submit_as(0, 1..4, "small");
+    for sequence in [5, 4] {
+        let body = Descriptor::new(Digest::from_bytes([sequence; 32]), BYTES);
+        (1..4).for_each(|to| {
+            cluster.inject(0, to, Message::Notice(Notice::Proposing(View(0), SequenceNumber(sequence.into()), body)))
+        });
+        cluster.run(1_400);
+    }
+    assert_eq!(cluster.views(), [1; 4]);
+}
+
+#[test]
+fn r24_a_peer_sends_one_large_request_of_a_client_at_a_time_and_the_lowest_first() {
+    let mut cluster = slow_cluster();
+    let requests = [7, 8, 9, 3].map(|timestamp| cluster.request_at(0, timestamp, &large()));
+    requests.iter().for_each(|request| cluster.inject(1, 0, Message::Notice(offer_of(request))));
+    cluster.run(20);
+    let notices = cluster.sent.iter().filter_map(|(from, _, message)| match message {
+        Message::Notice(notice) if *from == 0 => Some(*notice),
+        _ => None,
+    });
+    let pull = |timestamp| Notice::Pull(Item::Request(requests[0].client, Timestamp(timestamp)));
+    assert_eq!(notices.collect::<Vec<_>>(), [pull(7), Notice::Cancel(Descriptor::of_request(&requests[0]).digest), pull(3)]);
+}
+
+#[test]
+fn r19_a_peer_cannot_pull_without_limit() {
+    let mut cluster = slow_cluster();
+    let request = cluster.request(0, &"x".repeat((1 << 20) - 1_000));
+    cluster.send_request(1, &request).unwrap();
+    let pull = Notice::Pull(Item::Request(request.client, request.timestamp));
+    let answered = |cluster: &mut Cluster, from| {
+        let mut pull =
+            || cluster.with_replica(1, |replica, now| replica.handle_message(now, ReplicaId(from), VerifiedMessage::Notice(pull)));
+        (0..40).filter(|_| pull() == Some(Ok(()))).count()
+    };
+    cluster.drop_messages(|_, _, message| has_body(message));
+    assert_eq!([3, 3, 2].map(|from| answered(&mut cluster, from)), [33, 0, 33]);
+}
+
+/// Four replicas that take notices, on fast links.
+fn fast_cluster() -> Cluster {
+    let mut cluster = slow_cluster();
+    (0..4).for_each(|id| _ = cluster.with_replica(id, |replica, _| replica.set_min_bandwidth(Bandwidth::LAN)));
+    cluster.delay = Box::new(|_, _, _| MS);
+    cluster
+}
+
+#[test]
+fn r18_offers_that_are_never_delivered_cannot_make_the_primary_look_slow() {
+    for bytes in [2 << 10, BYTES] {
+        let mut cluster = fast_cluster();
+        cluster.drop_messages(|from, _, message| from == 3 && matches!(message, Message::Request(_)));
+        for _ in 0..10 {
+            let request = cluster.request(0, &"x".repeat(bytes));
+            cluster.inject(3, 0, Message::Notice(offer_of(&request)));
+            cluster.run(2);
+            [1, 2].into_iter().for_each(|id| cluster.send_request(id, &request).unwrap());
+            cluster.run(3_000);
+        }
+        assert!(cluster.all_executed(10), "{}", cluster.describe());
+        assert_nobody_suspected(&cluster);
+    }
+}
+
+#[test]
+fn r18_a_slow_primary_is_replaced_although_offered_requests_reach_only_one_backup() {
+    let mut cluster = fast_cluster();
+    let is_held = |from, message: &Message| from == 0 && matches!(message, Message::PrePrepare { .. });
+    cluster.delay = Box::new(move |from, _, message| if is_held(from, message) { 250 * MS } else { MS });
+    for _ in 0..12 {
+        cluster.submit(2, &"x".repeat(3_000)).unwrap();
+        cluster.run(400);
+    }
+    assert_eq!(cluster.views(), [1; 4]);
+}

@@ -7,7 +7,7 @@ use crate::world::World;
 
 /// The number of scenarios per run. They are cheap compared with the phases before them.
 const SCENARIOS_PER_RUN: usize = 4;
-/// The scenarios time requests that are relayed whole. Larger ones are only offered, and have longer deadlines (R24).
+/// Most scenarios time requests that are relayed whole. Larger ones are only offered, and have longer deadlines (R24).
 const MAX_RELAYED_VALUE_BYTES: usize = 200;
 
 /// A scripted fault. The position of each variant is part of the trace hash.
@@ -123,8 +123,8 @@ impl World {
     }
 
     fn run_scenario(&mut self, scenario: Scenario) {
-        let is_absence = matches!(scenario, Scenario::ShortAbsence | Scenario::LongAbsence);
-        let value_bytes = if is_absence { self.plan.value_bytes } else { self.plan.value_bytes.min(MAX_RELAYED_VALUE_BYTES) };
+        let is_any_size = matches!(scenario, Scenario::ShortAbsence | Scenario::LongAbsence | Scenario::DelayedProposals);
+        let value_bytes = if is_any_size { self.plan.value_bytes } else { self.plan.value_bytes.min(MAX_RELAYED_VALUE_BYTES) };
         self.clients.iter_mut().for_each(|client| client.value_bytes = value_bytes);
         match scenario {
             Scenario::OneBackupReachable => self.one_backup_reachable(),

@@ -217,18 +217,21 @@ impl RequestPool {
         std::mem::take(&mut self.advanced).into_iter().filter_map(lowest).collect()
     }
 
-    /// Selects the requests for a batch, round-robin over clients. They stay in the pool until they are ordered.
+    /// Selects the requests for a batch, round-robin over clients. They stay in the pool until they are ordered. A request that
+    /// does not fit goes first in the next batch, and the first round continues, so small requests overtake large ones (R24).
     pub fn next_batch(&mut self, now: Duration, max: usize, max_bytes: usize) -> Vec<Verified<Signed<Request>>> {
         let mut batch = Vec::new();
         let mut remaining = max_bytes.saturating_sub(64);
-        while batch.len() < max {
+        let (mut first_round, mut skipped) = (self.round_robin.len(), Vec::new());
+        while batch.len() < max && (first_round > 0 || skipped.is_empty()) {
+            first_round = first_round.saturating_sub(1);
             let Some(client) = self.round_robin.pop_front() else { break };
             let Some(waiting) = self.waiting.get_mut(&client) else { continue };
             let Some(timestamp) = waiting.unproposed.first().copied() else { continue };
             let Some(pending) = waiting.requests.get(&timestamp) else { continue };
             let Some(left) = remaining.checked_sub(pending.request.size()) else {
-                self.round_robin.push_front(client);
-                break;
+                skipped.push(client);
+                continue;
             };
             remaining = left;
             batch.push(pending.request.clone());
@@ -239,6 +242,7 @@ impl RequestPool {
                 self.round_robin.push_back(client);
             }
         }
+        skipped.into_iter().rev().for_each(|client| self.round_robin.push_front(client));
         batch
     }
 

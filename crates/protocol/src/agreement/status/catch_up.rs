@@ -77,7 +77,7 @@ impl Replica {
         let half = self.timeout().checked_div(2).unwrap_or_default();
         for request in self.requests.reminders(self.now.monotonic, half) {
             if self.active {
-                self.offer_to_backups(&request);
+                self.offer_to_backups_if_late(&request);
                 self.relay_to(primary, request.into_inner());
             } else {
                 self.relay_to_all(request.into_inner());

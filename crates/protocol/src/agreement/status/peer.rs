@@ -30,6 +30,8 @@ pub(crate) struct Peer {
     pub takes_notices: bool,
     /// The bodies expected from it (R24).
     pub downloads: Downloads,
+    /// The time until which the peer's pulls have used up its rate (R19).
+    pub pulled_until: Duration,
 }
 
 impl Peer {

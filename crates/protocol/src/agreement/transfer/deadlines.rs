@@ -35,7 +35,7 @@ impl Replica {
 
     /// The time that the primary may need to pull a request. Each faulty peer can offer it first and not deliver; the primary
     /// then waits for the next reminder.
-    fn relay_time(&self, bytes: usize) -> Duration {
+    pub(crate) fn relay_time(&self, bytes: usize) -> Duration {
         if bytes < OFFERED_REQUEST_BYTES {
             return Duration::ZERO;
         }

@@ -38,9 +38,9 @@ impl Downloads {
         is_new
     }
 
-    /// The body with this digest, if the peer is trusted to deliver it.
-    pub(super) fn promised(&self, digest: &Digest, now: Duration) -> Option<Descriptor> {
-        self.expected.get(digest).filter(|_| self.distrusted_until <= now).map(|download| download.body)
+    /// The download of the body with this digest, if the peer is trusted to deliver it.
+    pub(super) fn promised(&self, digest: &Digest, now: Duration) -> Option<Download> {
+        self.expected.get(digest).filter(|_| self.distrusted_until <= now).copied()
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Download> {
@@ -49,6 +49,11 @@ impl Downloads {
 
     pub(super) fn remove(&mut self, digest: &Digest) {
         self.expected.remove(digest);
+    }
+
+    /// Gives up on a body in favour of another. This counts as missing its deadline, or a peer could renew it by alternating.
+    pub(super) fn displace(&mut self, digest: &Digest, now: Duration) {
+        self.give_up(now, |download| download.body.digest == *digest);
     }
 
     /// Gives up on the bodies that are overdue.

@@ -32,6 +32,13 @@ impl Flights {
         }
     }
 
+    /// Records an announced proposal. Announcements arrive in order; ever lower ones would each gain a fresh transmission time.
+    pub(super) fn announce(&mut self, sequence: SequenceNumber, now: Duration, allowed: Duration) {
+        if self.0.last_key_value().is_none_or(|(last, _)| *last < sequence) {
+            self.begin(sequence, now, allowed);
+        }
+    }
+
     /// Replaces the time that an announcement claimed with the time for the body that has arrived.
     pub(super) fn correct(&mut self, sequence: SequenceNumber, allowed: Duration) {
         self.0.entry(sequence).and_modify(|flight| flight.allowed = allowed);

@@ -4,7 +4,7 @@ use super::downloads::Download;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use pbft_crypto::Digest;
-use pbft_message::{Descriptor, Item, Notice, ReplicaId, SequenceNumber};
+use pbft_message::{ClientId, Descriptor, Item, Notice, ReplicaId, SequenceNumber, Timestamp};
 
 impl Replica {
     pub(crate) fn on_notice(&mut self, from: ReplicaId, notice: Notice) -> Result<(), Rejection> {
@@ -14,7 +14,7 @@ impl Replica {
             Notice::Proposing(view, sequence, body) => {
                 let item = Item::Proposal(view, sequence);
                 self.check_notice(from, Some(item), body)?;
-                self.flights.begin(sequence, self.now.monotonic, self.transmission_time(body.bytes()));
+                self.flights.announce(sequence, self.now.monotonic, self.transmission_time(body.bytes()));
                 self.expect(from, Some(item), body)
             }
             Notice::Sending(body) => self.on_sending(from, body),
@@ -24,20 +24,44 @@ impl Replica {
 
     fn on_offer(&mut self, from: ReplicaId, item: Item, body: Descriptor) -> Result<(), Rejection> {
         self.check_notice(from, Some(item), body)?;
-        // Compare the sizes too, or a peer could gain time by claiming a larger one.
-        if self.promised(&body.digest).any(|promised| promised == body) {
+        // Compare item and size too. A peer could gain time by claiming a larger size, or an item that will become obsolete.
+        let is_same = |other: &Download| other.item.map_or(matches!(item, Item::Proposal(..)), |other| other == item);
+        let senders = self.promised(&body.digest).filter(|(_, other)| other.body == body && is_same(other)).count();
+        // A small request comes from f + 1 peers, so that a faulty one cannot make the primary look slow (R18).
+        if senders >= if body.is_large() { 1 } else { self.genesis().weak_quorum() } {
             return Err(Rejection::Duplicate);
         }
+        self.cancel_higher_request(from, item, body)?;
         self.expect(from, Some(item), body)?;
         self.notify(from, Notice::Pull(item));
         Ok(())
     }
 
+    /// Limits a peer to one large request per client, the lowest. Backups time that one (R10), so it must not queue behind the
+    /// client's others. Fails if the offer is not lower than the request in transit.
+    fn cancel_higher_request(&mut self, from: ReplicaId, item: Item, body: Descriptor) -> Result<(), Rejection> {
+        let Item::Request(client, timestamp) = item else { return Ok(()) };
+        let Some((at, digest)) = self.large_request_in_transit(from, client).filter(|_| body.is_large()) else { return Ok(()) };
+        if at <= timestamp {
+            return Err(Rejection::Duplicate);
+        }
+        self.peers.entry(from).and_modify(|peer| peer.downloads.displace(&digest, self.now.monotonic));
+        self.notify(from, Notice::Cancel(digest));
+        Ok(())
+    }
+
+    fn large_request_in_transit(&self, from: ReplicaId, client: ClientId) -> Option<(Timestamp, Digest)> {
+        let mut large = self.peers.get(&from)?.downloads.iter().filter(|download| download.body.is_large());
+        large.find_map(|download| match download.item {
+            Some(Item::Request(of, at)) if of == client && self.requests.is_new(client, at) => Some((at, download.body.digest)),
+            _ => None,
+        })
+    }
+
     fn on_sending(&mut self, from: ReplicaId, body: Descriptor) -> Result<(), Rejection> {
         self.check_notice(from, None, body)?;
         let now = self.now.monotonic;
-        let mut others = self.peers.iter().filter(|(id, _)| **id != from);
-        if others.any(|(_, peer)| peer.downloads.promised(&body.digest, now) == Some(body)) {
+        if self.promised_batch(&body.digest).any(|(sender, other)| sender != from && other.body == body) {
             self.notify(from, Notice::Cancel(body.digest));
             return Err(Rejection::Duplicate);
         }
@@ -87,13 +111,24 @@ impl Replica {
         self.peers.get_mut(&from).is_some_and(|peer| peer.downloads.insert(download)).then_some(()).ok_or(Rejection::Duplicate)
     }
 
-    fn promised(&self, digest: &Digest) -> impl Iterator<Item = Descriptor> {
-        self.peers.values().filter_map(move |peer| peer.downloads.promised(digest, self.now.monotonic))
+    /// The downloads of this body from trusted peers.
+    fn promised(&self, digest: &Digest) -> impl Iterator<Item = (ReplicaId, Download)> {
+        self.peers.iter().filter_map(move |(id, peer)| Some((*id, peer.downloads.promised(digest, self.now.monotonic)?)))
     }
 
-    /// Whether a peer is sending this body, and can still do so in time.
+    /// Those that are known to bring the batch with this digest. Any other item could become obsolete before its deadline, and
+    /// a faulty peer could then promise the batch again, for ever.
+    fn promised_batch(&self, digest: &Digest) -> impl Iterator<Item = (ReplicaId, Download)> {
+        self.promised(digest).filter(move |(_, download)| match download.item {
+            Some(Item::Proposal(_, at)) => self.ordering.committed_digest(at).or_else(|| self.proposed_digest(at)) == Some(*digest),
+            Some(Item::Request(..)) => false,
+            None => true,
+        })
+    }
+
+    /// Whether a peer is sending this batch, and can still do so in time.
     pub(crate) fn is_in_transit(&self, digest: &Digest) -> bool {
-        self.promised(digest).next().is_some()
+        self.promised_batch(digest).next().is_some()
     }
 
     /// Runs once per status period: cancels the downloads that are no longer needed, and gives up on those that are overdue.

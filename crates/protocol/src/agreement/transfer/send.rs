@@ -1,6 +1,7 @@
 //! The sending side: announces large bodies, offers them instead of repeating them, and answers pulls (R24).
 
 use super::OFFERED_REQUEST_BYTES;
+use crate::Bandwidth;
 use crate::agreement::effects::Action;
 use crate::agreement::ordering::state::Committed;
 use crate::agreement::rejection::Rejection;
@@ -9,9 +10,13 @@ use pbft_message::{
     Blob, CommitCertificate, Descriptor, Item, Message, Notice, PrePrepare, ReplicaId, Request, SequenceNumber, Signed,
     TRANSFER_VERSION,
 };
+use std::time::Duration;
 
 /// The bytes of batches that a lagging peer may be fetching: half of what the transport queues for it.
 const CATCH_UP_WINDOW_BYTES: usize = 16 << 20;
+
+/// The rate at which a peer may pull, after a burst of one second. A pull is tiny, but its answer takes time to encode (R19).
+const MAX_PULL_RATE: Bandwidth = Bandwidth::new(32 << 20);
 
 impl Replica {
     /// Reports the highest wire version that `peer` speaks. Until then it is assumed to be 1, and the peer is sent whole bodies.
@@ -45,7 +50,7 @@ impl Replica {
     }
 
     /// Relays a request to all replicas. Backups would pull an offered request although its proposal is about to bring it, so
-    /// they get the offer only once [`offer_to_backups`](Self::offer_to_backups) finds the primary slow.
+    /// they get the offer only once the primary is slow.
     pub(crate) fn relay_to_all(&mut self, request: Signed<Request>) {
         if !self.peers.keys().any(|peer| self.is_offered(*peer, &request)) {
             return self.output.at_once(Action::Broadcast(Message::Request(request)));
@@ -56,11 +61,15 @@ impl Replica {
     }
 
     /// Offers a request to the other backups if the primary will be late in half a timeout, so as not to suspect it alone (R2).
-    pub(crate) fn offer_to_backups(&mut self, request: &Signed<Request>) {
+    pub(crate) fn offer_to_backups_if_late(&mut self, request: &Signed<Request>) {
         let soon = self.now.monotonic.saturating_add(self.timeout().checked_div(2).unwrap_or_default());
-        if self.request_deadline().is_none_or(|deadline| deadline > soon) {
-            return;
+        if self.request_deadline().is_some_and(|deadline| deadline <= soon) {
+            self.offer_to_backups(request);
         }
+    }
+
+    /// Offers a request to the backups that [`relay_to_all`](Self::relay_to_all) left out.
+    pub(crate) fn offer_to_backups(&mut self, request: &Signed<Request>) {
         let is_due = |peer: &ReplicaId| *peer != self.primary() && self.is_offered(*peer, request);
         let recipients: Vec<ReplicaId> = self.peers.keys().copied().filter(is_due).collect();
         recipients.into_iter().for_each(|peer| self.relay_to(peer, request.clone()));
@@ -111,19 +120,25 @@ impl Replica {
     }
 
     pub(super) fn on_pull(&mut self, from: ReplicaId, item: Item) -> Result<(), Rejection> {
-        let message = match item {
+        let answer = match item {
             Item::Request(client, timestamp) => {
-                self.requests.get(client, timestamp).map(|request| Message::Request((**request).clone()))
+                self.requests.get(client, timestamp).map(|request| (request.size(), Message::Request((**request).clone())))
             }
             Item::Proposal(view, sequence) => {
                 let header = self.log.slot(sequence).and_then(|slot| slot.accepted());
                 header.filter(|header| header.view == view && header.replica == self.id()).and_then(|header| {
                     let body = self.bodies.get(&header.digest)?.bytes().clone();
-                    Some(Message::PrePrepare { header: (**header).clone(), body })
+                    Some((body.len(), Message::PrePrepare { header: (**header).clone(), body }))
                 })
             }
         };
-        self.output.at_once(Action::Send(from, message.ok_or(Rejection::Unsolicited)?));
+        let ((bytes, message), peer) = answer.zip(self.peers.get_mut(&from)).ok_or(Rejection::Unsolicited)?;
+        let now = self.now.monotonic;
+        if peer.pulled_until > now.saturating_add(Duration::from_secs(1)) {
+            return Err(Rejection::Duplicate);
+        }
+        peer.pulled_until = peer.pulled_until.max(now).saturating_add(MAX_PULL_RATE.transmission_time(bytes));
+        self.output.at_once(Action::Send(from, message));
         Ok(())
     }
 }

@@ -65,10 +65,16 @@ impl Replica {
 
     fn start_probe(&mut self) {
         let Some((request, _)) = self.requests.longest_unproposed() else { return };
-        let (client, timestamp, since) = (request.client, request.timestamp, self.now.monotonic);
-        self.monitor.probe =
-            Some(Probe { client, timestamp, since, repeated: since, transit: self.transmission_time(request.size()), others: 0 });
+        let request = (**request).clone();
+        let (client, timestamp, since, bytes) = (request.client, request.timestamp, self.now.monotonic, request.size());
+        let is_large = bytes >= LARGE_BODY_BYTES;
+        let transit = if is_large { self.relay_time(bytes) } else { self.transmission_time(bytes) };
+        self.monitor.probe = Some(Probe { client, timestamp, since, repeated: since, transit, others: 0 });
         self.relay_probe();
+        // It takes f + 1 backups to replace a slow primary, so the others must time the request too.
+        if !is_large {
+            self.offer_to_backups(&request);
+        }
     }
 
     fn relay_probe(&mut self) {

@@ -211,6 +211,18 @@ fn r19_a_relayed_request_displaces_a_higher_one_from_the_reserved_entry() {
 }
 
 #[test]
+fn r24_small_requests_fill_the_space_that_a_large_one_cannot_use() {
+    let mut fixture = Fixture::new();
+    for (client, timestamp, bytes) in [(0, 1, 6_000), (1, 1, 6_000), (2, 1, 1), (2, 2, 1)] {
+        let request = fixture.request(client, timestamp, &vec![0; bytes]);
+        fixture.take(&request, 0, false).unwrap();
+    }
+    let mut next = || fixture.requests.next_batch(ms(0), 10, 10_000).iter().map(|request| request.client).collect::<Vec<_>>();
+    let batches = [next(), next()];
+    assert_eq!(batches, [[0, 2], [1, 2]].map(|clients| clients.map(|client| fixture.id(client))));
+}
+
+#[test]
 fn r18_the_lowest_request_of_each_client_is_measured() {
     let mut fixture = Fixture::new();
     for (timestamp, at) in [(2, 5), (1, 7)] {
