@@ -14,9 +14,8 @@ pub fn decode_text(bytes: &[u8]) -> Result<String, ReadError> {
     if text.contains('\0') {
         return Err(not_text());
     }
-    while text.starts_with('\u{feff}') {
-        text.remove(0);
-    }
+    let marks = text.find(|char| char != '\u{feff}').unwrap_or(text.len());
+    text.drain(..marks);
     Ok(if text.contains('\r') && !text.contains('\n') { text.replace('\r', "\n") } else { text })
 }
 
@@ -59,6 +58,13 @@ mod tests {
         }
         assert_eq!(decode_text(b"a\rb\r").unwrap(), "a\nb\n");
         assert_eq!(decode_text(b"").unwrap(), "");
+    }
+
+    #[test]
+    fn millions_of_leading_marks_are_removed() {
+        let marks = "\u{feff}".repeat(4 << 20);
+        assert_eq!(decode_text(marks.as_bytes()).unwrap(), "");
+        assert_eq!(decode_text(format!("{marks}a\u{feff}").as_bytes()).unwrap(), "a\u{feff}");
     }
 
     #[test]
