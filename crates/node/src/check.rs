@@ -1,7 +1,6 @@
 //! `pbftd check`: finds what would stop a start, without changing the home or disturbing a running replica.
 
 use crate::error::RunError;
-use crate::run::BUILT_IN_SERVICES;
 use crate::setup::home::{Home, HomeError};
 use crate::setup::warnings::{config_warnings, genesis_warnings};
 use crate::telemetry::http::HttpError;
@@ -13,14 +12,10 @@ use rustix::fs::{Access, access};
 use std::io::ErrorKind;
 use std::net::{TcpListener, UdpSocket};
 
-/// Returns the error that starting a built-in service from this home would give, or else a list of warnings.
+/// Returns the error that starting a replica from this home would give, or else a list of warnings.
 ///
-/// The data and ports of a running replica are not examined.
+/// Any service name is accepted, because the caller supplies the service. The data and ports of a running replica are not examined.
 pub fn check(home: &Home) -> Result<Vec<String>, RunError> {
-    let service = &home.genesis.service.name;
-    if !BUILT_IN_SERVICES.contains(&service.as_str()) {
-        return Err(RunError::UnknownService(service.clone()));
-    }
     home.check_data()?;
     let config = home.path.join("config.toml");
     if let Some(address) = home.config.repeated_address() {

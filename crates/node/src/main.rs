@@ -2,8 +2,8 @@
 
 use pbft_node::arguments::{Arguments, Command, HomeArguments};
 use pbft_node::{
-    ExitCode, Home, LogFormat, block_on, escape, healthcheck, parse_command_line, print_error, rejoin, repair, run_named_service,
-    start_logging, stop_on_signals,
+    BUILT_IN_SERVICES, ExitCode, Home, LogFormat, ReplicaConfig, RunError, block_on, escape, healthcheck, parse_command_line,
+    print_error, rejoin, repair, run_named_service, start_logging, stop_on_signals,
 };
 use std::io::{ErrorKind, Write};
 
@@ -32,16 +32,14 @@ type Outcome = Result<ExitCode, (String, ExitCode)>;
 
 fn load(arguments: &HomeArguments) -> Result<Home, (String, ExitCode)> {
     let mut home = Home::load(&arguments.home).map_err(|error| (error.to_string(), error.exit_code()))?;
-    if let Some(listen) = arguments.listen {
-        home.config.listen = listen;
-    }
-    if arguments.listen_clients.is_some() {
-        home.config.listen_clients = arguments.listen_clients;
-    }
-    if arguments.http.is_some() {
-        home.config.http = arguments.http;
-    }
+    override_addresses(&mut home.config, arguments);
     Ok(home)
+}
+
+fn override_addresses(config: &mut ReplicaConfig, arguments: &HomeArguments) {
+    config.listen = arguments.listen.unwrap_or(config.listen);
+    config.listen_clients = arguments.listen_clients.or(config.listen_clients);
+    config.http = arguments.http.or(config.http);
 }
 
 /// Prints a line to standard output. A closed pipe is not an error.
@@ -56,7 +54,8 @@ fn print(line: &str) -> Result<(), (String, ExitCode)> {
 
 fn check(arguments: &HomeArguments) -> Outcome {
     let home = load(arguments)?;
-    let warnings = pbft_node::check(&home).map_err(|error| (error.to_string(), error.exit_code()))?;
+    let warnings =
+        check_service(&home).and_then(|()| pbft_node::check(&home)).map_err(|error| (error.to_string(), error.exit_code()))?;
     for warning in &warnings {
         let _ = writeln!(std::io::stderr(), "pbftd: warning: {}", escape(warning));
     }
@@ -73,8 +72,17 @@ fn check(arguments: &HomeArguments) -> Outcome {
     Ok(ExitCode::Yes)
 }
 
+/// Refuses a service that this program does not contain.
+fn check_service(home: &Home) -> Result<(), RunError> {
+    let service = &home.genesis.service.name;
+    if BUILT_IN_SERVICES.contains(&service.as_str()) { Ok(()) } else { Err(RunError::UnknownService(service.clone())) }
+}
+
 fn run_healthcheck(arguments: &HomeArguments) -> Outcome {
-    let address = load(arguments)?.config.http_address();
+    // The keys may be systemd credentials, which only the service can read.
+    let mut config = Home::read_config(&arguments.home).map_err(|error| (error.to_string(), error.exit_code()))?;
+    override_addresses(&mut config, arguments);
+    let address = config.http_address();
     let failed = |error| (format!("no response from http://{address}/readyz: {error}"), ExitCode::No);
     let (is_ready, body) = healthcheck(address).map_err(failed)?;
     print(&body)?;

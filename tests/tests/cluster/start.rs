@@ -127,6 +127,13 @@ async fn keys_are_found_among_systemd_credentials() {
 }
 
 #[tokio::test]
+async fn a_health_check_needs_no_keys() {
+    let (_network, home) = home().await;
+    fs::remove_dir_all(home.join("keys")).unwrap();
+    assert_exits(&home, &["healthcheck"], NO, &["no response from http://127.0.0.1:"]).await;
+}
+
+#[tokio::test]
 async fn r16_an_empty_data_directory_is_refused() {
     let (_network, home) = home().await;
     fs::remove_dir_all(home.join("data")).unwrap();

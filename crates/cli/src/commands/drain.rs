@@ -1,9 +1,9 @@
 //! `pbft drain`: stops a local replica with SIGTERM and waits for its process to exit.
 
-use super::replica::load;
+use super::replica::home_failure;
 use crate::failure::Failure;
 use crate::output::{FormatOption, print_text};
-use pbft_node::ExitCode;
+use pbft_node::{ExitCode, Home};
 use pbft_storage::{FileDisk, LockError};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
@@ -51,14 +51,15 @@ impl Drain {
     }
 
     fn drain(&self) -> Result<(Output, ExitCode), Failure> {
-        let home = load(&self.home)?;
-        let replica = home.config.replica.0;
-        let holder = match FileDisk::holder(&home.data()) {
+        // The keys may be systemd credentials, which only the service can read.
+        let replica = Home::read_config(&self.home).map_err(home_failure)?.replica.0;
+        let data = self.home.join("data");
+        let holder = match FileDisk::holder(&data) {
             Err(LockError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => None,
             other => other.map_err(Failure::io)?,
         };
         let Some(pid) = holder else { return Ok((Output { ok: false, replica, pid: None }, ExitCode::No)) };
-        if !terminate(pid, &home.data().join("LOCK"), self.timeout)? {
+        if !terminate(pid, &data.join("LOCK"), self.timeout)? {
             let message = format!("replica {replica} (process {pid}) has not stopped after {:?}: check its log", self.timeout);
             return Err(Failure::new(ExitCode::Unknown, "NotStopped", message));
         }

@@ -4,7 +4,9 @@ use super::strategies::strategies;
 use crate::failure::Failure;
 use pbft_byzantine::{Context, Lie};
 use pbft_message::{Authenticator, Signer};
-use pbft_node::{ExitCode, Home, LogFormat, block_on, escape, print_error, run_named_service, start_logging, stop_on_signals};
+use pbft_node::{
+    ExitCode, Home, HomeError, LogFormat, block_on, escape, print_error, run_named_service, start_logging, stop_on_signals,
+};
 use pbft_protocol::Outbound;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -79,7 +81,12 @@ fn byzantine_outbound(home: &Home, lie: Lie) -> Result<Outbound, Failure> {
 
 /// Reads and validates a replica's home directory.
 pub fn load(path: &Path) -> Result<Home, Failure> {
-    Home::load(path).map_err(|error| Failure::new(error.exit_code(), "Home", error))
+    Home::load(path).map_err(home_failure)
+}
+
+/// The failure for a replica's home that cannot be read.
+pub fn home_failure(error: HomeError) -> Failure {
+    Failure::new(error.exit_code(), "Home", error)
 }
 
 fn run_until_signal(home: Home, outbound: Option<Outbound>, end_with_stdin: bool) -> Result<(), Failure> {

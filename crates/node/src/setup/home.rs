@@ -131,22 +131,27 @@ impl Home {
         let genesis_path = path.join("genesis.toml");
         let genesis: Genesis = read_toml(&genesis_path, Limit::GENESIS).map_err(|error| read_error(&genesis_path, error))?;
         genesis.check().map_err(|source| HomeError::Genesis { path: genesis_path, source })?;
-        let config_path = path.join("config.toml");
-        let invalid = |error| read_error(&config_path, error);
-        let text = read_text(&config_path, Limit::CONFIG).map_err(invalid)?;
-        let settings: toml::Table = parse_toml(&text).map_err(invalid)?;
-        if settings.keys().filter(|name| *name != "network").eq(["replicas"]) {
-            let reason = "it has no listen setting, so this may be a client's folder; pass the home of a replica".to_owned();
-            return Err(HomeError::Config { path: config_path, reason });
-        }
-        let config: ReplicaConfig = parse_toml(&text).map_err(invalid)?;
+        let config = Self::read_config(path)?;
         if let Some(reason) = config.problem(&genesis) {
-            return Err(HomeError::Config { path: config_path, reason });
+            return Err(HomeError::Config { path: path.join("config.toml"), reason });
         }
         let expected = genesis.replica(config.replica).map(|entry| (entry.signing_key, entry.transport_key));
         let signing_key = read_key(path, "signing.key", expected.map(|keys| keys.0), &genesis, config.replica)?;
         let transport_key = read_key(path, "transport.key", expected.map(|keys| keys.1), &genesis, config.replica)?;
         Ok(Self { path: path.to_owned(), config, genesis: Arc::new(genesis), signing_key, transport_key })
+    }
+
+    /// Reads only the `config.toml` of the home at `path`. Unlike [`load`](Self::load), it needs no access to the secret keys.
+    pub fn read_config(path: &Path) -> Result<ReplicaConfig, HomeError> {
+        let path = path.join("config.toml");
+        let invalid = |error| read_error(&path, error);
+        let text = read_text(&path, Limit::CONFIG).map_err(invalid)?;
+        let settings: toml::Table = parse_toml(&text).map_err(invalid)?;
+        if settings.keys().filter(|name| *name != "network").eq(["replicas"]) {
+            let reason = "it has no listen setting, so this may be a client's folder; pass the home of a replica".to_owned();
+            return Err(HomeError::Config { path, reason });
+        }
+        parse_toml(&text).map_err(invalid)
     }
 
     /// Reads the `[network]` table of `config.toml`. A home that a program built without that file has the defaults.
