@@ -38,7 +38,7 @@ pub fn keep_logs(folder: Option<TempDir>, mut failure: Failure) -> Failure {
     failure
 }
 
-/// Runs `work` on a new runtime. SIGTERM or Ctrl-C drops it, which kills any replicas that it started.
+/// Runs `work` on a new runtime. SIGTERM, SIGHUP or Ctrl-C drops it, which kills any replicas that it started.
 pub fn run_until_signal<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let interrupted =
         || Failure::new(ExitCode::Interrupted, "Interrupted", "interrupted: everything this command started is stopped");

@@ -2,6 +2,7 @@
 
 use crate::failure::Failure;
 use pbft_node::ExitCode;
+use std::io::IsTerminal;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
@@ -9,21 +10,31 @@ use tokio::sync::oneshot;
 /// Time that a command has to stop its replicas after a signal.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Returns a future that completes with exit code 0 on SIGTERM and 130 on Ctrl-C. Needs a multi-threaded tokio runtime.
+/// Returns a future that completes with exit code 0 on SIGTERM or SIGHUP and 130 on Ctrl-C. Needs a multi-threaded tokio runtime.
 ///
 /// A command that does not end in time, for example because nobody reads its output, is ended. Its replicas then stop by
 /// themselves.
 pub fn exit_signal() -> Result<impl Future<Output = ExitCode>, Failure> {
     let on = |kind| signal(kind).map_err(Failure::io);
     let (mut terminate, mut interrupt) = (on(SignalKind::terminate())?, on(SignalKind::interrupt())?);
+    let mut hangup = if may_ignore_hangup() { None } else { Some(on(SignalKind::hangup())?) };
     let (sender, received) = oneshot::channel();
     tokio::spawn(async move {
         let _ = sender.send(tokio::select! {
             _ = terminate.recv() => ExitCode::Yes,
+            Some(()) = async { hangup.as_mut()?.recv().await } => ExitCode::Yes,
             _ = interrupt.recv() => ExitCode::Interrupted,
         });
         tokio::time::sleep(STOP_TIMEOUT).await;
         std::process::exit(i32::from(ExitCode::Interrupted as u8));
     });
     Ok(async { received.await.unwrap_or(ExitCode::Interrupted) })
+}
+
+/// Whether SIGHUP may be ignored, as under `nohup`. A handler would undo that.
+fn may_ignore_hangup() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let ignored = status.lines().find_map(|line| u128::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    // SIGHUP is the lowest bit. Without /proc, the mask needs unsafe code, but `nohup` never leaves the output on a terminal.
+    ignored.map_or_else(|| !std::io::stdout().is_terminal(), |mask| mask & 1 != 0)
 }

@@ -1,7 +1,9 @@
-//! Tests that `pbft devnet` restarts the network in its directory.
+//! Tests that `pbft devnet` restarts the network in its directory, and how it handles SIGHUP.
 
 use crate::harness::{assert_error, command, eventually, path, pbft, pbft_json};
 use pbft_localnet::{Process, Signal};
+use std::fs;
+use std::process::Command;
 
 #[test]
 fn devnet_restarts_its_network_with_the_data_and_the_links() {
@@ -24,4 +26,24 @@ fn devnet_restarts_its_network_with_the_data_and_the_links() {
     }
     assert_error(pbft_json(&[&devnet[..3], &["--profile", "lan"]].concat()), 6, "Exists");
     assert_error(pbft_json(&[&devnet[..], &["--replicas", "7"]].concat()), 6, "Exists");
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc and GNU env")]
+fn a_hangup_removes_the_temporary_network_unless_it_is_ignored() {
+    for (disposition, signals, code) in
+        [("--default-signal=HUP", &[Signal::HUP][..], 0), ("--ignore-signal=HUP", &[Signal::HUP, Signal::INT], 130)]
+    {
+        let (logs, temporary) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let mut devnet = Command::new("env");
+        devnet.args([disposition, env!("CARGO_BIN_EXE_pbft"), "devnet", "--base-port", "0"]).env("TMPDIR", temporary.path());
+        let mut process = Process::spawn(&mut devnet, logs.path().join("log")).unwrap();
+        eventually("the devnet to be ready", || {
+            assert_eq!(process.exit_status(), None, "{}", process.log());
+            process.log().contains("is ready").then_some(())
+        });
+        signals.iter().for_each(|signal| process.signal(*signal).unwrap());
+        assert_eq!(process.wait().unwrap().code(), Some(code), "{disposition}");
+        assert_eq!(fs::read_dir(temporary.path()).unwrap().count(), 0, "{disposition}");
+    }
 }

@@ -19,7 +19,7 @@ use pbft_byzantine::Lie;
 use pbft_client::Client;
 use pbft_localnet::ClusterStatus;
 use pbft_message::ReplicaId;
-use pbft_node::ExitCode;
+use pbft_node::{ExitCode, escape};
 use ports::consecutive_ports;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -35,7 +35,7 @@ const BASE_PORT: u16 = 7100;
 
 /// Run a local cluster in the foreground, for experiments.
 ///
-/// Each replica is a separate process and logs to replica.log in its home. Ctrl-C or SIGTERM stops them all.
+/// Each replica is a separate process and logs to replica.log in its home. Ctrl-C, SIGTERM or SIGHUP stops them all.
 /// Given the same --home again, it restarts that network with its keys, ports, settings and data.
 #[derive(clap::Args)]
 #[command(after_help = after_help())]
@@ -71,7 +71,7 @@ fn after_help() -> String {
                     pbft devnet --profile wan --latency 150ms --loss 0.5 --bandwidth 100Mbit\n\n\
                     Emulated links use N more UDP ports, after those of the replicas.\n\n\
                     To kill a replica and restart it from its journal: kill -9 PID; pbft replica --home DIR/replica-N\n\n\
-                    Exits 0 after SIGTERM, 130 after Ctrl-C.";
+                    Exits 0 after SIGTERM or SIGHUP, 130 after Ctrl-C.";
     format!("{}\n\n{examples}", strategies())
 }
 
@@ -142,7 +142,7 @@ async fn watch(cluster: &mut Cluster, client: &Client, mut display: StatusDispla
         while let Some((replica, reason)) = cluster.take_exited() {
             match format {
                 Format::Json => print_json(&Event::ReplicaExited { replica, reason }),
-                Format::Table => display.print(&format!("replica {replica} {reason}")),
+                Format::Table => display.print(&format!("replica {replica} {}", escape(&reason))),
             }
         }
         let status = ClusterStatus::query(client, QUERY_TIMEOUT).await;
@@ -163,7 +163,7 @@ fn print_introduction(cluster: &Cluster, liars: &BTreeMap<ReplicaId, Lie>) {
     }
     print_text("\nIn another terminal:");
     for command in events::client_commands(cluster) {
-        print_text(&format!("  {command}"));
+        print_text(&format!("  {}", escape(&command)));
     }
     print_text("\nPress Ctrl-C to stop.\n");
 }
