@@ -1,6 +1,7 @@
 //! Prints results and failures as text or JSON, and turns write errors on standard output into an exit code.
 //!
-//! All text is escaped here, so that no key, value, name or path can send control sequences to a terminal.
+//! All text is escaped here, so that no key, value, name or path can send control sequences to a terminal. Line breaks pass,
+//! so a path in a message goes through [`escape_path`].
 
 use crate::failure::Failure;
 use clap::ValueEnum;
@@ -8,6 +9,7 @@ use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
 use pbft_node::{ExitCode, escape, escape_json, escape_lines};
 use serde::Serialize;
 use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::path::Path;
 use std::sync::OnceLock;
 
 /// The first error from writing to standard output. [`end`] reports it when the process exits.
@@ -67,6 +69,16 @@ pub struct FormatOption {
 /// Prints a line to standard error. Write errors are ignored, since the exit code still reports the outcome.
 pub fn print_stderr(line: &str) {
     let _ = writeln!(io::stderr(), "{}", escape_lines(line));
+}
+
+/// Prints a warning to standard error, on one line.
+pub fn print_warning(message: &str) {
+    print_stderr(&format!("pbft: warning: {}", escape(message)));
+}
+
+/// Formats a path for a message, on one line.
+pub fn escape_path(path: &Path) -> String {
+    escape(&path.to_string_lossy())
 }
 
 /// Prints one JSON document.

@@ -4,7 +4,7 @@ use super::data::open_to_read;
 use super::evidence::{Item, file, print_items};
 use crate::client_home::read_genesis;
 use crate::failure::Failure;
-use crate::output::{FormatOption, print_stderr, print_text};
+use crate::output::{FormatOption, escape_path, print_stderr, print_text};
 use pbft_crypto::Digest;
 use pbft_message::{Authenticator, Evidence, Genesis, codec};
 use pbft_node::ExitCode;
@@ -147,7 +147,7 @@ fn show(output: &Output) {
         if let Some(damage) = &source.damage {
             print_stderr(&format!(
                 "pbft: {}: {damage}. Any records before that point were read; ask for another copy.",
-                source.directory.display()
+                escape_path(&source.directory)
             ));
         }
     }

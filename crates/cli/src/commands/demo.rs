@@ -3,7 +3,7 @@
 use crate::cluster::run_until_signal;
 use crate::demo::{Check, Narrator, Report, run_acts};
 use crate::failure::Failure;
-use crate::output::{FormatOption, by_ok, print_table, print_text};
+use crate::output::{FormatOption, by_ok, escape_path, print_table, print_text};
 use pbft_node::ExitCode;
 
 /// Watch a cluster survive a crashed and a lying primary. Takes under 30 seconds and needs no setup.
@@ -34,7 +34,7 @@ fn run_demo(narrator: &Narrator) -> Result<(Report, ExitCode), Failure> {
         Err(failure) => failure.exit != ExitCode::Interrupted,
     };
     if keep {
-        narrator.print(&format!("\nThe homes and logs of the replicas are kept in {}", home.keep().display()));
+        narrator.print(&format!("\nThe homes and logs of the replicas are kept in {}", escape_path(&home.keep())));
     }
     result.map(|report| by_ok(report.ok, report))
 }

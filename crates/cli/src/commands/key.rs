@@ -2,7 +2,7 @@
 
 use crate::client_home::{ClientOptions, Cluster, load_client_home};
 use crate::failure::Failure;
-use crate::output::{FormatOption, print_stderr, print_text};
+use crate::output::{FormatOption, escape_path, print_stderr, print_text};
 use crate::public_keys::PublicKeys;
 use crate::testnet::random_key;
 use pbft_crypto::{key_path, read_secret_key, write_secret_key};
@@ -151,6 +151,6 @@ fn show(output: &Output) {
         return print_text(&format!("transport key {} is in use", output.keys.transport_key));
     }
     print_text(&output.keys.to_string());
-    print_stderr(&format!("The secret key is in {}: keep it private.", output.file.display()));
+    print_stderr(&format!("The secret key is in {}: keep it private.", escape_path(&output.file)));
     print_stderr("Send these lines to an operator to submit with `pbft client rotate`, then run this command again with --finish.");
 }

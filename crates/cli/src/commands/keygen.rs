@@ -1,7 +1,7 @@
 //! `pbft keygen`: generates the signing and transport keys of a replica or client.
 
 use crate::failure::Failure;
-use crate::output::{FormatOption, print_stderr, print_text};
+use crate::output::{FormatOption, escape_path, print_stderr, print_text};
 use crate::public_keys::PublicKeys;
 use crate::testnet::{make_folder, random_key};
 use pbft_crypto::{Digest, SecretKey, write_secret_key};
@@ -91,7 +91,7 @@ pub fn development_keys(number: u32) -> [SecretKey; 2] {
 }
 
 fn show(output: &Output) {
-    let [signing, transport] = output.files.each_ref().map(|file| file.display());
+    let [signing, transport] = output.files.each_ref().map(|file| escape_path(file));
     print_text(&output.keys.to_string());
     print_stderr(&format!("The secret keys are in {signing} and {transport}: keep them private."));
     if output.insecure {

@@ -1,7 +1,7 @@
 //! `pbft testnet`: turns the command line into a plan for [`crate::testnet`], which writes the files.
 
 use crate::failure::Failure;
-use crate::output::{FormatOption, print_text};
+use crate::output::{FormatOption, escape_path, print_text};
 use crate::profile::Profile;
 use crate::testnet::{self, Network, Plan, Service};
 use pbft_crypto::Digest;
@@ -113,13 +113,13 @@ fn endpoint(pattern: &str, base_port: u16, replica: u32) -> Result<Endpoint, Fai
 
 fn show(output: &Output) {
     let Output { cluster_id, genesis, replicas, clients, .. } = output;
-    print_text(&format!("cluster {cluster_id}\ngenesis {}", genesis.display()));
+    print_text(&format!("cluster {cluster_id}\ngenesis {}", escape_path(genesis)));
     print_text("\nStart each replica in its own terminal or on its own machine:");
     for home in replicas {
-        print_text(&format!("  pbftd start --home {}", home.display()));
+        print_text(&format!("  pbftd start --home {}", escape_path(home)));
     }
     if let Some(home) = clients.first() {
-        let home = home.display();
+        let home = escape_path(home);
         print_text(&format!("\nThen use them:\n  pbft put --home {home} colour blue\n  pbft get --home {home} colour"));
         print_text(&format!("  pbft status --home {home}"));
     }

@@ -5,6 +5,7 @@ use super::load::Writer;
 use super::narrator::Narrator;
 use crate::cluster::{Cluster, QUERY_TIMEOUT, free_ports};
 use crate::failure::Failure;
+use crate::output::escape_path;
 use crate::profile::Tuning;
 use crate::testnet::Service;
 use pbft_client::Client;
@@ -36,7 +37,7 @@ pub struct Context {
 impl Context {
     /// Creates a network in `home`, starts its replicas, all honest, and connects its clients.
     pub async fn set_up(home: &Path, narrator: Narrator) -> Result<Self, Failure> {
-        narrator.print(&format!("{REPLICAS} replicas, each a process with its own keys and journal, in {}", home.display()));
+        narrator.print(&format!("{REPLICAS} replicas, each a process with its own keys and journal, in {}", escape_path(home)));
         narrator.step("starting the replicas");
         let mut cluster = Cluster::make(home, free_ports(REPLICAS)?, None, CLIENTS, Service::Kv, Tuning::default())?;
         for replica in cluster.replicas() {

@@ -5,7 +5,7 @@ use super::{describe, file};
 use crate::client_home::{ClientOptions, Cluster};
 use crate::failure::Failure;
 use crate::id_prefix::find_by_prefix;
-use crate::output::print_text;
+use crate::output::{escape_path, print_text};
 use pbft_crypto::Digest;
 use pbft_message::Evidence;
 use pbft_node::ExitCode;
@@ -38,7 +38,7 @@ impl Export {
     pub fn run(self) -> ExitCode {
         let exported = self.options.run(|cluster| self.export(cluster));
         self.options.format.end(exported.map(|output| (output, ExitCode::Yes)), |output| {
-            print_text(&format!("{}: {}", output.file.display(), output.description));
+            print_text(&format!("{}: {}", escape_path(&output.file), output.description));
         })
     }
 

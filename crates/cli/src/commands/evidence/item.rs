@@ -1,9 +1,8 @@
 //! One row of the evidence listings of `pbft evidence list` and `pbft audit`.
 
 use super::describe_kind;
-use crate::output::{print_table, print_text};
+use crate::output::{escape_path, print_table, print_text};
 use pbft_message::{Evidence, EvidenceKind};
-use pbft_node::escape;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -50,6 +49,6 @@ pub fn print_items(items: &[Item]) {
         print_text(&format!("{}: {}", kind.name(), describe_kind(kind)));
     }
     if let Some(folder) = items.iter().find_map(|item| item.file.as_ref()?.parent()) {
-        print_text(&format!("The proofs are saved, named by id, in\n{}", escape(&folder.display().to_string())));
+        print_text(&format!("The proofs are saved, named by id, in\n{}", escape_path(folder)));
     }
 }

@@ -5,7 +5,7 @@ use crate::client_home::read_genesis;
 use crate::commands::keygen::development_keys;
 use crate::failure::Failure;
 use crate::files::{input_name, write_failure};
-use crate::output::{FormatOption, print_stderr, print_text};
+use crate::output::{FormatOption, escape_path, print_text, print_warning};
 use crate::public_keys::PublicKeys;
 use clap::ValueEnum;
 use pbft_crypto::PublicKey;
@@ -68,7 +68,7 @@ impl Add {
         let added = self.add().map(|number| (Added { ok: true, number }, ExitCode::Yes));
         self.output.format.end(added, |added| {
             let who = self.who.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
-            print_text(&format!("added {who} {} to {}", added.number, self.draft.display()));
+            print_text(&format!("added {who} {} to {}", added.number, escape_path(&self.draft)));
         })
     }
 
@@ -87,6 +87,14 @@ impl Add {
         let edited = edited
             .ok_or_else(|| Failure::configuration(format!("{}: write the {list} as [[{list}]] tables", self.draft.display())))?;
         DRAFT.write(&self.draft, edited.as_bytes()).map_err(|error| write_failure(&self.draft, &error))?;
+        if draft::may_be_finalised(&text, &genesis) {
+            print_warning(&format!(
+                "{} is not marked as a draft, and was a valid genesis of cluster {}. If that cluster exists, remove the new entry \
+                 and use pbft client add",
+                self.draft.display(),
+                genesis.cluster_id()
+            ));
+        }
         Ok(number)
     }
 
@@ -140,7 +148,7 @@ impl Finalise {
             .write(&self.genesis, draft::finalised(&genesis)?.as_bytes())
             .map_err(|error| write_failure(&self.genesis, &error))?;
         for warning in warnings(&genesis) {
-            print_stderr(&format!("pbft: warning: {}: {warning}", self.draft.display()));
+            print_warning(&format!("{}: {warning}", self.draft.display()));
         }
         Ok(genesis)
     }

@@ -6,7 +6,7 @@ use super::{Extent, failure};
 use crate::client_home::read_genesis;
 use crate::commands::data::data_directory;
 use crate::failure::Failure;
-use crate::output::{FormatOption, print_stderr, print_text};
+use crate::output::{FormatOption, escape_path, print_text, print_warning};
 use pbft_crypto::Digest;
 use pbft_message::{Authenticator, Genesis, SequenceNumber};
 use pbft_node::ExitCode;
@@ -54,7 +54,7 @@ struct Output {
 impl Save {
     pub fn run(self) -> ExitCode {
         self.output.format.end(self.save().map(|output| (output, ExitCode::Yes)), |output| {
-            print_text(&format!("{}: saved {}", output.file.display(), output.extent));
+            print_text(&format!("{}: saved {}", escape_path(&output.file), output.extent));
         })
     }
 
@@ -72,7 +72,7 @@ impl Save {
         destination.commit()?;
         let warning = warning(backup.contents().last_sequence(), backup.newest_commit(), acknowledged);
         if let Some(warning) = &warning {
-            print_stderr(&format!("pbft: warning: {warning}"));
+            print_warning(warning);
         }
         let (cluster_id, extent) = (genesis.cluster_id(), Extent::of(backup.contents()));
         Ok(Output { ok: true, cluster_id, extent, file: self.file.clone(), current: warning.is_none(), warning })
