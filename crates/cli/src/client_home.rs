@@ -1,10 +1,10 @@
 //! Loads a client's home directory, connects to its cluster, and maps client errors to exit codes and messages.
 
 use crate::failure::Failure;
-use crate::output::Format;
+use crate::output::{Format, print_warning};
 use pbft_client::{Client, ClientError, ClientHome, HomeError};
 use pbft_crypto::read_secret_key;
-use pbft_files::{Limit, duration};
+use pbft_files::{Limit, address_mistake, duration};
 use pbft_message::{Genesis, Timestamp};
 use pbft_node::ExitCode;
 use serde::de::DeserializeOwned;
@@ -94,12 +94,16 @@ pub fn run_until_interrupted<T>(work: impl Future<Output = Result<T, Failure>>) 
     result
 }
 
-/// Reads and validates a client's home directory.
+/// Reads and validates a client's home directory, and warns of addresses that cannot be reached.
 pub fn load_client_home(path: &Path) -> Result<ClientHome, Failure> {
-    ClientHome::load(path).map_err(|error| match error {
+    let home = ClientHome::load(path).map_err(|error| match error {
         HomeError::DevelopmentKey(_) => Failure::new(ExitCode::Configuration, "DevelopmentKey", error),
         _ => Failure::configuration(error),
-    })
+    })?;
+    for mistake in home.config.addresses.iter().filter_map(|address| address_mistake(address)) {
+        print_warning(&format!("{}: replicas: {mistake}", path.join("config.toml").display()));
+    }
+    Ok(home)
 }
 
 /// Starts connecting to the replicas, with `time` as the request timeout. Must be called inside a Tokio runtime.

@@ -2,8 +2,8 @@
 
 use crate::clock::Clock;
 use crate::{Client, ClientConfig, ClientError};
-use pbft_crypto::{KeyFileError, SecretKey, read_secret_key};
-use pbft_files::{Limit, parse_toml, read_text, read_toml};
+use pbft_crypto::{KeyFileError, SecretKey, key_path, read_secret_key};
+use pbft_files::{Limit, is_host_and_port, parse_toml, read_text, read_toml};
 use pbft_message::Genesis;
 use pbft_network::NetworkConfig;
 use serde::Deserialize;
@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// A client's validated home directory: `config.toml`, `genesis.toml`, `keys/signing.key` and `keys/transport.key`.
+///
+/// A key that is missing from `keys/` is read from systemd's `$CREDENTIALS_DIRECTORY`.
 #[derive(Clone, Debug)]
 pub struct ClientHome {
     /// The configuration that the files describe. It may be changed before [`connect`](Self::connect).
@@ -109,12 +111,8 @@ fn read_config(home: &Path, genesis: &Genesis) -> Result<ConfigFile, HomeError> 
     Ok(ConfigFile { replicas, network })
 }
 
-fn is_host_and_port(address: &str) -> bool {
-    address.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok())
-}
-
 fn read_key(home: &Path, name: &str, genesis: &Genesis) -> Result<SecretKey, HomeError> {
-    let path = home.join("keys").join(name);
+    let path = key_path(home, name);
     let key = read_secret_key(&path)?;
     if key.is_development() && !genesis.test_network {
         return Err(HomeError::DevelopmentKey(path));

@@ -2,17 +2,28 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+/// Whether a configuration may list this address. One with an [`address_mistake`] still passes, because the other replicas may
+/// be enough to work with.
+pub fn is_host_and_port(address: &str) -> bool {
+    host_and_port(address).is_some()
+}
+
+fn host_and_port(address: &str) -> Option<(&str, u16)> {
+    let (host, port) = address.rsplit_once(':').filter(|(host, _)| !host.is_empty())?;
+    Some((host, port.parse().ok()?))
+}
+
 /// Explains why nothing can connect to this `host:port`, if that is evident without a lookup.
 pub fn address_mistake(address: &str) -> Option<String> {
     if let Some((scheme, rest)) = address.split_once("://") {
         let (scheme, rest) = (scheme.escape_debug(), rest.trim_end_matches('/'));
         return Some(format!("{address:?} is a URL: remove {scheme}:// and write {rest:?}"));
     }
-    let Some((host, port)) = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?))) else {
+    let Some((host, port)) = host_and_port(address) else {
         return Some(format!("{address:?} is not host:port, such as \"alpha.example.org:7100\""));
     };
     let ip = address.parse::<SocketAddr>().map(|address| address.ip()).or_else(|_| host.parse::<IpAddr>());
-    let is_name = !host.is_empty() && host.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '.' | '-' | '_'));
+    let is_name = host.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '.' | '-' | '_'));
     let cause = match ip {
         _ if port == 0 => "has port 0: write the port that the replica listens on",
         Ok(ip) if ip.is_unspecified() => "is only for listening: write the address at which the others reach that replica",

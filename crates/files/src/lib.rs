@@ -17,9 +17,9 @@ mod output;
 pub mod size;
 mod text;
 
-pub use address::address_mistake;
+pub use address::{address_mistake, is_host_and_port};
 pub use directory::{create_directory, parent_directory, sync_directory};
 pub use document::{located_mistake, parse_toml, read_toml, toml_mistake};
 pub use input::{Limit, ReadError, read_bytes, read_stream, read_text};
-pub use output::{Kind, Output};
+pub use output::{Kind, Output, is_stream};
 pub use text::decode_text;

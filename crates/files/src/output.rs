@@ -3,7 +3,8 @@
 use crate::{parent_directory, sync_directory};
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::{FileTypeExt, PermissionsExt};
+use std::os::fd::AsFd;
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use tempfile::{Builder, TempPath};
 
@@ -23,7 +24,7 @@ pub struct Kind {
 
 impl Kind {
     /// Starts a file at `path`. Fails with [`ErrorKind::AlreadyExists`] if that would destroy anything but an empty file or an
-    /// earlier file of this kind. A symbolic link is followed, and a terminal or pipe is written directly.
+    /// earlier file of this kind. A symbolic link is followed, and a [stream](is_stream) is written directly.
     pub fn create(self, path: &Path) -> io::Result<Output> {
         match path.symlink_metadata() {
             Err(error) if error.kind() == ErrorKind::NotFound => return self.stage(path.to_owned(), None),
@@ -33,8 +34,11 @@ impl Kind {
         let Some(is_same_kind) = self.replaces else {
             return Err(exists(format!("it exists, and {} is never overwritten", self.name)));
         };
+        if let Some(file) = standard_stream(path) {
+            return Ok(Output { file, staging: None });
+        }
         let metadata = fs::metadata(path)?;
-        if metadata.file_type().is_char_device() || metadata.file_type().is_fifo() {
+        if is_device_or_pipe(&metadata) {
             return Ok(Output { file: File::options().write(true).open(path)?, staging: None });
         }
         if !metadata.is_file() {
@@ -78,11 +82,29 @@ impl Kind {
     }
 }
 
+/// Whether `path` is a terminal, a pipe, a character device, or a name such as `/dev/stdout` for this process's own output.
+pub fn is_stream(path: &Path) -> bool {
+    fs::metadata(path).is_ok_and(|metadata| is_device_or_pipe(&metadata)) || standard_stream(path).is_some()
+}
+
+fn is_device_or_pipe(metadata: &Metadata) -> bool {
+    metadata.file_type().is_char_device() || metadata.file_type().is_fifo()
+}
+
+/// A duplicate of standard output or standard error, if `path` links to it. A duplicate shares the offset in a redirected file, so
+/// nothing that the process prints is overwritten.
+fn standard_stream(path: &Path) -> Option<File> {
+    let target = fs::metadata(path).ok().filter(|_| path.is_symlink() || path.starts_with("/dev/fd"))?;
+    let is_target = |file: &File| file.metadata().is_ok_and(|found| (found.dev(), found.ino()) == (target.dev(), target.ino()));
+    let streams = [io::stdout().as_fd().try_clone_to_owned(), io::stderr().as_fd().try_clone_to_owned()];
+    streams.into_iter().flatten().map(File::from).find(is_target)
+}
+
 /// A file being written. It appears under its name at [`commit`](Self::commit); dropping it leaves nothing behind.
 #[derive(Debug)]
 pub struct Output {
     file: File,
-    /// `None` for a terminal or pipe.
+    /// `None` for a stream.
     staging: Option<Staging>,
 }
 

@@ -2,9 +2,11 @@
 
 use crate::harness::{Outcome, assert_error, command, path, pbft, pbft_json};
 use crate::offline::{error, public_keys, testnet};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::fs::{self, File};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 
 /// The text as Windows PowerShell's `>` saves it.
 fn powershell(text: &str) -> Vec<u8> {
@@ -145,4 +147,82 @@ fn finalise_refuses_what_a_start_would_and_warns_of_an_unusable_cluster() {
     fs::write(&keys, pbft(&["keygen", "--development", "3", "--output", path(&folder.join("dev")), "-o", "json"]).stdout).unwrap();
     assert_eq!(pbft(&["genesis", "add", path(&draft), "client", path(&keys)]).code, 0);
     assert_error(pbft_json(&finalise), 3, "DevelopmentKey");
+}
+
+#[test]
+fn adding_to_a_valid_genesis_that_is_not_marked_as_a_draft_warns() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let add = |file: &Path, name| pbft(&["genesis", "add", path(file), "client", path(&public_keys(folder, name))]);
+    let marked = add(&draft(folder, "draft.toml"), "first");
+    assert_eq!((marked.code, marked.stderr.as_str()), (0, ""));
+
+    let unmarked = folder.join("prod-genesis.toml");
+    fs::copy(testnet(folder).join("genesis.toml"), &unmarked).unwrap();
+    let (_, before) = pbft_json(&["genesis", "show", path(&unmarked)]);
+    let added = add(&unmarked, "second");
+    let warning =
+        format!("is not marked as a draft, and was a valid genesis of cluster {}", before["cluster_id"].as_str().unwrap());
+    assert!(added.code == 0 && added.stderr.contains(&warning), "{added:?}");
+}
+
+#[test]
+fn a_backup_is_not_written_to_a_data_directory() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = testnet(folder.path()).join("replica-0");
+    let (batches, link) = (home.join("data/restored-batches.bin"), folder.path().join("link"));
+    fs::write(&batches, "PBFTSNAP").unwrap();
+    symlink(&batches, &link).unwrap();
+    let assert_refused = |file: &Path| {
+        let (code, _, message) = error(&["snapshot", "save", path(&home), path(file)]);
+        assert!(code == 6 && message.contains("in a replica's data directory"), "{message}");
+    };
+    for file in [&batches, &link, &home.join("data/new")] {
+        assert_refused(file);
+    }
+    fs::remove_file(home.join("data/journal-00000001.log")).unwrap();
+    assert_refused(&batches);
+}
+
+#[test]
+fn a_backup_is_not_written_to_a_stream() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = testnet(folder.path()).join("replica-0");
+    let fifo = folder.path().join("fifo");
+    assert!(Command::new("mkfifo").arg(&fifo).status().unwrap().success());
+    let redirected = File::create(folder.path().join("out")).unwrap();
+    for (file, stdout) in [(path(&fifo), Stdio::piped()), ("/dev/stdout", Stdio::piped()), ("/dev/stdout", redirected.into())] {
+        let outcome = Outcome::from(command().args(["snapshot", "save", path(&home), file]).stdout(stdout).output().unwrap());
+        assert!(outcome.code == 6 && outcome.stderr.contains("must be a regular file"), "{file}: {outcome:?}");
+    }
+}
+
+#[test]
+fn a_trace_to_redirected_standard_output_is_followed_by_the_summary() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().join("out");
+    let arguments = ["sim", "--replicas", "4", "--requests", "5", "--seed", "1", "--trace", "/dev/stdout", "-o", "json"];
+    assert!(command().args(arguments).stdout(File::create(&out).unwrap()).output().unwrap().status.success());
+    let text = fs::read_to_string(&out).unwrap();
+    assert!(text.trim_start().starts_with("0.000 ms  Plan {"));
+    assert_eq!(serde_json::from_str::<Value>(text.lines().last().unwrap()).unwrap()["ok"], true);
+}
+
+#[test]
+fn a_newline_in_a_path_is_escaped_in_success_messages() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path().join("a\nb");
+    fs::create_dir(&folder).unwrap();
+    let (home, network, draft) = (folder.join("home"), folder.join("net"), folder.join("draft.toml"));
+    let keys = public_keys(&folder, "client");
+    for arguments in [
+        &["keygen", "--output", path(&home)][..],
+        &["testnet", "--replicas", "4", "--output", path(&network)],
+        &["key", "rotate-transport", "--home", path(&network.join("client-0"))],
+        &["genesis", "add", path(&draft), "client", path(&keys)],
+    ] {
+        let outcome = pbft(arguments);
+        let printed = [outcome.text(), &outcome.stderr].concat();
+        assert!(outcome.code == 0 && printed.contains(r"a\nb") && !printed.contains("a\nb"), "{outcome:?}");
+    }
 }

@@ -11,6 +11,7 @@ mod devnet;
 mod evidence;
 mod files;
 mod harness;
+mod homes;
 mod journal;
 mod membership;
 mod offline;

@@ -2,7 +2,7 @@
 //!
 //! The field comments of the `*Config` structs are the source of `docs/configuration.md`.
 
-use pbft_files::{address_mistake, duration, size};
+use pbft_files::{address_mistake, duration, is_host_and_port, size};
 use pbft_message::{Genesis, ReplicaId};
 use pbft_network::NetworkConfig;
 use pbft_protocol::agreement::{Limits, Timing};
@@ -245,8 +245,7 @@ impl ReplicaConfig {
 
 /// Returns the first address that is not of the form `host:port`.
 pub fn malformed_address(addresses: &[String]) -> Option<&String> {
-    let is_address = |text: &str| text.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
-    addresses.iter().find(|text| !is_address(text))
+    addresses.iter().find(|text| !is_host_and_port(text))
 }
 
 /// The format of log lines.

@@ -2,8 +2,8 @@
 
 use crate::failure::Failure;
 use crate::files::write_failure;
-use pbft_files::{Kind, Output, parent_directory};
-use pbft_storage::{Disk, DiskError, is_segment, is_snapshot};
+use pbft_files::{Kind, Output, is_stream, parent_directory};
+use pbft_storage::{Disk, DiskError, is_segment};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
@@ -21,9 +21,14 @@ pub struct Destination {
 impl Destination {
     /// Fails if `path` holds anything but an earlier backup.
     pub fn open(path: &Path) -> Result<Self, Failure> {
-        if is_replica_data(&fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())) {
-            let cause = "this name belongs to a replica's own data; choose another directory";
-            return Err(write_failure(path, &io::Error::new(ErrorKind::AlreadyExists, cause)));
+        let refused = |cause| Err(write_failure(path, &io::Error::new(ErrorKind::AlreadyExists, cause)));
+        // A backup is not written sequentially.
+        if is_stream(path) {
+            return refused("a backup must be a regular file, not a pipe, a device or standard output");
+        }
+        let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+        if is_data_directory(parent_directory(path)) || is_data_directory(parent_directory(&target)) {
+            return refused("it is in a replica's data directory; choose another directory");
         }
         let output = BACKUP.create(path).map_err(|error| write_failure(path, &error))?;
         Ok(Self { path: path.to_owned(), output })
@@ -39,11 +44,14 @@ impl Destination {
     }
 }
 
-/// A replica's snapshots begin like backups, so they are recognised by their name and the journal next to them.
-fn is_replica_data(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let mut neighbours = fs::read_dir(parent_directory(path)).into_iter().flatten().flatten();
-    (is_snapshot(&name) || is_segment(&name)) && neighbours.any(|entry| is_segment(&entry.file_name().to_string_lossy()))
+/// Some of a replica's files begin like backups, so their directory is recognised instead: by its journal or, since a restored
+/// replica may have none, by its place in a home.
+fn is_data_directory(directory: &Path) -> bool {
+    let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
+    let is_in_home =
+        directory.ends_with("data") && ["config.toml", "genesis.toml"].iter().all(|name| directory.with_file_name(name).exists());
+    let mut entries = fs::read_dir(&directory).into_iter().flatten().flatten();
+    is_in_home || entries.any(|entry| is_segment(&entry.file_name().to_string_lossy()))
 }
 
 impl Disk for Destination {
