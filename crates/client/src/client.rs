@@ -5,6 +5,7 @@ use crate::coalesce::Operation;
 use crate::dial_problems::{self, is_permanent, is_refusal};
 use crate::driver::{Command, Driver, QueuedRequest, Submission};
 use crate::handshake::ClientHandshake;
+use crate::query_wait::QueryWait;
 use crate::{Accepted, ClientConfig, ClientError, ClientHome, HomeError};
 use pbft_message::{
     Authenticator, Blob, CHECKPOINT_QUERY, ClientId, ClientMessage, Evidence, Genesis, LinkReport, ReplicaId, ReplicaMessage,
@@ -32,8 +33,6 @@ pub(crate) const INBOUND_CAPACITY: usize = 32;
 const REFUSAL_GRACE: Duration = Duration::from_secs(2);
 /// Initial timeout before an unanswered status query is sent again.
 const QUERY_RETRY: Duration = Duration::from_secs(1);
-/// Time that a query waits for unconnected replicas to connect.
-const CONNECT_GRACE: Duration = Duration::from_secs(1);
 /// Time that a refused request waits for the replicas to report the timestamp floor.
 const FLOOR_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -249,11 +248,21 @@ impl Client {
 
     /// Each replica's unverified status report, or `None` if it did not answer in time.
     pub async fn reports(&self, time: Duration) -> Vec<(ReplicaId, Option<ReplicaReport>)> {
+        self.gather_reports(QueryWait::Fixed(time)).await
+    }
+
+    /// Like [`reports`](Self::reports), but a silent replica does not cost all of `time`. Once a quorum has answered, the call ends
+    /// after three times as long as that took, or after a second if that is longer.
+    pub async fn prompt_reports(&self, time: Duration) -> Vec<(ReplicaId, Option<ReplicaReport>)> {
+        self.gather_reports(QueryWait::Scaled { max: time, quorum: self.genesis.quorum() }).await
+    }
+
+    async fn gather_reports(&self, wait: QueryWait) -> Vec<(ReplicaId, Option<ReplicaReport>)> {
         let extract = |message| match message {
             ReplicaMessage::Report { report, .. } => Some(*report),
             _ => None,
         };
-        let mut reports = self.gather(|query| ClientMessage::Report { query }, extract, time).await;
+        let mut reports = self.gather(|query| ClientMessage::Report { query }, extract, wait).await;
         // Take the replica ID from the connection, because a Byzantine replica could claim another's.
         let mut named = |replica| reports.remove(&replica).map(|report| ReplicaReport { replica, ..report });
         self.genesis.replica_ids().map(|replica| (replica, named(replica))).collect()
@@ -271,7 +280,7 @@ impl Client {
             ReplicaMessage::Links { report, .. } => Some(report),
             _ => None,
         };
-        self.gather(|query| ClientMessage::Links { query }, extract, time).await
+        self.gather(|query| ClientMessage::Links { query }, extract, QueryWait::Fixed(time)).await
     }
 
     /// The evidence held by each replica that answered in time. It is unverified: check it with
@@ -281,7 +290,7 @@ impl Client {
             ReplicaMessage::Evidence { evidence, .. } => Some(evidence),
             _ => None,
         };
-        self.gather(|query| ClientMessage::Evidence { query }, extract, time).await.into_iter().collect()
+        self.gather(|query| ClientMessage::Evidence { query }, extract, QueryWait::Fixed(time)).await.into_iter().collect()
     }
 
     /// Closes the connections gracefully. Pending calls on every clone fail.
@@ -391,21 +400,26 @@ impl Client {
         answers
     }
 
-    /// Sends a query to all replicas and collects the answers that arrive within `time`.
+    /// Sends a query to all replicas and collects the answers that arrive in time.
     async fn gather<T>(
         &self,
         make_query: impl FnOnce(u64) -> ClientMessage,
         extract: impl Fn(ReplicaMessage) -> Option<T>,
-        time: Duration,
+        wait: QueryWait,
     ) -> BTreeMap<ReplicaId, T> {
         let began = Instant::now();
         let mut answers = self.query_all(make_query).await;
-        let mut collected = BTreeMap::new();
+        let (mut collected, mut arrivals, mut connected) = (BTreeMap::new(), Vec::new(), self.connected.clone());
         loop {
-            // Once all connected replicas have answered, wait only briefly for others to connect.
-            let all_have_answered = self.connected.borrow().iter().all(|replica| collected.contains_key(replica));
-            let limit = if all_have_answered { CONNECT_GRACE.min(time) } else { time };
-            let Some((replica, message)) = next_answer(&mut answers, began.checked_add(limit)).await else { return collected };
+            let is_answer_pending = connected.borrow_and_update().iter().any(|replica| !collected.contains_key(replica));
+            let deadline = began.checked_add(wait.limit(&arrivals, is_answer_pending));
+            let answer = tokio::select! {
+                biased;
+                answer = next_answer(&mut answers, deadline) => answer,
+                Ok(()) = connected.changed() => continue,
+            };
+            let Some((replica, message)) = answer else { return collected };
+            arrivals.push(began.elapsed());
             collected.extend(extract(message).map(|answer| (replica, answer)));
         }
     }

@@ -32,6 +32,7 @@ mod driver;
 mod error;
 mod handshake;
 mod home;
+mod query_wait;
 #[cfg(test)]
 mod tests;
 

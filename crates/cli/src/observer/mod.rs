@@ -13,10 +13,15 @@ use pbft_network::DialProblem;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
 
-/// Time to wait for the replicas' reports. Running replicas normally answer within milliseconds.
-pub const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Minimum time that the replicas get to answer a query.
+pub const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Minimum time that a quorum gets to connect, once f + 1 replicas have.
+const CONNECT_GRACE: Duration = Duration::from_secs(2);
+/// Interval between checks for new connections.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Timeout of the second attempt to fetch evidence.
 const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -81,6 +86,25 @@ impl Observer {
         client.wait_for_quorum(time).await.map_err(|error| client_failure(client, &error))
     }
 
+    /// Waits for a quorum of connections, but less than `--timeout` if f + 1 replicas show that the links are fast. Returns the
+    /// time that those took to connect, or zero if they did not.
+    pub async fn wait_for_connections(&self) -> Duration {
+        let Source::Client(client) = &self.source else { return Duration::ZERO };
+        let began = Instant::now();
+        let weak_quorum = async {
+            while client.connected().len() < self.genesis.weak_quorum() {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            connected = client.wait_for_quorum(self.timeout) => return connected.map_or(Duration::ZERO, |()| began.elapsed()),
+            () = weak_quorum => {}
+        }
+        let taken = began.elapsed();
+        let _ = client.wait_for_quorum(taken.max(CONNECT_GRACE).min(self.timeout.saturating_sub(taken))).await;
+        taken
+    }
+
     /// The reason why a client is not connected to a quorum, if it is known.
     pub async fn connection_problem(&self) -> Option<String> {
         let Source::Client(client) = &self.source else { return None };
@@ -103,10 +127,11 @@ impl Observer {
     }
 
     /// Collects the reports. Fails only if the home is a replica's and that replica does not answer.
-    pub async fn reports(&self, time: Duration) -> Result<Reports, Failure> {
+    pub async fn reports(&self) -> Result<Reports, Failure> {
         match &self.source {
             Source::Client(client) => {
-                Ok(client.reports(time).await.into_iter().filter_map(|(id, report)| Some((id, report?))).collect())
+                let reports = client.prompt_reports(self.timeout.max(QUERY_TIMEOUT)).await;
+                Ok(reports.into_iter().filter_map(|(id, report)| Some((id, report?))).collect())
             }
             Source::Replica(replica) => replica.reports().await,
         }
@@ -130,7 +155,7 @@ impl Observer {
             Source::Replica(replica) => return replica.fetch().await.into_iter().flat_map(|local| local.lies).collect(),
             Source::Client(client) => client,
         };
-        let mut evidence = client.evidence(REPORT_TIMEOUT).await;
+        let mut evidence = client.evidence(QUERY_TIMEOUT).await;
         // Proofs can be large, so retry with a longer timeout for slow links.
         if holders.iter().any(|holder| evidence.iter().all(|(replica, _)| replica != holder)) {
             evidence.extend(client.evidence(EVIDENCE_TIMEOUT.min(self.timeout)).await);

@@ -130,3 +130,21 @@ async fn evidence_is_collected_from_all_replicas() {
     let expected: Vec<_> = (0..4).map(|replica| (ReplicaId(replica), vec![])).collect();
     assert_eq!(pending.await.unwrap(), expected);
 }
+
+#[tokio::test]
+async fn prompt_reports_wait_for_a_slow_quorum_but_not_for_a_silent_replica() {
+    let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
+    let pending = tokio::spawn(async move { client.prompt_reports(LONG * 100).await });
+    let mut queries = Vec::new();
+    for _ in 0..4 {
+        queries.push(cluster.message().await);
+    }
+    // Longer than the minimum grace.
+    tokio::time::sleep(Duration::from_millis(1_100)).await;
+    for (at, message) in queries.into_iter().filter(|(at, _)| *at != 3) {
+        let ClientMessage::Report { query } = message else { panic!("{message:?}") };
+        cluster.send(at, &ReplicaMessage::Report { query, report: Box::new(report(at)) });
+    }
+    let expected: Vec<_> = (0..4).map(|id| (ReplicaId(id), (id != 3).then(|| report(id)))).collect();
+    assert_eq!(timeout(LONG, pending).await.unwrap().unwrap(), expected);
+}

@@ -7,7 +7,20 @@ use pbft_network::DialProblem;
 use std::collections::BTreeSet;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
+    if let Some(id) = observed.cut_off_observer() {
+        return [cut_off(observed, id)].into_iter().chain(faults(observed)).collect();
+    }
     observed.missing().map(|id| missing(observed, id)).chain(quorum(observed)).chain(faults(observed)).collect()
+}
+
+/// A replica cannot tell whether its peers are down or it is cut off from them.
+fn cut_off(observed: &Observation, id: ReplicaId) -> Finding {
+    let message = format!(
+        "replica {id} hears from too few peers to tell whether the cluster works: nothing from {}",
+        name_replicas(observed.missing())
+    );
+    let action = "Check this replica's network, then run pbft doctor with a client's home to ask the other replicas";
+    Finding::warning("CannotJudge", Some(id.0), message, action)
 }
 
 fn missing(observed: &Observation, id: ReplicaId) -> Finding {
@@ -52,6 +65,11 @@ fn missing(observed: &Observation, id: ReplicaId) -> Finding {
 
 fn unreachable(observed: &Observation, id: ReplicaId) -> Finding {
     let address = observed.address(id);
+    if let Some(observer) = observed.seen_by {
+        let message = format!("replica {observer} does not hear from replica {id} at {address}");
+        let action = format!("Check that replica {id} is running, and the network between the two");
+        return Finding::warning("Unreachable", Some(id.0), message, action);
+    }
     let seen_by = observed.heard_by(id);
     if seen_by.is_empty() {
         let message = format!("replica {id} does not answer at {address}, and no reachable replica hears from it");
@@ -79,8 +97,9 @@ fn quorum(observed: &Observation) -> Option<Finding> {
         return None;
     }
     if present.len().saturating_add(undetermined.len()) >= quorum {
-        let message = format!("this client cannot tell whether the cluster works: no report from {}", name_replicas(undetermined));
-        let action = "Fix this client's connections to those replicas first, or run pbft doctor as another client";
+        let observer = observed.seen_by.map_or_else(|| "this client".to_owned(), |id| format!("replica {id}"));
+        let message = format!("{observer} cannot tell whether the cluster works: no report from {}", name_replicas(undetermined));
+        let action = format!("Fix {observer}'s connections to those replicas first, or run pbft doctor with another home");
         return Some(Finding::warning("CannotJudge", None, message, action));
     }
     let lacking = quorum.saturating_sub(present.len());

@@ -30,6 +30,7 @@ pub fn healthy() -> Observation {
         links: BTreeMap::new(),
         problems: BTreeMap::new(),
         lies: BTreeSet::new(),
+        seen_by: None,
     }
 }
 

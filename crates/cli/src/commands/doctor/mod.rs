@@ -15,7 +15,7 @@ mod round_trips;
 mod voting;
 
 use crate::failure::Failure;
-use crate::observer::{Observer, ObserverOptions, REPORT_TIMEOUT, seen_by_note};
+use crate::observer::{Observer, ObserverOptions, QUERY_TIMEOUT, seen_by_note};
 use crate::output::{by_ok, print_stderr, print_text};
 use finding::{Diagnosis, Finding, Severity};
 use observation::Observation;
@@ -23,8 +23,6 @@ use pbft_node::ExitCode;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// Time to wait for a quorum of connections. Enough to connect to replicas that are up.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay between the two observations; only findings present in both are reported. A normal view change is shorter.
 const RECHECK_DELAY: Duration = Duration::from_secs(1);
 
@@ -53,13 +51,15 @@ impl Doctor {
 
 async fn examine(observer: Observer) -> Result<(Diagnosis, ExitCode), Failure> {
     // Continue without a quorum: that is a finding too. Slower replicas can still connect during the observation.
-    let _ = observer.wait_for_quorum(CONNECT_TIMEOUT.min(observer.timeout)).await;
+    let connect_time = observer.wait_for_connections().await;
+    // Replicas of wire version 1 give no link report, so this wait is fixed. Connecting took more than a round trip.
+    let link_timeout = connect_time.max(QUERY_TIMEOUT);
     let next = Instant::now().checked_add(RECHECK_DELAY);
-    let first = diagnose(&observer).await;
+    let first = diagnose(&observer, link_timeout).await;
     let mut diagnosis = Diagnosis::new(first.clone());
     if !first.is_empty() {
         sleep_until(next.unwrap_or_else(Instant::now)).await;
-        let second = diagnose(&observer).await;
+        let second = diagnose(&observer, link_timeout).await;
         let persists = |finding: &Finding| first.iter().any(|before| before.is_same(finding));
         diagnosis = Diagnosis::new(second.into_iter().filter(persists).collect());
     }
@@ -69,8 +69,8 @@ async fn examine(observer: Observer) -> Result<(Diagnosis, ExitCode), Failure> {
     Ok(by_ok(diagnosis.ok, diagnosis))
 }
 
-async fn diagnose(observer: &Observer) -> Vec<Finding> {
-    let (reports, links) = tokio::join!(observer.reports(REPORT_TIMEOUT), observer.link_reports(REPORT_TIMEOUT));
+async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
+    let (reports, links) = tokio::join!(observer.reports(), observer.link_reports(link_timeout));
     let reports = match reports {
         Ok(reports) => reports,
         Err(failure) => {
@@ -83,6 +83,7 @@ async fn diagnose(observer: &Observer) -> Vec<Finding> {
         addresses: observer.addresses.clone(),
         problems: observer.dial_problems(),
         lies: observer.lies(&reports).await,
+        seen_by: observer.seen_by(),
         reports,
         links,
     })
@@ -110,5 +111,30 @@ fn show(diagnosis: &Diagnosis) {
     for Finding { severity, code, message, action, .. } in &diagnosis.findings {
         let severity = if *severity == Severity::Critical { "CRITICAL" } else { "warning" };
         print_text(&format!("{severity} {code}: {message}.\n    {action}."));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use fixture::{codes, without};
+    use pbft_message::ReplicaId;
+
+    #[test]
+    fn a_replica_that_is_cut_off_does_not_blame_its_peers() {
+        let mut observed = Observation { seen_by: Some(ReplicaId(3)), ..without(&[0, 1, 2]) };
+        let report = observed.reports.get_mut(&ReplicaId(3)).unwrap();
+        (report.active, report.condition.owed) = (false, 60_000);
+        let found = findings(&observed);
+        assert_eq!((codes(&found), found[0].severity), (vec![("CannotJudge", Some(3))], Severity::Warning));
+        let expected = "replica 3 hears from too few peers to tell whether the cluster works: nothing from replicas 0, 1 and 2";
+        assert_eq!(found[0].message, expected);
+    }
+
+    #[test]
+    fn a_replica_that_hears_a_quorum_names_the_peer_that_it_misses() {
+        let found = findings(&Observation { seen_by: Some(ReplicaId(3)), ..without(&[1]) });
+        assert_eq!(codes(&found), [("Unreachable", Some(1))]);
+        assert_eq!(found[0].message, "replica 3 does not hear from replica 1 at 127.0.0.1:7101");
     }
 }

@@ -20,6 +20,8 @@ pub struct Observation {
     pub problems: BTreeMap<ReplicaId, DialProblem>,
     /// The faults that verified evidence proves.
     pub lies: BTreeSet<Lie>,
+    /// The replica whose view this is, if it is not a client's.
+    pub seen_by: Option<ReplicaId>,
 }
 
 impl Observation {
@@ -43,11 +45,18 @@ impl Observation {
     }
 
     /// The replicas that gave no report but may still be voting: other replicas hear from them, or the connection problem may be
-    /// on this client's side.
+    /// on the side of the observing client or replica.
     pub fn undetermined(&self) -> BTreeSet<ReplicaId> {
         self.missing()
-            .filter(|id| !self.heard_by(*id).is_empty() || self.problems.get(id).is_some_and(may_be_client_side))
+            .filter(|id| {
+                self.seen_by.is_some() || !self.heard_by(*id).is_empty() || self.problems.get(id).is_some_and(may_be_client_side)
+            })
             .collect()
+    }
+
+    /// The observing replica, if it hears from too few peers to form a quorum with them.
+    pub fn cut_off_observer(&self) -> Option<ReplicaId> {
+        self.seen_by.filter(|_| self.reports.len() < self.genesis.quorum())
     }
 
     /// The replicas that are connected to `replica` and have heard from it recently.

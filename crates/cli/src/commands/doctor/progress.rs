@@ -9,6 +9,10 @@ use std::collections::BTreeMap;
 const MIN_OVERDUE_MS: u64 = 2_000;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
+    // A replica that is cut off stalls and suspects its primary, whatever the others do.
+    if observed.cut_off_observer().is_some() {
+        return Vec::new();
+    }
     view_changes(observed).into_iter().chain(overdue_request(observed)).chain(suspected(observed)).collect()
 }
 

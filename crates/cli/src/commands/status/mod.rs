@@ -4,7 +4,7 @@ mod document;
 
 use crate::commands::doctor::observation::is_voting;
 use crate::failure::Failure;
-use crate::observer::{NOT_VOTING, Observer, ObserverOptions, REPORT_TIMEOUT, Reports, accused, seen_by_note};
+use crate::observer::{NOT_VOTING, Observer, ObserverOptions, Reports, accused, seen_by_note};
 use crate::output::{print_stderr, print_table, print_text};
 use comfy_table::{Cell, Color};
 use document::{ReplicaStatus, StatusDocument, instability};
@@ -49,7 +49,7 @@ impl Status {
             _ => {} // show the available reports even without a quorum
         }
         let (reports, mut problem) = loop {
-            let reports = observer.reports(REPORT_TIMEOUT).await.map(|reports| {
+            let reports = observer.reports().await.map(|reports| {
                 let problem = problem(&reports, &observer.genesis, self.wait_stable);
                 (reports, problem)
             });

@@ -15,8 +15,6 @@ use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-/// Time to wait for the replicas' reports on each refresh.
-const REPORT_TIMEOUT: Duration = Duration::from_millis(400);
 /// Minimum interval between two downloads of evidence, which can be large.
 const EVIDENCE_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between checks for a key press and for new evidence.
@@ -57,6 +55,7 @@ impl Top {
         let history = RefCell::new(History { seen_by: observer.seen_by(), ..History::default() });
         let result = tokio::select! {
             result = self.redraw(&observer, &history, &mut terminal) => result,
+            result = wait_for_quit() => result,
             never = collect_lies(&observer, &history) => match never {},
         };
         ratatui::restore();
@@ -69,9 +68,14 @@ impl Top {
         history: &RefCell<History>,
         terminal: &mut ratatui::DefaultTerminal,
     ) -> Result<(), Failure> {
+        terminal
+            .draw(|frame| frame.render_widget("Connecting to the replicas. Press q to quit.", frame.area()))
+            .map_err(Failure::io)?;
+        observer.wait_for_connections().await;
         let mut before = Instant::now();
         loop {
-            let (reports, problem) = match observer.reports(REPORT_TIMEOUT.min(self.interval)).await {
+            let next = sleep(self.interval);
+            let (reports, problem) = match observer.reports().await {
                 Ok(reports) => (reports, observer.connection_problem().await),
                 Err(failure) => (Reports::new(), Some(failure.message)),
             };
@@ -80,13 +84,7 @@ impl Top {
             history.borrow_mut().problem = problem;
             before = now;
             terminal.draw(|frame| draw::draw(frame, &observer.genesis, &history.borrow())).map_err(Failure::io)?;
-            let next = now.checked_add(self.interval);
-            while next.is_some_and(|next| Instant::now() < next) {
-                if quit_requested()? {
-                    return Ok(());
-                }
-                sleep(POLL_INTERVAL).await;
-            }
+            next.await;
         }
     }
 }
@@ -104,6 +102,14 @@ async fn collect_lies(observer: &Observer, history: &RefCell<History>) -> Infall
         history.borrow_mut().lies.extend(lies);
         sleep(EVIDENCE_INTERVAL).await;
     }
+}
+
+/// Runs beside the drawing, so that a slow refresh does not delay quitting.
+async fn wait_for_quit() -> Result<(), Failure> {
+    while !quit_requested()? {
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }
 
 /// Whether q, Esc or Ctrl-C was pressed. In raw mode, Ctrl-C arrives as a key instead of a signal.
