@@ -21,7 +21,8 @@ pub enum ClientError {
     /// No socket could be opened.
     #[error(transparent)]
     Network(#[from] BindError),
-    /// The request was refused and has no effect. With `TooOld`, an earlier attempt may have taken effect.
+    /// The request was refused and has no effect. With `TooOld`, an earlier attempt may have taken effect. So may one with
+    /// `UnknownClient`, if the client was revoked in between.
     #[error("{0}")]
     Refused(RequestRefusal),
     /// The request took effect once, but its results are no longer kept (R8).

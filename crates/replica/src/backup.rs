@@ -41,8 +41,8 @@ pub enum BackupError {
     /// The journal's batches are not consecutive.
     #[error(transparent)]
     OutOfOrder(#[from] OutOfOrder),
-    /// There is no certified state yet.
-    #[error("no checkpoint is stable here yet: there is no certified state to be saved")]
+    /// Nothing is committed yet or, for [`newest_stable_state`], no checkpoint is stable yet.
+    #[error("there is nothing to save yet: this replica has no committed batch or certified state")]
     NothingStable,
     /// The journal could not be written.
     #[error(transparent)]
