@@ -148,6 +148,7 @@ impl World {
         if let Some(client) = (0..).zip(&self.clients).find(|(_, client)| !client.lies).map(|(id, _)| id) {
             self.clients[client as usize].remaining += 1;
             self.schedule_submit(client);
+            self.wait_for(self.now + SETTLING_TIME, Self::are_clients_done);
             self.run_until_padded(IDLE_TIME);
         }
         for process in &self.processes {
