@@ -122,9 +122,13 @@ impl Checker {
     fn check_waiting(&mut self, id: u32, view: View, batch: &Batch) {
         let served: BTreeSet<ClientId> = batch.requests().iter().map(|request| request.client).collect();
         self.proposals.waiting.retain(|(primary, client), _| *primary != id || !served.contains(client));
+        // In a batch that may be full, all but the first request may have overtaken a larger one (R24).
+        let parameters = &self.genesis.parameters;
+        let may_be_full = batch.bytes().len() + parameters.max_request_bytes + 64 > parameters.max_batch_bytes;
+        let in_turn = if may_be_full { batch.requests().iter().take(1).map(|request| request.client).collect() } else { served };
         let mut left_out = None;
         for ((_, client), waiting) in self.proposals.waiting.iter_mut().filter(|((primary, _), _)| *primary == id) {
-            for other in &served {
+            for other in &in_turn {
                 let turns = waiting.served.entry(*other).or_default();
                 *turns += 1;
                 if *turns > MAX_TURNS && waiting.view == view {
