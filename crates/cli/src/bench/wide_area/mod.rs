@@ -25,8 +25,6 @@ const LATENCIES: [Duration; 3] = [Duration::from_millis(50), Duration::from_mill
 const LOSSES: [f64; 2] = [0.0, 1.0];
 /// 100 Mbit/s.
 const BANDWIDTH: Option<NonZeroU64> = NonZeroU64::new(12_500_000);
-/// The latencies and losses at which the full table includes catching up, which is slow to measure.
-const CATCH_UP_LINKS: [(Duration, f64); 3] = [(LATENCIES[0], 1.0), (LATENCIES[1], 1.0), (LATENCIES[2], 0.0)];
 
 /// The settings of one row.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -60,12 +58,11 @@ struct Row {
 /// The cases of the table. Each given option replaces the standard values of its dimension.
 pub fn cases(replicas: Option<u32>, options: LinkOptions, backlog_mb: u32) -> Vec<Case> {
     let sizes = chosen(replicas, &REPLICAS);
-    let is_one_link = options.latency.is_some() && options.loss.is_some();
     let mut cases = Vec::new();
     for replicas in &sizes {
         for latency in chosen(options.latency, &LATENCIES) {
             for loss in chosen(options.loss, &LOSSES) {
-                let catches_up = Some(replicas) == sizes.first() && (is_one_link || CATCH_UP_LINKS.contains(&(latency, loss)));
+                let catches_up = Some(replicas) == sizes.first(); // it is slow to measure
                 let link = link(latency, loss, options.bandwidth.or(BANDWIDTH));
                 cases.push(Case { replicas: *replicas, link, backlog_mb: if catches_up { backlog_mb } else { 0 } });
             }
@@ -155,9 +152,9 @@ mod tests {
             let cases = cases(replicas, LinkOptions { latency: latency.map(Duration::from_millis), loss, bandwidth: None }, 10);
             (cases.len(), cases.iter().filter(|case| case.backlog_mb == 10).count())
         };
-        assert_eq!(counts(None, None, None), (12, 3));
-        assert_eq!(counts(Some(7), None, None), (6, 3));
-        assert_eq!(counts(None, Some(150), None), (4, 1));
+        assert_eq!(counts(None, None, None), (12, 6));
+        assert_eq!(counts(Some(7), None, None), (6, 6));
+        assert_eq!(counts(None, Some(150), None), (4, 2));
         assert_eq!(counts(Some(4), Some(80), Some(0.5)), (1, 1));
     }
 }
