@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-/// The QUIC stream priority of transfers: between [`Lane::Bodies`] and [`Lane::Bulk`].
-pub(crate) const TRANSFER_PRIORITY: i32 = 1;
+/// The QUIC stream priority of the oldest transfer. Each later one has a lower priority, above that of [`Lane::Bulk`].
+pub(crate) const FIRST_TRANSFER_PRIORITY: i32 = 1;
 
 /// One of the three streams of a connection in each direction. Frames keep their order within a lane, not across lanes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,7 +37,7 @@ impl Lane {
         match self {
             Self::Votes => 3,
             Self::Bodies => 2,
-            Self::Bulk => 0,
+            Self::Bulk => i32::MIN,
         }
     }
 }

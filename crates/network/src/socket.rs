@@ -98,7 +98,7 @@ fn transport(settings: &Settings) -> Arc<TransportConfig> {
         .mtu_discovery_config(Some(mtu_discovery))
         .max_concurrent_uni_streams(VarInt::from_u32(3)) // one per lane
         .max_concurrent_bidi_streams(VarInt::from_u32(0))
-        .send_fairness(false) // transfers finish one after another, instead of all at the end
+        .send_fairness(true) // otherwise quinn finishes the current stream first, whatever the priorities
         .datagram_receive_buffer_size(None)
         // A third each, so that no lane can use up the connection's window.
         .stream_receive_window(VarInt::from_u32(replica.max(client) / 3))

@@ -5,7 +5,7 @@
 
 use crate::fault::Fault;
 use crate::frame::coalesce;
-use crate::lane::TRANSFER_PRIORITY;
+use crate::lane::FIRST_TRANSFER_PRIORITY;
 use crate::settings::ClassSettings;
 use bytes::Bytes;
 use pbft_crypto::Digest;
@@ -96,6 +96,7 @@ impl Transfers {
     pub async fn write(&self, connection: &Connection) -> Result<Infallible, Fault> {
         let mut unacknowledged: JoinSet<(Digest, CancellationToken, usize)> = JoinSet::new();
         let mut in_flight: usize = 0;
+        let mut priority = FIRST_TRANSFER_PRIORITY;
         loop {
             tokio::select! {
                 biased;
@@ -111,6 +112,9 @@ impl Transfers {
                     let bytes = frame.len();
                     let Some(stream) = cancellation.run_until_cancelled(connection.open_bi()).await else { continue };
                     let (mut stream, _) = stream?;
+                    // Transfers of equal priority would share the link, and all finish at the end.
+                    priority = if unacknowledged.is_empty() { FIRST_TRANSFER_PRIORITY } else { priority.saturating_sub(1) };
+                    let _ = stream.set_priority(priority); // fails only on a closed stream
                     write_frame(&mut stream, frame, &cancellation).await?;
                     in_flight = in_flight.saturating_add(bytes);
                     unacknowledged.spawn(async move {
@@ -149,7 +153,6 @@ impl Transfers {
 
 /// Passes a frame to QUIC. Only the loss of the connection is a fault: the peer may stop a transfer.
 async fn write_frame(stream: &mut SendStream, frame: Bytes, cancellation: &CancellationToken) -> Result<(), Fault> {
-    let _ = stream.set_priority(TRANSFER_PRIORITY); // fails only on a closed stream
     match cancellation.run_until_cancelled(stream.write_all_chunks(&mut coalesce(vec![frame]))).await {
         Some(Err(WriteError::ConnectionLost(error))) => return Err(Fault::Lost(error)),
         Some(Ok(())) => drop(stream.finish()),

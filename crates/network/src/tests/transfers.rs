@@ -55,3 +55,19 @@ async fn r24_a_transfer_that_ends_early_is_skipped_and_an_oversize_one_closes_th
     let _oversize = open(b"\xff\xff\xff\xff").await;
     assert_eq!(raw.closed().await.0, 7);
 }
+
+/// One thread: the transfer advances only while the test waits.
+#[tokio::test]
+async fn r24_a_vote_overtakes_a_transfer_that_has_begun() {
+    let (mut a, mut b) = (Peer::new(1), Peer::new(2));
+    let _dial = a.dial(&b);
+    let _ = (a.up().await, b.up().await);
+    a.endpoint.transfer(&b.key(), Digest::ZERO, Bytes::from(vec![0; 7 << 20])).unwrap();
+    let link = a.endpoint.shared.table.of_peer(&b.key()).remove(0);
+    while link.connection.stats().frame_tx.stream < 50 {
+        tokio::task::yield_now().await;
+    }
+    a.endpoint.send(&b.key(), Lane::Votes, Bytes::from_static(b"vote")).unwrap();
+    assert_eq!(b.frame().await.0, Lane::Votes);
+    assert!(link.connection.stats().udp_tx.bytes < 7 << 20, "the vote waited for the whole transfer");
+}
