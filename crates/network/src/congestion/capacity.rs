@@ -5,6 +5,10 @@ use std::time::{Duration, Instant};
 
 /// The capacity is the highest of this many samples, so it falls within as many round trips when the path slows down.
 const SAMPLES: usize = 10;
+/// A path's queue overflows if it loses a byte for every this many that it delivers. Random loss is far lower.
+const OVERFLOW_RATIO: u64 = 4;
+/// The share of a sample that counts after an overflow. Twice this still fills the path, but lets the queue drain.
+const OVERFLOW_SHARE: f64 = 0.625;
 
 /// The recent samples of a path's capacity, each taken over at least a round trip.
 #[derive(Clone, Debug)]
@@ -12,17 +16,22 @@ pub(super) struct Capacity {
     samples: VecDeque<u64>,
     started: Instant,
     bytes: u64,
+    lost_bytes: u64,
     /// Whether the sender ran out of data during the current sample, which then understates the capacity.
     was_idle: bool,
 }
 
 impl Capacity {
     pub fn new(now: Instant, initial_bytes: u64) -> Self {
-        Self { samples: VecDeque::from([initial_bytes]), started: now, bytes: 0, was_idle: true }
+        Self { samples: VecDeque::from([initial_bytes]), started: now, bytes: 0, lost_bytes: 0, was_idle: true }
     }
 
     pub fn bytes(&self) -> u64 {
         self.samples.iter().copied().max().unwrap_or(0)
+    }
+
+    pub const fn on_loss(&mut self, bytes: u64) {
+        self.lost_bytes = self.lost_bytes.saturating_add(bytes);
     }
 
     pub fn on_ack(&mut self, now: Instant, bytes: u64, is_idle: bool, min_round_trip: Duration) {
@@ -33,11 +42,14 @@ impl Capacity {
             return;
         }
         let sample = (self.bytes as f64 * min_round_trip.div_duration_f64(elapsed)) as u64;
-        if !self.was_idle || sample > self.bytes() {
+        if !self.was_idle && self.lost_bytes.saturating_mul(OVERFLOW_RATIO) > self.bytes {
+            // Waiting for the old samples to expire would lose votes and their retransmissions for seconds.
+            self.samples = VecDeque::from([(sample as f64 * OVERFLOW_SHARE) as u64]);
+        } else if !self.was_idle || sample > self.bytes() {
             self.samples.push_front(sample);
             self.samples.truncate(SAMPLES);
         }
-        (self.started, self.bytes, self.was_idle) = (now, 0, false);
+        (self.started, self.bytes, self.lost_bytes, self.was_idle) = (now, 0, 0, false);
     }
 }
 
@@ -60,5 +72,18 @@ mod tests {
         assert_eq!(after(1, 4_000, true), 2_000);
         assert_eq!(after(9, 600, false), 2_000);
         assert_eq!(after(1, 600, false), 300);
+    }
+
+    #[test]
+    fn the_capacity_falls_at_once_when_a_busy_path_overflows() {
+        let (mut now, round_trip) = (Instant::now(), Duration::from_millis(100));
+        let mut capacity = Capacity::new(now, 5_000);
+        let mut after = |lost, is_idle| {
+            now = now.checked_add(round_trip).unwrap();
+            capacity.on_loss(lost);
+            capacity.on_ack(now, 800, is_idle, round_trip);
+            capacity.bytes()
+        };
+        assert_eq!([after(800, true), after(200, false), after(201, false), after(0, false)], [5_000, 5_000, 500, 800]);
     }
 }

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 const SITE_ROUND_TRIP: Duration = Duration::from_millis(5);
 
 /// The limit on the window never falls below this, which leaves room for votes.
-const MIN_LIMIT_BYTES: u64 = 32 << 10;
+const MIN_LIMIT_BYTES: u64 = 8 << 10;
 
 /// Creates the controller of each connection.
 pub(crate) struct ByDistanceFactory;
@@ -60,6 +60,9 @@ impl Controller for ByDistance {
     }
 
     fn on_congestion_event(&mut self, now: Instant, sent: Instant, is_persistent: bool, lost_bytes: u64) {
+        if let Some(capacity) = &mut self.capacity {
+            capacity.on_loss(lost_bytes);
+        }
         self.current.on_congestion_event(now, sent, is_persistent, lost_bytes);
     }
 
