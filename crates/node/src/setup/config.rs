@@ -222,7 +222,10 @@ impl ReplicaConfig {
             return Some("timing.idle_checkpoint must be at least 1 ms".to_owned());
         }
         if timing.max_timeout < timing.base_timeout {
-            return Some("timing.max_timeout must not be less than timing.base_timeout".to_owned());
+            let (max, base) = (timing.max_timeout, timing.base_timeout);
+            return Some(format!(
+                "timing.max_timeout must not be less than timing.base_timeout, but they are {max:?} and {base:?}"
+            ));
         }
         if limits.pipeline == 0 || limits.batch_requests == 0 || limits.pending_requests == 0 {
             return Some("limits.pipeline, limits.batch_requests and limits.pending_requests must be at least 1".to_owned());

@@ -41,7 +41,9 @@ pub fn reopen(folder: &Path, options: &Devnet) -> Result<Option<Cluster>, Failur
     if let Some(tuning) = options.profile.map(Profile::tuning)
         && !loaded.iter().all(|home| home.config.timing == tuning.timing && home.network().ok() == Some(tuning.network))
     {
-        return Err(refuse("with other settings: omit --profile to restart it, or choose another directory".to_owned()));
+        return Err(refuse(
+            "with other settings in [timing] or [network]: omit --profile to restart it, or choose another directory".to_owned(),
+        ));
     }
     let (link, proxies) = (options.links.link(), proxies(&loaded));
     if link.is_some() && proxies.is_none() {
