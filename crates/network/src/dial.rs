@@ -4,6 +4,7 @@ use crate::connection;
 use crate::counters::Refusal;
 use crate::endpoint::Shared;
 use crate::fault::Fault;
+use crate::incumbent::OWN_KEY_USED_TWICE;
 use pbft_crypto::PublicKey;
 use quinn::ConnectionError;
 use std::collections::BTreeMap;
@@ -203,7 +204,8 @@ impl Dialler {
                 let problem = ended.was_up.is_zero().then(|| DialProblem::from_fault(&ended.fault));
                 self.shared.problems.set(peer, problem);
                 if ended.fault.is_remote(&Fault::KeyUsedTwice) {
-                    tracing::error!(event = "own_key_used_twice", ?peer, "a peer reports that this replica's key is in use twice");
+                    self.shared.own_contest.record();
+                    tracing::error!(event = OWN_KEY_USED_TWICE, ?peer, "a peer reports that this replica's key is in use twice");
                 }
                 ended.was_up
             }

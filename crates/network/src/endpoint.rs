@@ -7,6 +7,7 @@ use crate::directory::{Class, Directory};
 use crate::fault::Fault;
 use crate::handshake_limiter::{HandshakeLimiter, HandshakeSlot};
 use crate::inbound::{Channels, ConnectionId, Handshake};
+use crate::incumbent::Contest;
 use crate::lane::Lane;
 use crate::settings::{CLIENT_BUDGET_BYTES, Settings};
 use crate::table::{Link, Table};
@@ -53,6 +54,8 @@ pub(crate) struct Shared {
     min_bandwidth: AtomicU32,
     pub counters: Counters,
     pub problems: DialProblems,
+    /// The last time that a peer refused this process in favour of another with its key.
+    pub own_contest: Contest,
     /// The configured `host:port` of each replica that dials this endpoint.
     pub expected: Mutex<BTreeMap<PublicKey, String>>,
     pub quinn: quinn::Endpoint,
@@ -146,6 +149,7 @@ impl Endpoint {
             min_bandwidth: AtomicU32::new(u32::MAX),
             counters: Counters::default(),
             problems: DialProblems::default(),
+            own_contest: Contest::default(),
             expected: Mutex::default(),
             quinn: quinn.clone(),
             for_clients: for_clients.clone(),
@@ -281,6 +285,11 @@ impl Endpoint {
     /// Whether a second process has tried to connect with the key of the connected replica `peer` in the last 10 s.
     pub fn is_key_used_twice(&self, peer: &PublicKey) -> bool {
         self.shared.table.of_peer(peer).iter().any(|link| link.contest.is_recent())
+    }
+
+    /// Whether a peer has refused this endpoint in the last 10 s because another process is connected with its key.
+    pub fn is_own_key_used_twice(&self) -> bool {
+        self.shared.own_contest.is_recent()
     }
 
     /// Maximum bytes queued on one lane to a peer of this class.

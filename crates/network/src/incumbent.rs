@@ -15,6 +15,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// The name under which counters and status reports show a key that two processes use.
 pub const KEY_USED_TWICE: &str = "key_used_twice";
+/// The same for the process that its peers refuse.
+pub const OWN_KEY_USED_TWICE: &str = "own_key_used_twice";
 
 /// Time allowed for an acknowledgement, in addition to four round trips.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
@@ -32,6 +34,10 @@ const CONTEST_DURATION: Duration = Duration::from_secs(10);
 pub(crate) struct Contest(Mutex<Option<Instant>>);
 
 impl Contest {
+    pub fn record(&self) {
+        *self.lock() = Some(Instant::now());
+    }
+
     pub fn is_recent(&self) -> bool {
         self.lock().is_some_and(|refused| refused.elapsed() < CONTEST_DURATION)
     }
@@ -56,7 +62,7 @@ pub(crate) async fn stays(shared: &Shared, incumbent: &Link, challenger: &Connec
     {
         return false;
     }
-    *incumbent.contest.lock() = Some(Instant::now());
+    incumbent.contest.record();
     if !was_contested {
         let peer = incumbent.peer;
         tracing::error!(event = KEY_USED_TWICE, ?peer, %connected, %refused, "a replica's key is in use twice: stop the copy");

@@ -48,7 +48,7 @@ pub use directory::{Class, Directory};
 pub use endpoint::{BindError, Endpoint, SendError};
 pub use frame::{Assembler, FrameError, coalesce};
 pub use inbound::{Channels, ConnectionId, Handshake, Inbound, LARGE_FRAMES};
-pub use incumbent::KEY_USED_TWICE;
+pub use incumbent::{KEY_USED_TWICE, OWN_KEY_USED_TWICE};
 pub use lane::Lane;
 pub use settings::{ClassSettings, SMALL_FRAME, Settings};
 pub use usage::{Traffic, Usage};

@@ -7,6 +7,7 @@ use crate::{replica, wait_for_event};
 use pbft_localnet::{Process, Signal};
 use pbft_services::kv::Operation;
 use pbft_tests::{MAX_WAIT, Network, Plan, eventually, free_port, pbft, pbftd};
+use std::fs;
 use std::io::Write;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
@@ -73,4 +74,8 @@ async fn a_cloned_replica_is_reported_as_a_key_in_use_twice() {
     wait_for_event(&network, replica(2), "key_used_twice").await;
     let told = async || clone.log().contains("event=\"own_key_used_twice\"").then_some(());
     eventually("the clone is told why it is refused", told).await;
+    let config = copy.join("config.toml");
+    let moved = fs::read_to_string(&config).unwrap().replacen(&network.address(id).to_string(), &address, 1);
+    fs::write(config, moved).unwrap();
+    wait_for_finding(&copy, "KeyUsedTwice", Some(id), &words).await;
 }

@@ -4,7 +4,7 @@ use crate::shared::{StatusDetails, millis};
 use crate::telemetry::inspector::Inspector;
 use pbft_crypto::Digest;
 use pbft_message::{Condition, LinkReport, PeerReport, ReplicaReport};
-use pbft_network::{DialProblem, KEY_USED_TWICE};
+use pbft_network::{DialProblem, KEY_USED_TWICE, OWN_KEY_USED_TWICE};
 use pbft_protocol::agreement::NonVotingReason;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -81,7 +81,11 @@ impl Inspector {
         let suspects = |id| details.is_some_and(|details| details.peers.iter().any(|peer| peer.replica == id && peer.suspects));
         let problem = |key| {
             let endpoint = &self.running.get()?.endpoint;
-            if endpoint.is_key_used_twice(&key) { Some(KEY_USED_TWICE) } else { endpoint.dial_problem(&key).map(DialProblem::name) }
+            match endpoint.dial_problem(&key) {
+                _ if endpoint.is_key_used_twice(&key) => Some(KEY_USED_TWICE),
+                Some(DialProblem::Failed) if endpoint.is_own_key_used_twice() => Some(OWN_KEY_USED_TWICE),
+                problem => problem.map(DialProblem::name),
+            }
         };
         let report = |(replica, key)| PeerReport {
             replica,

@@ -3,8 +3,8 @@
 use super::finding::Finding;
 use super::observation::{Observation, name_replicas};
 use pbft_message::{PeerReport, ReplicaId, ReplicaReport};
-use pbft_network::KEY_USED_TWICE;
-use std::collections::BTreeMap;
+use pbft_network::{KEY_USED_TWICE, OWN_KEY_USED_TWICE};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A disk with this much free space is not reported, even if that is less than a tenth of its size.
 const AMPLE_FREE_BYTES: u64 = 10 << 30;
@@ -18,7 +18,10 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
 fn cloned(observed: &Observation, id: ReplicaId) -> Option<Finding> {
     let is_cloned = |peer: &PeerReport| peer.replica == id && peer.problem.as_deref() == Some(KEY_USED_TWICE);
     let witnesses = observed.reports.values().filter(|report| report.condition.peers.iter().any(is_cloned));
-    let witnesses: Vec<ReplicaId> = witnesses.map(|report| report.replica).collect();
+    // A clone's own report names the peers that refuse it.
+    let own_peers = observed.reports.get(&id).into_iter().flat_map(|report| &report.condition.peers);
+    let refusing = own_peers.filter(|peer| peer.problem.as_deref() == Some(OWN_KEY_USED_TWICE)).map(|peer| peer.replica);
+    let witnesses: BTreeSet<ReplicaId> = witnesses.map(|report| report.replica).chain(refusing).collect();
     if witnesses.is_empty() {
         return None;
     }
