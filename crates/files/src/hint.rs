@@ -18,6 +18,8 @@ pub fn for_value(message: &str) -> Option<String> {
         "write the value in quotes"
     } else if is_type && message.ends_with("expected a sequence") {
         "write a list in square brackets, with commas between its items"
+    } else if let Some(list) = ["operators", "clients"].iter().find(|list| message == format!("missing field `{list}`")) {
+        return Some(format!("if there are none, write {list} = [] above the first table"));
     } else {
         return None;
     };

@@ -136,8 +136,15 @@ fn finalise_refuses_what_a_start_would_and_warns_of_an_unusable_cluster() {
     let (code, _, message) = error(&finalise);
     assert!(code == 3 && message.contains("write name = \"kv\"") && !genesis.exists(), "{message}");
 
+    edit(&draft, "operators = []", "# no operators");
+    let (_, _, message) = error(&finalise);
+    assert!(message.ends_with("write operators = [] above the first table"), "{message}");
+    edit(&draft, "# no operators", "operators = []");
+
     edit(&draft, "\"KV\"", "\"ledger\"");
+    edit(&draft, "\"cluster\"", "\"\"");
     let made = pbft(&finalise);
+    assert!(made.stderr.contains("the cluster's name is empty"), "{made:?}");
     assert!(
         made.code == 0 && made.stderr.contains("no clients and no operators") && made.stderr.contains("\"ledger\""),
         "{made:?}"

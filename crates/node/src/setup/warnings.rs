@@ -62,6 +62,9 @@ pub fn config_warnings(config: &ReplicaConfig) -> Vec<String> {
 /// Describes each doubtful setting of a genesis in a sentence that names it.
 pub fn genesis_warnings(genesis: &Genesis) -> Vec<String> {
     let mut warnings = Vec::new();
+    if genesis.name.trim().is_empty() {
+        warnings.push("the cluster's name is empty, so monitoring cannot tell it from others".to_owned());
+    }
     match (genesis.clients.is_empty(), genesis.operators.is_empty()) {
         (true, true) => warnings.push("there are no clients and no operators, so nobody can ever use this cluster".to_owned()),
         (false, true) => warnings.push("there are no operators, so clients can never be added or revoked".to_owned()),
