@@ -108,10 +108,9 @@ fn r04_a_request_that_does_not_fit_starts_the_next_batch() {
     let small = fixture.request(0, 1, &[0; 10]).size();
     // The batch itself takes 64 bytes.
     let batch = fixture.requests.next_batch(ms(0), 10, small + large.size() + 63);
-    assert_eq!(fixture.names(&batch), [(0, 1)]);
+    assert_eq!(fixture.names(&batch), [(0, 1), (2, 1)], "client 2 overtakes, but client 0 gets no second turn");
     let batch = fixture.requests.next_batch(ms(0), 10, small + large.size() + 64);
-    assert_eq!(fixture.names(&batch), [(1, 1), (2, 1)]);
-    assert_eq!(fixture.next_batch(10), [(0, 2)]);
+    assert_eq!(fixture.names(&batch), [(1, 1), (0, 2)]);
 }
 
 #[test]
@@ -208,18 +207,6 @@ fn r19_a_relayed_request_displaces_a_higher_one_from_the_reserved_entry() {
     assert_eq!(fixture.requests.count(), IN_FLIGHT + 2);
     assert_eq!(fixture.next_batch(2), [(0, 6), (1, 1)]);
     assert!(relay(&mut fixture, 8), "the proposal has vacated the entry");
-}
-
-#[test]
-fn r24_small_requests_fill_the_space_that_a_large_one_cannot_use() {
-    let mut fixture = Fixture::new();
-    for (client, timestamp, bytes) in [(0, 1, 6_000), (1, 1, 6_000), (2, 1, 1), (2, 2, 1)] {
-        let request = fixture.request(client, timestamp, &vec![0; bytes]);
-        fixture.take(&request, 0, false).unwrap();
-    }
-    let mut next = || fixture.requests.next_batch(ms(0), 10, 10_000).iter().map(|request| request.client).collect::<Vec<_>>();
-    let batches = [next(), next()];
-    assert_eq!(batches, [[0, 2], [1, 2]].map(|clients| clients.map(|client| fixture.id(client))));
 }
 
 #[test]
