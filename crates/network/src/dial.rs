@@ -201,9 +201,11 @@ impl Dialler {
         match connected {
             Ok(Ok(connection)) => {
                 let ended = connection::run(&self.shared, connection, &self.stop).await;
-                let problem = ended.was_up.is_zero().then(|| DialProblem::from_fault(&ended.fault));
+                // A clone is refused only after the hellos, so its connection was up briefly.
+                let is_clone = ended.fault.is_remote(&Fault::KeyUsedTwice);
+                let problem = (is_clone || ended.was_up.is_zero()).then(|| DialProblem::from_fault(&ended.fault));
                 self.shared.problems.set(peer, problem);
-                if ended.fault.is_remote(&Fault::KeyUsedTwice) {
+                if is_clone {
                     self.shared.own_contest.record();
                     tracing::error!(event = OWN_KEY_USED_TWICE, ?peer, "a peer reports that this replica's key is in use twice");
                 }
