@@ -2,7 +2,7 @@
 
 use crate::{assert_healthy, replica, report_of, start_under_load, wait_for_event};
 use pbft_message::ReplicaReport;
-use pbft_tests::{Plan, eventually};
+use pbft_tests::{Plan, eventually, pbft};
 use std::os::unix::fs::MetadataExt;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -33,11 +33,15 @@ async fn a_replica_killed_after_its_state_transfer_restarts_from_that_state() {
     network.start(lagging);
     load.wait_for_answers(100).await;
     let agreement = assert_healthy(&network, &observer, load.finish().await).await;
-    let saved = async || {
-        let log = network.log(lagging);
-        log.split_once("event=\"state_installed\"").is_some_and(|(_, since)| since.contains("event=\"snapshot\"")).then_some(())
+    wait_for_event(&network, lagging, "state_installed").await;
+    // Execution runs ahead of the disk: the newest fetched state and the last commits may not be written yet.
+    let backup = network.home(lagging).join("backup");
+    let is_on_disk = async || {
+        let output = pbft().args(["snapshot", "save", "-o", "json"]).arg(network.home(lagging)).arg(&backup).output().unwrap();
+        let saved: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        (saved["last_sequence"].as_u64() >= Some(agreement.sequence.0)).then_some(())
     };
-    eventually("the fetched state is on the disk", saved).await;
+    eventually("the fetched state and all later batches are on the disk", is_on_disk).await;
 
     // Restart it alone, so that its state can only come from its own disk.
     for id in network.ids() {
