@@ -5,7 +5,7 @@ use crate::output::{Format, print_warning};
 use pbft_client::{Client, ClientError, ClientHome, HomeError};
 use pbft_crypto::read_secret_key;
 use pbft_files::{Limit, address_mistake, duration};
-use pbft_message::{Genesis, Timestamp};
+use pbft_message::{Chain, Genesis, Timestamp};
 use pbft_node::ExitCode;
 use serde::de::DeserializeOwned;
 use std::path::{Path, PathBuf};
@@ -32,9 +32,9 @@ pub struct ClientOptions {
 
 /// A command's handle to a cluster. The connections may not be established yet.
 pub struct Cluster {
-    /// The cluster's genesis.
+    /// The cluster's genesis. [`Self::current_chain`] gives the current members.
     pub genesis: Arc<Genesis>,
-    /// Replica addresses (`host:port`), indexed by replica id.
+    /// The addresses (`host:port`) of the genesis's replicas, indexed by replica id.
     pub addresses: Vec<String>,
     /// The client that sends the command's requests.
     pub client: Client,
@@ -55,6 +55,11 @@ impl ClientOptions {
         F: Future<Output = Result<T, Failure>>,
     {
         self.run_in(load_client_home(&self.home)?, work)
+    }
+
+    /// The addresses in the home's `config.toml`.
+    pub fn addresses(&self) -> Result<Vec<String>, Failure> {
+        ClientHome::load(&self.home).map(|home| home.config.addresses).map_err(Failure::configuration)
     }
 
     /// Like [`Self::run`], but reads the transport key from the given file in `keys/`.
@@ -114,6 +119,12 @@ pub fn connect(home: &ClientHome, time: Duration) -> Result<Client, Failure> {
 }
 
 impl Cluster {
+    /// Waits for a quorum, and returns the hand-offs up to the cluster's current epoch.
+    pub async fn current_chain(&self) -> Result<Chain, Failure> {
+        self.client.wait_for_quorum(self.timeout).await.map_err(|error| self.failure(&error))?;
+        Ok(self.client.refresh_chain(self.timeout).await)
+    }
+
     /// Converts a client error to a failure, with its cause and advice on what to do next.
     pub fn failure(&self, error: &ClientError) -> Failure {
         client_failure(&self.client, error)
@@ -185,6 +196,13 @@ pub fn read_genesis(path: &Path) -> Result<Genesis, Failure> {
 pub fn find_genesis(file: Option<&Path>, home: Option<&Path>) -> Result<Genesis, Failure> {
     let path = file.map(Path::to_owned).or_else(|| Some(home?.join("genesis.toml")));
     read_genesis(&path.ok_or_else(|| Failure::configuration("give a genesis file, or --home"))?)
+}
+
+/// Reads the genesis as [`find_genesis`] does, and the hand-offs that `home` has stored for it.
+pub fn known_chain(file: Option<&Path>, home: Option<&Path>) -> Result<Chain, Failure> {
+    let chain = Chain::new(Arc::new(find_genesis(file, home)?));
+    let Some(path) = home.filter(|_| file.is_none()).map(|home| home.join(Chain::FILE)) else { return Ok(chain) };
+    chain.extend_from_file(&path).map_err(|error| Failure::configuration(format!("{}: {error}", path.display())))
 }
 
 /// Reads a TOML file; the error names the line.

@@ -10,6 +10,7 @@ mod files;
 mod id_prefix;
 mod json;
 mod link_options;
+mod membership;
 mod observer;
 mod output;
 mod profile;
@@ -54,6 +55,10 @@ enum Command {
     Request(request::RequestCommand),
     Client(commands::client::ClientCommand),
     Key(commands::key::KeyCommand),
+    Member(commands::member::MemberCommand),
+    Operator(commands::operator::OperatorCommand),
+    Change(commands::change::ChangeCommand),
+    Proposal(commands::proposal::ProposalCommand),
     Status(status::Status),
     Doctor(doctor::Doctor),
     Drain(drain::Drain),
@@ -62,6 +67,7 @@ enum Command {
     Journal(journal::JournalCommand),
     Audit(audit::AuditCommand),
     Snapshot(snapshot::SnapshotCommand),
+    Recover(commands::recover::Recover),
     Replica(replica::Replica),
     Byzantine(replica::Byzantine),
     Sim(sim::Sim),
@@ -91,6 +97,10 @@ fn main() -> std::process::ExitCode {
         Command::Request(command) => command.run(),
         Command::Client(command) => command.run(),
         Command::Key(command) => command.run(),
+        Command::Member(command) => command.run(),
+        Command::Operator(command) => command.run(),
+        Command::Change(command) => command.run(),
+        Command::Proposal(command) => command.run(),
         Command::Status(command) => command.run(),
         Command::Doctor(command) => command.run(),
         Command::Drain(command) => command.run(),
@@ -99,6 +109,7 @@ fn main() -> std::process::ExitCode {
         Command::Journal(command) => command.run(),
         Command::Audit(command) => command.run(),
         Command::Snapshot(command) => command.run(),
+        Command::Recover(command) => command.run(),
         Command::Replica(command) => command.run(),
         Command::Byzantine(command) => command.run(),
         Command::Sim(command) => command.run(),

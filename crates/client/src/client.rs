@@ -1,22 +1,25 @@
 //! [`Client`], the public handle. It sends commands to the driver task and applies timeouts to the results.
 
+mod membership;
+
 use crate::clock::Clock;
 use crate::coalesce::Operation;
 use crate::dial_problems::{self, is_permanent, is_refusal};
 use crate::driver::{Command, Driver, QueuedRequest, Submission};
 use crate::handshake::ClientHandshake;
+use crate::members::Members;
 use crate::query_wait::QueryWait;
 use crate::{Accepted, ClientConfig, ClientError, ClientHome, HomeError};
 use pbft_message::{
-    Authenticator, Blob, CHECKPOINT_QUERY, ClientId, ClientMessage, Evidence, Genesis, LinkReport, ReplicaId, ReplicaMessage,
+    Authenticator, Blob, CHECKPOINT_QUERY, Chain, ClientId, ClientMessage, Evidence, LinkReport, ReplicaId, ReplicaMessage,
     ReplicaReport, Request, RequestRefusal, RequestState, SequenceNumber, Signed, Timestamp,
 };
-use pbft_network::{Channels, Class, DialProblem, Directory, Endpoint, NetworkConfig};
+use pbft_network::{Channels, DialProblem, Directory, Endpoint, NetworkConfig};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::session::Session;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -28,6 +31,8 @@ const COMMAND_CAPACITY: usize = 1024;
 /// Capacity of the inbound frame channel; the driver holds as many again while it processes them. It is small because
 /// a Byzantine replica can fill it with maximum-size frames, which use memory and delay the other replicas' frames (R19).
 pub(crate) const INBOUND_CAPACITY: usize = 32;
+/// The most replicas that an epoch may have.
+const MAX_REPLICAS: usize = 100;
 /// Time before refused connections count as a failure. A replica may learn of a newly added client slightly late,
 /// and a restarting replica must first replay its journal.
 const REFUSAL_GRACE: Duration = Duration::from_secs(2);
@@ -54,7 +59,7 @@ pub struct Executed {
 #[derive(Clone)]
 pub struct Client {
     id: ClientId,
-    genesis: Arc<Genesis>,
+    chain: watch::Receiver<Chain>,
     timeout: Duration,
     endpoint: Endpoint,
     commands: mpsc::Sender<Command>,
@@ -80,31 +85,44 @@ impl Client {
 
     /// Like [`connect`](Self::connect), for links that differ from the defaults, such as those to distant sites.
     pub fn connect_with(config: ClientConfig, network: NetworkConfig) -> Result<Self, ClientError> {
-        Self::connect_with_clock(config, network, Clock::new(None))
+        Self::start(config, network, Clock::new(None), None)
     }
 
-    pub(crate) fn connect_with_clock(config: ClientConfig, network: NetworkConfig, clock: Clock) -> Result<Self, ClientError> {
+    /// Like [`connect_with`](Self::connect_with), starting in the newest epoch of `chain` instead of the genesis. The chain must
+    /// be that of `config.genesis`. The keys of earlier replicas are then never trusted (R22).
+    pub fn connect_in(chain: Chain, config: ClientConfig, network: NetworkConfig) -> Result<Self, ClientError> {
+        Self::start(config, network, Clock::new(None), Some((chain, None)))
+    }
+
+    /// `stored` is a known chain, and the file in which to keep longer ones.
+    pub(crate) fn start(
+        config: ClientConfig,
+        network: NetworkConfig,
+        clock: Clock,
+        stored: Option<(Chain, Option<PathBuf>)>,
+    ) -> Result<Self, ClientError> {
         config.check()?;
-        let replicas = config.replicas();
-        let directory = Directory::new(replicas.keys().map(|key| (*key, Class::Replica)));
-        let handshake = ClientHandshake { cluster: config.genesis.cluster_id(), replicas: replicas.clone() };
+        let (chain, file) = stored.unwrap_or_else(|| (Chain::new(config.genesis.clone()), None));
+        let handshake = ClientHandshake { cluster: chain.cluster_id(), replicas: config.replicas() };
         let (inbound_sender, inbound) = mpsc::channel(INBOUND_CAPACITY);
         let channels = Channels { replicas: inbound_sender.clone(), clients: inbound_sender };
-        let endpoint = Endpoint::bind(config.network(), directory, Arc::new(handshake), channels)?;
+        let directory = Directory::default();
+        let endpoint = Endpoint::bind(config.network(chain.head().amended()), directory.clone(), Arc::new(handshake), channels)?;
         endpoint.set_min_bandwidth(network.min_bandwidth);
-        let addresses = config.genesis.replicas.iter().zip(&config.addresses);
-        let dials = addresses.map(|(entry, address)| endpoint.dial(entry.transport_key, address)).collect::<Result<_, _>>()?;
 
-        let mut session = Session::new(Authenticator::new(config.genesis.clone()), config.signing_key);
+        let mut session = Session::new(Authenticator::for_chain(chain.clone()), config.signing_key.clone());
         session.set_min_bandwidth(Bandwidth::new(network.min_bandwidth));
-        config.genesis.replica_ids().for_each(|replica| session.handle_disconnected(replica));
+        chain.head().amended().replica_ids().for_each(|replica| session.handle_disconnected(replica));
+        let (timeout, mut members) = (config.timeout, Members::new(config, directory, file));
+        members.update(&chain, &endpoint)?;
         let (commands, commands_receiver) = mpsc::channel(COMMAND_CAPACITY);
         let (connected_sender, connected) = watch::channel(BTreeSet::new());
+        let (chain_sender, chain) = watch::channel(chain);
         let (id, clock) = (session.client(), Arc::new(clock));
-        let driver = Driver::new(session, clock.clone(), endpoint.clone(), dials, replicas, connected_sender);
+        let driver = Driver::new(session, clock.clone(), endpoint.clone(), members, connected_sender, chain_sender);
         tokio::spawn(driver.run(commands_receiver, inbound));
-        let (genesis, last_query, floor_queried) = (config.genesis, Arc::default(), Arc::default());
-        Ok(Self { id, genesis, timeout: config.timeout, endpoint, commands, connected, last_query, clock, floor_queried })
+        let (last_query, floor_queried) = (Arc::default(), Arc::default());
+        Ok(Self { id, chain, timeout, endpoint, commands, connected, last_query, clock, floor_queried })
     }
 
     /// The client's ID: its public signing key.
@@ -119,20 +137,19 @@ impl Client {
 
     /// The last connection error for each replica that has been dialled and is not connected.
     pub fn dial_problems(&self) -> BTreeMap<ReplicaId, DialProblem> {
-        let replicas = self.genesis.transport_keys();
-        replicas.filter_map(|(replica, key)| Some((replica, self.endpoint.dial_problem(&key)?))).collect()
+        self.members().transport_keys().filter_map(|(replica, key)| Some((replica, self.endpoint.dial_problem(&key)?))).collect()
     }
 
     /// Whether a quorum refuses this client for a reason that waiting does not cure: its keys, genesis, addresses or version.
     pub fn is_locked_out(&self) -> bool {
-        self.dial_problems().into_values().filter(|problem| is_permanent(*problem)).count() >= self.genesis.quorum()
+        self.dial_problems().into_values().filter(|problem| is_permanent(*problem)).count() >= self.members().quorum()
     }
 
     /// The cause of an error that this client has just returned, if it knows more than the error holds: why replicas are not
     /// connected, or how far its clock is behind its earlier requests.
     pub fn explain(&self, error: &ClientError) -> Option<String> {
         match error {
-            ClientError::NoQuorum { .. } => dial_problems::describe(&self.dial_problems(), &self.genesis),
+            ClientError::NoQuorum { .. } => dial_problems::describe(&self.dial_problems(), &self.chain()),
             ClientError::Refused(RequestRefusal::TooOld) => self.clock.describe_lead(),
             _ => None,
         }
@@ -141,9 +158,8 @@ impl Client {
     /// Waits until a quorum of replicas is connected. Fails with [`ClientError::NoQuorum`] after `time`, or earlier if a
     /// quorum refuses this client.
     pub async fn wait_for_quorum(&self, time: Duration) -> Result<(), ClientError> {
-        let quorum = self.genesis.quorum();
         let mut connected = self.connected.clone();
-        let is_up = async { connected.wait_for(|connected| connected.len() >= quorum).await.is_ok() };
+        let is_up = async { connected.wait_for(|connected| connected.len() >= self.members().quorum()).await.is_ok() };
         match self.wait(time, is_up).await {
             Some(true) => Ok(()),
             Some(false) => Err(ClientError::Closed),
@@ -217,8 +233,11 @@ impl Client {
         let agreed = async {
             let mut limit = QUERY_RETRY;
             loop {
-                if let Ok(state) = timeout(limit, self.agreed_state(client, timestamp)).await {
-                    return state;
+                let epoch = self.chain().epoch();
+                match timeout(limit, self.agreed_state(client, timestamp)).await {
+                    Ok(None) if self.chain().epoch() > epoch => continue,
+                    Ok(state) => return state,
+                    Err(_) => {}
                 }
                 limit = limit.saturating_mul(2);
             }
@@ -239,7 +258,7 @@ impl Client {
         while let Some((_, message)) = answers.recv().await {
             let ReplicaMessage::RequestStatus { state, .. } = message else { continue };
             states.push(state.clone());
-            if states.iter().filter(|other| **other == state).count() >= self.genesis.weak_quorum() {
+            if states.iter().filter(|other| **other == state).count() >= self.members().weak_quorum() {
                 return Some(state);
             }
         }
@@ -254,7 +273,7 @@ impl Client {
     /// Like [`reports`](Self::reports), but a silent replica does not cost all of `time`. Once a quorum has answered, the call ends
     /// after three times as long as that took, or after a second if that is longer.
     pub async fn prompt_reports(&self, time: Duration) -> Vec<(ReplicaId, Option<ReplicaReport>)> {
-        self.gather_reports(QueryWait::Scaled { max: time, quorum: self.genesis.quorum() }).await
+        self.gather_reports(QueryWait::Scaled { max: time, quorum: self.members().quorum() }).await
     }
 
     async fn gather_reports(&self, wait: QueryWait) -> Vec<(ReplicaId, Option<ReplicaReport>)> {
@@ -265,7 +284,7 @@ impl Client {
         let mut reports = self.gather(|query| ClientMessage::Report { query }, extract, wait).await;
         // Take the replica ID from the connection, because a Byzantine replica could claim another's.
         let mut named = |replica| reports.remove(&replica).map(|report| ReplicaReport { replica, ..report });
-        self.genesis.replica_ids().map(|replica| (replica, named(replica))).collect()
+        self.members().replica_ids().map(|replica| (replica, named(replica))).collect()
     }
 
     /// Asks for a stable checkpoint of everything executed, as soon as the cluster has been idle for `timing.idle_checkpoint`.
@@ -336,13 +355,13 @@ impl Client {
         let deadline = Instant::now().checked_add(FLOOR_TIMEOUT);
         let mut answers = self.query_all(|query| ClientMessage::TimestampFloor { query, client: self.id }).await;
         let mut floors = Vec::new();
-        while floors.len() < self.genesis.quorum()
+        while floors.len() < self.members().quorum()
             && let Some((_, message)) = next_answer(&mut answers, deadline).await
         {
             let ReplicaMessage::TimestampFloor { floor, .. } = message else { continue };
             floors.push(floor);
             floors.sort_unstable_by(|one, other| other.cmp(one));
-            if let Some(floor) = floors.get(self.genesis.max_faulty()) {
+            if let Some(floor) = floors.get(self.members().max_faulty()) {
                 self.clock.raise_above(*floor);
             }
         }
@@ -394,14 +413,29 @@ impl Client {
     /// Sends a query to all replicas. The channel yields at most one answer per replica and closes when all have answered.
     async fn query_all(&self, message: impl FnOnce(u64) -> ClientMessage) -> mpsc::Receiver<(ReplicaId, ReplicaMessage)> {
         let query = self.last_query.fetch_add(1, Ordering::Relaxed);
-        let (sender, answers) = mpsc::channel(self.genesis.replica_count().max(1));
+        let (sender, answers) = mpsc::channel(MAX_REPLICAS);
         // If the client is closed, the sender is dropped and the channel closes immediately.
         let _ = self.commands.send(Command::Query { query, message: message(query), answers: sender }).await;
         answers
     }
 
-    /// Sends a query to all replicas and collects the answers that arrive in time.
+    /// Sends a query to all replicas and collects the answers that arrive in time. A change of epoch starts it again.
     async fn gather<T>(
+        &self,
+        make_query: impl Fn(u64) -> ClientMessage,
+        extract: impl Fn(ReplicaMessage) -> Option<T>,
+        wait: QueryWait,
+    ) -> BTreeMap<ReplicaId, T> {
+        loop {
+            let epoch = self.chain().epoch();
+            let collected = self.gather_in_epoch(&make_query, &extract, wait).await;
+            if self.chain().epoch() == epoch {
+                return collected;
+            }
+        }
+    }
+
+    async fn gather_in_epoch<T>(
         &self,
         make_query: impl FnOnce(u64) -> ClientMessage,
         extract: impl Fn(ReplicaMessage) -> Option<T>,
@@ -425,7 +459,7 @@ impl Client {
     }
 
     fn has_quorum(&self) -> bool {
-        self.connected.borrow().len() >= self.genesis.quorum()
+        self.connected.borrow().len() >= self.members().quorum()
     }
 
     fn no_quorum(&self, timestamp: Option<Timestamp>) -> ClientError {
@@ -433,7 +467,7 @@ impl Client {
         let connected = self.connected.borrow();
         // The value first changes when a connection comes up. Requests cancelled before that are never sent (`Driver::on_up`).
         let timestamp = timestamp.filter(|_| connected.has_changed());
-        ClientError::NoQuorum { timestamp, connected: connected.len(), quorum: self.genesis.quorum(), refused }
+        ClientError::NoQuorum { timestamp, connected: connected.len(), quorum: self.members().quorum(), refused }
     }
 }
 

@@ -17,7 +17,7 @@ pub struct ClientConfig {
     pub signing_key: SecretKey,
     /// The key that authenticates connections. It must differ from the signing key.
     pub transport_key: SecretKey,
-    /// The replicas' UDP addresses as `host:port`, in replica ID order. Host names are resolved on every connection attempt.
+    /// The UDP addresses of the genesis's replicas as `host:port`, in ID order. Host names are resolved on every connection attempt.
     pub addresses: Vec<String>,
     /// The timeout of [`Client::request`](crate::Client::request).
     pub timeout: Duration,
@@ -41,18 +41,18 @@ impl ClientConfig {
         if found == expected { Ok(()) } else { Err(ClientError::AddressCount { found, expected }) }
     }
 
-    /// The replicas by their transport keys.
+    /// The replicas of the genesis, by their transport keys.
     pub(crate) fn replicas(&self) -> BTreeMap<PublicKey, ReplicaId> {
         self.genesis.transport_keys().map(|(replica, key)| (key, replica)).collect()
     }
 
     /// Network settings for a dial-only endpoint whose frame limit fits the largest reply.
-    pub(crate) fn network(&self) -> Settings {
+    pub(crate) fn network(&self, members: &Genesis) -> Settings {
         let mut settings = Settings::new(self.transport_key.clone(), pbft_message::alpn());
-        let largest = self.genesis.max_message_bytes().saturating_add(self.genesis.service.max_result_bytes);
+        let largest = members.max_message_bytes().saturating_add(members.service.max_result_bytes);
         settings.replicas.max_frame = u32::try_from(largest).unwrap_or(u32::MAX);
         // The send queue must hold all in-flight requests, in case the link is slow.
-        let Parameters { requests_in_flight, max_request_bytes, .. } = self.genesis.parameters;
+        let Parameters { requests_in_flight, max_request_bytes, .. } = members.parameters;
         let in_flight = requests_in_flight.saturating_mul(max_request_bytes);
         settings.replicas.queue_bytes = settings.replicas.queue_bytes.max(in_flight);
         settings

@@ -1,6 +1,6 @@
 //! Classifies and describes the reasons why a client is not connected to replicas.
 
-use pbft_message::{Genesis, ReplicaId};
+use pbft_message::{Chain, ReplicaId};
 use pbft_network::DialProblem;
 use std::collections::BTreeMap;
 
@@ -15,10 +15,10 @@ pub(crate) const fn is_refusal(problem: DialProblem) -> bool {
 }
 
 /// Names each cause once, with the replicas that it concerns. `None` if there are no problems.
-pub(crate) fn describe(problems: &BTreeMap<ReplicaId, DialProblem>, genesis: &Genesis) -> Option<String> {
+pub(crate) fn describe(problems: &BTreeMap<ReplicaId, DialProblem>, chain: &Chain) -> Option<String> {
     let mut by_cause: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (replica, problem) in problems {
-        by_cause.entry(cause(*problem, genesis)).or_default().push(replica.to_string());
+        by_cause.entry(cause(*problem, chain)).or_default().push(replica.to_string());
     }
     let line = |(cause, ids): (&String, &Vec<String>)| {
         format!("{} {}: {cause}", if ids.len() == 1 { "replica" } else { "replicas" }, ids.join(", "))
@@ -26,14 +26,15 @@ pub(crate) fn describe(problems: &BTreeMap<ReplicaId, DialProblem>, genesis: &Ge
     (!by_cause.is_empty()).then(|| by_cause.iter().map(line).collect::<Vec<_>>().join("; "))
 }
 
-fn cause(problem: DialProblem, genesis: &Genesis) -> String {
+fn cause(problem: DialProblem, chain: &Chain) -> String {
     let cause = match problem {
         DialProblem::Hello => {
-            let cluster = genesis.cluster_id().short();
+            let cluster = chain.cluster_id().short();
             return format!("this client's genesis is for another cluster ({cluster}); compare the ids with `pbft genesis show`");
         }
         DialProblem::WrongKey => {
-            "the server's key is not the one in this client's genesis, so the genesis is for another cluster or the address is wrong"
+            "the server's key is not the one in this client's genesis, so the genesis is for another cluster or the address is wrong; \
+             if the replicas have all been replaced, put a hand-offs file into this home with pbft member export"
         }
         DialProblem::Refused => "this client's transport key is unknown or revoked, or the port is not for clients",
         DialProblem::NoRoom => {

@@ -1,11 +1,17 @@
 //! The background task that owns the session and moves requests, queries and replies between handles and the network.
 
+mod epochs;
+
 use crate::clock::Clock;
 use crate::coalesce::{Coalescer, Operation, ResultSender, send_results};
+use crate::members::Members;
 use crate::{Accepted, ClientError};
+use epochs::answer_of_older_build;
 use pbft_crypto::PublicKey;
-use pbft_message::{Blob, ClientId, ClientMessage, Hello, ReplicaId, ReplicaMessage, Request, Signed, Timestamp, codec};
-use pbft_network::{ConnectionId, Dial, Endpoint, Inbound, Lane};
+use pbft_message::{
+    Blob, Chain, ClientId, ClientMessage, Epoch, Hello, ReplicaId, ReplicaMessage, Request, Signed, Timestamp, codec,
+};
+use pbft_network::{ConnectionId, Endpoint, Inbound, Lane};
 use pbft_protocol::session::{RequestError, Session, SubmitError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::pending;
@@ -52,6 +58,8 @@ struct Connection {
     id: ConnectionId,
     /// The highest wire version that the replica speaks.
     wire_version: u16,
+    /// The epoch that the replica claims to be in.
+    epoch: Epoch,
 }
 
 pub(crate) struct Driver {
@@ -59,11 +67,10 @@ pub(crate) struct Driver {
     clock: Arc<Clock>,
     started: Instant,
     endpoint: Endpoint,
-    _dials: Vec<Dial>,
-    replicas: BTreeMap<PublicKey, ReplicaId>,
-    keys: BTreeMap<ReplicaId, PublicKey>,
+    members: Members,
+    chain: watch::Sender<Chain>,
     /// The connections that are up.
-    connections: BTreeMap<ReplicaId, Connection>,
+    connections: BTreeMap<PublicKey, Connection>,
     connected: watch::Sender<BTreeSet<ReplicaId>>,
     /// Requests waiting for the session's in-flight limit. Each belongs to a caller's future.
     queued: VecDeque<QueuedRequest>,
@@ -82,18 +89,17 @@ impl Driver {
         session: Session,
         clock: Arc<Clock>,
         endpoint: Endpoint,
-        dials: Vec<Dial>,
-        replicas: BTreeMap<PublicKey, ReplicaId>,
+        members: Members,
         connected: watch::Sender<BTreeSet<ReplicaId>>,
+        chain: watch::Sender<Chain>,
     ) -> Self {
         Self {
             session,
             clock,
             started: Instant::now(),
             endpoint,
-            _dials: dials,
-            keys: replicas.iter().map(|(key, replica)| (*replica, *key)).collect(),
-            replicas,
+            members,
+            chain,
             connections: BTreeMap::new(),
             connected,
             queued: VecDeque::new(),
@@ -256,10 +262,26 @@ impl Driver {
     /// Sends a message if the replica is connected; otherwise it is resent on connection or by the session's next retry.
     /// Nothing is sent before `connected` has published the connection.
     fn send(&self, replica: ReplicaId, message: &ClientMessage) {
-        let understands = self.connections.get(&replica).is_some_and(|up| up.wire_version >= message.wire_version());
-        let Some(key) = self.keys.get(&replica).filter(|_| understands) else { return };
-        if let Err(error) = self.endpoint.send(key, Lane::Votes, codec::encode(message).into()) {
-            tracing::debug!(%replica, %error, "message not sent");
+        self.members.key_of(replica).into_iter().for_each(|peer| _ = self.send_to_key(peer, message));
+    }
+
+    /// Returns `false` if the replica is not connected or does not know the message.
+    fn send_to_key(&self, peer: &PublicKey, message: &ClientMessage) -> bool {
+        let understands = self.connections.get(peer).is_some_and(|up| up.wire_version >= message.wire_version());
+        if understands && let Err(error) = self.endpoint.send(peer, Lane::Votes, codec::encode(message).into()) {
+            tracing::debug!(%peer, %error, "message not sent");
+        }
+        understands
+    }
+
+    /// Sends a pending query to a connected replica.
+    fn ask(&mut self, peer: &PublicKey, query: u64) {
+        let Some(replica) = self.members.id_of(peer) else { return };
+        let Some(pending) = self.queries.get(&query).filter(|pending| !pending.answered.contains(&replica)) else { return };
+        if !self.send_to_key(peer, &pending.message)
+            && let Some(answer) = answer_of_older_build(&pending.message)
+        {
+            self.on_answer(query, replica, answer);
         }
     }
 
@@ -281,6 +303,7 @@ impl Driver {
     fn on_timeout(&mut self) {
         self.drop_cancelled();
         self.session.handle_timeout(self.now());
+        self.fetch_hand_offs();
     }
 
     /// Abandons the requests whose futures were dropped.
@@ -295,61 +318,68 @@ impl Driver {
 
     fn on_query(&mut self, query: u64, message: ClientMessage, answers: mpsc::Sender<(ReplicaId, ReplicaMessage)>) {
         self.queries.retain(|_, pending_query| !pending_query.answers.is_closed());
-        for replica in self.connections.keys() {
-            self.send(*replica, &message);
-        }
         self.queries.insert(query, PendingQuery { message, answered: BTreeSet::new(), answers });
+        for peer in self.connections.keys().copied().collect::<Vec<_>>() {
+            self.ask(&peer, query);
+        }
     }
 
     fn on_inbound(&mut self, inbound: Inbound) {
         match inbound {
             Inbound::Up { peer, connection, hello } => {
-                let Some(replica) = self.replicas.get(&peer).copied() else { return };
+                let Some(replica) = self.members.id_of(&peer) else { return };
                 let Ok(Hello { wire_max, .. }) = codec::decode(&hello) else { return };
-                self.on_up(replica, Connection { id: connection, wire_version: wire_max });
+                self.on_up(replica, peer, Connection { id: connection, wire_version: wire_max, epoch: Epoch(0) });
             }
             Inbound::Down { peer, connection, reason } => {
-                let Some(replica) = self.replicas.get(&peer).copied() else { return };
+                let Some(replica) = self.members.id_of(&peer) else { return };
                 tracing::debug!(%replica, reason, "connection down");
-                if self.connections.get(&replica).is_some_and(|up| up.id == connection) {
-                    self.connections.remove(&replica);
+                if self.connections.get(&peer).is_some_and(|up| up.id == connection) {
+                    self.connections.remove(&peer);
                     self.session.handle_disconnected(replica);
                     self.publish_connected();
                 }
             }
             Inbound::Frame { peer, connection, bytes, .. } => {
-                let Some(replica) = self.replicas.get(&peer).copied() else { return };
+                let Some(replica) = self.members.id_of(&peer) else { return };
                 match codec::decode(&bytes) {
-                    Ok(message) => self.on_message(replica, message),
+                    Ok(message) => self.on_message(replica, peer, message),
                     Err(error) => self.endpoint.close(connection, &error.to_string()),
                 }
             }
         }
     }
 
-    fn on_up(&mut self, replica: ReplicaId, connection: Connection) {
-        self.connections.insert(replica, connection);
+    fn on_up(&mut self, replica: ReplicaId, peer: PublicKey, connection: Connection) {
+        self.connections.insert(peer, connection);
         self.publish_connected();
         self.drop_cancelled(); // their callers may have been told that nothing was sent
         self.session.handle_connected(replica);
-        for pending_query in self.queries.values().filter(|pending_query| !pending_query.answered.contains(&replica)) {
-            self.send(replica, &pending_query.message);
+        for query in self.queries.keys().copied().collect::<Vec<_>>() {
+            self.ask(&peer, query);
         }
     }
 
     fn publish_connected(&self) {
-        self.connected.send_replace(self.connections.keys().copied().collect());
+        self.connected.send_replace(self.connections.keys().filter_map(|peer| self.members.id_of(peer)).collect());
     }
 
-    fn on_message(&mut self, replica: ReplicaId, message: ReplicaMessage) {
+    fn on_message(&mut self, replica: ReplicaId, peer: PublicKey, message: ReplicaMessage) {
         match &message {
             ReplicaMessage::Replies(_) | ReplicaMessage::Refused { .. } => {
                 self.session.handle_message(self.now(), replica, message);
+            }
+            ReplicaMessage::Epoch(epoch) => self.on_epoch(peer, *epoch),
+            ReplicaMessage::HandOffs { query, hand_offs } => {
+                self.on_hand_offs(hand_offs);
+                self.on_answer(*query, replica, message);
             }
             ReplicaMessage::RequestStatus { query, .. }
             | ReplicaMessage::Report { query, .. }
             | ReplicaMessage::Evidence { query, .. }
             | ReplicaMessage::Links { query, .. }
+            | ReplicaMessage::Ready { query, .. }
+            | ReplicaMessage::PastEvidence { query, .. }
             | ReplicaMessage::TimestampFloor { query, .. } => self.on_answer(*query, replica, message),
         }
     }
@@ -361,7 +391,7 @@ impl Driver {
             return;
         }
         let _ = pending_query.answers.try_send((replica, message)); // the channel holds one answer per replica
-        if pending_query.answered.len() >= self.keys.len() {
+        if pending_query.answered.len() >= self.members.count() {
             self.queries.remove(&query);
         }
     }

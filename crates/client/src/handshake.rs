@@ -6,7 +6,7 @@ use pbft_message::{Hello, HelloRefused, ReplicaId, Role, codec};
 use pbft_network::{Class, Handshake};
 use std::collections::BTreeMap;
 
-/// Sends the client's `Hello`, and checks that the peer's `Hello` names the replica that owns its transport key.
+/// Sends the client's `Hello`, and checks that the peer's `Hello` names the id that its transport key has in the genesis, if any.
 pub(crate) struct ClientHandshake {
     pub cluster: Digest,
     pub replicas: BTreeMap<PublicKey, ReplicaId>,
@@ -27,7 +27,7 @@ impl ClientHandshake {
         let hello: Hello = codec::decode(hello).map_err(|_| HelloRefused::Malformed)?;
         hello.check(self.cluster)?;
         match hello.role {
-            Role::Replica { replica, .. } if self.replicas.get(peer) == Some(&replica) => Ok(()),
+            Role::Replica { replica, .. } if self.replicas.get(peer).is_none_or(|id| *id == replica) => Ok(()),
             _ => Err(HelloRefused::NotTheConnection),
         }
     }

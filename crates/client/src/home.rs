@@ -4,7 +4,7 @@ use crate::clock::Clock;
 use crate::{Client, ClientConfig, ClientError};
 use pbft_crypto::{KeyFileError, SecretKey, key_path, read_secret_key};
 use pbft_files::{Limit, is_host_and_port, parse_toml, read_text, read_toml};
-use pbft_message::Genesis;
+use pbft_message::{Chain, Genesis};
 use pbft_network::NetworkConfig;
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
@@ -19,6 +19,7 @@ pub struct ClientHome {
     pub config: ClientConfig,
     /// The `[network]` table of `config.toml`.
     pub network: NetworkConfig,
+    chain: Chain,
     path: PathBuf,
 }
 
@@ -69,17 +70,28 @@ impl ClientHome {
         let genesis = read_genesis(&path.join("genesis.toml"))?;
         let ConfigFile { replicas, network } = read_config(path, &genesis)?;
         let (signing_key, transport_key) = (read_key(path, "signing.key", &genesis)?, read_key(path, "transport.key", &genesis)?);
+        let (genesis, file) = (Arc::new(genesis), path.join(Chain::FILE));
         Ok(Self {
-            config: ClientConfig::new(Arc::new(genesis), signing_key, transport_key, replicas),
+            chain: Chain::new(genesis.clone()).extend_from_file(&file).map_err(|error| invalid(&file, error))?,
+            config: ClientConfig::new(genesis, signing_key, transport_key, replicas),
             network,
             path: path.to_owned(),
         })
     }
 
     /// Like [`Client::connect`]. If the client's clock turns out to be behind its earlier requests, the client records this in
-    /// the file `timestamp-floor` in the home, so that later processes are not refused.
+    /// the file `timestamp-floor` in the home, so that later processes are not refused. It keeps the changes of
+    /// membership that it has followed in the file `hand-offs`.
     pub fn connect(&self) -> Result<Client, ClientError> {
-        Client::connect_with_clock(self.config.clone(), self.network, Clock::new(Some(self.path.join("timestamp-floor"))))
+        let clock = Clock::new(Some(self.path.join("timestamp-floor")));
+        let is_own = Arc::ptr_eq(&self.config.genesis, self.chain.head().genesis());
+        let stored = is_own.then(|| (self.chain.clone(), Some(self.path.join(Chain::FILE))));
+        Client::start(self.config.clone(), self.network, clock, stored)
+    }
+
+    /// The verified hand-offs in the home's `hand-offs` file.
+    pub const fn chain(&self) -> &Chain {
+        &self.chain
     }
 }
 

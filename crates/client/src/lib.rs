@@ -32,6 +32,7 @@ mod driver;
 mod error;
 mod handshake;
 mod home;
+mod members;
 mod query_wait;
 #[cfg(test)]
 mod tests;

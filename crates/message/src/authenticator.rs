@@ -8,9 +8,9 @@ mod rules;
 mod signature_cache;
 
 use crate::{
-    Batch, Blob, Body, CommitCertificate, Domain, Epoch, Evidence, Genesis, InvalidBatch, Message, NewView, PrePrepare,
-    PreparedCertificate, Proposal, ReplicaId, Request, RequestRefusal, Signed, Signer, StableCertificate, Statement, Verified,
-    VerifiedMessage, ViewChange, sign_request,
+    Batch, Blob, Body, Chain, ChainError, CommitCertificate, Domain, Epoch, Evidence, Genesis, InvalidBatch, Message, NewView,
+    PrePrepare, PreparedCertificate, Proposal, ReplicaId, Request, RequestRefusal, Signed, Signer, StableCertificate, Statement,
+    Verified, VerifiedMessage, ViewChange, sign_request,
 };
 use batch_cache::BatchCache;
 use pbft_crypto::{SecretKey, SignedDigest, verify_all};
@@ -73,11 +73,13 @@ impl Invalid {
 
 type Check = Result<(), Invalid>;
 
-/// Checks messages against the genesis. It is the only way to turn received data into [`Verified`] values.
+/// Checks the messages of one epoch. It is the only way to turn received data into [`Verified`] values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authenticator {
+    chain: Chain,
     genesis: Arc<Genesis>,
     domain: Domain,
+    request_domain: Domain,
     cache: Option<SignatureCache>,
     batches: BatchCache,
 }
@@ -94,8 +96,30 @@ struct Pending {
 impl Authenticator {
     /// An authenticator for the first epoch of the genesis.
     pub fn new(genesis: Arc<Genesis>) -> Self {
-        let domain = Domain { cluster: genesis.cluster_id(), epoch: Epoch(0) };
-        Self { genesis, domain, cache: None, batches: BatchCache::default() }
+        Self::for_chain(Chain::new(genesis))
+    }
+
+    /// An authenticator for the newest epoch of a chain (R22).
+    pub fn for_chain(chain: Chain) -> Self {
+        let (genesis, domain) = (chain.head().amended().clone(), *chain.head().domain());
+        let request_domain = Domain { epoch: Epoch(0), ..domain };
+        Self { chain, genesis, domain, request_domain, cache: None, batches: BatchCache::default() }
+    }
+
+    /// Like [`for_chain`](Self::for_chain), but shares this authenticator's signature cache.
+    #[must_use]
+    pub fn with_chain(&self, chain: Chain) -> Self {
+        if chain == self.chain { self.clone() } else { Self { cache: self.cache.clone(), ..Self::for_chain(chain) } }
+    }
+
+    /// An authenticator for this epoch or an earlier one. `None` for a later one.
+    pub fn in_epoch(&self, epoch: Epoch) -> Option<Self> {
+        Some(self.with_chain(self.chain.up_to(epoch)?))
+    }
+
+    /// The hand-offs that lead to this epoch.
+    pub const fn chain(&self) -> &Chain {
+        &self.chain
     }
 
     /// An authenticator that caches valid signatures and does not verify them again (R11).
@@ -112,7 +136,7 @@ impl Authenticator {
 
     /// Signs a request with a client's key, and caches the signature as [`signer`](Self::signer) does.
     pub fn sign_request(&self, request: Request, key: &SecretKey) -> Signed<Request> {
-        let signed = sign_request(request, &self.domain, key);
+        let signed = sign_request(request, &self.request_domain, key);
         if let Some(cache) = &self.cache {
             cache.remember(self.claim(&signed, key.public()));
         }
@@ -127,12 +151,17 @@ impl Authenticator {
         }
     }
 
-    /// The domain that signatures must be made in.
+    /// The domain of clients' signatures. It is always that of epoch 0, so that requests survive a change of epoch (R1).
+    pub const fn request_domain(&self) -> &Domain {
+        &self.request_domain
+    }
+
+    /// The domain of replicas' signatures.
     pub const fn domain(&self) -> &Domain {
         &self.domain
     }
 
-    /// The genesis that lists the keys.
+    /// The keys and parameters of the epoch: the [amended](crate::Configuration::amended) genesis.
     pub const fn genesis(&self) -> &Arc<Genesis> {
         &self.genesis
     }
@@ -360,6 +389,12 @@ impl Authenticator {
                 self.votes(&response.votes, claims)?;
                 VerifiedMessage::Witness(Box::new(Verified::new(*response)))
             }
+            Message::HandOffs(hand_offs) => VerifiedMessage::HandOffs(match self.chain.extend(&hand_offs) {
+                // A correct peer announces its newest hand-off without knowing how far behind the receiver is.
+                Err(ChainError::Missing(_)) => self.chain.clone(),
+                extended => extended.map_err(|_| Invalid::BadCertificate)?,
+            }),
+            Message::FetchHandOffs => VerifiedMessage::HandOffs(self.chain.clone()),
             // Ingress drops this message before verification.
             #[cfg(pbft_next_wire)]
             Message::Note => return Err(Invalid::WrongRole),

@@ -1,7 +1,10 @@
 //! Messages between clients and replicas.
 
-use crate::{Blobs, ClientId, Epoch, Evidence, LinkReport, ReplicaReport, Request, SequenceNumber, Signed, Timestamp, View};
-use pbft_crypto::Digest;
+use crate::{
+    Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence, HandOff, LinkReport, ReplicaReport, Request,
+    SequenceNumber, Signed, Timestamp, View,
+};
+use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
 
 /// The reserved id of a [`ClientMessage::Report`] query whose sender waits for a stable checkpoint (R9). It needs no wire version:
@@ -44,6 +47,25 @@ pub enum ClientMessage {
         /// A query id, echoed in the answer.
         query: u64,
     },
+    /// Asks for the hand-offs that lead on from an epoch (R22).
+    HandOffs {
+        /// A query id, echoed in the answer.
+        query: u64,
+        /// The newest epoch that the client knows.
+        known: Epoch,
+    },
+    /// Asks the replica to check an action and to sign [`Ready`](crate::Ready) for it (R22).
+    Ready {
+        /// A query id, echoed in the answer.
+        query: u64,
+        /// The action.
+        action: ClusterAction,
+    },
+    /// Asks for the evidence that the replica holds from earlier epochs.
+    PastEvidence {
+        /// A query id, echoed in the answer.
+        query: u64,
+    },
 }
 
 impl ClientMessage {
@@ -51,6 +73,7 @@ impl ClientMessage {
     pub const fn wire_version(&self) -> u16 {
         match self {
             Self::TimestampFloor { .. } | Self::Links { .. } => 2,
+            Self::HandOffs { .. } | Self::Ready { .. } | Self::PastEvidence { .. } => EPOCH_VERSION,
             _ => 1,
         }
     }
@@ -106,6 +129,29 @@ pub enum ReplicaMessage {
         query: u64,
         /// The report.
         report: LinkReport,
+    },
+    /// The replica's epoch. It is sent unasked: on each new connection after epoch 0, and at each change (R22).
+    Epoch(Epoch),
+    /// Answer to [`ClientMessage::HandOffs`].
+    HandOffs {
+        /// The query id.
+        query: u64,
+        /// The first page of them.
+        hand_offs: Vec<HandOff>,
+    },
+    /// Answer to [`ClientMessage::Ready`].
+    Ready {
+        /// The query id.
+        query: u64,
+        /// The replica's signature, or its objection.
+        answer: Result<Signature, ChangeError>,
+    },
+    /// Answer to [`ClientMessage::PastEvidence`].
+    PastEvidence {
+        /// The query id.
+        query: u64,
+        /// Each proof with its epoch.
+        evidence: Vec<(Epoch, Evidence)>,
     },
 }
 

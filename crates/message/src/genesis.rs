@@ -24,7 +24,7 @@ pub struct Genesis {
     pub service: ServiceParameters,
     /// The replicas, ordered by id; 4 to 100.
     pub replicas: Vec<ReplicaEntry>,
-    /// Operators, who may add and revoke clients. They connect as clients do.
+    /// Operators, who add and revoke clients; a majority of them can change the cluster. They connect as clients do.
     pub operators: Vec<ClientEntry>,
     /// The initial clients.
     pub clients: Vec<ClientEntry>,

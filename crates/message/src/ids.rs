@@ -48,7 +48,7 @@ impl SequenceNumber {
     }
 }
 
-/// A replica's index in the genesis, from 0 to n - 1.
+/// A replica's index in its epoch's configuration, from 0 to n - 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ReplicaId(pub u32);
 

@@ -15,6 +15,7 @@ mod certificate;
 mod client;
 pub mod codec;
 mod compat;
+mod epoch;
 mod evidence;
 mod genesis;
 mod hello;
@@ -38,6 +39,10 @@ pub use blobs::Blobs;
 pub use certificate::{CommitCertificate, PreparedCertificate, SignatureList, StableCertificate};
 pub use client::{CHECKPOINT_QUERY, ClientMessage, Outcome, ReplicaMessage, Reply, RequestRefusal, RequestState};
 pub use compat::*;
+pub use epoch::{
+    Address, Amendment, Approval, Chain, ChainError, Change, ChangeError, ClusterAction, ClusterOperation, Configuration,
+    EPOCH_VERSION, Envelope, HandOff, MAX_EPOCH, MAX_NAME_BYTES, Ready, SignedChange, Succession,
+};
 pub use evidence::{Evidence, EvidenceKind, Lie};
 pub use genesis::{ClientEntry, Genesis, GenesisError, Parameters, ReplicaEntry, ServiceParameters};
 pub use hello::{Hello, HelloRefused, Role, WIRE_VERSIONS, alpn};

@@ -25,7 +25,7 @@ pub enum ClientStatus {
         /// The client's permissions.
         role: ClientRole,
     },
-    /// An operator listed in the genesis. It sends [`MembershipOperation`]s instead of service operations.
+    /// An operator. It sends [`MembershipOperation`]s instead of service operations.
     Operator {
         /// Authenticates its connections.
         transport_key: PublicKey,
@@ -108,8 +108,8 @@ pub enum MembershipError {
     /// There is no such client.
     #[error("there is no client {0}")]
     Unknown(ClientId),
-    /// The target is an operator, and the genesis fixes those.
-    #[error("{0} is an operator: operators are fixed in the genesis")]
+    /// The target is an operator, and only a change of configuration removes those.
+    #[error("{0} is an operator: remove it with pbft operator remove")]
     IsOperator(ClientId),
     /// The table is full; revoked clients count too.
     #[error("the table of clients is full: max_clients in the genesis is {maximum}, and revoked clients count too")]

@@ -1,8 +1,8 @@
 //! Signing, signature domains, and the [`Signed`] and [`Verified`] wrappers.
 
 use crate::authenticator::SignatureCache;
-use crate::{Blob, Blobs, ClientId, Epoch, PROTOCOL_VERSION, ReplicaId, Request, codec};
-use pbft_crypto::{Digest, SecretKey, Signature, SignedDigest};
+use crate::{Blob, Blobs, ClientId, Configuration, Epoch, PROTOCOL_VERSION, ReplicaId, Request, codec};
+use pbft_crypto::{Digest, PublicKey, SecretKey, Signature, SignedDigest};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::DeserializeOwned};
 use std::fmt;
 use std::ops::Deref;
@@ -201,6 +201,17 @@ impl Signer {
     /// The replica that this signer signs for.
     pub const fn replica(&self) -> ReplicaId {
         self.replica
+    }
+
+    /// The public key that verifies its signatures.
+    pub fn public_key(&self) -> PublicKey {
+        self.key.public()
+    }
+
+    /// A signer with the same key for an epoch, or `None` if the key is not a member's in that epoch (R22).
+    pub fn in_epoch(&self, configuration: &Configuration) -> Option<Self> {
+        let replica = configuration.replica_with(self.public_key())?;
+        Some(Self { replica, domain: *configuration.domain(), ..self.clone() })
     }
 
     /// A signer with the same replica and key for another domain, such as another epoch (R22).

@@ -11,7 +11,7 @@ pub struct CheckpointState {
     pub sequence: SequenceNumber,
     /// The configuration epoch.
     pub epoch: Epoch,
-    /// The digest of the cluster configuration. It equals the cluster id, as the membership cannot change yet (R22).
+    /// The digest of the cluster configuration. In an epoch's last state, it covers the next one too (R22).
     pub configuration: Digest,
     /// The Merkle root over the service's chunks.
     pub service_root: Digest,

@@ -1,9 +1,9 @@
 //! Messages between replicas, before and after verification.
 
 use crate::{
-    Batch, Blob, Checkpoint, Commit, CommitCertificate, Evidence, FetchState, InvalidBatch, NULL_DIGEST, NewView, Notice,
-    PrePrepare, Prepare, RecoveryResponse, Request, Signed, StableCertificate, StateReply, Status, TRANSFER_VERSION, Verified,
-    View, ViewChange,
+    Batch, Blob, Chain, Checkpoint, Commit, CommitCertificate, EPOCH_VERSION, Evidence, FetchState, HandOff, InvalidBatch,
+    NULL_DIGEST, NewView, Notice, PrePrepare, Prepare, RecoveryResponse, Request, Signed, StableCertificate, StateReply, Status,
+    TRANSFER_VERSION, Verified, View, ViewChange,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -77,6 +77,10 @@ pub enum Message {
     Notice(Notice),
     /// The certificate of a committed batch, without its large body (R24).
     Certified(CommitCertificate),
+    /// Consecutive hand-offs. They are valid in any epoch (R22).
+    HandOffs(Vec<HandOff>),
+    /// Asks for the hand-offs that lead on from the sender's epoch (R22).
+    FetchHandOffs,
     /// An empty message from a future wire version, for the upgrade test (`--cfg pbft_next_wire`).
     #[cfg(pbft_next_wire)]
     Note,
@@ -87,7 +91,8 @@ impl Message {
     pub const fn wire_version(&self) -> u16 {
         match self {
             #[cfg(pbft_next_wire)]
-            Self::Note => 3,
+            Self::Note => 4,
+            Self::HandOffs(_) | Self::FetchHandOffs => EPOCH_VERSION,
             Self::Notice(_) | Self::Certified(_) => TRANSFER_VERSION,
             _ => 1,
         }
@@ -116,6 +121,7 @@ impl Message {
             Self::Witness(_) => "witness",
             Self::Notice(_) => "notice",
             Self::Certified(_) => "certified",
+            Self::HandOffs(_) | Self::FetchHandOffs => "hand-offs",
             #[cfg(pbft_next_wire)]
             Self::Note => "note",
         }
@@ -211,6 +217,8 @@ pub enum VerifiedMessage {
     Witness(Box<Verified<RecoveryResponse>>),
     /// See [`Message::Notice`].
     Notice(Notice),
+    /// The receiver's chain, extended by [`Message::HandOffs`].
+    HandOffs(Chain),
 }
 
 impl VerifiedMessage {

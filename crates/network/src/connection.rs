@@ -65,7 +65,7 @@ pub(crate) async fn run(shared: &Arc<Shared>, connection: quinn::Connection, sto
     connection.set_send_window(u64::from(window));
 
     let id = shared.table.next_id();
-    let link = Link::new(id, connection.clone(), (peer, class), &shared.settings, &slot.budget);
+    let link = Link::new(id, connection.clone(), (peer, class), &shared.limits(class), &slot.budget);
     let session = Arc::new(Session {
         shared: shared.clone(),
         connection,
@@ -185,7 +185,7 @@ impl Session {
     async fn read_transfer(&self) -> Result<(), Fault> {
         let (_, stream) = self.connection.accept_bi().await?;
         self.wait_until_up().await?;
-        let mut assembler = Assembler::new(Lane::Bodies, self.shared.settings.of(self.link.class).max_frame);
+        let mut assembler = Assembler::new(Lane::Bodies, self.shared.limits(self.link.class).max_frame);
         self.deliver_frame(&mut ChunkReader::new(stream), &mut assembler, Lane::Bodies).await
     }
 
@@ -205,7 +205,7 @@ impl Session {
     async fn read_frames(&self, reader: &mut ChunkReader) -> Result<std::convert::Infallible, Fault> {
         let lane = Lane::from_tag(reader.tag().await?).ok_or(Fault::MalformedStream("an unknown lane"))?;
         self.open_once(lane)?;
-        let mut assembler = Assembler::new(lane, self.shared.settings.of(self.link.class).max_frame);
+        let mut assembler = Assembler::new(lane, self.shared.limits(self.link.class).max_frame);
         if lane == Lane::Votes {
             let (hello, _permit) = reader.frame(&mut assembler, &self.budget, self.shared.min_bandwidth()).await?;
             self.accept_hello(hello).await?;

@@ -9,7 +9,7 @@ use crate::handshake_limiter::{HandshakeLimiter, HandshakeSlot};
 use crate::inbound::{Channels, ConnectionId, Handshake};
 use crate::incumbent::Contest;
 use crate::lane::Lane;
-use crate::settings::{CLIENT_BUDGET_BYTES, Settings};
+use crate::settings::{CLIENT_BUDGET_BYTES, ClassSettings, Settings};
 use crate::table::{Link, Table};
 use crate::usage::Usage;
 use crate::{connection, socket};
@@ -46,6 +46,8 @@ pub struct Endpoint {
 /// State shared by the tasks of an endpoint.
 pub(crate) struct Shared {
     pub settings: Settings,
+    /// The limits for new connections with replicas and with clients.
+    limits: Mutex<[ClassSettings; 2]>,
     pub directory: Directory,
     pub handshake: Arc<dyn Handshake>,
     pub channels: Channels,
@@ -140,6 +142,7 @@ impl Endpoint {
         let stop = CancellationToken::new();
         let client_budget = TotalBudget::new(CLIENT_BUDGET_BYTES, settings.max_client_connections);
         let shared = Arc::new(Shared {
+            limits: Mutex::new([settings.replicas.clone(), settings.clients.clone()]),
             settings,
             directory,
             handshake,
@@ -225,6 +228,11 @@ impl Endpoint {
         self.shared.table.of_peer(peer).iter().for_each(|link| link.transfers.cancel(digest));
     }
 
+    /// Adopts the frame and queue limits in `settings` for the connections that come up from now on.
+    pub fn set_limits(&self, settings: &Settings) {
+        *self.shared.limits.lock().unwrap_or_else(PoisonError::into_inner) = [settings.replicas.clone(), settings.clients.clone()];
+    }
+
     /// Extends the 30 s that a client's large frame may take by its transmission time at this rate.
     pub fn set_min_bandwidth(&self, bytes_per_second: u32) {
         self.shared.min_bandwidth.store(bytes_per_second, Ordering::Relaxed);
@@ -294,7 +302,7 @@ impl Endpoint {
 
     /// Maximum bytes queued on one lane to a peer of this class.
     pub fn queue_bytes(&self, class: Class) -> usize {
-        self.shared.settings.of(class).queue_bytes
+        self.shared.limits(class).queue_bytes
     }
 
     /// Closes all connections, delivers their `Down` events and notifies the peers. Takes at most a few seconds, even if the
@@ -330,6 +338,11 @@ fn open(
 }
 
 impl Shared {
+    pub fn limits(&self, class: Class) -> ClassSettings {
+        let [replicas, clients] = &*self.limits.lock().unwrap_or_else(PoisonError::into_inner);
+        if class == Class::Replica { replicas.clone() } else { clients.clone() }
+    }
+
     pub fn min_bandwidth(&self) -> u32 {
         self.min_bandwidth.load(Ordering::Relaxed)
     }
@@ -338,7 +351,7 @@ impl Shared {
     pub fn budget(&self, class: Class) -> Budget {
         match class {
             Class::Replica => Budget::NONE,
-            Class::Client => Budget::for_client(&self.client_budget, self.settings.clients.max_frame as usize),
+            Class::Client => Budget::for_client(&self.client_budget, self.limits(class).max_frame as usize),
         }
     }
 

@@ -7,7 +7,7 @@ use crate::inbound::ConnectionId;
 use crate::incumbent::Contest;
 use crate::lane::Lane;
 use crate::queue::LaneQueue;
-use crate::settings::Settings;
+use crate::settings::{ClassSettings, Settings};
 use crate::transfer::Transfers;
 use crate::usage::{Counted, Totals, Traffic, Usage};
 use pbft_crypto::PublicKey;
@@ -42,12 +42,12 @@ impl Link {
         id: ConnectionId,
         connection: quinn::Connection,
         (peer, class): (PublicKey, Class),
-        settings: &Settings,
+        limits: &ClassSettings,
         budget: &Budget,
     ) -> Self {
-        let queues = Lane::ALL.map(|_| LaneQueue::new(settings.of(class), budget.clone()));
+        let queues = Lane::ALL.map(|_| LaneQueue::new(limits, budget.clone()));
         let (closing, finished) = (SetOnce::new(), SetOnce::new());
-        let (transfers, contest) = (Transfers::new(settings.of(class)), Contest::default());
+        let (transfers, contest) = (Transfers::new(limits), Contest::default());
         Self { id, peer, class, queues, transfers, connection, counted: Counted::default(), contest, closing, finished }
     }
 

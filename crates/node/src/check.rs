@@ -2,6 +2,7 @@
 
 use crate::error::RunError;
 use crate::setup::home::{Home, HomeError};
+use crate::setup::membership::was_admitted;
 use crate::setup::warnings::{config_warnings, genesis_warnings};
 use crate::telemetry::http::HttpError;
 use pbft_crypto::Digest;
@@ -23,8 +24,12 @@ pub fn check(home: &Home) -> Result<Vec<String>, RunError> {
         return Err(HomeError::Config { path: config, reason }.into());
     }
     // Command-line options may have changed the addresses since the home was loaded.
-    if let Some(reason) = home.config.problem(&home.genesis) {
+    if let Some(reason) = home.config_problem() {
         return Err(HomeError::Config { path: config, reason }.into());
+    }
+    let chain = if home.is_founder() { home.chain_in_file()? } else { home.chain()? };
+    if !was_admitted(&chain, home.signing_key.public()) {
+        return Err(home.not_a_member("a new member fetches that change when it first starts").into());
     }
     let mut warnings = Vec::new();
     for (file, found) in
@@ -46,7 +51,7 @@ fn check_storage(home: &Home) -> Result<Option<String>, RunError> {
     let lock_error = |error| RunError::Home(HomeError::Lock(error));
     access(&path, Access::WRITE_OK).map_err(|error| lock_error(LockError::Io { directory: path.clone(), source: error.into() }))?;
     let mut disk = FileDisk::open_unlocked_to_read(&path).map_err(lock_error)?;
-    let identity = home.identity();
+    let identity = home.data_identity()?;
     let failed = |error| RunError::from_recovery(path.clone(), error);
     check_journal(&mut disk, &identity).map_err(|error| failed(RecoveryError::Journal(error)))?;
     let (_, damaged) =

@@ -10,17 +10,19 @@
 //! The entry point is [`run()`]. It takes a [`Home`], a service and, for Byzantine replicas in test networks, an
 //! [`Outbound`](pbft_protocol::Outbound) hook.
 //!
-//! `run` and `threads` wire the folders together. Each folder imports only from those after it: `ingress`, `pipeline`,
-//! `telemetry`, `shared`, `setup`.
+//! `lifecycle`, `run` and `threads` wire the folders together. Each folder imports only from those after it: `epoch`, `ingress`,
+//! `pipeline`, `telemetry`, `shared`, `setup`.
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 
 mod check;
 mod clock;
+mod epoch;
 mod error;
 mod escape;
 mod exit;
 mod ingress;
+mod lifecycle;
 mod pipeline;
 mod run;
 mod setup;
@@ -36,12 +38,13 @@ pub use check::check;
 pub use error::RunError;
 pub use escape::{escape, escape_json, escape_lines};
 pub use exit::ExitCode;
+pub use lifecycle::{BUILT_IN_SERVICES, run, run_named_service, run_with};
 pub use pbft_network::NetworkConfig;
-pub use run::{BUILT_IN_SERVICES, run, run_named_service};
 pub use setup::arguments;
 pub use setup::command_line::parse_command_line;
 pub use setup::config::{LimitsConfig, LogFormat, ReplicaConfig, TimingConfig, malformed_address};
 pub use setup::home::{Home, HomeError, initialise_data, is_development_key, toml_mistake};
+pub use setup::keys::NEXT_KEY_FILES;
 pub use setup::rejoin::{OperatorError, rejoin, repair};
 pub use setup::runtime::block_on;
 pub use setup::signals::stop_on_signals;

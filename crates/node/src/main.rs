@@ -59,14 +59,14 @@ fn check(arguments: &HomeArguments) -> Outcome {
     for warning in &warnings {
         let _ = writeln!(std::io::stderr(), "pbftd: warning: {}", escape(warning));
     }
-    let genesis = &home.genesis;
-    print(&format!(
-        "replica {} of {} (f = {}), cluster {}",
-        home.config.replica,
-        genesis.replica_count(),
-        genesis.max_faulty(),
-        genesis.cluster_id()
-    ))?;
+    let chain = home.chain().map_err(|error| (error.to_string(), error.exit_code()))?;
+    let (members, cluster) = (chain.head().amended(), chain.cluster_id());
+    print(&match chain.head().replica_with(home.signing_key.public()) {
+        Some(replica) => {
+            format!("replica {replica} of {} (f = {}), cluster {cluster}", members.replica_count(), members.max_faulty())
+        }
+        None => format!("a former replica of cluster {cluster}: a change has removed its keys"),
+    })?;
     let verdict = if warnings.is_empty() { "is in order" } else { "is valid, but see the warnings" };
     print(&format!("{} {verdict}", home.path.display()))?;
     Ok(ExitCode::Yes)

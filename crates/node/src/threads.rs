@@ -13,6 +13,7 @@ use crate::pipeline::consensus::{CoreThread, HANDOVER_TIMEOUT, LastExecution};
 use crate::pipeline::executor::ExecutorThread;
 use crate::pipeline::inbox::Inbox;
 use crate::pipeline::journal;
+use crate::pipeline::ready::ReadySigner;
 use crate::pipeline::sender::MessageSender;
 use crate::pipeline::snapshot::SnapshotWriter;
 use crate::setup::home::Home;
@@ -25,7 +26,7 @@ use pbft_message::{Authenticator, Parameters, ReplicaId};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::service::Service;
 use pbft_replica::{Execution, Recovered, SnapshotPolicy, Throttle};
-use pbft_storage::FileDisk;
+use pbft_storage::{FileDisk, Identity};
 use rayon::ThreadPool;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -50,6 +51,8 @@ pub type InboundReceiver = mpsc::Receiver<pbft_network::Inbound>;
 /// The resources that a replica's threads are built from.
 pub struct Resources {
     pub authenticator: Authenticator,
+    /// The identity of the data directory.
+    pub owner: Identity,
     pub pool: ThreadPool,
     pub clock: Clock,
     pub shared: Arc<Shared>,
@@ -128,7 +131,7 @@ pub fn start<S: Service>(
     queues: &mut Vec<QueueGauge>,
 ) -> Result<Threads, RunError> {
     let Recovered { mut journal, snapshots, fetched, executor, mut replica, .. } = recovered;
-    let Resources { authenticator, pool, clock, shared, inspector, sender, bandwidth } = resources;
+    let Resources { authenticator, owner, pool, clock, shared, inspector, sender, bandwidth } = resources;
     replica.set_min_bandwidth(bandwidth);
     let forensics = journal.disk_mut().share();
     let (fail, failed) = mpsc::channel(8);
@@ -141,9 +144,9 @@ pub fn start<S: Service>(
     let (stop_core, stop) = bounded(1);
     let stop_ingress = CancellationToken::new();
     let (waker, woken) = JournalWaker::new();
-    let others: Vec<ReplicaId> = home.genesis.replica_ids().filter(|id| *id != home.config.replica).collect();
-
-    let policy = SnapshotPolicy::new(home.config.limits.journal_bytes, home.config.replica, home.genesis.replica_count());
+    let roster = shared.roster();
+    let others: Vec<ReplicaId> = roster.others.keys().copied().collect();
+    let policy = SnapshotPolicy::new(home.config.limits.journal_bytes, roster.own, roster.members().replica_count());
     let failure = fail.clone();
     let on_failure = move |error| drop(failure.try_send(error));
     let (snapshots, snapshot_thread) =
@@ -174,24 +177,25 @@ pub fn start<S: Service>(
         execution,
         inbox: Inbox::new(executor_inbox, query_inbox),
         core: for_core,
+        ready: ReadySigner { key: home.signing_key.clone(), limits: home.config.limits.clone() },
         sender: sender.clone(),
         snapshots,
         forensics,
-        owner: home.identity(),
+        owner,
         shared: shared.clone(),
         clock,
         hashing,
     };
-    let queries = Queries { genesis: home.genesis.clone(), shared: shared.clone(), inspector, sender: sender.clone() };
-    let replicas = home.genesis.transport_keys().map(|(id, key)| (key, id)).collect();
-    let Parameters { max_batch_bytes, log_window, .. } = home.genesis.parameters;
-    let signatures = (log_window as usize).saturating_mul(home.genesis.replica_count().saturating_add(2));
-    let max_burst_bytes_per_peer = max_batch_bytes.saturating_mul(home.config.limits.pipeline.saturating_add(1) as usize);
+    let queries = Queries { shared: shared.clone(), inspector, sender: sender.clone() };
+    let Parameters { max_batch_bytes, log_window, .. } = roster.members().parameters;
+    let signatures = (log_window as usize).saturating_mul(roster.members().replica_count().saturating_add(2));
+    let max_burst_batches = home.config.limits.pipeline.saturating_add(1) as usize;
+    let max_burst_bytes_per_peer = max_batch_bytes.saturating_mul(max_burst_batches);
+    let caching = || Authenticator::with_memory(home.genesis.clone(), signatures).with_chain(roster.chain.clone());
     let ingress = Ingress {
         authenticator,
-        relays: Authenticator::with_memory(home.genesis.clone(), signatures),
-        views: Authenticator::with_memory(home.genesis.clone(), signatures),
-        replicas,
+        relays: caching(),
+        views: caching(),
         from_clients,
         core_replicas: for_core_replicas,
         core_clients: for_core_clients,
@@ -201,6 +205,7 @@ pub fn start<S: Service>(
         request_limiter: ClientRateLimiter::new(home.config.limits.client_requests_per_second),
         query_limiter: ClientRateLimiter::new(QUERIES_PER_SECOND),
         max_burst_bytes_per_peer,
+        max_burst_batches,
         verify_budget: VerifyBudget::new(max_burst_bytes_per_peer),
         known_evidence: KnownEvidence::default(),
         pool,
@@ -211,7 +216,7 @@ pub fn start<S: Service>(
         network.block_on(stopped.run_until_cancelled(ingress.run(from_replicas)));
         Ok(())
     };
-    let write = move || journal::run(journal, &journal_inbox, &sender, &waker, &shared).map_err(RunError::JournalFailed);
+    let write = move || journal::run(journal, &journal_inbox, sender, &waker, &shared).map_err(RunError::JournalFailed);
     let threads = vec![
         spawn("core", &fail, move || {
             core.run();

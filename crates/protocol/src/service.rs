@@ -73,6 +73,16 @@ pub trait Service: Send + 'static {
         (0..self.snapshot().chunk_count()).collect()
     }
 
+    /// The highest version of the service that this code implements. A cluster starts with version 1, and its operators raise
+    /// the version once the replicas run newer code (R22).
+    fn max_version(&self) -> u32 {
+        1
+    }
+
+    /// Switches to the behaviour of a version above 1. All replicas call it between the same two batches. It is called again at
+    /// each later change and after each [`restore`](Self::restore), so repeating it must have no effect.
+    fn set_version(&mut self, _version: u32) {}
+
     /// Replaces the whole state. The chunks are authentic: a quorum signed their root.
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError>;
 }

@@ -11,6 +11,7 @@
 //!   replica's last few distinct answers therefore counts, but only once.
 //! - A large request is not broadcast while it may be in transit, and rarely repeated on the same connection (R24).
 
+mod epochs;
 #[cfg(test)]
 mod tests;
 
@@ -317,7 +318,7 @@ impl Session {
     pub fn view(&self) -> View {
         let mut views: Vec<View> = self.views.values().copied().collect();
         views.sort_unstable_by(|one, other| other.cmp(one));
-        views.get(self.genesis.max_faulty()).copied().unwrap_or_default()
+        views.get(self.genesis.max_faulty()).copied().unwrap_or_default().max(self.chain().first_view())
     }
 
     /// The cluster's parameters, which include the limits on requests.
@@ -348,7 +349,7 @@ impl Session {
         if self.outstanding.is_empty() && now.saturating_sub(self.last_answer) > MAX_ADAPTIVE_DELAY {
             self.average_latency = self.average_latency.min(RETRY_INITIAL);
         }
-        let digest = request.digest(self.authenticator.domain());
+        let digest = request.digest(self.authenticator.request_domain());
         let (answers, busy) = (Vec::new(), BTreeMap::new());
         let time = self.bandwidth.transmission_time(request.size());
         let is_large = request.size() >= LARGE_BODY_BYTES || time >= LARGE_TRANSMISSION;

@@ -26,7 +26,7 @@ impl Audit {
         Self { authenticator, statements: BTreeMap::new(), lies: BTreeMap::new(), diverged: BTreeSet::new() }
     }
 
-    /// Adds a record from any replica's journal.
+    /// Adds a record of the authenticator's epoch, from any replica's journal. [`EpochCursor`](crate::EpochCursor) tells the epoch.
     pub fn read(&mut self, record: Record) {
         let genesis = self.authenticator.genesis().clone();
         match record {
@@ -49,6 +49,7 @@ impl Audit {
                 self.accuse(evidence);
             }
             Record::Opened(_) | Record::Body(_) | Record::Halted(_) | Record::Learner | Record::Repair | Record::Repaired => {}
+            Record::HandOff(_) | Record::PastEvidence(..) => {}
         }
     }
 

@@ -6,11 +6,13 @@ mod restore;
 mod verify;
 
 pub use contents::BackupContents;
+pub(crate) use contents::CommittedBatch;
 pub use extract::{Backup, newest_stable_state};
 pub use restore::{RestoredInto, import_restored_batches, restore_backup, restore_snapshot};
+pub(crate) use verify::read_backup;
 pub use verify::{InvalidBackup, read_service_state, replay_backup, verify_backup, verify_snapshot};
 
-use pbft_message::{SequenceNumber, codec};
+use pbft_message::{Invalid, SequenceNumber, codec};
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_protocol::execution::{InstallError, OutOfOrder, SavedStateError};
 use pbft_storage::{Disk, Identity, Journal, JournalError, OpenError, SnapshotError};
@@ -67,7 +69,12 @@ pub enum BackupError {
     Diverged(SequenceNumber),
 }
 
-fn read_records<D: Disk>(disk: D) -> Result<(Identity, Vec<Record>), BackupError> {
+/// The error for hand-offs that do not verify.
+pub(crate) const fn broken_chain() -> BackupError {
+    BackupError::SavedState(SavedStateError::Certificate(Invalid::BadCertificate))
+}
+
+pub(crate) fn read_records<D: Disk>(disk: D) -> Result<(Identity, Vec<Record>), BackupError> {
     let mut records = Vec::new();
     let mut undecoded = None;
     let summary = Journal::read(disk, |location, bytes| match codec::decode::<Record>(bytes) {

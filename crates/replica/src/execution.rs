@@ -2,8 +2,13 @@
 //!
 //! [`Execution`] takes [`ExecutorCommand`]s and returns [`ExecutionEffect`]s for its caller to carry out.
 
+mod epochs;
+
+pub use epochs::EpochNotice;
+
 use crate::reply_limiter::ReplyLimiter;
 use crate::state_server::StateServer;
+use epochs::Announced;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
     ClientId, FetchState, Message, ReplicaId, Reply, RequestState, SequenceNumber, StableCertificate, StateReply, Timestamp,
@@ -187,6 +192,7 @@ pub struct Execution<S, D> {
     state_server: StateServer,
     reply_limiter: ReplyLimiter,
     bandwidth: Bandwidth,
+    announced: Announced,
 }
 
 impl<S: Service, D: Disk> Execution<S, D> {
@@ -206,6 +212,7 @@ impl<S: Service, D: Disk> Execution<S, D> {
             state_server,
             reply_limiter,
             bandwidth: Bandwidth::LAN,
+            announced: Announced { ending: None, ended: None },
         }
     }
 
@@ -217,7 +224,10 @@ impl<S: Service, D: Disk> Execution<S, D> {
     /// Handles one command at monotonic time `now`. After an error the replica must stop.
     pub fn handle(&mut self, now: Duration, command: ExecutorCommand) -> Result<Vec<ExecutionEffect>, ExecutionError> {
         let mut effects = match command {
+            // The epoch has ended, so whatever else it orders is void (R22).
+            ExecutorCommand::Execute(_) if self.executor.has_ended_epoch() => Vec::new(),
             ExecutorCommand::Execute(ordered) => {
+                self.check_versions()?;
                 let executed = self.executor.execute(&ordered)?;
                 executed.replies.iter().for_each(|reply| self.reply_limiter.sent(reply, now, self.bandwidth));
                 let event = FromExecutor::Executed { sequence: executed.sequence, checkpoint: executed.checkpoint };

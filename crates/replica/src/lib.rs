@@ -15,7 +15,9 @@
 
 mod audit;
 mod backup;
+mod commit_log;
 mod compat;
+mod epoch_log;
 mod execution;
 mod forensics;
 mod journal;
@@ -23,8 +25,10 @@ mod operator;
 mod rate_limiter;
 mod recovery;
 mod reply_limiter;
+mod routing;
 mod snapshots;
 mod state_server;
+mod successor;
 mod throttle;
 mod token_bucket;
 
@@ -34,11 +38,14 @@ pub use backup::{
     read_service_state, replay_backup, restore_backup, restore_snapshot, verify_backup, verify_snapshot,
 };
 pub use compat::*;
-pub use execution::{Execution, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, executor_command};
+pub use epoch_log::{EpochCursor, read_hand_offs};
+pub use execution::{EpochNotice, Execution, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, executor_command};
 pub use forensics::keep_for_forensics;
 pub use journal::{GROUP_BYTES, JournalWriter};
 pub use operator::{RejoinError, RepairError, create_learner, repair};
-pub use recovery::{RecordLocation, Recovered, RecoveryError, recover};
-pub use snapshots::{SnapshotPolicy, choose_snapshot, save_snapshot};
+pub use recovery::{RecordLocation, Recovered, RecoveryError, recover, recover_with};
+pub use routing::{Route, route};
+pub use snapshots::{SnapshotPolicy, choose_snapshot, save_snapshot, save_snapshot_with};
+pub use successor::{INITIAL_STATE_FILE, InitialStateError, Loss, Salvage, Salvaged, load_initial_state, write_initial_state};
 pub use throttle::Throttle;
 pub use token_bucket::Bucket;

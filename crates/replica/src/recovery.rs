@@ -1,14 +1,17 @@
 //! Startup: rebuilds a replica from its journal and its newest snapshot.
 
+use crate::epoch_log::{EpochCursor, carry_over, extend_chain, hand_off_in, hand_off_records, replay_ended_epochs};
 use crate::snapshots::choose_snapshot;
-use pbft_message::{Signer, codec};
+use pbft_message::{Authenticator, Chain, Epoch, Invalid, Signer, codec};
 use pbft_protocol::Now;
-use pbft_protocol::agreement::{Config, Record, RecoverError, Replica, VerifiedRecord};
-use pbft_protocol::execution::{Executor, InstallError, InstalledState, SavedStateError};
+use pbft_protocol::agreement::{Config, Record, RecoverError, Replica, VerifiedRecord, verify_records};
+use pbft_protocol::execution::{Executor, InstallError, InstalledState, SavedStateError, saved_hand_offs};
 use pbft_protocol::service::Service;
-use pbft_storage::{Disk, DiskError, FetchedChunks, Identity, Journal, OpenError, SnapshotError, Snapshots, TornTail};
-use std::fmt;
+use pbft_storage::{
+    Disk, DiskError, FetchedChunks, Identity, Journal, JournalError, OpenError, SnapshotError, Snapshots, TornTail,
+};
 use std::sync::Arc;
+use std::{fmt, io};
 
 /// The reason that a replica cannot start from its data directory.
 #[derive(Debug, thiserror::Error)]
@@ -95,7 +98,7 @@ pub struct Recovered<D, S> {
 /// The three disks are handles to the same directory. `service` must be in its initial state. `verify` checks the records'
 /// signatures again, which is most of the work for a long journal.
 pub fn recover<D: Disk, S: Service>(
-    (journal_disk, snapshot_disk, fetched_disk): (D, D, D),
+    disks: (D, D, D),
     identity: &Identity,
     service: S,
     config: Config,
@@ -103,14 +106,40 @@ pub fn recover<D: Disk, S: Service>(
     now: Now,
     verify: impl FnOnce(Vec<Record>) -> Result<Vec<VerifiedRecord>, RecoverError>,
 ) -> Result<Recovered<D, S>, RecoveryError> {
-    let OpenJournal { journal, records, locations, torn } = read_journal(journal_disk, identity)?;
+    let given = config.authenticator.clone();
+    // The caller's function knows only the epoch of `config`.
+    let verify = |found: &Authenticator, records| if *found == given { verify(records) } else { verify_records(found, records) };
+    recover_with(disks, identity, service, config, signer, now, verify)
+}
+
+/// Like [`recover`], but `verify` gets the authenticator of the epoch in which the replica resumes (R22).
+///
+/// That is the newest epoch that the journal, the snapshot or `config` proves. The signer's id and domain are adjusted to it. If
+/// its key has been removed by then, the replica is [retired](Replica::retirement).
+pub fn recover_with<D: Disk, S: Service>(
+    (journal_disk, snapshot_disk, fetched_disk): (D, D, D),
+    identity: &Identity,
+    service: S,
+    config: Config,
+    signer: Signer,
+    now: Now,
+    verify: impl FnOnce(&Authenticator, Vec<Record>) -> Result<Vec<VerifiedRecord>, RecoverError>,
+) -> Result<Recovered<D, S>, RecoveryError> {
+    let OpenJournal { mut journal, records, locations, torn } = read_journal(journal_disk, identity)?;
     let mut snapshots = Snapshots::open(snapshot_disk, identity)?;
-    let genesis = config.authenticator.genesis().clone();
+    let genesis = config.authenticator.chain().head().genesis().clone();
     let (snapshot, damaged) = choose_snapshot(&mut snapshots)?;
-    let executor = match snapshot {
+    let chain = extend_chain(config.authenticator.chain(), &records).map_err(|_| broken_chain(&records, &locations))?;
+    // A snapshot with invalid hand-offs is reported below.
+    let chain = snapshot.as_ref().and_then(|snapshot| chain.extend(&saved_hand_offs(&snapshot.header)).ok()).unwrap_or(chain);
+    let member = chain.head().history().find_map(|configuration| Some((signer.in_epoch(configuration)?, configuration.epoch())));
+    let (signer, epoch) = member.unwrap_or((signer, Epoch(0)));
+    let newest = config.authenticator.with_chain(chain.clone());
+    let config = Config { authenticator: newest.in_epoch(epoch).unwrap_or(config.authenticator), ..config };
+    let mut executor = match snapshot {
         Some(snapshot) => {
             let sequence = snapshot.sequence;
-            let saved = InstalledState::from_saved(&snapshot.header, snapshot.chunks, &config.authenticator);
+            let saved = InstalledState::from_saved(&snapshot.header, snapshot.chunks, &newest);
             let saved = saved.map_err(|source| RecoveryError::SavedState { sequence, source })?;
             let executor =
                 Executor::restore(genesis, service, saved).map_err(|source| RecoveryError::Install { sequence, source })?;
@@ -123,10 +152,56 @@ pub fn recover<D: Disk, S: Service>(
     };
     let mut fetched = FetchedChunks::new(fetched_disk);
     fetched.forget(executor.executed().0)?;
-    let records = verify(records).map_err(|error| unverified_record(&locations, error))?;
+    append_hand_offs(&mut journal, &records, &chain)?;
+    // A diverged state must not advance, or a repair would take it for the certified one.
+    let last_alarm = records.iter().rfind(|record| matches!(record, Record::Halted(_) | Record::Repaired));
+    if !matches!(last_alarm, Some(Record::Halted(alarm)) if alarm.is_repairable()) {
+        replay_ended_epochs(&mut executor, &records, &config.authenticator);
+    }
+    executor.enter_epoch(epoch);
+    // A journal outlives a rotation of its owner's key, and only that key had lost its votes.
+    let (records, locations) = live_records(records, locations, epoch, identity.owner == signer.public_key());
+    let records = verify(&config.authenticator, records).map_err(|error| unverified_record(&locations, error))?;
     // Even an empty journal may be a stale copy, so the replica asks its peers about its earlier votes before it votes (R16).
-    let replica = Replica::recover(config, signer, now, (executor.executed(), executor.windows()), records);
+    let mut replica = Replica::recover(config, signer, now, (executor.executed(), executor.windows()), records);
+    replica.handle_hand_offs(now, chain.since(epoch));
     Ok(Recovered { journal, snapshots, fetched, executor, replica, torn, damaged })
+}
+
+/// Journals the hand-offs that came from elsewhere, so that the votes of their epoch follow them.
+fn append_hand_offs<D: Disk>(journal: &mut Journal<D>, records: &[Record], chain: &Chain) -> Result<(), RecoveryError> {
+    let mut cursor = EpochCursor::default();
+    let known = records.iter().fold(Epoch(0), |_, record| cursor.advance(record));
+    let added: Vec<Vec<u8>> = hand_off_records(chain, known).map(|record| codec::encode(&record)).collect();
+    match (!added.is_empty()).then(|| journal.commit(&added)) {
+        None | Some(Ok(())) => Ok(()),
+        Some(Err(JournalError::Disk(error) | JournalError::Full(error))) => Err(OpenError::Disk(error).into()),
+        Some(Err(error)) => {
+            Err(OpenError::Disk(DiskError { operation: "write", file: "the journal".to_owned(), source: io::Error::other(error) })
+                .into())
+        }
+    }
+}
+
+/// The records that matter in `epoch`, with their locations.
+fn live_records(
+    records: Vec<Record>,
+    locations: Vec<RecordLocation>,
+    epoch: Epoch,
+    is_owner: bool,
+) -> (Vec<Record>, Vec<RecordLocation>) {
+    let mut cursor = EpochCursor::default();
+    let live = |(record, location)| {
+        let written_in = cursor.advance(&record);
+        let record = if written_in < epoch { carry_over(record, written_in)? } else { record };
+        (written_in <= epoch && (is_owner || record != Record::Learner)).then_some((record, location))
+    };
+    records.into_iter().zip(locations).filter_map(live).unzip()
+}
+
+fn broken_chain(records: &[Record], locations: &[RecordLocation]) -> RecoveryError {
+    let index = records.iter().position(|record| hand_off_in(record).is_some()).unwrap_or(0);
+    unverified_record(locations, RecoverError::Invalid { index, reason: Invalid::BadCertificate })
 }
 
 /// An open journal and its decoded records.

@@ -1,6 +1,6 @@
 //! Snapshot policy: when to save a snapshot, which ones to keep, and which one to recover from (R9).
 
-use pbft_message::{ReplicaId, StableCertificate};
+use pbft_message::{HandOff, ReplicaId, StableCertificate};
 use pbft_protocol::agreement::Record;
 use pbft_protocol::execution::FrozenState;
 use pbft_storage::{Disk, Snapshot, SnapshotError, Snapshots};
@@ -68,11 +68,21 @@ pub fn save_snapshot<D: Disk>(
     state: &FrozenState,
     certificate: &StableCertificate,
 ) -> Result<u64, SnapshotError> {
+    save_snapshot_with(snapshots, state, certificate, &[])
+}
+
+/// Like [`save_snapshot`], with the hand-offs that lead to the state's epoch (R22).
+pub fn save_snapshot_with<D: Disk>(
+    snapshots: &mut Snapshots<D>,
+    state: &FrozenState,
+    certificate: &StableCertificate,
+    hand_offs: &[HandOff],
+) -> Result<u64, SnapshotError> {
     let sequence = certificate.sequence.0;
     let save = |snapshots: &mut Snapshots<D>| {
         let mut bytes: u64 = 0;
         let chunks = state.chunks().inspect(|chunk| bytes = bytes.saturating_add(chunk.len() as u64));
-        snapshots.save(sequence, &state.header(certificate), chunks).map(|()| bytes)
+        snapshots.save(sequence, &state.header_with(certificate, hand_offs), chunks).map(|()| bytes)
     };
     let bytes = match save(snapshots) {
         Err(SnapshotError::Full(_)) if snapshots.list()?.iter().filter(|older| **older < sequence).count() > 1 => {

@@ -40,6 +40,11 @@ impl StateServer {
         self.waiting.insert(from, (self.arrivals, request));
     }
 
+    /// Drops the pending requests, because a new epoch gives their senders' ids another meaning.
+    pub fn forget_requests(&mut self) {
+        self.waiting.clear();
+    }
+
     /// Unpins the states that no peer has requested recently.
     pub fn prune<S: Service>(&mut self, now: Duration, executor: &mut Executor<S>) {
         self.fetching.retain(|_, (_, at)| now.saturating_sub(*at) < PIN_TIMEOUT);

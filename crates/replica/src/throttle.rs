@@ -22,6 +22,7 @@ pub struct Throttle(BTreeMap<ReplicaId, Bucket>);
 const fn cost(message: &Message) -> u32 {
     match message {
         Message::ViewChange(_) | Message::NewView(_) | Message::Evidence(_) => 10,
+        Message::HandOffs(_) | Message::FetchHandOffs => 10,
         Message::FetchBody { .. }
         | Message::FetchState(_)
         | Message::State(_)

@@ -25,6 +25,10 @@ pub fn client_key(id: u32) -> SecretKey {
     key(2, id)
 }
 
+pub fn replica_entry(id: u32) -> ReplicaEntry {
+    ReplicaEntry { signing_key: replica_key(id).public(), transport_key: key(3, id).public() }
+}
+
 /// The genesis entry of a client or an operator.
 pub fn client_entry(id: u32) -> ClientEntry {
     ClientEntry { signing_key: ClientId(client_key(id).public()), transport_key: key(4, id).public() }
@@ -41,14 +45,12 @@ fn key(kind: u8, id: u32) -> SecretKey {
 }
 
 pub fn genesis(plan: &Plan) -> Arc<Genesis> {
-    let replicas =
-        (0..plan.replicas).map(|id| ReplicaEntry { signing_key: replica_key(id).public(), transport_key: key(3, id).public() });
     Arc::new(Genesis {
         name: "simulation".to_owned(),
         test_network: true,
         parameters: plan.parameters.clone(),
         service: ServiceParameters { buckets: 16, ..ServiceParameters::default() },
-        replicas: replicas.collect(),
+        replicas: (0..plan.replicas).map(replica_entry).collect(),
         operators: (plan.clients..plan.clients + plan.operators).map(client_entry).collect(),
         clients: (0..plan.clients).map(client_entry).collect(),
     })

@@ -3,7 +3,8 @@
 //! It runs the daemon's real replica, journal, executor, service and client session. One seed determines time, network, disks,
 //! crashes and Byzantine behaviour. [`run()`] runs one seed and is the place to start reading: `plan` draws the configuration,
 //! `world` simulates the cluster, `faults` disturbs it, `checks` verifies invariants after each event, and `scenarios` tests the
-//! cluster once the faults have stopped. `twins` replaces random faults with enumerated partitions.
+//! cluster once the faults have stopped. `twins` replaces random faults with enumerated partitions, and `membership` changes
+//! the replicas during a run.
 
 #![allow(
     clippy::unwrap_used,
@@ -18,6 +19,7 @@ mod campaign;
 mod checks;
 mod faults;
 mod genesis;
+mod membership;
 mod options;
 mod plan;
 mod run;
@@ -28,6 +30,7 @@ mod world;
 
 pub use campaign::{Extent, Summary, run_all};
 pub use checks::{Invariant, Violation};
+pub use membership::run_membership;
 pub use options::{Fault, Options, UnknownFault};
 pub use run::{Outcome, run};
 pub use twins::{Round, TwinsScenario, run_twins, scenario_count};

@@ -44,5 +44,5 @@ fn malformed(context: &Context, rng: &mut Rng, body: &Blob) -> Option<Blob> {
 fn empty_request(context: &Context) -> Option<(Blob, Signature)> {
     let key = SecretKey::from_seed(&[0xCD; 32]);
     let request = Request { client: ClientId(key.public()), timestamp: Timestamp(1), operations: Blobs::new::<&[u8]>(&[]) };
-    codec::decode(&codec::encode(&sign_request(request, context.authenticator.domain(), &key))).ok()
+    codec::decode(&codec::encode(&sign_request(request, context.authenticator.request_domain(), &key))).ok()
 }

@@ -11,7 +11,7 @@ pub fn outbound(context: &Context) -> Outbound {
     let mut seed = [0xAB; 32];
     seed.iter_mut().zip(context.seed.to_le_bytes()).for_each(|(byte, of_seed)| *byte = of_seed);
     let stranger = SecretKey::from_seed(&seed);
-    let domain = *context.authenticator.domain();
+    let domain = *context.authenticator.request_domain();
     let max_bytes = context.authenticator.genesis().parameters.max_batch_bytes;
     rewriting_bodies(&context.signer, move |body| {
         let (time, mut requests): (u64, Vec<Signed<Request>>) = codec::decode(body).ok()?;

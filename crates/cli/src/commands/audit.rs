@@ -1,15 +1,15 @@
 //! `pbft audit`: compares replicas' journals offline to find conflicting signed messages.
 
 use super::data::open_to_read;
-use super::evidence::{Item, file, print_items};
+use super::evidence::{Item, Proof, file, print_items};
 use crate::client_home::read_genesis;
 use crate::failure::Failure;
 use crate::output::{FormatOption, escape_path, print_stderr, print_text};
 use pbft_crypto::Digest;
-use pbft_message::{Authenticator, Evidence, Genesis, codec};
+use pbft_message::{Authenticator, Chain, Epoch, codec};
 use pbft_node::ExitCode;
 use pbft_protocol::agreement::Record;
-use pbft_replica::Audit;
+use pbft_replica::{Audit, EpochCursor, read_hand_offs};
 use pbft_storage::Journal;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -67,6 +67,7 @@ struct Source {
 #[derive(Serialize)]
 struct Divergence {
     replica: u32,
+    epoch: u64,
     sequence: u64,
 }
 
@@ -84,26 +85,42 @@ impl AuditCommand {
     }
 
     fn audit(&self) -> Result<Output, Failure> {
-        let genesis = Arc::new(read_genesis(&self.genesis)?);
-        let mut audit = Audit::new(Authenticator::new(genesis.clone()));
-        let journals = self.directories.iter().map(|directory| read(directory, &genesis, &mut audit));
+        let mut chain = Chain::new(Arc::new(read_genesis(&self.genesis)?));
+        for directory in &self.directories {
+            // A damaged or forged journal is reported below.
+            let hand_offs = read_hand_offs(open_to_read(directory)?).map(|(_, hand_offs)| hand_offs).unwrap_or_default();
+            chain = chain.extend(&hand_offs).unwrap_or(chain);
+        }
+        // Statements of different epochs never conflict.
+        let epochs: Vec<Chain> = (0..=chain.epoch().0).filter_map(|epoch| chain.up_to(Epoch(epoch))).collect();
+        let mut audits: Vec<Audit> = epochs.iter().cloned().map(Authenticator::for_chain).map(Audit::new).collect();
+        let journals = self.directories.iter().map(|directory| read(directory, &chain, &mut audits));
         let journals: Vec<Source> = journals.collect::<Result<_, _>>()?;
-        let lies = audit.lies().map(|evidence| self.item(genesis.cluster_id(), evidence)).collect::<Result<Vec<_>, _>>()?;
-        let diverged = audit.diverged().map(|(replica, sequence)| Divergence { replica: replica.0, sequence: sequence.0 });
-        let diverged: Vec<_> = diverged.collect();
+        let (mut lies, mut diverged) = (Vec::new(), Vec::new());
+        for (audit, chain) in audits.iter().zip(&epochs) {
+            for evidence in audit.lies() {
+                lies.push(self.item(&Proof { chain: chain.clone(), evidence: evidence.clone() })?);
+            }
+            let epoch = chain.epoch().0;
+            diverged.extend(audit.diverged().map(|(replica, sequence)| Divergence {
+                replica: replica.0,
+                epoch,
+                sequence: sequence.0,
+            }));
+        }
         Ok(Output {
             ok: lies.is_empty() && diverged.is_empty() && journals.iter().all(|source| source.damage.is_none()),
-            cluster_id: genesis.cluster_id(),
+            cluster_id: chain.cluster_id(),
             journals,
-            statements: audit.statements(),
+            statements: audits.iter().map(Audit::statements).sum(),
             lies,
             diverged,
         })
     }
 
-    fn item(&self, cluster: Digest, evidence: &Evidence) -> Result<Item, Failure> {
-        let file = self.export.as_ref().map(|folder| file::write_into(folder, cluster, evidence)).transpose()?;
-        Ok(Item::new(evidence, file))
+    fn item(&self, proof: &Proof) -> Result<Item, Failure> {
+        let file = self.export.as_ref().map(|folder| file::write_into(folder, proof)).transpose()?;
+        Ok(Item::new(proof, file))
     }
 }
 
@@ -115,12 +132,17 @@ impl Output {
 
 /// Feeds one journal to the audit. A faulty replica must not be able to block the audit with a bad journal, so damage is only
 /// recorded and the records before it are used. Fails only if the directory cannot be opened.
-fn read(directory: &Path, genesis: &Genesis, audit: &mut Audit) -> Result<Source, Failure> {
+fn read(directory: &Path, chain: &Chain, audits: &mut [Audit]) -> Result<Source, Failure> {
+    let mut cursor = EpochCursor::default();
     let (mut undecoded, mut records) = (None, 0_u64);
     let read = Journal::read(open_to_read(directory)?, |place, bytes| match codec::decode::<Record>(bytes) {
         Ok(record) => {
             records = records.saturating_add(1);
-            audit.read(record);
+            let (epoch, record) = match record {
+                Record::PastEvidence(epoch, evidence) => (epoch, Record::Evidence(evidence)),
+                record => (cursor.advance(&record), record),
+            };
+            audits.get_mut(usize::try_from(epoch.0).unwrap_or(usize::MAX)).into_iter().for_each(|audit| audit.read(record.clone()));
         }
         Err(_) => drop(undecoded.get_or_insert_with(|| format!("{}, offset {}", place.file, place.offset))),
     });
@@ -131,11 +153,11 @@ fn read(directory: &Path, genesis: &Genesis, audit: &mut Audit) -> Result<Source
             return Ok(Source { directory: directory.to_owned(), replica: None, records, damage });
         }
     };
-    let foreign = (summary.identity.cluster != genesis.cluster_id())
+    let foreign = (summary.identity.cluster != chain.cluster_id())
         .then(|| format!("this journal is from another cluster and was ignored: it belongs to {}", summary.identity));
     let undecoded = undecoded.map(|at| format!("{at}: the record does not decode; it was written by another version, or altered"));
     let damage = foreign.or(undecoded);
-    let owner = genesis.replica_ids().find(|id| genesis.replica(*id).is_some_and(|e| e.signing_key == summary.identity.owner));
+    let owner = chain.head().history().find_map(|configuration| configuration.replica_with(summary.identity.owner));
     Ok(Source { directory: directory.to_owned(), replica: owner.map(|id| id.0), records, damage })
 }
 
@@ -157,7 +179,7 @@ fn show(output: &Output) {
     if !output.lies.is_empty() {
         print_items(&output.lies);
     }
-    for Divergence { replica, sequence } in &output.diverged {
+    for Divergence { replica, sequence, .. } in &output.diverged {
         print_text(&format!("replica {replica} signed two states for the checkpoint at {sequence}: it diverged"));
     }
 }

@@ -1,5 +1,6 @@
-//! `pbft key`: shows a home's public keys, and does the client's side of a transport key rotation.
+//! `pbft key`: shows a home's public keys, and does its owner's side of a key rotation.
 
+use super::replica::home_failure;
 use crate::client_home::{ClientOptions, Cluster, load_client_home};
 use crate::failure::Failure;
 use crate::output::{FormatOption, escape_path, print_stderr, print_text};
@@ -7,7 +8,7 @@ use crate::public_keys::PublicKeys;
 use crate::testnet::random_key;
 use pbft_crypto::{key_path, read_secret_key, write_secret_key};
 use pbft_files::sync_directory;
-use pbft_node::ExitCode;
+use pbft_node::{ExitCode, Home, NEXT_KEY_FILES};
 use serde::Serialize;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ use std::path::{Path, PathBuf};
 /// File in `keys/` that holds the new transport key until the rotation is finished.
 const NEXT_KEY: &str = "transport.next.key";
 
-/// Show public keys, or rotate a client's or operator's transport key.
+/// Show public keys, or prepare new keys for a replica, client or operator.
 #[derive(clap::Args)]
 pub struct KeyCommand {
     #[command(subcommand)]
@@ -25,6 +26,14 @@ pub struct KeyCommand {
 #[derive(clap::Subcommand)]
 enum KeySubcommand {
     Show(Show),
+    /// Generate the next signing and transport keys of a replica, and print their public keys.
+    ///
+    /// The keys wait in keys/ until `pbft member rotate` has taken effect. The running replica then switches to them, erases the
+    /// old ones and keeps its data. Repeating this command before that prints the same keys.
+    #[command(after_help = "Example:\
+            \n  pbft key rotate --home net/replica-2 > next.toml\
+            \n  pbft member rotate 2 --with next.toml --home net/operator")]
+    Rotate(Show),
     RotateTransport(RotateTransport),
 }
 
@@ -54,7 +63,7 @@ struct Shown {
 /// `pbft client rotate`, after which only the new key can connect. With --finish, this tests the new key against the cluster
 /// and replaces keys/transport.key with it. The signing key, which identifies the client, does not change.
 ///
-/// A replica's transport key cannot be rotated: it is part of the genesis, whose hash is the cluster id.
+/// For a replica, use `pbft key rotate`.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
         \n  pbft key rotate-transport --home net/client-0 > new.toml\
@@ -82,12 +91,8 @@ struct Output {
 impl KeyCommand {
     pub fn run(self) -> ExitCode {
         match self.command {
-            KeySubcommand::Show(Show { home, output }) => {
-                let keys = public_keys(&home, &key_path(&home, "transport.key"));
-                output
-                    .format
-                    .end(keys.map(|keys| (Shown { ok: true, keys }, ExitCode::Yes)), |shown| print_text(&shown.keys.to_string()))
-            }
+            KeySubcommand::Show(Show { home, output }) => print_keys(output, public_keys(&home, &key_path(&home, "transport.key"))),
+            KeySubcommand::Rotate(Show { home, output }) => print_keys(output, next_replica_keys(&home)),
             KeySubcommand::RotateTransport(rotate) => {
                 let format = rotate.client.format;
                 format.end(rotate.rotate().map(|output| (output, ExitCode::Yes)), show)
@@ -96,11 +101,35 @@ impl KeyCommand {
     }
 }
 
+fn print_keys(output: FormatOption, keys: Result<PublicKeys, Failure>) -> ExitCode {
+    output.format.end(keys.map(|keys| (Shown { ok: true, keys }, ExitCode::Yes)), |shown| print_text(&shown.keys.to_string()))
+}
+
+/// Creates a replica's next keys. Existing ones are reused, because operators may already have signed for them.
+fn next_replica_keys(home: &Path) -> Result<PublicKeys, Failure> {
+    Home::read_config(home).map_err(home_failure)?;
+    if !home.join("keys/signing.key").exists() {
+        let message = "the replica's keys are not in keys/, so it cannot switch them: replace it instead (pbft member replace)";
+        return Err(Failure::configuration(message));
+    }
+    let [signing, transport] = NEXT_KEY_FILES.map(|name| home.join("keys").join(name));
+    if transport.exists() && !signing.exists() {
+        return Err(Failure::configuration("the last rotation was interrupted: start the replica to complete it"));
+    }
+    let public = |file: &Path| {
+        if !file.exists() {
+            write_secret_key(file, &random_key()?).map_err(Failure::io)?;
+        }
+        read_secret_key(file).map(|key| key.public()).map_err(Failure::configuration)
+    };
+    Ok(PublicKeys { signing_key: public(&signing)?, transport_key: public(&transport)? })
+}
+
 impl RotateTransport {
     fn rotate(self) -> Result<Output, Failure> {
         let home = self.client.home.clone();
         if home.join("data").is_dir() {
-            let message = "this is a replica's home: a replica's transport key is part of the genesis and cannot be changed";
+            let message = "this is a replica's home: rotate both its keys with pbft key rotate";
             return Err(Failure::new(ExitCode::Configuration, "Replica", message));
         }
         if self.finish { self.finish(&home) } else { begin(&home) }

@@ -1,5 +1,6 @@
 //! `pbft keygen`: generates the signing and transport keys of a replica or client.
 
+use super::join::HomeFiles;
 use crate::failure::Failure;
 use crate::output::{FormatOption, escape_path, print_stderr, print_text};
 use crate::public_keys::PublicKeys;
@@ -7,6 +8,7 @@ use crate::testnet::{make_folder, random_key};
 use pbft_crypto::{Digest, SecretKey, write_secret_key};
 use pbft_node::{ExitCode, initialise_data, is_development_key};
 use serde::Serialize;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 /// Generate the keys of a replica or client.
@@ -17,6 +19,7 @@ use std::path::PathBuf;
 #[command(after_help = "Examples:\
         \n  pbft keygen --output home\
         \n  pbft keygen --replica --output replica-home\
+        \n  pbft keygen --replica --output new --join net/replica-3\
         \n  pbft keygen --output home -o json")]
 pub struct Keygen {
     /// The directory in which to create keys/signing.key and keys/transport.key.
@@ -26,6 +29,12 @@ pub struct Keygen {
     /// is lost never votes again. The first start binds the journal to the cluster in the home's genesis.
     #[arg(long)]
     replica: bool,
+    /// Complete the new home for a running cluster: copy genesis.toml, the settings and the hand-offs from this home.
+    #[arg(long, value_name = "HOME")]
+    join: Option<PathBuf>,
+    /// With --replica and --join: the address to listen on. By default, that of the replica whose home is copied.
+    #[arg(long, value_name = "IP:PORT", requires_all = ["replica", "join"])]
+    listen: Option<SocketAddr>,
     /// Generate the insecure, publicly known development keys with this number. Only test networks accept them.
     #[arg(long, value_name = "NUMBER")]
     development: Option<u32>,
@@ -64,7 +73,9 @@ impl Keygen {
                 format!("{} exists: a journal is only created together with a new key; choose another folder", data.display());
             return Err(Failure::new(ExitCode::Io, "Exists", message));
         }
+        let home = self.join.as_deref().map(|like| HomeFiles::read(like, self.replica, self.listen)).transpose()?;
         make_folder(&folder)?;
+        home.map(|home| home.write(&self.output)).transpose()?;
         for (file, key) in files.iter().zip([&signing, &transport]) {
             write_secret_key(file, key).map_err(Failure::io)?;
         }

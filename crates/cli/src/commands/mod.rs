@@ -2,6 +2,7 @@
 
 pub mod audit;
 pub mod bench;
+pub mod change;
 pub mod client;
 mod data;
 pub mod demo;
@@ -10,11 +11,16 @@ pub mod doctor;
 pub mod drain;
 pub mod evidence;
 pub mod genesis;
+mod join;
 pub mod journal;
 pub mod key;
 pub mod keygen;
 pub mod kv;
 pub mod manual;
+pub mod member;
+pub mod operator;
+pub mod proposal;
+pub mod recover;
 pub mod replica;
 pub mod request;
 pub mod sim;

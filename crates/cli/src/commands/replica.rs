@@ -72,8 +72,10 @@ fn byzantine_outbound(home: &Home, lie: Lie) -> Result<Outbound, Failure> {
         let message = "this genesis is not marked as a test network (test_network = true), so Byzantine replicas are not allowed";
         return Err(Failure::new(ExitCode::Configuration, "NotATestNetwork", message));
     }
-    let authenticator = Authenticator::new(home.genesis.clone());
-    let signer = Signer::new(home.config.replica, *authenticator.domain(), home.signing_key.clone());
+    let chain = home.chain().map_err(home_failure)?;
+    let replica = chain.head().replica_with(home.signing_key.public()).unwrap_or(home.config.replica);
+    let signer = Signer::new(replica, *chain.head().domain(), home.signing_key.clone());
+    let authenticator = Authenticator::for_chain(chain);
     tracing::warn!(event = "lying", strategy = %lie, "this replica lies");
     let seed = u64::from(signer.replica().0);
     Ok(lie.outbound(&Context { authenticator, signer, seed }))

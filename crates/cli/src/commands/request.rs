@@ -92,7 +92,7 @@ impl Status {
     async fn ask(&self, cluster: Cluster) -> Result<Output, Failure> {
         let client = self.client(&cluster)?;
         let state = cluster.client.request_state(client, Timestamp(self.timestamp), cluster.timeout).await;
-        let is_operator = cluster.genesis.operators.iter().any(|operator| operator.signing_key == client);
+        let is_operator = cluster.client.chain().head().history().any(|configuration| configuration.is_operator(client));
         let failure_reason = if is_operator { client::failure_reason } else { kv::failure_reason };
         Ok(output(client, self.timestamp, &state.map_err(|error| cluster.failure(&error))?, failure_reason))
     }

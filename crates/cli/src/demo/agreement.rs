@@ -1,4 +1,4 @@
-//! Act 5: all honest replicas have the same state, and every accepted answer matches a reference model.
+//! Act 6: all honest replicas have the same state, and every accepted answer matches a reference model.
 
 use super::context::Context;
 use crate::failure::Failure;
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub async fn act(context: &mut Context) -> Result<(), Failure> {
-    context.narrator.heading("Act 5: final checks");
+    context.narrator.heading("Act 6: final checks");
     // Read all keys, so that the model also checks the final state.
     context.writer(0)?.send(vec![Operation::range("", RangeEnd::Last, 0)]).await?;
     check_state_roots(context).await;

@@ -4,7 +4,7 @@ use serde::Serialize;
 use std::time::Duration;
 
 /// The names of all checks, in the order of the acts. Programs rely on these names.
-pub const NAMES: [&str; 11] = [
+pub const NAMES: [&str; 13] = [
     "normal",
     "primary_killed",
     "restarted_replica_caught_up",
@@ -14,6 +14,8 @@ pub const NAMES: [&str; 11] = [
     "unpinned_key_refused",
     "replay_no_effect",
     "old_timestamp_refused",
+    "liar_replaced",
+    "survives_after_eviction",
     "state_roots_equal",
     "answers_match_model",
 ];

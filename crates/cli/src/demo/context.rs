@@ -28,7 +28,7 @@ pub struct Context {
     pub history: History,
     pub checks: Checks,
     pub narrator: Narrator,
-    /// The Byzantine replica, from act 3 on.
+    /// The Byzantine replica, from act 3 until its eviction.
     pub liar: Option<ReplicaId>,
     /// The client that queries status and evidence.
     pub observer: Client,

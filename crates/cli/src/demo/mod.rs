@@ -1,15 +1,17 @@
-//! The five acts of `pbft demo`. They run against real replica processes, with QUIC and journals on disk.
+//! The six acts of `pbft demo`. They run against real replica processes, with QUIC and journals on disk.
 //!
 //! - `normal`: four honest replicas answer 1,000 signed requests.
 //! - `dead_primary`: the primary is killed, the view changes, and the replica restarts and catches up.
 //! - `lying_primary`: a primary equivocates, and is caught with evidence that anyone can verify.
 //! - `refusals`: forged, unauthorised, replayed and outdated requests have no effect.
+//! - `eviction`: the liar is replaced, another replica is killed, and service goes on.
 //! - `agreement`: the state roots are equal, and all answers match a reference model.
 
 mod agreement;
 mod checks;
 mod context;
 mod dead_primary;
+mod eviction;
 mod load;
 mod lying_primary;
 mod narrator;
@@ -48,5 +50,6 @@ async fn acts(context: &mut Context) -> Result<(), Failure> {
     dead_primary::act(context).await?;
     lying_primary::act(context).await?;
     refusals::act(context).await?;
+    eviction::act(context).await?;
     agreement::act(context).await
 }

@@ -1,15 +1,15 @@
 //! Reads a cluster's state from one replica's HTTP endpoint.
 
 use super::Reports;
-use crate::client_home::{read_genesis, read_toml};
+use crate::client_home::{known_chain, read_toml};
 use crate::failure::Failure;
 use pbft_crypto::Digest;
 use pbft_files::Limit;
-use pbft_message::{Condition, Genesis, ReplicaReport};
+use pbft_message::{Chain, Condition, Epoch, ReplicaId, ReplicaReport};
 use pbft_node::{ExitCode, LocalReport, PeerStatus, ReplicaConfig, local_report};
+use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
 
 /// The non-voting reason of a peer that has not given one.
 pub const NOT_VOTING: &str = "not voting";
@@ -19,7 +19,8 @@ pub const MAX_SILENCE_MS: u64 = 3_000;
 
 /// The replica that a home belongs to. Its secret keys are not read.
 pub struct LocalReplica {
-    pub genesis: Arc<Genesis>,
+    /// The chain and the id that the replica last reported.
+    place: RefCell<(Chain, ReplicaId)>,
     pub config: ReplicaConfig,
 }
 
@@ -28,14 +29,30 @@ impl LocalReplica {
     pub fn load(home: &Path, http: Option<SocketAddr>) -> Result<Self, Failure> {
         let mut config: ReplicaConfig = read_toml(&home.join("config.toml"), Limit::CONFIG)?;
         config.http = http.or(config.http);
-        Ok(Self { genesis: Arc::new(read_genesis(&home.join("genesis.toml"))?), config })
+        Ok(Self { place: RefCell::new((known_chain(None, Some(home))?, config.replica)), config })
+    }
+
+    pub fn chain(&self) -> Chain {
+        self.place.borrow().0.clone()
+    }
+
+    pub fn id(&self) -> ReplicaId {
+        self.place.borrow().1
+    }
+
+    /// Adopts the document's epoch if it is this replica's. After a change, the id in `config.toml` proves nothing.
+    fn adopt(&self, local: &LocalReport) -> bool {
+        let is_own = local.cluster == self.chain().cluster_id()
+            && (local.report.replica == self.config.replica || !local.hand_offs.is_empty());
+        let chain = self.chain().extend(&local.hand_offs).ok().and_then(|chain| chain.up_to(Epoch(local.hand_offs.len() as u64)));
+        chain.filter(|_| is_own).map(|chain| self.place.replace((chain, local.report.replica))).is_some()
     }
 
     /// Fetches the replica's document, and checks that it comes from this replica.
     pub async fn fetch(&self) -> Result<LocalReport, Failure> {
-        let (id, address) = (self.config.replica, self.config.http_address());
+        let (id, address) = (self.id(), self.config.http_address());
         let problem = match tokio::task::spawn_blocking(move || local_report(address)).await.map_err(Failure::io)? {
-            Ok(local) if (local.cluster, local.report.replica) == (self.genesis.cluster_id(), id) => return Ok(local),
+            Ok(local) if self.adopt(&local) => return Ok(local),
             Ok(local) => format!("the server is replica {} of cluster {}", local.report.replica, local.cluster.short()),
             Err(error) => error.to_string(),
         };
@@ -104,8 +121,14 @@ mod tests {
             recovering: false,
         };
         let links = LinkReport { base_timeout: 500, min_bandwidth: 1, round_trips: Vec::new() };
-        let found =
-            reports(LocalReport { cluster: Digest::ZERO, report, peers: (1..4).map(peer).collect(), lies: Vec::new(), links });
+        let found = reports(LocalReport {
+            hand_offs: Vec::new(),
+            cluster: Digest::ZERO,
+            report,
+            peers: (1..4).map(peer).collect(),
+            lies: Vec::new(),
+            links,
+        });
         let rows: Vec<_> =
             found.values().map(|report| (report.replica.0, report.executed.0, report.condition.silence.as_deref())).collect();
         assert_eq!(rows, [(0, 64, None), (1, 70, None), (2, 70, Some(NOT_VOTING))]);

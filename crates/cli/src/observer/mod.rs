@@ -5,10 +5,11 @@ mod local_replica;
 pub use local_replica::{MAX_SILENCE_MS, NOT_VOTING};
 
 use crate::client_home::{ClientOptions, client_failure, run_until_interrupted};
+use crate::commands::evidence::Proof;
 use crate::failure::Failure;
 use local_replica::LocalReplica;
 use pbft_client::{Client, ClientHome, HomeError};
-use pbft_message::{Authenticator, Genesis, Lie, LinkReport, ReplicaId, ReplicaReport};
+use pbft_message::{Address, Chain, Genesis, Lie, LinkReport, ReplicaId, ReplicaReport};
 use pbft_network::DialProblem;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -41,9 +42,8 @@ pub struct ObserverOptions {
 
 /// A command's read-only access to a cluster.
 pub struct Observer {
-    pub genesis: Arc<Genesis>,
-    /// Replica addresses (`host:port`), indexed by replica id.
-    pub addresses: Vec<String>,
+    /// The addresses in the home's `config.toml`.
+    configured: Vec<String>,
     /// The value of `--timeout`.
     pub timeout: Duration,
     source: Source,
@@ -52,7 +52,7 @@ pub struct Observer {
 enum Source {
     Client(Client),
     /// A replica has no client keys, and connecting with its own keys would replace its connections.
-    Replica(LocalReplica),
+    Replica(Box<LocalReplica>),
 }
 
 impl ObserverOptions {
@@ -61,22 +61,52 @@ impl ObserverOptions {
         let ClientOptions { home, timeout, .. } = &self.client;
         if !matches!(ClientHome::load(home), Err(HomeError::ReplicaHome(_))) {
             return self.client.run(|cluster| {
-                let (genesis, addresses, source) = (cluster.genesis, cluster.addresses, Source::Client(cluster.client));
-                work(Observer { genesis, addresses, timeout: *timeout, source })
+                work(Observer { configured: cluster.addresses, timeout: *timeout, source: Source::Client(cluster.client) })
             });
         }
         let replica = LocalReplica::load(home, self.http)?;
-        let (genesis, addresses) = (replica.genesis.clone(), replica.config.replicas.clone());
-        run_until_interrupted(work(Observer { genesis, addresses, timeout: *timeout, source: Source::Replica(replica) }))
+        let configured = replica.config.replicas.clone();
+        run_until_interrupted(work(Observer { configured, timeout: *timeout, source: Source::Replica(Box::new(replica)) }))
     }
 }
 
 impl Observer {
+    /// The hand-offs up to the newest epoch seen so far. Replica ids in all results are those of this epoch.
+    pub fn chain(&self) -> Chain {
+        match &self.source {
+            Source::Client(client) => client.chain(),
+            Source::Replica(replica) => replica.chain(),
+        }
+    }
+
+    /// That epoch's replicas and parameters.
+    pub fn members(&self) -> Arc<Genesis> {
+        self.chain().head().amended().clone()
+    }
+
+    /// Their addresses (`host:port`), indexed by replica id.
+    pub fn addresses(&self) -> Vec<String> {
+        let address = |address: &Address| match self.source {
+            Source::Client(_) => address.for_clients(&self.configured).cloned(),
+            Source::Replica(_) => address.for_replicas(&self.configured).cloned(),
+        };
+        self.chain().head().addresses().iter().map(|one| address(one).unwrap_or_default()).collect()
+    }
+
+    /// Brings the chain up to date.
+    pub async fn refresh(&self) -> Result<(), Failure> {
+        match &self.source {
+            Source::Client(client) => drop(client.refresh_chain(self.timeout).await),
+            Source::Replica(replica) => drop(replica.fetch().await?),
+        }
+        Ok(())
+    }
+
     /// The replica whose view this is, if it is not a client's. Reports on the others then hold only their view and progress.
-    pub const fn seen_by(&self) -> Option<ReplicaId> {
+    pub fn seen_by(&self) -> Option<ReplicaId> {
         match &self.source {
             Source::Client(_) => None,
-            Source::Replica(replica) => Some(replica.config.replica),
+            Source::Replica(replica) => Some(replica.id()),
         }
     }
 
@@ -92,7 +122,7 @@ impl Observer {
         let Source::Client(client) = &self.source else { return Duration::ZERO };
         let began = Instant::now();
         let weak_quorum = async {
-            while client.connected().len() < self.genesis.weak_quorum() {
+            while client.connected().len() < self.members().weak_quorum() {
                 sleep(POLL_INTERVAL).await;
             }
         };
@@ -130,6 +160,7 @@ impl Observer {
     pub async fn reports(&self) -> Result<Reports, Failure> {
         match &self.source {
             Source::Client(client) => {
+                client.refresh_chain(QUERY_TIMEOUT).await;
                 let reports = client.prompt_reports(self.timeout.max(QUERY_TIMEOUT)).await;
                 Ok(reports.into_iter().filter_map(|(id, report)| Some((id, report?))).collect())
             }
@@ -160,11 +191,13 @@ impl Observer {
         if holders.iter().any(|holder| evidence.iter().all(|(replica, _)| replica != holder)) {
             evidence.extend(client.evidence(EVIDENCE_TIMEOUT.min(self.timeout)).await);
         }
-        let authenticator = Authenticator::new(self.genesis.clone());
+        let (chain, past) = (client.chain(), client.past_evidence(QUERY_TIMEOUT).await);
+        let current = evidence.into_iter().flat_map(|(_, pieces)| pieces).map(|piece| (chain.epoch(), piece));
         let mut lies = BTreeSet::new();
-        for piece in evidence.into_iter().flat_map(|(_, pieces)| pieces) {
-            let lie = piece.lie();
-            if !lies.contains(&lie) && authenticator.verify_evidence(piece).is_ok() {
+        for (epoch, piece) in current.chain(past.into_iter().flat_map(|(_, pieces)| pieces)) {
+            let (accused, kind, view) = piece.lie();
+            let Some(lie) = chain.head().current_id(epoch, accused).map(|accused| (accused, kind, view)) else { continue };
+            if !lies.contains(&lie) && Proof::verify(&chain, epoch, piece).is_ok() {
                 lies.insert(lie);
             }
         }

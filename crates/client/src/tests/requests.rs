@@ -289,7 +289,7 @@ async fn a_closed_client_returns_closed() {
 #[test]
 fn r19_frames_queued_by_a_byzantine_replica_take_less_than_a_gib() {
     let [signing, transport] = client_keys();
-    let largest = ClientConfig::new(genesis(256), signing, transport, [""; 0]).network().replicas.max_frame;
+    let largest = ClientConfig::new(genesis(256), signing, transport, [""; 0]).network(&genesis(256)).replicas.max_frame;
     let waiting = 2 * INBOUND_CAPACITY as u64; // the driver holds one channel's worth while the channel refills
     assert!(waiting * u64::from(largest) < 1 << 30);
 }

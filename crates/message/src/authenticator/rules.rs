@@ -2,7 +2,7 @@
 
 use super::{Authenticator, Check, Invalid};
 use crate::{
-    Batch, Blob, Body, Checkpoint, Commit, CommitCertificate, Evidence, NewView, NewViewPlan, Party, PrePrepare, Prepare,
+    Batch, Blob, Body, Checkpoint, Commit, CommitCertificate, Epoch, Evidence, NewView, NewViewPlan, Party, PrePrepare, Prepare,
     PreparedCertificate, Proposal, ReplicaId, SequenceNumber, SignatureList, Signed, StableCertificate, TooManyFaults, Verified,
     View, ViewChange, Votes, batch_digest,
 };
@@ -10,7 +10,8 @@ use pbft_crypto::{Digest, PublicKey, SignedDigest};
 
 impl Authenticator {
     pub(super) fn claim<T: Body>(&self, signed: &Signed<T>, key: PublicKey) -> SignedDigest {
-        SignedDigest { key, digest: signed.digest(&self.domain), signature: signed.signature() }
+        let domain = if matches!(signed.signer(), Party::Client(_)) { &self.request_domain } else { &self.domain };
+        SignedDigest { key, digest: signed.digest(domain), signature: signed.signature() }
     }
 
     pub(super) fn signed<T: Body>(&self, signed: &Signed<T>, claims: &mut Vec<SignedDigest>) -> Result<ReplicaId, Invalid> {
@@ -97,6 +98,9 @@ impl Authenticator {
     }
 
     pub(super) fn stable(&self, certificate: &StableCertificate, claims: &mut Vec<SignedDigest>) -> Check {
+        if self.domain.epoch > Epoch(0) && certificate.sequence <= self.chain.start() {
+            return self.chain.start_claims(certificate).map(|start| claims.extend(start));
+        }
         let StableCertificate { sequence, digest, .. } = *certificate;
         self.signers(&certificate.checkpoints, self.genesis.quorum(), claims, |replica| {
             self.domain.body_digest(&Checkpoint { sequence, digest, replica })
@@ -112,6 +116,9 @@ impl Authenticator {
                 return Err(Invalid::BadViewChange("a certificate for the genesis state"));
             }
             self.stable(stable, claims)?;
+        }
+        if low < self.chain.start() {
+            return Err(Invalid::BadViewChange("a checkpoint before the start of the epoch"));
         }
         if !change.prepared.is_sorted_by(|first, second| first.sequence < second.sequence) {
             return Err(Invalid::BadViewChange("prepared certificates repeated or not in order"));

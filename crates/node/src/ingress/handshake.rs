@@ -4,30 +4,32 @@ use crate::shared::Shared;
 use crate::shared::refusals::Source;
 use bytes::Bytes;
 use pbft_crypto::{Digest, PublicKey};
-use pbft_message::{Genesis, Hello, HelloRefused, ReplicaId, Role, codec};
+use pbft_message::{Epoch, Genesis, Hello, HelloRefused, ReplicaId, Role, codec};
 use pbft_network::{Class, Handshake};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Builds and checks hellos. A hello carries the sender's role, cluster and versions, and between replicas also its status.
 pub struct ReplicaHandshake {
-    replica: ReplicaId,
+    transport_key: PublicKey,
     cluster: Digest,
-    replicas: BTreeMap<PublicKey, ReplicaId>,
+    /// A hello names the id that the key has in the genesis, because peers in different epochs must agree on it. For a key that
+    /// joined later, the id means nothing.
+    founders: BTreeMap<PublicKey, ReplicaId>,
     shared: Arc<Shared>,
 }
 
 impl ReplicaHandshake {
-    pub fn new(replica: ReplicaId, genesis: &Genesis, shared: Arc<Shared>) -> Self {
-        let replicas = genesis.transport_keys().map(|(id, key)| (key, id)).collect();
-        Self { replica, cluster: genesis.cluster_id(), replicas, shared }
+    pub fn new(transport_key: PublicKey, genesis: &Genesis, shared: Arc<Shared>) -> Self {
+        let founders = genesis.transport_keys().map(|(id, key)| (key, id)).collect();
+        Self { transport_key, cluster: shared.roster().chain.cluster_id(), founders, shared }
     }
 
     fn check(&self, peer: &PublicKey, class: Class, hello: &[u8]) -> Result<(), HelloRefused> {
         let hello: Hello = codec::decode(hello).map_err(|_| HelloRefused::Malformed)?;
         hello.check(self.cluster)?;
         let matches = match (class, &hello.role) {
-            (Class::Replica, Role::Replica { replica, .. }) => self.replicas.get(peer) == Some(replica),
+            (Class::Replica, Role::Replica { replica, .. }) => self.founders.get(peer).is_none_or(|id| id == replica),
             (Class::Client, Role::Client) => true,
             _ => false,
         };
@@ -38,8 +40,11 @@ impl ReplicaHandshake {
 impl Handshake for ReplicaHandshake {
     fn greeting(&self, class: Class) -> Bytes {
         let status = || self.shared.details().as_ref().map(|details| details.status.clone());
-        let status = if class == Class::Replica { status() } else { None };
-        codec::encode(&Hello::new(self.cluster, Role::Replica { replica: self.replica, status })).into()
+        let roster = self.shared.roster();
+        // A hello cannot name the epoch of its status.
+        let status = if class == Class::Replica && roster.epoch() == Epoch(0) { status() } else { None };
+        let replica = self.founders.get(&self.transport_key).copied().unwrap_or(roster.own);
+        codec::encode(&Hello::new(self.cluster, Role::Replica { replica, status })).into()
     }
 
     fn accept_greeting(&self, peer: &PublicKey, class: Class, hello: &[u8]) -> Result<(), String> {

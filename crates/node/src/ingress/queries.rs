@@ -1,15 +1,15 @@
-//! Answers the client queries that need no ordering: status reports and evidence.
+//! Answers the client queries that need no ordering: status reports, evidence and hand-offs.
 
 use crate::pipeline::sender::MessageSender;
 use crate::shared::Shared;
 use crate::telemetry::inspector::Inspector;
-use pbft_message::{Genesis, ReplicaMessage};
+use pbft_message::{Epoch, ReplicaMessage, codec};
 use pbft_network::ConnectionId;
+use serde::Serialize;
 use std::sync::Arc;
 
 /// Answers queries from the shared state, without involving the core.
 pub struct Queries {
-    pub genesis: Arc<Genesis>,
     pub shared: Arc<Shared>,
     pub inspector: Arc<Inspector>,
     pub sender: MessageSender,
@@ -29,15 +29,32 @@ impl Queries {
 
     /// Sends as much of the held evidence as fits in one message. Returns its size in bytes.
     pub fn evidence(&self, connection: ConnectionId, query: u64) -> usize {
-        let max = self.genesis.max_message_bytes();
-        let mut remaining = max;
-        let mut evidence = Vec::new();
-        for piece in self.shared.evidence().iter() {
-            let Some(left) = remaining.checked_sub(pbft_message::codec::encode(piece).len()) else { continue };
-            remaining = left;
-            evidence.push(piece.clone());
-        }
-        self.sender.answer(connection, &ReplicaMessage::Evidence { query, evidence });
-        max.saturating_sub(remaining)
+        let evidence = self.fitting(&self.shared.evidence());
+        self.send(connection, &ReplicaMessage::Evidence { query, evidence })
+    }
+
+    /// Does the same for the evidence from earlier epochs.
+    pub fn past_evidence(&self, connection: ConnectionId, query: u64) -> usize {
+        let evidence = self.fitting(&self.shared.past_evidence());
+        self.send(connection, &ReplicaMessage::PastEvidence { query, evidence })
+    }
+
+    /// Sends a page of the hand-offs that lead on from `known`. Returns its size in bytes.
+    pub fn hand_offs(&self, connection: ConnectionId, query: u64, known: Epoch) -> usize {
+        // A retired replica knows of an epoch that it is not in.
+        let retired = self.shared.retirement.borrow().as_ref().map(|retirement| retirement.chain().clone());
+        let hand_offs = retired.unwrap_or_else(|| self.shared.roster().chain.clone()).page(known);
+        self.send(connection, &ReplicaMessage::HandOffs { query, hand_offs })
+    }
+
+    fn send(&self, connection: ConnectionId, message: &ReplicaMessage) -> usize {
+        self.sender.answer(connection, message);
+        codec::encoded_size(message)
+    }
+
+    fn fitting<T: Clone + Serialize>(&self, pieces: &[T]) -> Vec<T> {
+        let mut remaining = self.sender.roster().members().max_message_bytes();
+        let fits = |piece: &&T| remaining.checked_sub(codec::encoded_size(piece)).inspect(|left| remaining = *left).is_some();
+        pieces.iter().filter(fits).cloned().collect()
     }
 }

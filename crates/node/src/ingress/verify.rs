@@ -9,17 +9,18 @@ use crate::pipeline::channels::{CoreMessage, ExecutorMessage, send_client_query}
 use crate::pipeline::sender::is_for_executor;
 use crate::shared::meters::{Meters, Stage};
 use crate::shared::refusals::Source;
+use crate::shared::roster::Roster;
 use crate::shared::watchdog::Worker;
 use crate::telemetry::cpu::CpuClock;
 use bytes::Bytes;
 use crossbeam_channel::{SendTimeoutError, Sender};
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    Authenticator, CHECKPOINT_QUERY, ClientId, ClientMessage, Evidence, Hello, Message, Notice, ReplicaId, ReplicaMessage, Request,
-    RequestRefusal, Role, Signed, Timestamp, Verified, VerifiedMessage, WIRE_VERSIONS, codec,
+    Authenticator, CHECKPOINT_QUERY, ClientId, ClientMessage, EPOCH_VERSION, Envelope, Epoch, Evidence, Hello, Message, Notice,
+    ReplicaId, ReplicaMessage, Request, RequestRefusal, Role, Signed, Timestamp, Verified, VerifiedMessage, codec,
 };
 use pbft_network::{ConnectionId, Inbound};
-use pbft_replica::{ExecutorCommand, Throttle};
+use pbft_replica::{ExecutorCommand, Route, Throttle, route};
 use rayon::ThreadPool;
 use rayon::prelude::*;
 use std::collections::BTreeMap;
@@ -48,7 +49,6 @@ pub struct Ingress {
     pub views: Authenticator,
     /// Verifies requests that backups relay (R2). It has its own cache so that they do not evict view change signatures.
     pub relays: Authenticator,
-    pub replicas: BTreeMap<PublicKey, ReplicaId>,
     pub from_clients: mpsc::Receiver<Inbound>,
     pub core_replicas: Sender<CoreMessage>,
     pub core_clients: Sender<CoreMessage>,
@@ -61,6 +61,8 @@ pub struct Ingress {
     /// Maximum bytes of batches and requests accepted from one replica per burst; its first message is always accepted. More than
     /// a correct replica has in flight would delay all votes for seconds (R19).
     pub max_burst_bytes_per_peer: usize,
+    /// The same limit in batches.
+    pub max_burst_batches: usize,
     pub verify_budget: VerifyBudget,
     pub known_evidence: KnownEvidence,
     pub pool: ThreadPool,
@@ -78,6 +80,7 @@ impl Ingress {
         let shared = self.queries.shared.clone();
         while let Some((from_replicas, from_clients)) = next_burst(&mut replicas, &mut self.from_clients, Inbound::size).await {
             let _watch = shared.watchdog.watch(Worker::Ingress);
+            self.follow_epoch();
             if !self.handle_replica_burst(from_replicas) || !self.handle_client_burst(from_clients) {
                 return;
             }
@@ -96,9 +99,9 @@ impl Ingress {
         for inbound in burst {
             match inbound {
                 Inbound::Up { peer, hello, .. } => {
-                    let Some(from) = self.replicas.get(&peer).copied() else { continue };
+                    let Some(from) = self.roster().peer_with(&peer) else { continue };
                     tracing::info!(event = "peer_up", peer = %from, "connected to a replica");
-                    self.handle_hello(from, &hello);
+                    self.handle_hello(from, peer, &hello);
                     if !self.within_budget(from, CONNECTION_COST, now) {
                         continue;
                     }
@@ -107,18 +110,19 @@ impl Ingress {
                     }
                 }
                 Inbound::Down { peer, reason, .. } => {
-                    if let Some(from) = self.replicas.get(&peer) {
-                        self.queries.sender.set_wire_version(*from, *WIRE_VERSIONS.start());
+                    self.queries.sender.set_wire_version(peer, None);
+                    if let Some(from) = self.roster().peer_with(&peer) {
                         tracing::info!(event = "peer_down", peer = %from, %reason, "lost the connection to a replica");
                     }
                 }
                 Inbound::Frame { peer, connection, bytes, .. } => {
-                    let Some(from) = self.replicas.get(&peer).copied() else { continue };
+                    let Some(from) = self.roster().peer_with(&peer) else { continue };
                     self.queries.shared.record_message(from, now);
-                    let Ok(message) = codec::decode::<Message>(&bytes) else {
+                    let Ok(envelope) = Envelope::decode(&bytes) else {
                         self.drop_peer(connection, "malformed_message", Source::Replica(from));
                         continue;
                     };
+                    let Some(message) = self.route(from, envelope, now) else { continue };
                     if !self.admits(from, &message, bytes.len(), sent.entry(from).or_default(), now) {
                         continue;
                     }
@@ -149,6 +153,35 @@ impl Ingress {
         self.verify_and_forward(messages, &mut cpu)
     }
 
+    fn roster(&self) -> &Roster {
+        self.queries.sender.roster()
+    }
+
+    /// Switches to the core's epoch. This happens only between bursts of replicas' messages, whose ids must not mix.
+    fn follow_epoch(&mut self) {
+        let roster = self.queries.shared.roster();
+        if roster.epoch() == self.roster().epoch() {
+            return;
+        }
+        for authenticator in [&mut self.authenticator, &mut self.views, &mut self.relays] {
+            *authenticator = authenticator.with_chain(roster.chain.clone());
+        }
+        self.queries.sender.enter_epoch(roster.chain.clone());
+        self.max_burst_bytes_per_peer = roster.members().parameters.max_batch_bytes.saturating_mul(self.max_burst_batches);
+        self.verify_budget = VerifyBudget::new(self.max_burst_bytes_per_peer);
+        (self.throttle, self.known_evidence) = Default::default();
+    }
+
+    /// Returns the message if it belongs to this epoch. Otherwise answers or drops it (R22).
+    fn route(&mut self, from: ReplicaId, envelope: Envelope, now: Duration) -> Option<Message> {
+        match route(self.authenticator.chain(), from, envelope, &mut self.throttle, now) {
+            Route::Deliver(message) => return Some(message),
+            Route::Answer(answer) => self.queries.sender.send(from, answer),
+            Route::Ignore => self.meters().ignored.add("other_epoch", 1),
+        }
+        None
+    }
+
     /// Returns whether a message should be verified, and counts it as ignored if not (R19). `taken` is the size of the batches
     /// and requests already accepted from this sender in this burst.
     fn admits(&mut self, from: ReplicaId, message: &Message, size: usize, taken: &mut usize, now: Duration) -> bool {
@@ -171,7 +204,7 @@ impl Ingress {
 
     fn is_new(&self, evidence: &Evidence) -> bool {
         let (accused, _, view) = evidence.lie();
-        let ends_view = view == self.queries.shared.status().view && accused == self.queries.genesis.primary(view);
+        let ends_view = view == self.queries.shared.status().view && accused == self.roster().members().primary(view);
         self.known_evidence.is_new(evidence.lie(), ends_view)
     }
 
@@ -184,12 +217,12 @@ impl Ingress {
         within_budget
     }
 
-    fn handle_hello(&mut self, from: ReplicaId, hello: &Bytes) {
+    fn handle_hello(&mut self, from: ReplicaId, peer: PublicKey, hello: &Bytes) {
         let Ok(Hello { wire_max, role: Role::Replica { status, .. }, .. }) = codec::decode(hello) else { return };
-        self.queries.sender.set_wire_version(from, wire_max);
+        self.queries.sender.set_wire_version(peer, Some(wire_max));
         let Some(status) = status else { return };
         let message = Box::new(VerifiedMessage::Status(status));
-        self.send_to_core(CoreMessage::Message { from, message });
+        self.send_to_core(CoreMessage::Message { epoch: Epoch(0), from, message });
     }
 
     /// Waits until the core accepts a replica's message. Clients are served meanwhile, so that a replica with a hung disk can
@@ -228,7 +261,7 @@ impl Ingress {
                     if has_invalid_batch(&message) {
                         self.verify_budget.charge(from, size, self.clock.now().monotonic);
                     }
-                    if !self.send_to_core(CoreMessage::Message { from, message: Box::new(message) }) {
+                    if !self.send_to_core(CoreMessage::Message { epoch: self.roster().epoch(), from, message: Box::new(message) }) {
                         return false;
                     }
                 }
@@ -252,11 +285,12 @@ impl Ingress {
     fn forward_to_executor(&self, from: ReplicaId, message: VerifiedMessage) {
         let _ = match message {
             VerifiedMessage::FetchState(question) => {
-                self.executor.try_send(ExecutorMessage::Command(ExecutorCommand::Fetch { from, question }))
+                self.executor.try_send(ExecutorMessage::FromPeer(self.roster().epoch(), ExecutorCommand::Fetch { from, question }))
             }
-            VerifiedMessage::State(reply) => {
-                self.executor.try_send(ExecutorMessage::Command(ExecutorCommand::State { from, reply: Box::new(reply) }))
-            }
+            VerifiedMessage::State(reply) => self.executor.try_send(ExecutorMessage::FromPeer(
+                self.roster().epoch(),
+                ExecutorCommand::State { from, reply: Box::new(reply) },
+            )),
             _ => Ok(()),
         };
     }
@@ -278,12 +312,18 @@ impl Ingress {
         for inbound in burst {
             let (peer, connection, bytes) = match inbound {
                 Inbound::Frame { peer, connection, bytes, .. } => (peer, connection, bytes),
-                Inbound::Down { peer, .. } => {
+                Inbound::Down { peer, connection, .. } => {
+                    self.queries.sender.remove_follower(connection);
                     self.request_limiter.disconnected(&peer, now);
                     self.query_limiter.disconnected(&peer, now);
                     continue;
                 }
-                Inbound::Up { .. } => continue,
+                Inbound::Up { connection, hello, .. } => {
+                    if codec::decode(&hello).is_ok_and(|hello: Hello| hello.wire_max >= EPOCH_VERSION) {
+                        self.queries.sender.add_follower(connection);
+                    }
+                    continue;
+                }
             };
             let admitted = self.request_limiter.admit(peer, now);
             match codec::decode::<ClientMessage>(&bytes) {
@@ -306,10 +346,16 @@ impl Ingress {
                     self.queries.report(connection, query);
                 }
                 Ok(ClientMessage::Links { query }) => self.queries.links(connection, query),
-                Ok(ClientMessage::Evidence { query }) => {
-                    let bytes = self.queries.evidence(connection, query);
-                    // Charge at 16 MB/s: low enough that a second query a moment later, as `pbft doctor` sends, is answered.
-                    self.query_limiter.charge(peer, Duration::from_micros(bytes as u64 / 16), now);
+                Ok(ClientMessage::Evidence { query }) => self.charge_answer(peer, self.queries.evidence(connection, query), now),
+                Ok(ClientMessage::PastEvidence { query }) => {
+                    self.charge_answer(peer, self.queries.past_evidence(connection, query), now)
+                }
+                Ok(ClientMessage::HandOffs { query, known }) => {
+                    self.charge_answer(peer, self.queries.hand_offs(connection, query, known), now);
+                }
+                Ok(ClientMessage::Ready { query, action }) => {
+                    self.charge_answer(peer, bytes.len(), now);
+                    let _ = send_client_query(&self.executor, ExecutorMessage::Ready { connection, query, action });
                 }
                 Ok(ClientMessage::RequestStatus { query, client, timestamp }) => {
                     let _ =
@@ -323,6 +369,11 @@ impl Ingress {
         }
         self.meters().add_cpu_time(Stage::Codec, cpu.lap());
         self.verify_requests(requests, &mut cpu)
+    }
+
+    /// Charges at 16 MB/s: low enough that a second query a moment later, as `pbft doctor` sends, is answered.
+    fn charge_answer(&mut self, peer: PublicKey, bytes: usize, now: Duration) {
+        self.query_limiter.charge(peer, Duration::from_micros(bytes as u64 / 16), now);
     }
 
     fn refuse_busy(&self, origin: (ConnectionId, PublicKey), request: &Request, wait: Duration) {

@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn r19_body_is_useful_once_per_request() {
-        let (shared, body) = (Shared::new(4), Blob::from(&b"body"[..]));
+        let (shared, body) = (Shared::for_test(), Blob::from(&b"body"[..]));
         let useful = || is_useful(&Message::Body(body.clone()), &shared);
         assert!(!useful());
         shared.requested_bodies.insert(batch_digest(&body));
@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn r19_committed_batch_is_useful_until_executed() {
-        let shared = Shared::new(4);
+        let shared = Shared::for_test();
         shared.status().executed = SequenceNumber(7);
         let useful = |sequence| {
             let (view, sequence, digest) = (View(0), SequenceNumber(sequence), Digest::ZERO);

@@ -3,10 +3,10 @@
 use crate::shared::byte_budget::Permit;
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use pbft_crypto::PublicKey;
-use pbft_message::{ClientId, ReplicaId, Request, Signed, Timestamp, Verified, VerifiedMessage};
+use pbft_message::{Chain, ClientId, ClusterAction, Epoch, ReplicaId, Request, Signed, Timestamp, Verified, VerifiedMessage};
 use pbft_network::ConnectionId;
 use pbft_protocol::agreement::JournalPosition;
-use pbft_replica::ExecutorCommand;
+use pbft_replica::{EpochNotice, ExecutorCommand, FromExecutor};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,8 +15,8 @@ pub const QUERY_QUEUE_CAPACITY: usize = 64;
 
 /// A message from the ingress thread to the core thread.
 pub enum CoreMessage {
-    /// A verified message from another replica.
-    Message { from: ReplicaId, message: Box<VerifiedMessage> },
+    /// A message from another replica, verified in `epoch`.
+    Message { epoch: Epoch, from: ReplicaId, message: Box<VerifiedMessage> },
     /// A verified client request. `origin` is the connection and transport key that it arrived with.
     Request { origin: (ConnectionId, PublicKey), request: Box<Verified<Signed<Request>>>, permit: Permit },
     /// A connection to another replica is up.
@@ -29,12 +29,24 @@ pub enum CoreMessage {
 pub enum ExecutorMessage {
     /// A command for the execution state machine.
     Command(ExecutorCommand),
+    /// A command that a peer's message in this epoch caused.
+    FromPeer(Epoch, ExecutorCommand),
+    /// The core has entered the newest epoch of this chain.
+    EnterEpoch(Chain),
+    /// A client's query for a READY signature.
+    Ready { connection: ConnectionId, query: u64, action: ClusterAction },
     /// A client's query for the status of a request.
     RequestStatus { connection: ConnectionId, query: u64, client: ClientId, timestamp: Timestamp },
     /// A client's query for its timestamp floor.
     TimestampFloor { connection: ConnectionId, query: u64, client: ClientId },
     /// Stops the thread, even if queries are still queued.
     Stop,
+}
+
+/// A message from the executor or the snapshot thread to the core thread.
+pub enum ExecutorReport {
+    Execution(FromExecutor),
+    Epoch(EpochNotice),
 }
 
 /// Queues a client's query for the executor. A quarter of the queue is reserved for replicas (R19). If the rest is full, the

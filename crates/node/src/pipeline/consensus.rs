@@ -2,7 +2,7 @@
 
 use crate::clock::Clock;
 use crate::pipeline::backlog::Backlog;
-use crate::pipeline::channels::{CoreMessage, ExecutorMessage, JournalWaker, send_client_query};
+use crate::pipeline::channels::{CoreMessage, ExecutorMessage, ExecutorReport, JournalWaker, send_client_query};
 use crate::pipeline::sender::MessageSender;
 use crate::shared::meters::Stage;
 use crate::shared::refusals::Source;
@@ -11,12 +11,12 @@ use crate::telemetry::cpu::CpuClock;
 use crate::telemetry::log::events::log_event;
 use crossbeam_channel::{Receiver, Sender, TryRecvError, TrySendError};
 use pbft_crypto::PublicKey;
-use pbft_message::{ClientId, ReplicaMessage, RequestRefusal, SequenceNumber, Timestamp, VerifiedMessage};
+use pbft_message::{Chain, ClientId, ReplicaMessage, RequestRefusal, SequenceNumber, Timestamp, VerifiedMessage};
 use pbft_network::ConnectionId;
 use pbft_protocol::Now;
-use pbft_protocol::agreement::{Action, Effects, Replica, Unpersisted};
+use pbft_protocol::agreement::{Action, Effects, Event, Replica, Unpersisted};
 use pbft_protocol::execution::Ordered;
-use pbft_replica::{ExecutorCommand, FromExecutor, executor_command};
+use pbft_replica::{ExecutorCommand, executor_command};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -40,7 +40,7 @@ pub struct CoreThread {
     pub clock: Clock,
     pub from_replicas: Arc<Receiver<CoreMessage>>,
     pub from_clients: Arc<Receiver<CoreMessage>>,
-    pub from_executor: Arc<Receiver<FromExecutor>>,
+    pub from_executor: Arc<Receiver<ExecutorReport>>,
     pub waker: JournalWaker,
     pub woken: Receiver<()>,
     pub stop: Receiver<()>,
@@ -66,6 +66,7 @@ impl CoreThread {
     /// Runs until a stop is requested or another thread exits.
     pub fn run(mut self) {
         let mut cpu = CpuClock::start();
+        self.publish_past_evidence();
         loop {
             self.poll_journal();
             if !self.wait_for_journal() || self.should_exit() {
@@ -118,8 +119,8 @@ impl CoreThread {
                 recv(self.stop) -> _ => return false,
                 recv(replicas) -> message => match message {
                     Ok(CoreMessage::PeerUp(peer)) => _ = peers_up.insert(peer),
-                    Ok(CoreMessage::Message { from, message }) if is_evidence(&message) && evidence.len() < MAX_HELD_EVIDENCE => {
-                        evidence.push(CoreMessage::Message { from, message });
+                    Ok(CoreMessage::Message { epoch, from, message }) if is_evidence(&message) && evidence.len() < MAX_HELD_EVIDENCE => {
+                        evidence.push(CoreMessage::Message { epoch, from, message });
                     }
                     Ok(_) => {}
                     Err(_) => return false,
@@ -151,7 +152,10 @@ impl CoreThread {
     /// Handles queued messages in priority order: executor, replicas, clients.
     fn handle_burst(&mut self) {
         while let Ok(message) = self.from_executor.try_recv() {
-            message.tell(&mut self.replica, self.clock.now());
+            match message {
+                ExecutorReport::Execution(report) => report.tell(&mut self.replica, self.clock.now()),
+                ExecutorReport::Epoch(notice) => notice.tell(&mut self.replica, self.clock.now()),
+            }
         }
         for message in self.from_replicas.try_iter().take(BURST).collect::<Vec<_>>() {
             self.handle(message);
@@ -175,14 +179,18 @@ impl CoreThread {
 
     fn handle(&mut self, message: CoreMessage) {
         let now = self.clock.now();
+        // The sender's id, and the keys that verified the message, may belong to the previous epoch.
+        if matches!(&message, CoreMessage::Message { epoch, .. } if *epoch != self.replica.chain().epoch()) {
+            return self.shared.meters.ignored.add("other_epoch", 1);
+        }
         // Every connection begins with a status, whereas `PeerUp` is rate-limited.
-        if let CoreMessage::Message { from, message } = &message
+        if let CoreMessage::Message { from, message, .. } = &message
             && matches!(**message, VerifiedMessage::Status(_))
         {
             self.replica.handle_peer_version(*from, self.sender.wire_version(*from));
         }
         match message {
-            CoreMessage::Message { from, message } => match self.replica.handle_message(now, from, *message) {
+            CoreMessage::Message { from, message, .. } => match self.replica.handle_message(now, from, *message) {
                 Ok(()) => {}
                 Err(rejection) if rejection.is_ordinary() => self.shared.meters.ignored.add(rejection.name(), 1),
                 Err(rejection) => self.shared.refusals.count(rejection.name(), Source::Replica(from)),
@@ -214,10 +222,7 @@ impl CoreThread {
         for action in immediate {
             let sent = match executor_command(&action, self.replica.view()) {
                 Some(command) => self.send_to_executor(command),
-                None => {
-                    self.perform(action);
-                    true
-                }
+                None => self.perform(action),
             };
             if !sent {
                 return false;
@@ -241,13 +246,28 @@ impl CoreThread {
         self.stop_deadline = Some(self.clock.now().monotonic.saturating_add(HANDOVER_TIMEOUT));
     }
 
-    fn perform(&self, action: Action) {
+    /// Returns `false` if the executor has exited.
+    fn perform(&mut self, action: Action) -> bool {
         match action {
             Action::Broadcast(message) => self.sender.broadcast(message),
             Action::Send(to, message) => self.sender.send(to, message),
+            // The journal thread logs it, once it is durable.
+            Action::Tell(Event::EpochEntered(chain)) => return self.enter_epoch(chain),
             Action::Tell(event) => log_event(&event, &self.shared),
             Action::Execute(_) | Action::Stable(_) | Action::TransferState(_) | Action::Answer(..) => {}
         }
+        true
+    }
+
+    fn enter_epoch(&mut self, chain: Chain) -> bool {
+        self.sender.enter_epoch(chain.clone());
+        self.shared.enter_epoch(self.sender.roster().clone());
+        self.publish_past_evidence();
+        self.executor.send(ExecutorMessage::EnterEpoch(chain)).is_ok()
+    }
+
+    fn publish_past_evidence(&self) {
+        *self.shared.past_evidence() = self.replica.past_evidence().map(|(epoch, evidence)| (epoch, evidence.clone())).collect();
     }
 
     /// Sends a command to the executor. Returns `false` if the executor has exited.
@@ -305,6 +325,9 @@ impl CoreThread {
             *evidence = self.replica.evidence().iter().map(|evidence| (**evidence).clone()).collect();
         }
         drop(evidence);
+        if let Some(retirement) = self.replica.retirement() {
+            self.shared.retirement.send_replace(Some(retirement.clone()));
+        }
         self.publish_details(now.monotonic);
     }
 

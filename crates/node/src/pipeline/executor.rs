@@ -1,8 +1,9 @@
 //! The executor thread: runs the service, replies to clients and handles state transfer.
 
 use crate::clock::Clock;
-use crate::pipeline::channels::ExecutorMessage;
+use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
 use crate::pipeline::inbox::Inbox;
+use crate::pipeline::ready::ReadySigner;
 use crate::pipeline::sender::MessageSender;
 use crate::pipeline::snapshot::SnapshotWriter;
 use crate::shared::Shared;
@@ -25,7 +26,8 @@ use std::time::Duration;
 pub struct ExecutorThread<S> {
     pub execution: Execution<S, FileDisk>,
     pub inbox: Inbox<ExecutorMessage>,
-    pub core: Sender<FromExecutor>,
+    pub core: Sender<ExecutorReport>,
+    pub ready: ReadySigner,
     pub sender: MessageSender,
     pub snapshots: SnapshotWriter,
     /// The disk on which a diverged state is saved for investigation.
@@ -49,6 +51,17 @@ impl<S: Service> ExecutorThread<S> {
             match message {
                 Ok(ExecutorMessage::Stop) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
                 Ok(ExecutorMessage::Command(command)) => self.handle_command(command, &mut cpu)?,
+                Ok(ExecutorMessage::FromPeer(epoch, _)) if epoch != self.sender.roster().epoch() => {}
+                Ok(ExecutorMessage::FromPeer(_, command)) => self.handle_command(command, &mut cpu)?,
+                Ok(ExecutorMessage::EnterEpoch(chain)) => {
+                    self.sender.enter_epoch(chain.clone());
+                    let effects = self.execution.enter_epoch(&chain, self.sender.roster().own);
+                    effects.into_iter().for_each(|effect| self.apply(effect));
+                }
+                Ok(ExecutorMessage::Ready { connection, query, action }) => {
+                    let answer = self.ready.answer(&action, &self.execution, self.sender.roster());
+                    self.sender.answer(connection, &ReplicaMessage::Ready { query, answer });
+                }
                 Ok(ExecutorMessage::RequestStatus { connection, query, client, timestamp }) => {
                     let state = self.execution.request_state(client, timestamp);
                     self.sender.answer(connection, &ReplicaMessage::RequestStatus { query, state });
@@ -61,6 +74,9 @@ impl<S: Service> ExecutorThread<S> {
                     let effects = self.execution.handle_timeout(self.clock.now().monotonic)?;
                     effects.into_iter().for_each(|effect| self.apply(effect));
                 }
+            }
+            while let Some(notice) = self.execution.poll_epoch() {
+                let _ = self.core.send(ExecutorReport::Epoch(notice));
             }
             self.report_disk_space();
         }
@@ -143,7 +159,7 @@ impl<S: Service> ExecutorThread<S> {
                     self.shared.meters.fetched_bytes.inc_by(*fetched_bytes);
                     tracing::info!(event = "state_installed", sequence = sequence.0, fetched_bytes, "installed the fetched state");
                 }
-                let _ = self.core.send(message);
+                let _ = self.core.send(ExecutorReport::Execution(message));
             }
             ExecutionEffect::Save { state, certificate, installed } => self.snapshots.consider((state, certificate), installed),
             ExecutionEffect::Diverged { state, certificate } => self.save_diverged(&state, &certificate),

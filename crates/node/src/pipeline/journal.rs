@@ -8,7 +8,7 @@ use crate::shared::watchdog::Worker;
 use crate::telemetry::cpu::CpuClock;
 use crate::telemetry::log::events::log_event;
 use crossbeam_channel::{Receiver, RecvTimeoutError};
-use pbft_protocol::agreement::{Action, Unpersisted};
+use pbft_protocol::agreement::{Action, Event, Unpersisted};
 use pbft_replica::JournalWriter;
 use pbft_storage::{DiskWork, FileDisk, Journal, JournalError};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 pub fn run(
     journal: Journal<FileDisk>,
     inbox: &Receiver<Unpersisted>,
-    sender: &MessageSender,
+    mut sender: MessageSender,
     waker: &JournalWaker,
     shared: &Arc<Shared>,
 ) -> Result<(), JournalError> {
@@ -87,7 +87,12 @@ pub fn run(
             match action {
                 Action::Broadcast(message) => sender.broadcast(message),
                 Action::Send(to, message) => sender.send(to, message),
-                Action::Tell(event) => log_event(&event, shared),
+                Action::Tell(event) => {
+                    log_event(&event, shared);
+                    if let Event::EpochEntered(chain) = event {
+                        sender.enter_epoch(chain);
+                    }
+                }
                 // The core performs these immediately; they never wait for the journal.
                 Action::Execute(_) | Action::Stable(_) | Action::TransferState(_) | Action::Answer(..) => {}
             }

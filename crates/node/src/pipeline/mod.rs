@@ -6,5 +6,6 @@ pub mod consensus;
 pub mod executor;
 pub mod inbox;
 pub mod journal;
+pub mod ready;
 pub mod sender;
 pub mod snapshot;

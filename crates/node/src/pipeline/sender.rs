@@ -2,29 +2,35 @@
 
 use crate::clock::Clock;
 use crate::shared::Shared;
+use crate::shared::roster::Roster;
 use bytes::Bytes;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
-    ClientId, Genesis, Message, ReplicaId, ReplicaMessage, Reply, TRANSFER_VERSION, VerifiedMessage, WIRE_VERSIONS, codec,
+    Chain, ClientId, EPOCH_VERSION, Envelope, Epoch, Message, ReplicaId, ReplicaMessage, Reply, TRANSFER_VERSION, VerifiedMessage,
+    WIRE_VERSIONS, codec,
 };
 use pbft_network::{Class, ConnectionId, Directory, Endpoint, Lane};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use pbft_storage::fail_point;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 /// Sends messages from any thread without blocking. If a peer's queue is full, the network drops and counts the message, and the
 /// peer requests it again (R23).
 #[derive(Clone)]
-pub struct MessageSender(Arc<Inner>);
+pub struct MessageSender {
+    inner: Arc<Inner>,
+    /// The epoch of the messages that this handle sends. Each thread switches its own handle, in order with its messages.
+    roster: Arc<Roster>,
+}
 
 struct Inner {
     endpoint: Endpoint,
     clock: Clock,
-    others: BTreeMap<ReplicaId, PublicKey>,
     /// The highest wire version of each peer. A peer without an entry is assumed to speak the lowest.
-    versions: RwLock<BTreeMap<ReplicaId, u16>>,
-    replicas: Vec<PublicKey>,
+    versions: RwLock<BTreeMap<PublicKey, u16>>,
+    /// The connections of the clients that follow changes of epoch.
+    followers: Mutex<BTreeSet<ConnectionId>>,
     clients: RwLock<BTreeMap<ClientId, PublicKey>>,
     directory: Directory,
     outbound: Option<Mutex<Outbound>>,
@@ -34,53 +40,88 @@ struct Inner {
 }
 
 impl MessageSender {
-    pub fn new(
-        endpoint: Endpoint,
-        clock: Clock,
-        own: ReplicaId,
-        genesis: &Genesis,
-        outbound: Option<Outbound>,
-        (directory, shared): (Directory, Arc<Shared>),
-    ) -> Self {
-        let outbound = outbound.map(Mutex::new);
-        let others = genesis.transport_keys().filter(|(id, _)| *id != own).collect();
-        let replicas = genesis.transport_keys().map(|(_, key)| key).collect();
-        let max_reply_frame_bytes = genesis.service.max_result_bytes;
-        Self(Arc::new(Inner {
+    pub fn new(endpoint: Endpoint, clock: Clock, outbound: Option<Outbound>, directory: Directory, shared: Arc<Shared>) -> Self {
+        let roster = shared.roster();
+        let inner = Inner {
             endpoint,
             clock,
-            others,
             versions: RwLock::default(),
-            replicas,
+            followers: Mutex::default(),
             clients: RwLock::default(),
             directory,
-            outbound,
+            outbound: outbound.map(Mutex::new),
             shared,
-            max_reply_frame_bytes,
-        }))
+            max_reply_frame_bytes: roster.members().service.max_result_bytes,
+        };
+        Self { inner: Arc::new(inner), roster }
+    }
+
+    pub const fn roster(&self) -> &Arc<Roster> {
+        &self.roster
+    }
+
+    /// Sends all further messages of this handle in the newest epoch of `chain`.
+    pub fn enter_epoch(&mut self, chain: Chain) {
+        self.roster = self.roster.next(chain);
     }
 
     /// Replaces the set of authorised clients and disconnects all others (R8).
     pub fn authorise(&self, clients: BTreeMap<ClientId, PublicKey>) {
         let keys: BTreeSet<PublicKey> = clients.values().copied().collect();
-        let replicas = self.0.replicas.iter().map(|key| (*key, Class::Replica));
-        self.0.directory.replace(replicas.chain(keys.iter().map(|key| (*key, Class::Client))));
-        *self.0.clients.write().unwrap_or_else(PoisonError::into_inner) = clients;
-        for key in self.0.endpoint.connected(Class::Client) {
+        *self.inner.clients.write().unwrap_or_else(PoisonError::into_inner) = clients;
+        self.update_directory();
+        for key in self.inner.endpoint.connected(Class::Client) {
             if !keys.contains(&key) {
-                self.0.endpoint.close_all(&key, "this client is no longer authorised");
+                self.inner.endpoint.close_all(&key, "this client is no longer authorised");
             }
         }
     }
 
-    /// Records the highest wire version that a replica speaks.
-    pub fn set_wire_version(&self, replica: ReplicaId, version: u16) {
-        self.0.versions.write().unwrap_or_else(PoisonError::into_inner).insert(replica, version);
+    /// Admits connections from the current replicas and the authorised clients.
+    pub fn update_directory(&self) {
+        // The lock orders concurrent updates.
+        let clients = self.inner.clients.write().unwrap_or_else(PoisonError::into_inner);
+        let roster = self.inner.shared.roster();
+        let replicas = roster.members().transport_keys().map(|(_, key)| (key, Class::Replica));
+        self.inner.directory.replace(replicas.chain(clients.values().map(|key| (*key, Class::Client))));
+    }
+
+    /// Tells a client's connection of every epoch after 0, from the current one on (R22).
+    pub fn add_follower(&self, connection: ConnectionId) {
+        self.followers().insert(connection);
+        let epoch = self.inner.shared.roster().epoch();
+        if epoch > Epoch(0) {
+            self.answer(connection, &ReplicaMessage::Epoch(epoch));
+        }
+    }
+
+    pub fn remove_follower(&self, connection: ConnectionId) {
+        self.followers().remove(&connection);
+    }
+
+    /// Tells all followers of the current epoch.
+    pub fn announce_epoch(&self) {
+        let message = ReplicaMessage::Epoch(self.inner.shared.roster().epoch());
+        self.followers().iter().for_each(|connection| self.answer(*connection, &message));
+    }
+
+    fn followers(&self) -> MutexGuard<'_, BTreeSet<ConnectionId>> {
+        self.inner.followers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records the highest wire version that a connected replica speaks, or forgets it.
+    pub fn set_wire_version(&self, peer: PublicKey, version: Option<u16>) {
+        let mut versions = self.inner.versions.write().unwrap_or_else(PoisonError::into_inner);
+        match version {
+            Some(version) => versions.insert(peer, version),
+            None => versions.remove(&peer),
+        };
     }
 
     /// The highest wire version that a replica speaks.
     pub fn wire_version(&self, replica: ReplicaId) -> u16 {
-        self.0.versions.read().unwrap_or_else(PoisonError::into_inner).get(&replica).copied().unwrap_or(*WIRE_VERSIONS.start())
+        let versions = self.inner.versions.read().unwrap_or_else(PoisonError::into_inner);
+        self.roster.others.get(&replica).and_then(|key| versions.get(key)).copied().unwrap_or(*WIRE_VERSIONS.start())
     }
 
     /// Returns whether a replica understands messages of this wire version.
@@ -88,20 +129,25 @@ impl MessageSender {
         version <= *WIRE_VERSIONS.start() || version <= self.wire_version(replica)
     }
 
+    fn frame(&self, message: &Message) -> Bytes {
+        Envelope::encode(self.roster.epoch(), message).into()
+    }
+
     /// Queues an encoded message for a replica: as a transfer if it carries a large body (R24), else on its lane.
     fn transmit(&self, to: ReplicaId, message: &Message, frame: Bytes) {
-        let Some(key) = self.0.others.get(&to).filter(|_| self.supports(to, message.wire_version())) else { return };
+        let version = message.wire_version().max(if self.roster.epoch() > Epoch(0) { EPOCH_VERSION } else { 0 });
+        let Some(key) = self.roster.others.get(&to).filter(|_| self.supports(to, version)) else { return };
         let _ = match message.transfer_digest().filter(|_| self.supports(to, TRANSFER_VERSION)) {
-            Some(digest) => self.0.endpoint.transfer(key, digest, frame),
-            None => self.0.endpoint.send(key, lane(message), frame),
+            Some(digest) => self.inner.endpoint.transfer(key, digest, frame),
+            None => self.inner.endpoint.send(key, lane(message), frame),
         };
-        self.0.shared.meters.messages_sent.add(message.name(), 1);
+        self.inner.shared.meters.messages_sent.add(message.name(), 1);
     }
 
     /// Aborts a transfer that the replica no longer needs.
     pub fn cancel_transfer(&self, to: ReplicaId, digest: &Digest) {
-        if let Some(key) = self.0.others.get(&to) {
-            self.0.endpoint.cancel_transfer(key, digest);
+        if let Some(key) = self.roster.others.get(&to) {
+            self.inner.endpoint.cancel_transfer(key, digest);
         }
     }
 
@@ -110,46 +156,46 @@ impl MessageSender {
         if matches!(message, Message::Status(_)) {
             self.broadcast(Message::Note);
         }
-        if self.0.outbound.is_some() {
-            return self.0.others.keys().for_each(|to| self.send(*to, message.clone()));
+        if self.inner.outbound.is_some() {
+            return self.roster.others.keys().for_each(|to| self.send(*to, message.clone()));
         }
-        let frame = Bytes::from(codec::encode(&message));
-        self.0.others.keys().for_each(|to| self.transmit(*to, &message, frame.clone()));
+        let frame = self.frame(&message);
+        self.roster.others.keys().for_each(|to| self.transmit(*to, &message, frame.clone()));
         fail_point("send", "broadcast");
     }
 
     pub fn send(&self, to: ReplicaId, message: Message) {
         if let Message::FetchBody { digest } = &message {
-            self.0.shared.requested_bodies.insert(*digest);
+            self.inner.shared.requested_bodies.insert(*digest);
         }
         self.route(Traffic::Leaving { to, message: Box::new(message) });
     }
 
     /// Shows a received message to the `Outbound` hook, if there is one.
     pub fn received(&self, from: ReplicaId, message: &Message) {
-        if self.0.outbound.is_some() {
+        if self.inner.outbound.is_some() {
             self.route(Traffic::Received { from, message });
         }
     }
 
     /// Runs traffic through the `Outbound` hook, if there is one, and sends the result.
     fn route(&self, traffic: Traffic<'_>) {
-        let messages = match &self.0.outbound {
+        let messages = match &self.inner.outbound {
             Some(outbound) => {
                 let mut outbound = outbound.lock().unwrap_or_else(PoisonError::into_inner);
-                outbound(self.0.clock.now(), traffic)
+                outbound(self.inner.clock.now(), traffic)
             }
             None => traffic.unchanged(),
         };
         for outgoing in messages {
             match outgoing {
-                Outgoing::Replica(to, message) => self.transmit(to, &message, codec::encode(&message).into()),
+                Outgoing::Replica(to, message) => self.transmit(to, &message, self.frame(&message)),
                 Outgoing::Client(message) => {
                     let Some(key) = self.client(&message) else { continue };
                     if let ReplicaMessage::Replies(replies) = &message {
-                        self.0.shared.meters.replies_sent.inc_by(replies.len() as u64);
+                        self.inner.shared.meters.replies_sent.inc_by(replies.len() as u64);
                     }
-                    let _ = self.0.endpoint.send(&key, Lane::Votes, codec::encode(&message).into());
+                    let _ = self.inner.endpoint.send(&key, Lane::Votes, codec::encode(&message).into());
                 }
             }
         }
@@ -163,7 +209,7 @@ impl MessageSender {
             ReplicaMessage::Refused { client, .. } => *client,
             _ => return None,
         };
-        self.0.clients.read().unwrap_or_else(PoisonError::into_inner).get(&client).copied()
+        self.inner.clients.read().unwrap_or_else(PoisonError::into_inner).get(&client).copied()
     }
 
     /// Sends replies to every connection of their client. Replies to the same client share frames.
@@ -179,14 +225,14 @@ impl MessageSender {
 
     fn frames(&self, replies: Vec<Reply>) -> Vec<Vec<Reply>> {
         let mut frames = vec![Vec::new()];
-        let mut remaining = self.0.max_reply_frame_bytes;
+        let mut remaining = self.inner.max_reply_frame_bytes;
         for reply in replies {
             let size = codec::encoded_size(&reply);
             if let (Some(left), Some(last)) = (remaining.checked_sub(size), frames.last_mut()) {
                 remaining = left;
                 last.push(reply);
             } else {
-                remaining = self.0.max_reply_frame_bytes.saturating_sub(size);
+                remaining = self.inner.max_reply_frame_bytes.saturating_sub(size);
                 frames.push(vec![reply]);
             }
         }
@@ -196,14 +242,14 @@ impl MessageSender {
 
     /// Responds on the connection that a query or request came from. Refusals go through the `Outbound` hook, if there is one.
     pub fn answer(&self, connection: ConnectionId, message: &ReplicaMessage) {
-        if self.0.outbound.is_some() && matches!(message, ReplicaMessage::Refused { .. }) {
+        if self.inner.outbound.is_some() && matches!(message, ReplicaMessage::Refused { .. }) {
             return self.route(Traffic::Answering { message: Box::new(message.clone()) });
         }
-        let _ = self.0.endpoint.send_to(connection, Lane::Votes, codec::encode(message).into());
+        let _ = self.inner.endpoint.send_to(connection, Lane::Votes, codec::encode(message).into());
     }
 
     pub fn close(&self, connection: ConnectionId, reason: &str) {
-        self.0.endpoint.close(connection, reason);
+        self.inner.endpoint.close(connection, reason);
     }
 }
 

@@ -1,7 +1,7 @@
 //! The snapshot thread: writes stable states to disk so that the journal can be compacted.
 
 use crate::error::RunError;
-use crate::pipeline::channels::ExecutorMessage;
+use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
 use crate::shared::Shared;
 use crate::shared::meters::Stage;
 use crate::shared::watchdog::Worker;
@@ -10,7 +10,7 @@ use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use pbft_message::StableCertificate;
 use pbft_protocol::execution::FrozenState;
 use pbft_protocol::service::Snapshot;
-use pbft_replica::{ExecutorCommand, FromExecutor, SnapshotPolicy, save_snapshot};
+use pbft_replica::{ExecutorCommand, FromExecutor, SnapshotPolicy, save_snapshot_with};
 use pbft_storage::{FileDisk, SnapshotError, Snapshots};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -43,7 +43,7 @@ struct SnapshotThread {
     installed: Receiver<StableState>,
     last_size: Arc<AtomicU64>,
     shared: Arc<Shared>,
-    core: Sender<FromExecutor>,
+    core: Sender<ExecutorReport>,
     executor: Sender<ExecutorMessage>,
 }
 
@@ -54,7 +54,7 @@ impl SnapshotWriter {
         snapshots: Snapshots<FileDisk>,
         policy: SnapshotPolicy,
         shared: Arc<Shared>,
-        (core, executor): (Sender<FromExecutor>, Sender<ExecutorMessage>),
+        (core, executor): (Sender<ExecutorReport>, Sender<ExecutorMessage>),
         failed: impl FnOnce(RunError) + Send + 'static,
     ) -> std::io::Result<(Self, JoinHandle<()>)> {
         let (due, due_inbox) = bounded(0);
@@ -142,11 +142,12 @@ impl SnapshotThread {
     fn save(&mut self, (state, certificate): &StableState) -> Result<bool, SnapshotError> {
         let sequence = certificate.sequence;
         // Sends to the core fail only during shutdown.
-        let _ = self.core.send(FromExecutor::SnapshotStarted(sequence));
+        let _ = self.core.send(ExecutorReport::Execution(FromExecutor::SnapshotStarted(sequence)));
         let (mut cpu, started) = (CpuClock::start(), Instant::now());
         let service = Arc::new(WatchedChunks { chunks: state.service.clone(), shared: self.shared.clone() });
         let watch = self.shared.watchdog.watch(Worker::Snapshot);
-        let result = save_snapshot(&mut self.snapshots, &FrozenState { service, ..state.clone() }, certificate);
+        let (state, chain) = (FrozenState { service, ..state.clone() }, self.shared.roster().chain.after(sequence));
+        let result = save_snapshot_with(&mut self.snapshots, &state, certificate, chain.hand_offs());
         drop(watch);
         self.shared.meters.add_cpu_time(Stage::Snapshot, cpu.lap());
         match result {
@@ -166,7 +167,7 @@ impl SnapshotThread {
         if self.shared.snapshots_full.swap(false, Ordering::Relaxed) {
             tracing::info!(event = "disk_has_room", "the disk has free space again: snapshots resume");
         }
-        let _ = self.core.send(FromExecutor::Snapshot(sequence));
+        let _ = self.core.send(ExecutorReport::Execution(FromExecutor::Snapshot(sequence)));
         // Dropped if the executor's queue is full. That is harmless: the next transfer skips the leftover chunks.
         let _ = self.executor.try_send(ExecutorMessage::Command(ExecutorCommand::Saved(sequence)));
         Ok(true)

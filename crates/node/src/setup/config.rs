@@ -3,7 +3,7 @@
 //! The field comments of the `*Config` structs are the source of `docs/configuration.md`.
 
 use pbft_files::{address_mistake, duration, is_host_and_port, size};
-use pbft_message::{Genesis, ReplicaId};
+use pbft_message::{Genesis, Parameters, ReplicaId};
 use pbft_network::NetworkConfig;
 use pbft_protocol::agreement::{Limits, Timing};
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ const MIN_TRANSFER_RATE: u64 = 1 << 20;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "ConfigFile")]
 pub struct ReplicaConfig {
-    /// This replica's ID: its index in the genesis.
+    /// This replica's ID: its index in the genesis. Ignored if the replica's keys are not in the genesis.
     pub replica: ReplicaId,
     /// UDP address to listen on.
     pub listen: SocketAddr,
@@ -32,7 +32,7 @@ pub struct ReplicaConfig {
     /// to 127.0.0.1 with the port number of `listen`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<SocketAddr>,
-    /// The `host:port` of every replica, in order of replica ID.
+    /// The `host:port` of every replica of the genesis, in order of replica ID. Later members' addresses come with the change.
     pub replicas: Vec<String>,
     /// Timeouts and intervals.
     pub timing: TimingConfig,
@@ -167,6 +167,16 @@ impl TimingConfig {
 }
 
 impl LimitsConfig {
+    /// The first limit that is too low for the cluster's parameters.
+    pub(crate) fn problem(&self, parameters: &Parameters) -> Option<String> {
+        let batches = parameters.max_batch_bytes.saturating_mul(8);
+        if self.body_bytes < batches {
+            return Some(format!("limits.body_bytes must be at least eight batches, {batches} bytes"));
+        }
+        let is_too_low = self.pending_bytes < parameters.max_request_bytes.saturating_mul(2);
+        is_too_low.then(|| "limits.pending_bytes must be at least two of the largest requests".to_owned())
+    }
+
     pub(crate) fn limits(&self) -> Limits {
         Limits {
             pipeline: self.pipeline,
@@ -230,12 +240,8 @@ impl ReplicaConfig {
         if limits.pipeline == 0 || limits.batch_requests == 0 || limits.pending_requests == 0 {
             return Some("limits.pipeline, limits.batch_requests and limits.pending_requests must be at least 1".to_owned());
         }
-        let batch = genesis.parameters.max_batch_bytes;
-        if limits.body_bytes < batch.saturating_mul(8) {
-            return Some(format!("limits.body_bytes must be at least eight batches, {} bytes", batch.saturating_mul(8)));
-        }
-        if limits.pending_bytes < genesis.parameters.max_request_bytes.saturating_mul(2) {
-            return Some("limits.pending_bytes must be at least two of the largest requests".to_owned());
+        if let Some(problem) = limits.problem(&genesis.parameters) {
+            return Some(problem);
         }
         if limits.transfer_bytes_per_second < MIN_TRANSFER_RATE {
             return Some(format!(

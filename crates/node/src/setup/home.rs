@@ -2,7 +2,8 @@
 
 use crate::exit::ExitCode;
 use crate::setup::config::ReplicaConfig;
-use pbft_crypto::{Digest, KeyFileError, PublicKey, SecretKey, key_path, read_secret_key};
+use crate::setup::keys::read_keys;
+use pbft_crypto::{Digest, KeyFileError, PublicKey, SecretKey};
 use pbft_files::{Limit, ReadError, create_directory, parse_toml, read_text, read_toml};
 use pbft_message::{Genesis, GenesisError, ReplicaId};
 use pbft_network::NetworkConfig;
@@ -83,7 +84,8 @@ pub enum HomeError {
     /// There is no journal.
     #[error(
         "{path} holds no journal, and a replica must not vote without its journal. Check that this is the right home. \
-         If the disk was lost, start with --rejoin: the replica then follows the cluster but never votes. \
+         If the disk was lost, replace the replica (pbft member replace), or start with --rejoin: it then follows the cluster but \
+         never votes. \
          For a new replica, pbft keygen --replica creates the key and the journal together"
     )]
     NoJournal {
@@ -126,19 +128,18 @@ impl HomeError {
 }
 
 impl Home {
-    /// Reads and validates a home without modifying it.
+    /// Reads and validates a home without modifying it. Keys that the genesis does not list are checked when the replica starts.
     pub fn load(path: &Path) -> Result<Self, HomeError> {
         let genesis_path = path.join("genesis.toml");
         let genesis: Genesis = read_toml(&genesis_path, Limit::GENESIS).map_err(|error| read_error(&genesis_path, error))?;
         genesis.check().map_err(|source| HomeError::Genesis { path: genesis_path, source })?;
         let config = Self::read_config(path)?;
-        if let Some(reason) = config.problem(&genesis) {
-            return Err(HomeError::Config { path: path.join("config.toml"), reason });
-        }
-        let expected = genesis.replica(config.replica).map(|entry| (entry.signing_key, entry.transport_key));
-        let signing_key = read_key(path, "signing.key", expected.map(|keys| keys.0), &genesis, config.replica)?;
-        let transport_key = read_key(path, "transport.key", expected.map(|keys| keys.1), &genesis, config.replica)?;
-        Ok(Self { path: path.to_owned(), config, genesis: Arc::new(genesis), signing_key, transport_key })
+        let keys = read_keys(path, &genesis, config.replica);
+        let invalid = |reason| HomeError::Config { path: path.join("config.toml"), reason };
+        // A mistake in the settings may be the reason why the keys do not match.
+        let [signing_key, transport_key] = keys.map_err(|error| config.problem(&genesis).map_or(error, invalid))?;
+        let home = Self { path: path.to_owned(), config, genesis: Arc::new(genesis), signing_key, transport_key };
+        home.config_problem().map_or(Ok(home), |reason| Err(invalid(reason)))
     }
 
     /// Reads only the `config.toml` of the home at `path`. Unlike [`load`](Self::load), it needs no access to the secret keys.
@@ -196,7 +197,7 @@ impl Home {
         if found { Ok(()) } else { Err(HomeError::NoJournal { path }) }
     }
 
-    /// The cluster and signing key that the journal must belong to.
+    /// The cluster and the signing key.
     pub(crate) fn identity(&self) -> Identity {
         Identity { cluster: self.genesis.cluster_id(), owner: self.signing_key.public() }
     }
@@ -228,25 +229,7 @@ pub fn is_development_key(key: &SecretKey) -> bool {
     key.is_development()
 }
 
-fn read_key(
-    home: &Path,
-    name: &str,
-    expected: Option<PublicKey>,
-    genesis: &Genesis,
-    replica: ReplicaId,
-) -> Result<SecretKey, HomeError> {
-    let path = key_path(home, name);
-    let key = read_secret_key(&path)?;
-    if is_development_key(&key) && !genesis.test_network {
-        return Err(HomeError::DevelopmentKey { path });
-    }
-    if Some(key.public()) != expected {
-        return Err(HomeError::WrongKey { path, replica });
-    }
-    Ok(key)
-}
-
-fn read_error(path: &Path, error: ReadError) -> HomeError {
+pub(super) fn read_error(path: &Path, error: ReadError) -> HomeError {
     match error {
         ReadError::Io(source) => HomeError::Read { path: path.to_owned(), source },
         error => HomeError::Syntax { path: path.to_owned(), reason: error.to_string() },

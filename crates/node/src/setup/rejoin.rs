@@ -119,6 +119,6 @@ fn move_into_place(staging: &Path, data: &Path) -> io::Result<()> {
 pub fn repair(home: &Home) -> Result<String, OperatorError> {
     home.check_data()?;
     let path = home.data();
-    let repaired = pbft_replica::repair(FileDisk::open(&path)?, &home.identity());
+    let repaired = pbft_replica::repair(FileDisk::open(&path)?, &home.data_identity()?);
     repaired.map(|alarm| alarm.to_string()).map_err(|source| OperatorError::Repair { path, source })
 }

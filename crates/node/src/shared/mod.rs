@@ -4,22 +4,28 @@ pub mod byte_budget;
 pub mod meters;
 pub mod refusals;
 pub mod requested_bodies;
+pub mod roster;
 pub mod watchdog;
 
 use crate::shared::byte_budget::ByteBudget;
 use crate::shared::meters::Meters;
 use crate::shared::refusals::Refusals;
 use crate::shared::requested_bodies::RequestedBodies;
+use crate::shared::roster::Roster;
 use crate::shared::watchdog::Watchdog;
 use pbft_crypto::Digest;
-use pbft_message::{Evidence, ReplicaId, SequenceNumber, Status, View};
-use pbft_protocol::agreement::{Alarm, Held, NonVotingReason, PeerProgress, Progress, RequestDelays, Timer};
+use pbft_message::{Epoch, Evidence, Lie, ReplicaId, SequenceNumber, Status, View};
+use pbft_protocol::agreement::{Alarm, Held, NonVotingReason, PeerProgress, Progress, RequestDelays, Retirement, Timer};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// Maximum total size of the records that are not yet durable.
 pub const MAX_JOURNAL_BACKLOG_BYTES: usize = 64 << 20;
+
+/// The most replicas that an epoch may have.
+const MAX_REPLICAS: usize = 100;
 
 /// State shared by all threads, for status, metrics, handshakes and flow control. The replica state machine never reads it.
 #[derive(Debug)]
@@ -27,6 +33,10 @@ pub struct Shared {
     status: Mutex<ReplicaStatus>,
     details: Mutex<Option<StatusDetails>>,
     evidence: Mutex<Vec<Evidence>>,
+    past_evidence: Mutex<Vec<(Epoch, Evidence)>>,
+    roster: watch::Sender<Arc<Roster>>,
+    /// Set once a change has removed the replica's key.
+    pub retirement: watch::Sender<Option<Retirement>>,
     /// Refusal counts.
     pub refusals: Refusals,
     /// Counters and histograms since startup.
@@ -92,12 +102,14 @@ pub struct StatusDetails {
 }
 
 impl Shared {
-    /// Creates the state for a cluster of `replicas` replicas.
-    pub fn new(replicas: usize) -> Self {
+    pub fn new(roster: Arc<Roster>) -> Self {
         Self {
             status: Mutex::default(),
             details: Mutex::default(),
             evidence: Mutex::default(),
+            past_evidence: Mutex::default(),
+            roster: watch::Sender::new(roster),
+            retirement: watch::Sender::new(None),
             refusals: Refusals::default(),
             meters: Meters::default(),
             request_budget: ByteBudget::default(),
@@ -107,7 +119,7 @@ impl Shared {
             snapshots_full: AtomicBool::default(),
             transfer_full: AtomicBool::default(),
             watchdog: Watchdog::default(),
-            heard: (0..replicas).map(|_| AtomicU64::default()).collect(),
+            heard: (0..MAX_REPLICAS).map(|_| AtomicU64::default()).collect(),
         }
     }
 
@@ -121,6 +133,37 @@ impl Shared {
 
     pub fn evidence(&self) -> MutexGuard<'_, Vec<Evidence>> {
         self.evidence.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn past_evidence(&self) -> MutexGuard<'_, Vec<(Epoch, Evidence)>> {
+        self.past_evidence.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The proven faults of the current members, from this epoch and earlier ones, under their current ids.
+    pub fn lies(&self) -> Vec<Lie> {
+        let roster = self.roster();
+        let current = |(epoch, evidence): &(Epoch, Evidence)| {
+            let (accused, kind, view) = evidence.lie();
+            Some((roster.chain.head().current_id(*epoch, accused)?, kind, view))
+        };
+        let past: Vec<Lie> = self.past_evidence().iter().filter_map(current).collect();
+        self.evidence().iter().map(Evidence::lie).chain(past).collect()
+    }
+
+    /// The epoch that the core is in.
+    pub fn roster(&self) -> Arc<Roster> {
+        self.roster.borrow().clone()
+    }
+
+    pub fn watch_roster(&self) -> watch::Receiver<Arc<Roster>> {
+        self.roster.subscribe()
+    }
+
+    /// Publishes a new epoch, and drops what is recorded under the ids of the old one.
+    pub fn enter_epoch(&self, roster: Arc<Roster>) {
+        self.evidence().clear();
+        self.heard.iter().for_each(|heard| heard.store(0, Ordering::Relaxed));
+        self.roster.send_replace(roster);
     }
 
     /// Returns `true` if the journal, a snapshot or state transfer is waiting for free space.
@@ -142,6 +185,25 @@ impl Shared {
     }
 }
 
+#[cfg(test)]
+impl Shared {
+    /// The state of the first of four replicas.
+    pub fn for_test() -> Self {
+        use pbft_message::{Chain, Genesis, ReplicaEntry};
+        let key = |seed| pbft_crypto::SecretKey::from_seed(&[seed; 32]).public();
+        let genesis = Genesis {
+            name: String::new(),
+            test_network: true,
+            parameters: Default::default(),
+            service: Default::default(),
+            replicas: (0..4).map(|id| ReplicaEntry { signing_key: key(id), transport_key: key(id + 4) }).collect(),
+            operators: Vec::new(),
+            clients: Vec::new(),
+        };
+        Self::new(Roster::new(Chain::new(Arc::new(genesis)), key(0), ReplicaId(0)))
+    }
+}
+
 pub fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
@@ -152,7 +214,7 @@ mod tests {
 
     #[test]
     fn silence_is_measured_from_the_last_message() {
-        let shared = Shared::new(4);
+        let shared = Shared::for_test();
         let at = Duration::from_millis;
         assert_eq!(shared.silent_for(ReplicaId(1), at(500)), None);
         shared.record_message(ReplicaId(1), at(0));

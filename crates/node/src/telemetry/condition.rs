@@ -14,7 +14,7 @@ impl Inspector {
         let status = self.shared.status().clone();
         let condition = self.condition();
         ReplicaReport {
-            replica: self.replica,
+            replica: self.replica(),
             pid: std::process::id(),
             version: crate::VERSION.to_owned(),
             view: status.view,
@@ -27,7 +27,7 @@ impl Inspector {
             peers_up: condition.peers.iter().filter(|peer| peer.up).map(|peer| peer.replica).collect(),
             view_changes: status.view_changes,
             requests_executed: self.shared.meters.requests_executed.get(),
-            evidence: self.shared.evidence().len() as u64,
+            evidence: self.shared.lies().len() as u64,
             disk_full: self.shared.is_disk_full(),
             refused: self.refused().into_iter().collect(),
             condition,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 /// Timeout for each of connecting, writing and reading.
 const TIMEOUT: Duration = Duration::from_secs(3);
-const MAX_RESPONSE_BYTES: u64 = 4 << 20;
+const MAX_RESPONSE_BYTES: u64 = 32 << 20;
 
 /// Queries `/readyz` at `address`. Returns whether the replica is ready, and the response body, which gives the reason if not.
 pub fn healthcheck(address: SocketAddr) -> io::Result<(bool, String)> {

@@ -7,7 +7,7 @@ use crate::telemetry::disk_monitor::DiskMonitor;
 use crate::telemetry::queue_gauge::QueueGauge;
 use crate::telemetry::readiness::{PEER_TIMEOUT, ReadinessInputs, Unready};
 use pbft_crypto::PublicKey;
-use pbft_message::{Genesis, ReplicaId};
+use pbft_message::{Chain, Genesis, ReplicaId};
 use pbft_network::{Class, Endpoint, Usage};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::agreement::NonVotingReason;
@@ -18,8 +18,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// A read-only view of a replica.
 pub struct Inspector {
-    pub(super) replica: ReplicaId,
-    pub(super) genesis: Arc<Genesis>,
     pub(super) shared: Arc<Shared>,
     pub(super) clock: Clock,
     pub disk: DiskMonitor,
@@ -43,8 +41,6 @@ pub struct Running {
 impl Inspector {
     pub fn new(home: &Home, shared: Arc<Shared>, clock: Clock, memory_bound: u64) -> Self {
         Self {
-            replica: home.config.replica,
-            genesis: home.genesis.clone(),
             shared,
             clock,
             disk: DiskMonitor::default(),
@@ -60,6 +56,19 @@ impl Inspector {
     /// Marks the replica as running.
     pub fn started(&self, running: Running) {
         let _ = self.running.set(running);
+    }
+
+    pub(super) fn replica(&self) -> ReplicaId {
+        self.shared.roster().own
+    }
+
+    pub(super) fn chain(&self) -> Chain {
+        self.shared.roster().chain.clone()
+    }
+
+    /// The current epoch's replicas and parameters.
+    pub(super) fn members(&self) -> Arc<Genesis> {
+        self.shared.roster().members().clone()
     }
 
     pub(super) fn queues(&self) -> &[QueueGauge] {
@@ -91,7 +100,7 @@ impl Inspector {
 
     /// The other replicas.
     pub(super) fn peers(&self) -> impl Iterator<Item = (ReplicaId, PublicKey)> {
-        self.genesis.transport_keys().filter(|(id, _)| *id != self.replica)
+        self.shared.roster().others.clone().into_iter()
     }
 
     pub(super) fn silent_for(&self, peer: ReplicaId) -> Option<Duration> {
@@ -118,10 +127,10 @@ impl Inspector {
             status: &status,
             details: details.as_ref(),
             present: others.saturating_add(own),
-            quorum: self.genesis.quorum(),
+            quorum: self.members().quorum(),
             disk_full: self.disk_full(),
             stall: self.shared.watchdog.stall(Instant::now()),
-            checkpoint_interval: self.genesis.parameters.checkpoint_interval,
+            checkpoint_interval: self.members().parameters.checkpoint_interval,
         };
         inputs.unready()
     }

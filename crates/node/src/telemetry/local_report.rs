@@ -3,7 +3,7 @@
 use crate::telemetry::healthcheck::get;
 use crate::telemetry::inspector::Inspector;
 use pbft_crypto::Digest;
-use pbft_message::{Evidence, Lie, LinkReport, ReplicaId, ReplicaReport, SequenceNumber, View};
+use pbft_message::{HandOff, Lie, LinkReport, ReplicaId, ReplicaReport, SequenceNumber, View};
 use pbft_protocol::agreement::PeerProgress;
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -22,6 +22,8 @@ pub struct LocalReport {
     pub lies: Vec<Lie>,
     /// The replica's round-trip times.
     pub links: LinkReport,
+    /// The hand-offs that lead to the replica's epoch.
+    pub hand_offs: Vec<HandOff>,
 }
 
 /// The last status that a peer sent.
@@ -54,13 +56,14 @@ pub fn local_report(address: SocketAddr) -> io::Result<LocalReport> {
 /// Renders the document.
 pub(super) fn page(inspector: &Inspector) -> String {
     let peers = inspector.shared.details().iter().flat_map(|details| &details.peers).filter_map(peer_status).collect();
-    let lies = inspector.shared.evidence().iter().map(Evidence::lie).collect();
+    let lies = inspector.shared.lies();
     let document = LocalReport {
-        cluster: inspector.genesis.cluster_id(),
+        cluster: inspector.chain().cluster_id(),
         report: inspector.report(),
         peers,
         lies,
         links: inspector.link_report(),
+        hand_offs: inspector.chain().hand_offs().to_vec(),
     };
     // Serialization cannot fail: the document has no maps.
     serde_json::to_string(&document).unwrap_or_default() + "\n"

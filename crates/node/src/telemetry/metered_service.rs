@@ -45,6 +45,14 @@ impl<S: Service> Service for Metered<S> {
         self.service.is_read(operation)
     }
 
+    fn max_version(&self) -> u32 {
+        self.service.max_version()
+    }
+
+    fn set_version(&mut self, version: u32) {
+        self.service.set_version(version);
+    }
+
     fn snapshot(&self) -> Arc<dyn Snapshot> {
         self.started.mark();
         self.service.snapshot()

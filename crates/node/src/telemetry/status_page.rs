@@ -48,6 +48,14 @@ pub struct StatusPage {
     pub refused: BTreeMap<String, u64>,
 }
 
+/// The page with the fields that were added after its release.
+#[derive(Serialize)]
+struct Document {
+    #[serde(flatten)]
+    page: StatusPage,
+    epoch: u64,
+}
+
 /// Details of the progress of agreement.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ProgressPart {
@@ -122,7 +130,8 @@ pub struct EvidencePart {
 /// Renders the document.
 pub fn page(inspector: &Inspector) -> String {
     // Serialization cannot fail: all map keys are strings.
-    let text = serde_json::to_string_pretty(&status(inspector)).unwrap_or_default();
+    let text =
+        serde_json::to_string_pretty(&Document { page: status(inspector), epoch: inspector.chain().epoch().0 }).unwrap_or_default();
     escape_json(&text) + "\n"
 }
 
@@ -132,9 +141,9 @@ fn status(inspector: &Inspector) -> StatusPage {
     let details = shared.details().clone();
     let unready = inspector.unready();
     StatusPage {
-        replica: inspector.replica,
-        cluster: inspector.genesis.cluster_id().to_string(),
-        cluster_name: inspector.genesis.name.clone(),
+        replica: inspector.replica(),
+        cluster: inspector.chain().cluster_id().to_string(),
+        cluster_name: inspector.members().name.clone(),
         version: crate::VERSION.to_owned(),
         pid: std::process::id(),
         time_ms: millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()),
@@ -169,7 +178,7 @@ fn role(inspector: &Inspector, status: &ReplicaStatus, details: Option<&StatusDe
     match details {
         None => "starting",
         Some(_) if status.non_voting == Some(NonVotingReason::Learner) => "learner",
-        Some(details) if details.progress.primary == inspector.replica => "primary",
+        Some(details) if details.progress.primary == inspector.replica() => "primary",
         Some(_) => "backup",
     }
 }

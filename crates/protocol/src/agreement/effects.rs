@@ -5,7 +5,7 @@ use super::reason::Reason;
 use super::record::Record;
 use crate::execution::Ordered;
 use pbft_message::{
-    ClientId, EvidenceKind, Message, ReplicaId, SequenceNumber, StableCertificate, Timestamp, Verified, View, codec,
+    Chain, ClientId, EvidenceKind, Message, ReplicaId, SequenceNumber, StableCertificate, Timestamp, Verified, View, codec,
 };
 use std::collections::VecDeque;
 
@@ -77,6 +77,11 @@ pub enum Event {
         /// The view that it waits for.
         view: View,
     },
+    /// The replica entered the newest epoch of this chain (R22). The event comes twice, among the immediate actions and among
+    /// those that wait for the journal. In each, the actions after it belong to the new epoch.
+    EpochEntered(Chain),
+    /// The newest epoch of this chain does not have the replica's key (R22).
+    Retired(Chain),
 }
 
 /// The replica's output, in order. Immediate actions can be taken out directly. The others are released only after their

@@ -42,6 +42,9 @@ impl Replica {
         if !self.peers.contains_key(&from) {
             return Err(Rejection::Unsolicited);
         }
+        if self.retirement().is_some() {
+            return self.on_message_in_retirement(from, &message);
+        }
         self.record_votes(from, &message);
         let statement = statement_of(&message);
         if let Some(statement) = &statement {
@@ -81,6 +84,7 @@ impl Replica {
             VerifiedMessage::Evidence(evidence) => self.on_evidence(evidence),
             VerifiedMessage::Witness(response) => self.on_recovery_response(from, &response),
             VerifiedMessage::Notice(notice) => self.on_notice(from, notice),
+            VerifiedMessage::HandOffs(chain) => self.on_hand_offs(from, chain),
             VerifiedMessage::FetchState(_) | VerifiedMessage::State(_) => Err(Rejection::NotForAgreement),
         }
     }
@@ -171,6 +175,11 @@ impl Replica {
 
     /// Returns the effects that have accumulated since the last call.
     pub fn poll_effects(&mut self) -> Effects {
+        self.switch_if_due();
+        if self.retirement().is_some() {
+            return self.output.take(None, false);
+        }
+        self.track_ending();
         self.propose();
         self.relay_new_lowest();
         self.monitor_primary();
@@ -182,17 +191,24 @@ impl Replica {
 
     /// The next deadline for calling [`handle_timeout`](Self::handle_timeout), on the monotonic clock.
     pub fn poll_timeout(&self) -> Option<Duration> {
-        let watched = self.watched_deadline();
+        if self.retirement().is_some() {
+            return None;
+        }
+        let watched = self.watched_deadline().into_iter().chain(self.switch_deadline());
         self.timers.next().into_iter().chain(watched).chain(self.probe_deadline()).min()
     }
 
     /// Handles all expired timers.
     pub fn handle_timeout(&mut self, now: Now) {
         self.now = now;
+        if self.retirement().is_some() {
+            return;
+        }
         if self.watched_deadline().is_some_and(|deadline| deadline <= now.monotonic) {
             let recently = now.monotonic.saturating_sub(self.timeout().checked_div(2).unwrap_or_default());
             if self.waits_for_execution(recently) {
                 self.requests.postpone_timers(recently);
+                self.epochs.postpone_timer(recently);
             } else {
                 self.on_primary_late(Reason::LateRequest);
             }

@@ -14,6 +14,7 @@
 //! - `transfer`: a large body is announced and sent once, and deadlines allow for its transmission time (R24).
 //! - `recovery`: a restarted replica replays its journal, and checks it against the votes that its peers hold (R15, R16).
 //! - `evidence`: two contradictory messages of one signer are stored and broadcast once (R17).
+//! - `epoch`: an ordered change ends the epoch, and a hand-off starts the next one with other members (R22).
 //!
 //! Within a folder, files that define state do not import `Replica`. The others add methods to it.
 //!
@@ -40,6 +41,7 @@ mod checkpoint;
 mod compat;
 mod config;
 mod effects;
+mod epoch;
 mod evidence;
 mod handlers;
 mod ordering;
@@ -58,6 +60,7 @@ pub use alarm::Alarm;
 pub use compat::*;
 pub use config::{Config, Limits, Timing};
 pub use effects::{Action, Durable, Effects, Event, JournalPosition, Persist, Unpersisted};
+pub use epoch::state::Retirement;
 pub use evidence::MAX_EVIDENCE_PER_KIND;
 pub use reason::Reason;
 pub use record::{Record, RecoverError, VerifiedRecord, verify_records};

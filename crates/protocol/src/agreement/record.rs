@@ -2,8 +2,8 @@
 
 use crate::agreement::alarm::Alarm;
 use pbft_message::{
-    Authenticator, Batch, Blob, Checkpoint, Commit, CommitCertificate, Evidence, Invalid, NewView, PrePrepare, Prepare,
-    PreparedCertificate, Proposal, Signed, StableCertificate, Verified, View, ViewChange,
+    Authenticator, Batch, Blob, Checkpoint, Commit, CommitCertificate, Epoch, Evidence, HandOff, Invalid, NewView, PrePrepare,
+    Prepare, PreparedCertificate, Proposal, Signed, StableCertificate, Verified, View, ViewChange,
 };
 use serde::{Deserialize, Serialize};
 
@@ -42,6 +42,10 @@ pub enum Record {
     Repair,
     /// The diverged state was replaced, which ends the halt.
     Repaired,
+    /// An epoch ended. The records after it belong to the next one (R22).
+    HandOff(Box<HandOff>),
+    /// Evidence from an earlier epoch.
+    PastEvidence(Epoch, Evidence),
 }
 
 /// A record whose signatures have been verified again, ready for recovery.
@@ -66,6 +70,8 @@ pub(super) enum Checked {
     Learner,
     Repair,
     Repaired,
+    HandOff,
+    PastEvidence(Epoch, Verified<Evidence>),
 }
 
 impl Record {
@@ -92,6 +98,13 @@ impl Record {
             Self::Learner => Checked::Learner,
             Self::Repair => Checked::Repair,
             Self::Repaired => Checked::Repaired,
+            // The authenticator must be that of the epoch after the last hand-off.
+            Self::HandOff(hand_off) if hand_off.epoch() < authenticator.domain().epoch => Checked::HandOff,
+            Self::HandOff(_) => return Err(invalid(Invalid::BadCertificate)),
+            Self::PastEvidence(epoch, evidence) => {
+                let authenticator = authenticator.in_epoch(epoch).ok_or(invalid(Invalid::BadSignature))?;
+                Checked::PastEvidence(epoch, authenticator.verify_evidence(evidence).map_err(invalid)?)
+            }
         };
         Ok(VerifiedRecord(checked))
     }

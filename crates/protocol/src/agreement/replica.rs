@@ -4,6 +4,7 @@ use super::alarm::Alarm;
 use super::checkpoint::state::{Checkpoints, Compaction};
 use super::config::Config;
 use super::effects::{Action, Event, Output};
+use super::epoch::state::Epochs;
 use super::evidence::cache::EquivocationCache;
 use super::ordering::log::{Bodies, Log};
 use super::ordering::state::{Ordering, Proposer};
@@ -38,7 +39,7 @@ pub struct Replica {
     pub(super) signer: Signer,
     pub(super) now: Now,
     pub(super) view: View,
-    /// Whether `view` has been entered: by a new-view, or because it is view 0.
+    /// Whether `view` has been entered: by a new-view, or because it is the first of the epoch.
     pub(super) active: bool,
     pub(super) log: Log,
     pub(super) bodies: Bodies,
@@ -55,24 +56,25 @@ pub struct Replica {
     pub(super) catch_up: CatchUp,
     pub(super) evidence: Vec<Verified<Evidence>>,
     pub(super) equivocation_cache: EquivocationCache,
+    pub(super) epochs: Epochs,
     pub(super) timers: Timers,
     pub(super) output: Output,
 }
 
 impl Replica {
     pub(super) fn empty(config: Config, signer: Signer, now: Now) -> Self {
-        let genesis = config.genesis();
+        let (genesis, chain) = (config.genesis(), config.authenticator.chain());
         let others = genesis.replica_ids().filter(|replica| *replica != signer.replica());
         Self {
-            log: Log::new(SequenceNumber::GENESIS, genesis.parameters.log_window),
+            log: Log::new(chain.start(), genesis.parameters.log_window),
             bodies: Bodies::default(),
             ordering: Ordering::default(),
-            proposer: Proposer::default(),
+            proposer: Proposer::after(chain.start()),
             requests: RequestPool::new(genesis, config.limits.pending_requests, config.limits.pending_bytes),
             monitor: PrimaryMonitor::default(),
             flights: Flights::default(),
             bandwidth: Bandwidth::default(),
-            checkpoints: Checkpoints::default(),
+            checkpoints: Checkpoints::starting_at(chain.start_certificate()),
             compaction: Compaction::default(),
             view_changes: ViewChanges::default(),
             voting: VotingState::default(),
@@ -80,9 +82,10 @@ impl Replica {
             catch_up: CatchUp::default(),
             evidence: Vec::new(),
             equivocation_cache: EquivocationCache::default(),
+            epochs: Epochs::default(),
             timers: Timers::default(),
             output: Output::default(),
-            view: View(0),
+            view: chain.first_view(),
             active: true,
             now,
             config,

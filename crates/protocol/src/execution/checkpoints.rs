@@ -17,9 +17,12 @@ pub(super) struct Checkpoints {
 
 impl Checkpoints {
     pub(super) fn new(parameters: &Parameters) -> Self {
-        let in_window = parameters.log_window.checked_div(parameters.checkpoint_interval).unwrap_or(0);
-        let max_pending = usize::try_from(in_window.saturating_add(2)).unwrap_or(usize::MAX);
+        let max_pending = max_pending(parameters);
         Self { frozen: BTreeMap::new(), certificates: BTreeMap::new(), pinned: BTreeSet::new(), max_pending }
+    }
+
+    pub(super) fn set_limits(&mut self, parameters: &Parameters) {
+        self.max_pending = max_pending(parameters);
     }
 
     pub(super) fn insert(&mut self, frozen: FrozenState) {
@@ -68,6 +71,11 @@ impl Checkpoints {
         evict_oldest(&mut self.frozen, limit, &kept);
         evict_oldest(&mut self.certificates, limit, &kept);
     }
+}
+
+fn max_pending(parameters: &Parameters) -> usize {
+    let in_window = parameters.log_window.checked_div(parameters.checkpoint_interval).unwrap_or(0);
+    usize::try_from(in_window.saturating_add(2)).unwrap_or(usize::MAX)
 }
 
 /// Evicts the oldest entries until at most `limit` remain, but never a servable one.

@@ -6,8 +6,8 @@ use super::window::{RequestWindow, is_too_old};
 use crate::service::Snapshot;
 use pbft_crypto::Digest;
 use pbft_message::{
-    Blobs, ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, Outcome, RequestRefusal, RequestState, SequenceNumber,
-    Timestamp,
+    Blobs, ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, Outcome, Parameters, RequestRefusal, RequestState,
+    SequenceNumber, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -150,11 +150,9 @@ impl ClientTable {
                 cached.insert(remembered.position(), Cached { client, timestamp, bytes });
             }
         }
-        // One bucket may hold all results, and must fit one chunk.
-        let max_bytes = usize::try_from(MAX_CHUNK_BYTES / 2).unwrap_or(usize::MAX);
         Self {
             requests_in_flight: genesis.parameters.requests_in_flight,
-            max_cached_bytes: genesis.parameters.max_cached_result_bytes.min(max_bytes),
+            max_cached_bytes: max_cached_bytes(&genesis.parameters),
             buckets: (0..)
                 .zip(buckets)
                 .filter(|(_, bucket)| !bucket.is_empty())
@@ -164,6 +162,11 @@ impl ClientTable {
             cached_bytes,
             changed: BTreeSet::new(),
         }
+    }
+
+    /// Sets the size of the result cache. It shrinks when the next request is recorded.
+    pub(super) fn set_limits(&mut self, parameters: &Parameters) {
+        self.max_cached_bytes = max_cached_bytes(parameters);
     }
 
     /// Decides whether a request is new, a duplicate, or refused.
@@ -318,6 +321,11 @@ impl ClientTable {
         self.changed.insert(bucket_of(client));
         Arc::make_mut(bucket).get_mut(&client).map(|entry| Arc::make_mut(&mut entry.requests))
     }
+}
+
+/// One bucket may hold all results, and must fit one chunk.
+fn max_cached_bytes(parameters: &Parameters) -> usize {
+    parameters.max_cached_result_bytes.min(usize::try_from(MAX_CHUNK_BYTES / 2).unwrap_or(usize::MAX))
 }
 
 /// The size of results for the purpose of byte limits, overhead included.

@@ -1,8 +1,11 @@
 //! The executor: runs ordered batches on the service, takes checkpoints, and serves and installs states.
 
+mod epochs;
+
 use super::checkpoints::Checkpoints;
 use super::client_chunk::ClientTableError;
-use super::client_table::{ClientTable, Decision, Remembered, size_of_results};
+use super::client_table::{CLIENT_CHUNKS, ClientTable, Decision, Remembered, size_of_results};
+use super::cluster_state::ClusterState;
 use super::frozen::FrozenState;
 use super::installed::{InstalledState, Part};
 use super::membership;
@@ -12,7 +15,7 @@ use super::window::RequestWindow;
 use crate::service::{Context, RestoreError, Service, Snapshot};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
-    Batch, Blobs, CheckpointState, ClientId, ClientRole, ClientStatus, Domain, Epoch, FetchState, Genesis, MembershipResult,
+    Batch, Blobs, Chain, CheckpointState, ClientId, ClientRole, ClientStatus, Domain, Epoch, FetchState, Genesis, MembershipResult,
     Outcome, Reply, Request, RequestState, SequenceNumber, Signed, StableCertificate, StateReply, Timestamp, Verified, View,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,8 +41,13 @@ const MAX_HASHED_AHEAD: usize = 128;
 /// [`serve`](Self::serve) may be called at any time. A replica that is too far behind fetches a state with a
 /// [`Transfer`](super::Transfer) and calls [`install`](Self::install).
 pub struct Executor<S> {
+    /// The domain of requests.
     domain: Domain,
+    /// The genesis, as amended by the changes in effect.
     genesis: Arc<Genesis>,
+    cluster: ClusterState,
+    /// The epoch that orders the batches. It is ahead of the state's while a newer state is being fetched.
+    entered: Epoch,
     service: S,
     service_tree: MerkleTree,
     /// The service's chunks that have changed and are not hashed yet.
@@ -122,7 +130,8 @@ pub enum InstallError {
 impl<S: Service> Executor<S> {
     /// Starts at the genesis state. `service` must be in its initial state.
     pub fn new(genesis: Arc<Genesis>, mut service: S) -> Self {
-        let domain = Domain { cluster: genesis.cluster_id(), epoch: Epoch(0) };
+        let cluster = ClusterState::new(&Chain::new(genesis.clone()));
+        let domain = *cluster.configuration().domain();
         let clients = ClientTable::new(&genesis);
         let (service_snapshot, clients_snapshot) = (service.snapshot(), clients.snapshot());
         // Discard earlier changes: the trees are built from all chunks.
@@ -144,6 +153,8 @@ impl<S: Service> Executor<S> {
         Self {
             domain,
             genesis,
+            cluster,
+            entered: domain.epoch,
             service,
             service_tree,
             unhashed: BTreeSet::new(),
@@ -165,10 +176,10 @@ impl<S: Service> Executor<S> {
         Ok(executor)
     }
 
-    /// Runs the next batch. Any other sequence number is refused without effect (R7).
+    /// Runs the next batch. Any other sequence number is refused without effect (R7), as is one beyond the end of the epoch.
     pub fn execute(&mut self, ordered: &Ordered) -> Result<Executed, OutOfOrder> {
         let expected = self.executed.next();
-        if ordered.sequence != expected || expected == self.executed {
+        if ordered.sequence != expected || expected == self.executed || self.has_ended_epoch() {
             return Err(OutOfOrder { asked: ordered.sequence, expected });
         }
         let replies = ordered.body.as_ref().map(|batch| self.execute_batch(ordered, batch)).unwrap_or_default();
@@ -214,7 +225,7 @@ impl<S: Service> Executor<S> {
             }
         };
         let Request { client, timestamp, .. } = **request;
-        Reply { epoch: self.domain.epoch, view: ordered.view, client, timestamp, request: digest, sequence, outcome }
+        Reply { epoch: self.configuration().epoch(), view: ordered.view, client, timestamp, request: digest, sequence, outcome }
     }
 
     /// Whether the client's role allows all operations of a request (R8).
@@ -227,11 +238,14 @@ impl<S: Service> Executor<S> {
     /// not reach the service.
     fn run(&mut self, sequence: SequenceNumber, request: &Request) -> Blobs {
         let is_operator = matches!(self.clients.status(request.client), Some(ClientStatus::Operator { .. }));
+        if let Some(result) = self.run_cluster_operation(sequence, request, is_operator) {
+            return Blobs::new(&[result]);
+        }
         let mut budget = self.genesis.service.max_result_bytes;
         let mut results = Vec::with_capacity(request.operations.len());
         for operation in request.operations.each() {
             let mut result = if is_operator {
-                let result = membership::run(&mut self.clients, &self.genesis, operation, budget);
+                let result = membership::run(&mut self.clients, &self.cluster, operation, budget);
                 self.clients_changed |= result == MembershipResult::Done;
                 result.encode()
             } else {
@@ -259,15 +273,16 @@ impl<S: Service> Executor<S> {
 
     /// Takes a checkpoint and returns its digest. The cost is proportional to the changes since the previous one.
     fn freeze(&mut self) -> Digest {
-        let (service, clients) = (self.service.snapshot(), self.clients.snapshot());
+        let (service, clients) = (self.service.snapshot(), self.cluster.snapshot(&self.clients));
         let mut changed = std::mem::take(&mut self.unhashed);
         changed.extend(self.service.changed_chunks());
         self.service_tree.update(&*service, &changed.into_iter().collect::<Vec<_>>());
         self.clients_tree.update(&*clients, &self.clients.changed_chunks());
+        self.clients_tree.update(&*clients, self.cluster.changed_chunk().as_slice());
         let state = CheckpointState {
             sequence: self.executed,
-            epoch: self.domain.epoch,
-            configuration: self.domain.cluster,
+            epoch: self.configuration().epoch(),
+            configuration: self.cluster.digest(),
             service_root: self.service_tree.root(),
             clients_root: self.clients_tree.root(),
             time: self.time,
@@ -291,10 +306,12 @@ impl<S: Service> Executor<S> {
         if state.sequence <= self.executed {
             return Err(InstallError::NotNewer { offered: state.sequence, executed: self.executed });
         }
-        if (state.configuration, state.epoch) != (self.domain.cluster, self.domain.epoch) {
+        let (table, rest) = clients.chunks.split_at(clients.chunks.len().min(CLIENT_CHUNKS as usize));
+        let cluster = self.cluster.restored(rest.first()).ok_or(InstallError::OtherConfiguration)?;
+        if (state.configuration, state.epoch) != (cluster.digest(), cluster.configuration().epoch()) {
             return Err(InstallError::OtherConfiguration);
         }
-        let table = ClientTable::restore(&self.genesis, &clients.chunks)?;
+        let table = ClientTable::restore(&self.genesis, table)?;
         let Part { chunks, leaves } = service;
         self.service.restore(chunks)?;
         let snapshot = self.service.snapshot();
@@ -306,10 +323,13 @@ impl<S: Service> Executor<S> {
         self.unhashed.clear();
         self.clients_tree = MerkleTree::new(clients.leaves);
         self.clients = table;
+        self.cluster = cluster;
         (self.executed, self.time) = (state.sequence, state.time);
-        self.local = frozen(state, snapshot, &self.service_tree, self.clients.snapshot(), &self.clients_tree);
+        self.local = frozen(state, snapshot, &self.service_tree, self.cluster.snapshot(&self.clients), &self.clients_tree);
         self.checkpoints.insert(self.local.clone());
         self.stable(certificate);
+        self.adopt_configuration();
+        self.enter_epoch(self.configuration().epoch());
         Ok(())
     }
 
@@ -338,11 +358,16 @@ impl<S: Service> Executor<S> {
         self.clients.entries().filter_map(|(client, entry)| Some((*client, entry.status.transport_key()?))).collect()
     }
 
+    /// All entries of the client table.
+    pub fn clients(&self) -> impl Iterator<Item = (ClientId, ClientStatus)> {
+        self.clients.entries().map(|(client, entry)| (*client, entry.status))
+    }
+
     /// The cached reply to an executed request (R2).
     pub fn answer(&self, client: ClientId, timestamp: Timestamp, view: View) -> Option<Reply> {
         let remembered = self.clients.remembered(client, timestamp)?;
         Some(Reply {
-            epoch: self.domain.epoch,
+            epoch: self.configuration().epoch(),
             view,
             client,
             timestamp,

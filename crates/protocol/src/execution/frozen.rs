@@ -1,9 +1,10 @@
 //! The immutable state at a checkpoint, for serving to peers and saving to disk.
 
+use super::client_table::CLIENT_CHUNKS;
 use super::installed::SavedHeader;
 use crate::service::Snapshot;
 use pbft_crypto::Digest;
-use pbft_message::{CheckpointState, StableCertificate, StatePart, StateReply, codec};
+use pbft_message::{CheckpointState, HandOff, StableCertificate, StatePart, StateReply, codec};
 use std::fmt;
 use std::sync::Arc;
 
@@ -42,11 +43,14 @@ impl FrozenState {
     /// The header of a saved snapshot, which [`chunks`](Self::chunks) follow.
     /// [`InstalledState::from_saved`](super::InstalledState::from_saved) reads both back.
     pub fn header(&self, certificate: &StableCertificate) -> Vec<u8> {
-        codec::encode(&SavedHeader {
-            certificate: certificate.clone(),
-            state: self.state.clone(),
-            service_chunks: self.service.chunk_count(),
-        })
+        self.header_with(certificate, &[])
+    }
+
+    /// Like [`header`](Self::header), with the hand-offs that make the snapshot verifiable from the genesis alone (R22).
+    pub fn header_with(&self, certificate: &StableCertificate, hand_offs: &[HandOff]) -> Vec<u8> {
+        let header =
+            SavedHeader { certificate: certificate.clone(), state: self.state.clone(), service_chunks: self.service.chunk_count() };
+        if self.clients.chunk_count() > CLIENT_CHUNKS { codec::encode(&(header, hand_offs)) } else { codec::encode(&header) }
     }
 
     /// All chunks, serialised lazily: first the service's, then the client table's.

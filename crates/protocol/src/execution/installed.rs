@@ -4,7 +4,7 @@ use super::client_table::CLIENT_CHUNKS;
 use super::merkle::{chunk_digest, root_of};
 use pbft_crypto::Digest;
 use pbft_message::codec::{self, DecodeError};
-use pbft_message::{Authenticator, CheckpointState, Invalid, StableCertificate, StatePart, Verified};
+use pbft_message::{Authenticator, CheckpointState, HandOff, Invalid, StableCertificate, StatePart, Verified};
 use serde::{Deserialize, Serialize};
 
 /// A complete state, verified against a stable certificate. Only a [`Transfer`](super::Transfer) and
@@ -56,6 +56,19 @@ pub(super) struct SavedHeader {
     pub(super) service_chunks: u32,
 }
 
+/// Decodes a header. Hand-offs follow it exactly if the state has the cluster's chunk, though the list may be empty.
+fn decode_header(bytes: &[u8]) -> Result<(SavedHeader, Option<Vec<HandOff>>), DecodeError> {
+    match codec::decode(bytes) {
+        Ok(header) => Ok((header, None)),
+        Err(error) => codec::decode(bytes).map(|(header, hand_offs)| (header, Some(hand_offs))).map_err(|_| error),
+    }
+}
+
+/// The unverified hand-offs in the header of a saved snapshot (R22).
+pub fn saved_hand_offs(header: &[u8]) -> Vec<HandOff> {
+    decode_header(header).ok().and_then(|(_, hand_offs)| hand_offs).unwrap_or_default()
+}
+
 impl InstalledState {
     /// Reads and verifies the output of [`FrozenState::header`](super::FrozenState::header) and
     /// [`FrozenState::chunks`](super::FrozenState::chunks).
@@ -97,19 +110,24 @@ pub struct SnapshotVerifier {
     certificate: Verified<StableCertificate>,
     state: CheckpointState,
     service_chunks: u64,
+    client_chunks: u64,
     leaves: [Vec<Digest>; 2],
 }
 
 impl SnapshotVerifier {
     /// Verifies the output of [`FrozenState::header`](super::FrozenState::header) and prepares for the chunks.
     pub fn begin(header: &[u8], authenticator: &Authenticator) -> Result<Self, SavedStateError> {
-        let header: SavedHeader = codec::decode(header).map_err(SavedStateError::Header)?;
+        let (header, hand_offs) = decode_header(header).map_err(SavedStateError::Header)?;
+        let chain = authenticator.chain().extend(hand_offs.as_deref().unwrap_or_default());
+        let chain = chain.ok().and_then(|chain| chain.up_to(header.state.epoch));
+        let authenticator = authenticator.with_chain(chain.ok_or(SavedStateError::Certificate(Invalid::BadCertificate))?);
         let certificate = authenticator.verify_stable(header.certificate).map_err(SavedStateError::Certificate)?;
         if !is_certified_by(&header.state, &certificate) {
             return Err(SavedStateError::WrongState);
         }
         let service_chunks = u64::from(header.service_chunks);
-        Ok(Self { certificate, state: header.state, service_chunks, leaves: [Vec::new(), Vec::new()] })
+        let client_chunks = u64::from(CLIENT_CHUNKS).saturating_add(hand_offs.is_some().into());
+        Ok(Self { certificate, state: header.state, service_chunks, client_chunks, leaves: [Vec::new(), Vec::new()] })
     }
 
     /// Adds the next chunk and returns the part that it belongs to.
@@ -145,7 +163,7 @@ impl SnapshotVerifier {
     }
 
     fn expected(&self) -> u64 {
-        self.service_chunks.saturating_add(u64::from(CLIENT_CHUNKS))
+        self.service_chunks.saturating_add(self.client_chunks)
     }
 
     fn found(&self) -> u64 {

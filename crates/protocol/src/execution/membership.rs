@@ -1,10 +1,9 @@
 //! The operations with which operators add, revoke and list clients and rotate their transport keys (R8).
 
 use super::client_table::ClientTable;
+use super::cluster_state::ClusterState;
 use pbft_crypto::PublicKey;
-use pbft_message::{
-    ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, MembershipError, MembershipOperation, MembershipResult,
-};
+use pbft_message::{ClientEntry, ClientId, ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
 
 /// The maximum number of clients in one page of a listing.
 const MAX_LISTED: usize = 100;
@@ -15,22 +14,22 @@ const LIST_ENTRY_BYTES: usize = 128;
 const DONE_BYTES: usize = 4;
 
 /// Runs one operation of an operator. The encoded result fits in `budget` bytes, unless it is a refusal.
-pub fn run(table: &mut ClientTable, genesis: &Genesis, operation: &[u8], budget: usize) -> MembershipResult {
+pub fn run(table: &mut ClientTable, cluster: &ClusterState, operation: &[u8], budget: usize) -> MembershipResult {
     // Refuse if `Done` would be truncated: the operator could not tell whether the operation took effect.
     if budget < DONE_BYTES {
         return MembershipResult::Refused(MembershipError::Malformed);
     }
     let done = match MembershipOperation::decode(operation) {
-        Ok(MembershipOperation::Add { client, role }) => add(table, genesis, &client, role),
+        Ok(MembershipOperation::Add { client, role }) => add(table, cluster, &client, role),
         Ok(MembershipOperation::Revoke { client }) => revoke(table, client),
         Ok(MembershipOperation::List { after }) => return list(table, after, budget),
-        Ok(MembershipOperation::Rotate { client }) => rotate(table, genesis, &client),
+        Ok(MembershipOperation::Rotate { client }) => rotate(table, cluster, &client),
         Err(_) => Err(MembershipError::Malformed),
     };
     done.map_or_else(MembershipResult::Refused, |()| MembershipResult::Done)
 }
 
-fn add(table: &mut ClientTable, genesis: &Genesis, client: &ClientEntry, role: ClientRole) -> Result<(), MembershipError> {
+fn add(table: &mut ClientTable, cluster: &ClusterState, client: &ClientEntry, role: ClientRole) -> Result<(), MembershipError> {
     let ClientEntry { signing_key, transport_key } = *client;
     match table.status(signing_key) {
         None => {}
@@ -40,14 +39,14 @@ fn add(table: &mut ClientTable, genesis: &Genesis, client: &ClientEntry, role: C
     }
     for key in [signing_key.0, transport_key] {
         key.check().map_err(|_| MembershipError::BadKey(key))?;
-        if is_used(table, genesis, key) {
+        if is_used(table, cluster, key) {
             return Err(MembershipError::KeyInUse(key));
         }
     }
     if signing_key.0 == transport_key {
         return Err(MembershipError::KeyInUse(transport_key));
     }
-    let maximum = genesis.parameters.max_clients;
+    let maximum = cluster.configuration().amended().parameters.max_clients;
     if table.entries().count() >= maximum {
         return Err(MembershipError::TooManyClients { maximum: maximum as u64 });
     }
@@ -56,7 +55,7 @@ fn add(table: &mut ClientTable, genesis: &Genesis, client: &ClientEntry, role: C
 }
 
 /// Replaces a transport key. The old key need not be remembered: it authenticated only connections, which cannot be replayed.
-fn rotate(table: &mut ClientTable, genesis: &Genesis, client: &ClientEntry) -> Result<(), MembershipError> {
+fn rotate(table: &mut ClientTable, cluster: &ClusterState, client: &ClientEntry) -> Result<(), MembershipError> {
     let ClientEntry { signing_key, transport_key } = *client;
     let status = match table.status(signing_key) {
         None => return Err(MembershipError::Unknown(signing_key)),
@@ -65,7 +64,7 @@ fn rotate(table: &mut ClientTable, genesis: &Genesis, client: &ClientEntry) -> R
         Some(ClientStatus::Operator { .. }) => ClientStatus::Operator { transport_key },
     };
     transport_key.check().map_err(|_| MembershipError::BadKey(transport_key))?;
-    if is_used(table, genesis, transport_key) {
+    if is_used(table, cluster, transport_key) {
         return Err(MembershipError::KeyInUse(transport_key));
     }
     table.set_status(signing_key, status);
@@ -93,9 +92,16 @@ fn list(table: &ClientTable, after: Option<ClientId>, budget: usize) -> Membersh
     MembershipResult::Clients { clients, more }
 }
 
-/// Whether a replica, client or operator already uses this key. All signing and transport keys must be distinct.
-fn is_used(table: &ClientTable, genesis: &Genesis, key: PublicKey) -> bool {
-    let replicas = genesis.replicas.iter().flat_map(|entry| [entry.signing_key, entry.transport_key]);
-    let clients = table.entries().flat_map(|(client, entry)| [Some(client.0), entry.status.transport_key()]);
-    replicas.chain(clients.flatten()).any(|other| other == key)
+/// Whether a replica, client or operator uses this key, or is about to. All signing and transport keys must be distinct, and a
+/// replica's keys are never reused.
+fn is_used(table: &ClientTable, cluster: &ClusterState, key: PublicKey) -> bool {
+    let replicas = cluster.configuration().history().flat_map(|configuration| &configuration.amended().replicas);
+    let joining = cluster.pending().into_iter().flat_map(|change| change.amendment.new_keys());
+    let mut others = replicas.flat_map(|entry| [entry.signing_key, entry.transport_key]).chain(joining);
+    others.any(|other| other == key) || is_in_table(table, key)
+}
+
+/// Whether a client or operator uses this key, or used it to sign.
+pub fn is_in_table(table: &ClientTable, key: PublicKey) -> bool {
+    table.entries().any(|(client, entry)| client.0 == key || entry.status.transport_key() == Some(key))
 }

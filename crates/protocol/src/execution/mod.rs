@@ -12,6 +12,7 @@
 mod checkpoints;
 mod client_chunk;
 mod client_table;
+mod cluster_state;
 mod compat;
 mod executor;
 mod frozen;
@@ -32,7 +33,7 @@ pub use client_table::{CLIENT_CHUNKS, ClientTable, Decision, Remembered};
 pub use compat::*;
 pub use executor::{Executed, Executor, InstallError, Ordered, OutOfOrder};
 pub use frozen::FrozenState;
-pub use installed::{InstalledState, SavedStateError, SnapshotVerifier};
+pub use installed::{InstalledState, SavedStateError, SnapshotVerifier, saved_hand_offs};
 pub use merkle::{MerkleTree, chunk_digest, root_of};
 pub use poison::Poison;
 pub use state_transfer::{ReplyOutcome, Transfer};

@@ -1,7 +1,8 @@
 //! The certified contents of a backup, apart from the state's chunks.
 
 use pbft_message::{
-    Authenticator, Batch, Blob, CommitCertificate, NULL_DIGEST, Proposal, SequenceNumber, StableCertificate, Verified, View, codec,
+    Authenticator, Batch, Blob, CommitCertificate, HandOff, NULL_DIGEST, Proposal, SequenceNumber, StableCertificate, Verified,
+    View, codec,
 };
 use pbft_protocol::agreement::Record;
 use pbft_protocol::execution::Ordered;
@@ -10,6 +11,8 @@ use pbft_protocol::execution::Ordered;
 #[derive(Clone, Debug)]
 pub struct BackupContents {
     pub(super) certificate: Option<StableCertificate>,
+    /// The hand-offs up to the checkpoint. They lead to the epoch of the batches (R22).
+    pub(super) hand_offs: Vec<HandOff>,
     /// Consecutive, starting right after the checkpoint.
     pub(super) batches: Vec<CommittedBatch>,
 }
@@ -20,9 +23,19 @@ impl BackupContents {
         self.certificate.as_ref()
     }
 
+    /// The verified hand-offs that lead from the genesis to the epoch of the backup's batches (R22).
+    pub fn hand_offs(&self) -> &[HandOff] {
+        &self.hand_offs
+    }
+
     /// The sequence number of the state.
     pub fn checkpoint(&self) -> SequenceNumber {
         self.certificate.as_ref().map_or(SequenceNumber::GENESIS, |certificate| certificate.sequence)
+    }
+
+    /// The journal records from which a replica executes the batches.
+    pub(crate) fn records(&self) -> impl Iterator<Item = Record> {
+        self.batches.iter().flat_map(CommittedBatch::records)
     }
 
     /// The last sequence number whose effects the backup holds.
@@ -33,7 +46,7 @@ impl BackupContents {
 
 /// A batch with the proof that it is committed.
 #[derive(Clone, Debug)]
-pub(super) struct CommittedBatch {
+pub(crate) struct CommittedBatch {
     pub certificate: Verified<CommitCertificate>,
     /// `None` for the null request.
     pub body: Option<Verified<Batch>>,

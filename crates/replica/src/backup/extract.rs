@@ -1,15 +1,14 @@
 //! Extracts a backup from a replica's data directory, without modifying it.
 
 use super::contents::{BackupContents, CommittedBatch};
-use super::{BackupError, read_records};
+use super::{BackupError, broken_chain, read_records};
+use crate::commit_log::CommitLog;
+use crate::epoch_log::{extend_chain, records_in};
 use crate::snapshots::choose_snapshot;
-use pbft_crypto::Digest;
-use pbft_message::{Authenticator, Batch, CommitCertificate, NULL_DIGEST, Proposal, SequenceNumber, StableCertificate, Verified};
-use pbft_protocol::agreement::Record;
-use pbft_protocol::execution::{Executor, FrozenState, InstalledState};
+use pbft_message::{Authenticator, Epoch, SequenceNumber, StableCertificate};
+use pbft_protocol::execution::{Executor, FrozenState, InstalledState, saved_hand_offs};
 use pbft_protocol::service::Service;
 use pbft_storage::{Disk, Identity, Snapshots, write_backup};
-use std::collections::BTreeMap;
 
 /// A replica's newest stable state and the batches that it has committed since, ready to be written.
 #[derive(Debug)]
@@ -30,32 +29,39 @@ impl Backup {
         authenticator: &Authenticator,
     ) -> Result<Self, BackupError> {
         let (owner, records) = read_records(journal_disk)?;
-        let genesis = authenticator.genesis().clone();
+        let mut chain = extend_chain(authenticator.chain(), &records).map_err(|_| broken_chain())?;
+        let genesis = chain.head().genesis().clone();
         let mut executor = match choose_snapshot(&mut Snapshots::of(snapshot_disk, &owner))? {
             (Some(snapshot), _) => {
-                let saved = InstalledState::from_saved(&snapshot.header, snapshot.chunks, authenticator)?;
+                chain = chain.extend(&saved_hand_offs(&snapshot.header)).map_err(|_| broken_chain())?;
+                let saved =
+                    InstalledState::from_saved(&snapshot.header, snapshot.chunks, &authenticator.with_chain(chain.clone()))?;
                 Executor::restore(genesis, service, saved)?
             }
             (None, Some(damaged)) => return Err(damaged.into()),
             (None, None) => Executor::new(genesis, service),
         };
-        let mut log = CommitLog::new(records, authenticator);
-        let newest_commit = log.committed.keys().chain(log.stable.keys()).max().copied().unwrap_or_default();
+        let mut newest_commit = chain.start();
         let mut batches = Vec::new();
-        while let Some(batch) = log.take_batch(executor.executed().next(), authenticator) {
-            let sequence = executor.execute(&batch.ordered())?.sequence;
-            batches.push(batch);
-            if let Some(Ok(certificate)) = log.stable.remove(&sequence).map(|certificate| authenticator.verify_stable(certificate))
-            {
-                executor.stable(certificate);
+        for epoch in (chain.after(executor.executed()).epoch().0..=chain.epoch().0).map(Epoch) {
+            let Some(authenticator) = chain.up_to(epoch).map(|chain| authenticator.with_chain(chain)) else { break };
+            let mut log = CommitLog::new(records_in(&records, epoch), &authenticator);
+            log.stable.extend(chain.since(epoch).first().map(|hand_off| (hand_off.end(), hand_off.certificate.clone())));
+            if epoch == chain.epoch() {
+                newest_commit =
+                    log.committed.keys().chain(log.stable.keys()).fold(newest_commit, |newest, other| newest.max(*other));
             }
+            executor.enter_epoch(epoch);
+            batches.extend(replay(&mut executor, log, &authenticator)?);
         }
         let (state, certificate) = executor.servable().last().and_then(|sequence| executor.frozen(*sequence)).unzip();
         batches.retain(|batch| certificate.as_ref().is_none_or(|stable| batch.certificate.sequence > stable.sequence));
         if state.is_none() && batches.is_empty() {
             return Err(BackupError::NothingStable);
         }
-        Ok(Self { owner, state, contents: BackupContents { certificate, batches }, newest_commit })
+        let hand_offs =
+            chain.after(certificate.as_ref().map_or(SequenceNumber::GENESIS, |stable| stable.sequence)).hand_offs().to_vec();
+        Ok(Self { owner, state, contents: BackupContents { certificate, hand_offs, batches }, newest_commit })
     }
 
     /// The certificate and the batches.
@@ -72,7 +78,8 @@ impl Backup {
     /// Writes the backup durably. An existing file is replaced atomically.
     pub fn write<D: Disk>(&self, disk: &mut D, file: &str) -> Result<(), BackupError> {
         let stable = self.state.as_ref().zip(self.contents.certificate());
-        let header = stable.map(|(state, certificate)| state.header(certificate)).unwrap_or_default();
+        let header =
+            stable.map(|(state, certificate)| state.header_with(certificate, &self.contents.hand_offs)).unwrap_or_default();
         let batches = self.contents.batches.iter().map(CommittedBatch::encode).collect();
         let chunks = self.state.iter().flat_map(FrozenState::chunks).map(Ok);
         Ok(write_backup(disk, file, (&self.owner, self.contents.checkpoint().0), (&header, batches), chunks)?)
@@ -89,36 +96,21 @@ pub fn newest_stable_state<D: Disk, S: Service>(
     backup.state.zip(backup.contents.certificate).ok_or(BackupError::NothingStable)
 }
 
-/// The bodies and certificates in a journal.
-#[derive(Default)]
-struct CommitLog {
-    bodies: BTreeMap<Digest, Verified<Batch>>,
-    committed: BTreeMap<SequenceNumber, CommitCertificate>,
-    stable: BTreeMap<SequenceNumber, StableCertificate>,
-}
-
-impl CommitLog {
-    fn new(records: Vec<Record>, authenticator: &Authenticator) -> Self {
-        let mut log = Self::default();
-        for record in records {
-            match record {
-                Record::Body(body) => {
-                    if let Proposal::Valid(batch) = authenticator.verify_body(body) {
-                        log.bodies.insert(batch.digest(), batch);
-                    }
-                }
-                Record::Committed(certificate) => drop(log.committed.insert(certificate.sequence, certificate)),
-                Record::Stable(certificate) => drop(log.stable.insert(certificate.sequence, certificate)),
-                _ => {}
-            }
+/// Executes one epoch's batches up to the first that is missing or void, and returns them.
+fn replay<S: Service>(
+    executor: &mut Executor<S>,
+    mut log: CommitLog,
+    authenticator: &Authenticator,
+) -> Result<Vec<CommittedBatch>, BackupError> {
+    let mut batches = Vec::new();
+    while !executor.has_ended_epoch()
+        && let Some(batch) = log.take_batch(executor.executed().next(), authenticator)
+    {
+        let sequence = executor.execute(&batch.ordered())?.sequence;
+        batches.push(batch);
+        if let Some(Ok(certificate)) = log.stable.remove(&sequence).map(|certificate| authenticator.verify_stable(certificate)) {
+            executor.stable(certificate);
         }
-        log
     }
-
-    /// Removes the batch at `sequence`. Returns it if the log has its body and a valid certificate.
-    fn take_batch(&mut self, sequence: SequenceNumber, authenticator: &Authenticator) -> Option<CommittedBatch> {
-        let certificate = authenticator.verify_committed(self.committed.remove(&sequence)?).ok()?;
-        let body = self.bodies.get(&certificate.digest).cloned();
-        (body.is_some() || certificate.digest == NULL_DIGEST).then_some(CommittedBatch { certificate, body })
-    }
+    Ok(batches)
 }

@@ -2,10 +2,12 @@
 
 use super::contents::{BackupContents, CommittedBatch};
 use super::{BackupError, read_records};
+use crate::epoch_log::{EpochCursor, hand_off_in};
 use crate::snapshots::{choose_snapshot, commits_all};
 use pbft_crypto::Digest;
-use pbft_message::{NULL_DIGEST, SequenceNumber, StableCertificate, Verified, batch_digest, codec};
+use pbft_message::{Epoch, NULL_DIGEST, SequenceNumber, StableCertificate, Verified, batch_digest, codec};
 use pbft_protocol::agreement::Record;
+use pbft_protocol::execution::saved_hand_offs;
 use pbft_storage::{Disk, Identity, Journal, OpenError, SnapshotError, SnapshotReader, Snapshots, write_snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +31,8 @@ pub fn restore_snapshot<D: Disk, F: Disk>(
     snapshot: SnapshotReader<F>,
     certificate: &Verified<StableCertificate>,
 ) -> Result<RestoredInto, BackupError> {
-    restore_backup(disks, identity, snapshot, &BackupContents { certificate: Some((**certificate).clone()), batches: Vec::new() })
+    let (certificate, hand_offs) = (Some((**certificate).clone()), saved_hand_offs(snapshot.header()));
+    restore_backup(disks, identity, snapshot, &BackupContents { certificate, hand_offs, batches: Vec::new() })
 }
 
 /// Adds the parts of a backup that a data directory lacks. `contents` must be the result of
@@ -52,12 +55,20 @@ pub fn restore_backup<D: Disk, F: Disk>(
         Err(error) => return Err(error),
     };
     check_compatible(&records, contents)?;
+    let mut cursor = EpochCursor::default();
+    let epoch = records.iter().fold(Epoch(0), |_, record| cursor.advance(record));
+    let hand_offs = contents.hand_offs.iter().filter(|hand_off| hand_off.epoch() >= epoch);
+    let hand_offs = hand_offs.map(|hand_off| Record::HandOff(Box::new(hand_off.clone())));
+    // A journal takes no certificates of an epoch that it has left, so it gets only the state from such a backup.
+    let is_current = epoch.0 <= contents.hand_offs.len() as u64;
     let mut snapshots = Snapshots::open(&mut snapshot_disk, identity)?;
     let readable = SequenceNumber(choose_snapshot(&mut snapshots)?.0.map_or(0, |snapshot| snapshot.sequence));
     let stable = records.iter().filter_map(|record| if let Record::Stable(stable) = record { Some(stable.sequence) } else { None });
     let (stable, checkpoint) = (stable.max().unwrap_or_default(), contents.checkpoint());
-    let needs_state = !commits_all(&records, readable.0, checkpoint.0);
-    let missing = missing_batches(&records, readable, contents)?;
+    // Across a change of epoch the journal's certificates may be void, so they prove nothing.
+    let is_same_epoch = contents.hand_offs.last().is_none_or(|last| last.end() <= readable);
+    let needs_state = if is_same_epoch { !commits_all(&records, readable.0, checkpoint.0) } else { readable < checkpoint };
+    let missing = if is_current { missing_batches(&records, readable, contents)? } else { Vec::new() };
     if !needs_state && missing.is_empty() {
         return Err(BackupError::NotNewer { here: stable.max(readable), offered: contents.last_sequence() });
     }
@@ -65,8 +76,9 @@ pub fn restore_backup<D: Disk, F: Disk>(
         snapshots.adopt(file)?;
         snapshots.keep_newest(2, checkpoint.0)?;
     }
-    let certificate = contents.certificate.clone().filter(|_| needs_state || checkpoint > stable).map(Record::Stable);
-    let added = certificate.into_iter().chain(missing.iter().copied().flat_map(CommittedBatch::records));
+    let certificate =
+        contents.certificate.clone().filter(|_| is_current && (needs_state || checkpoint > stable)).map(Record::Stable);
+    let added = hand_offs.chain(certificate).chain(missing.iter().copied().flat_map(CommittedBatch::records));
     if let Some(mut journal) = journal {
         append(&mut journal, added)?;
         return Ok(RestoredInto::Journal);
@@ -132,12 +144,21 @@ fn missing_batches<'a>(
     contents: &'a BackupContents,
 ) -> Result<Vec<&'a CommittedBatch>, BackupError> {
     let (mut committed, mut bodies) = (BTreeMap::<SequenceNumber, Digest>::new(), BTreeSet::from([NULL_DIGEST]));
+    let mut start = SequenceNumber::GENESIS;
     for record in records {
         match record {
             Record::Committed(certificate) => _ = committed.insert(certificate.sequence, certificate.digest),
             Record::Body(body) => _ = bodies.insert(batch_digest(body)),
             _ => {}
         }
+        // What an epoch ordered beyond its end is void (R22).
+        if let Some(hand_off) = hand_off_in(record).filter(|hand_off| hand_off.end() > start) {
+            start = hand_off.end();
+            committed.retain(|sequence, _| *sequence <= start);
+        }
+    }
+    if contents.hand_offs.last().is_some_and(|last| last.end() > start) {
+        committed.clear();
     }
     let mut missing = Vec::new();
     for batch in contents.batches.iter().filter(|batch| batch.certificate.sequence > snapshot) {

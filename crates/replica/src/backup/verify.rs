@@ -1,9 +1,9 @@
 //! Verifies and reads a backup, using only the genesis.
 
-use super::BackupError;
 use super::contents::{BackupContents, CommittedBatch};
-use pbft_message::{Authenticator, CheckpointState, SequenceNumber, StableCertificate, StatePart, Verified};
-use pbft_protocol::execution::{Executor, InstalledState, SavedStateError, SnapshotVerifier};
+use super::{BackupError, broken_chain};
+use pbft_message::{Authenticator, CheckpointState, Epoch, SequenceNumber, StableCertificate, StatePart, Verified};
+use pbft_protocol::execution::{Executor, InstalledState, SavedStateError, SnapshotVerifier, saved_hand_offs};
 use pbft_protocol::service::Service;
 use pbft_storage::{Disk, SnapshotReader};
 
@@ -26,31 +26,39 @@ pub enum InvalidBackup {
 
 /// Checks that a backup is intact, that a quorum certified its state, and that a quorum committed each of its batches.
 pub fn verify_backup<D: Disk>(mut file: SnapshotReader<D>, authenticator: &Authenticator) -> Result<BackupContents, InvalidBackup> {
-    let attachments = file.take_attachments();
+    let (attachments, header) = (file.take_attachments(), file.header().to_vec());
     let certificate = check_state(file, authenticator, !attachments.is_empty(), |_, _| {})?;
-    check_batches(certificate, attachments, authenticator)
+    check_batches(certificate, &header, attachments, authenticator)
 }
 
 /// Checks a backup as [`verify_backup`] does, and returns `service` in the state after the backup's last batch.
 ///
 /// `service` must be in its initial state, with the parameters of the backup's genesis.
 pub fn replay_backup<D: Disk, S: Service>(
-    mut file: SnapshotReader<D>,
+    file: SnapshotReader<D>,
     service: S,
     authenticator: &Authenticator,
 ) -> Result<S, InvalidBackup> {
-    let (attachments, header, mut chunks) = (file.take_attachments(), file.header().to_vec(), Vec::new());
-    let certificate = check_state(file, authenticator, !attachments.is_empty(), |_, chunk| chunks.push(chunk))?;
-    let contents = check_batches(certificate, attachments, authenticator)?;
-    let mut executor = Executor::new(authenticator.genesis().clone(), service);
-    if contents.certificate.is_some() {
-        let state = InstalledState::from_saved(&header, chunks, authenticator).map_err(BackupError::from)?;
-        executor.install(state).map_err(BackupError::from)?;
-    }
+    let (state, contents) = read_backup(file, authenticator)?;
+    let mut executor = Executor::new(authenticator.chain().head().genesis().clone(), service);
+    state.map(|state| executor.install(state)).transpose().map_err(BackupError::from)?;
+    executor.enter_epoch(Epoch(contents.hand_offs.len() as u64));
     for batch in &contents.batches {
         executor.execute(&batch.ordered()).map_err(BackupError::from)?;
     }
     Ok(executor.into_service())
+}
+
+/// Checks a backup, and returns its state and its other contents.
+pub(crate) fn read_backup<D: Disk>(
+    mut file: SnapshotReader<D>,
+    authenticator: &Authenticator,
+) -> Result<(Option<InstalledState>, BackupContents), InvalidBackup> {
+    let (attachments, header, mut chunks) = (file.take_attachments(), file.header().to_vec(), Vec::new());
+    let certificate = check_state(file, authenticator, !attachments.is_empty(), |_, chunk| chunks.push(chunk))?;
+    let contents = check_batches(certificate, &header, attachments, authenticator)?;
+    let state = contents.certificate.is_some().then(|| InstalledState::from_saved(&header, chunks, authenticator));
+    Ok((state.transpose().map_err(BackupError::from)?, contents))
 }
 
 /// Checks the state and returns its certificate. A backup from before the first stable checkpoint has batches only.
@@ -72,10 +80,14 @@ fn check_state<D: Disk>(
 
 fn check_batches(
     certificate: Option<StableCertificate>,
+    header: &[u8],
     attachments: Vec<Vec<u8>>,
     authenticator: &Authenticator,
 ) -> Result<BackupContents, InvalidBackup> {
-    let mut contents = BackupContents { certificate, batches: Vec::new() };
+    let checkpoint = certificate.as_ref().map_or(SequenceNumber::GENESIS, |certificate| certificate.sequence);
+    let chain = authenticator.chain().extend(&saved_hand_offs(header)).map_err(|_| broken_chain())?.after(checkpoint);
+    let mut contents = BackupContents { certificate, hand_offs: chain.hand_offs().to_vec(), batches: Vec::new() };
+    let authenticator = &authenticator.with_chain(chain);
     for attachment in attachments {
         let sequence = contents.last_sequence().next();
         let batch = CommittedBatch::verify(&attachment, sequence, authenticator);
@@ -85,7 +97,7 @@ fn check_batches(
 }
 
 fn check_cluster<D: Disk>(file: &SnapshotReader<D>, authenticator: &Authenticator) -> Result<(), BackupError> {
-    if file.identity().cluster == authenticator.genesis().cluster_id() { Ok(()) } else { Err(file.foreign().into()) }
+    if file.identity().cluster == authenticator.chain().cluster_id() { Ok(()) } else { Err(file.foreign().into()) }
 }
 
 /// Checks, chunk by chunk, that a snapshot is intact, that its certificate is valid in this cluster, and that its chunks match

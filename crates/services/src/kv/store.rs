@@ -51,6 +51,13 @@ impl KeyValueStore {
         self.revision
     }
 
+    /// Raises the revision without changing any entry. A successor cluster does this once, before it starts, so that it never
+    /// issues the revision of a lost write again.
+    pub fn skip_revisions(&mut self, margin: u64) {
+        self.revision = self.revision.saturating_add(margin);
+        self.changed.insert(0);
+    }
+
     /// Runs one operation. Its encoded result has at most `max_result_bytes` bytes, except for
     /// [`KvResult::Error`], which may have a few more.
     pub fn apply(&mut self, operation: &Operation, max_result_bytes: usize) -> KvResult {

@@ -89,7 +89,7 @@ impl Promises {
             Record::Halted(_) => self.halted = true,
             Record::Repaired => self.halted = false,
             Record::Learner => self.learner = true,
-            Record::Repair => {}
+            Record::Repair | Record::HandOff(_) | Record::PastEvidence(..) => {}
         }
     }
 

@@ -6,6 +6,7 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
+    /// A note on a healthy cluster.
     Ok,
     /// The cluster works, but tolerates fewer faults than it should.
     Warning,
@@ -45,7 +46,7 @@ impl Finding {
 /// The output of `pbft doctor`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Diagnosis {
-    /// True if there are no findings.
+    /// True if there are no warnings or critical findings.
     pub ok: bool,
     pub severity: Severity,
     /// Sorted by severity, most severe first.
@@ -56,7 +57,7 @@ impl Diagnosis {
     pub fn new(mut findings: Vec<Finding>) -> Self {
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         let severity = findings.first().map_or(Severity::Ok, |finding| finding.severity);
-        Self { ok: findings.is_empty(), severity, findings }
+        Self { ok: severity == Severity::Ok, severity, findings }
     }
 }
 

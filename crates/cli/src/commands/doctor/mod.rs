@@ -10,6 +10,7 @@ pub mod fixture;
 mod hosts;
 mod links;
 pub mod observation;
+mod operators;
 mod progress;
 mod round_trips;
 mod voting;
@@ -57,7 +58,7 @@ async fn examine(observer: Observer) -> Result<(Diagnosis, ExitCode), Failure> {
     let next = Instant::now().checked_add(RECHECK_DELAY);
     let first = diagnose(&observer, link_timeout).await;
     let mut diagnosis = Diagnosis::new(first.clone());
-    if !first.is_empty() {
+    if !diagnosis.ok {
         sleep_until(next.unwrap_or_else(Instant::now)).await;
         let second = diagnose(&observer, link_timeout).await;
         let persists = |finding: &Finding| first.iter().any(|before| before.is_same(finding));
@@ -79,8 +80,8 @@ async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
         }
     };
     findings(&Observation {
-        genesis: observer.genesis.clone(),
-        addresses: observer.addresses.clone(),
+        genesis: observer.members(),
+        addresses: observer.addresses(),
         problems: observer.dial_problems(),
         lies: observer.lies(&reports).await,
         seen_by: observer.seen_by(),
@@ -100,16 +101,21 @@ fn findings(observed: &Observation) -> Vec<Finding> {
         round_trips::find,
         clocks::find,
         hosts::find,
+        operators::find,
     ];
     groups.iter().flat_map(|find| find(observed)).collect()
 }
 
 fn show(diagnosis: &Diagnosis) {
-    if diagnosis.findings.is_empty() {
-        return print_text("no problems found: every replica answers, votes and is up to date");
+    if diagnosis.ok {
+        print_text("no problems found: every replica answers, votes and is up to date");
     }
     for Finding { severity, code, message, action, .. } in &diagnosis.findings {
-        let severity = if *severity == Severity::Critical { "CRITICAL" } else { "warning" };
+        let severity = match severity {
+            Severity::Critical => "CRITICAL",
+            Severity::Warning => "warning",
+            Severity::Ok => "note",
+        };
         print_text(&format!("{severity} {code}: {message}.\n    {action}."));
     }
 }

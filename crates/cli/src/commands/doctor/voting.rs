@@ -23,7 +23,7 @@ fn finding(report: &ReplicaReport) -> Option<Finding> {
         "learner" => warning(
             "Learner",
             "lost its journal: it follows the cluster as a learner and never votes under this key again",
-            "Leave it running. The cluster now tolerates one fault fewer; replica keys cannot be replaced",
+            "The cluster now tolerates one fault fewer. Give it new keys: pbft key rotate, then pbft member rotate",
         ),
         NOT_VOTING => warning("NotVoting", "does not vote", "Run pbft doctor with its home or a client's home to learn why"),
         "repairing" => warning(

@@ -1,13 +1,12 @@
 //! `pbft evidence export`: fetches one proof from the cluster and writes it to a file.
 
 use super::list::collect;
-use super::{describe, file};
+use super::{Proof, file};
 use crate::client_home::{ClientOptions, Cluster};
 use crate::failure::Failure;
 use crate::id_prefix::find_by_prefix;
 use crate::output::{escape_path, print_text};
 use pbft_crypto::Digest;
-use pbft_message::Evidence;
 use pbft_node::ExitCode;
 use serde::Serialize;
 use std::path::PathBuf;
@@ -44,9 +43,10 @@ impl Export {
 
     async fn export(&self, cluster: Cluster) -> Result<Output, Failure> {
         let cluster_id = cluster.genesis.cluster_id();
-        let found = collect(cluster).await?;
-        let evidence = find_by_id(&found, &self.id)?;
-        file::write(&self.file, cluster_id, evidence)?;
+        let found = collect(&cluster).await?;
+        let proof = find_by_id(&found, &self.id)?;
+        let evidence = &proof.evidence;
+        file::write(&self.file, proof)?;
         Ok(Output {
             ok: true,
             id: evidence.id().to_string(),
@@ -54,13 +54,13 @@ impl Export {
             accused: evidence.accused().0.0,
             kind: evidence.kind().name(),
             file: self.file.clone(),
-            description: describe(evidence),
+            description: proof.describe(),
         })
     }
 }
 
-fn find_by_id<'a>(found: &'a [Evidence], id: &str) -> Result<&'a Evidence, Failure> {
-    find_by_prefix(found, |evidence| evidence.id(), id)?.ok_or_else(|| {
+fn find_by_id<'a>(found: &'a [Proof], id: &str) -> Result<&'a Proof, Failure> {
+    find_by_prefix(found, |proof| proof.evidence.id(), id)?.ok_or_else(|| {
         let message = format!("no reachable replica holds evidence with the id {id:?}: see pbft evidence list");
         Failure::new(ExitCode::No, "NoSuchEvidence", message)
     })

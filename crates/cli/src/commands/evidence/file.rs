@@ -1,14 +1,18 @@
-//! The evidence file format: a cluster id and one proof. A third party needs only this file and the genesis to verify it.
+//! The evidence file format: a cluster id, one proof and, after epoch 0, the hand-offs up to its epoch.
+//! A third party needs only this file and the genesis to verify it.
 
+use super::Proof;
 use crate::failure::Failure;
 use crate::files::write_failure;
 use crate::testnet::make_folder;
 use pbft_crypto::Digest;
 use pbft_files::{Kind, Limit, ReadError, read_bytes};
-use pbft_message::{Evidence, codec};
+use pbft_message::{Evidence, HandOff, codec};
 use std::path::{Path, PathBuf};
 
-/// The first bytes of every evidence file.
+/// The first bytes of a file with hand-offs.
+const MAGIC_WITH_HAND_OFFS: &[u8] = b"pbft evidence 2\n";
+/// The first bytes of a file from epoch 0.
 const MAGIC: &[u8] = b"pbft evidence 1\n";
 
 /// The first bytes of every version of the format.
@@ -19,28 +23,36 @@ const EVIDENCE: Kind = Kind { name: "an evidence file", private: false, replaces
 const LIMIT: Limit = Limit { name: EVIDENCE.name, bytes: codec::MAX_ENCODED_BYTES as u64 + (1 << 20) };
 
 /// Writes a proof to `ID.evidence` in `folder`, creating the folder if needed.
-pub fn write_into(folder: &Path, cluster: Digest, evidence: &Evidence) -> Result<PathBuf, Failure> {
+pub fn write_into(folder: &Path, proof: &Proof) -> Result<PathBuf, Failure> {
     make_folder(folder)?;
-    let path = folder.join(format!("{}.evidence", evidence.id()));
-    write(&path, cluster, evidence)?;
+    let path = folder.join(format!("{}.evidence", proof.evidence.id()));
+    write(&path, proof)?;
     Ok(path)
 }
 
 /// Writes a proof to `path`, unless that holds another kind of file.
-pub fn write(path: &Path, cluster: Digest, evidence: &Evidence) -> Result<(), Failure> {
-    EVIDENCE.write(path, &encode(cluster, evidence)).map_err(|error| write_failure(path, &error))
+pub fn write(path: &Path, proof: &Proof) -> Result<(), Failure> {
+    EVIDENCE
+        .write(path, &encode(proof.chain.cluster_id(), &proof.evidence, proof.chain.hand_offs()))
+        .map_err(|error| write_failure(path, &error))
 }
 
 /// Encodes the contents of an evidence file.
-pub fn encode(cluster: Digest, evidence: &Evidence) -> Vec<u8> {
-    [MAGIC, &codec::encode(&(cluster, evidence))].concat()
+pub fn encode(cluster: Digest, evidence: &Evidence, hand_offs: &[HandOff]) -> Vec<u8> {
+    match hand_offs {
+        [] => [MAGIC, &codec::encode(&(cluster, evidence))].concat(),
+        _ => [MAGIC_WITH_HAND_OFFS, &codec::encode(&(cluster, evidence, hand_offs))].concat(),
+    }
 }
 
-/// Decodes the cluster id and the proof without verifying them.
-pub fn decode(bytes: &[u8]) -> Result<(Digest, Evidence), String> {
+/// Decodes the cluster id, the proof and the hand-offs without verifying them.
+pub fn decode(bytes: &[u8]) -> Result<(Digest, Evidence, Vec<HandOff>), String> {
     let truncated = || format!("it is truncated or damaged ({} bytes): copy or export it again", bytes.len());
+    if let Some(encoded) = bytes.strip_prefix(MAGIC_WITH_HAND_OFFS) {
+        return codec::decode(encoded).map_err(|_| truncated());
+    }
     match bytes.strip_prefix(MAGIC) {
-        Some(encoded) => codec::decode(encoded).map_err(|_| truncated()),
+        Some(encoded) => codec::decode(encoded).map(|(cluster, evidence)| (cluster, evidence, Vec::new())).map_err(|_| truncated()),
         None if MAGIC.starts_with(bytes) => Err(truncated()),
         None if is_converted(bytes) => Err("it was converted as text: copy it again in binary mode".to_owned()),
         None if bytes.starts_with(SIGNATURE) => Err("it has a newer format: use the version of pbft that wrote it".to_owned()),
@@ -51,7 +63,7 @@ pub fn decode(bytes: &[u8]) -> Result<(Digest, Evidence), String> {
 /// Whether the header gained CRLF, a byte order mark or UTF-16.
 fn is_converted(bytes: &[u8]) -> bool {
     let start = bytes.iter().take(64).filter(|byte| byte.is_ascii() && !matches!(byte, 0 | b'\r'));
-    start.take(MAGIC.len()).eq(MAGIC)
+    [MAGIC, MAGIC_WITH_HAND_OFFS].into_iter().any(|magic| start.clone().take(magic.len()).eq(magic))
 }
 
 /// Reads an evidence file.

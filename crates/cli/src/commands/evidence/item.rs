@@ -1,8 +1,9 @@
 //! One row of the evidence listings of `pbft evidence list` and `pbft audit`.
 
-use super::describe_kind;
+use super::{Proof, describe_kind};
 use crate::output::{escape_path, print_table, print_text};
-use pbft_message::{Evidence, EvidenceKind};
+use pbft_crypto::PublicKey;
+use pbft_message::EvidenceKind;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -14,7 +15,10 @@ const ID_DIGITS: usize = 16;
 #[derive(Serialize)]
 pub struct Item {
     id: String,
+    /// The replica's id in `epoch`.
     accused: u32,
+    accused_key: Option<PublicKey>,
+    epoch: u64,
     kind: EvidenceKind,
     view: u64,
     /// `None` if the offence does not concern a single sequence number.
@@ -24,11 +28,14 @@ pub struct Item {
 }
 
 impl Item {
-    pub fn new(evidence: &Evidence, file: Option<PathBuf>) -> Self {
+    pub fn new(proof: &Proof, file: Option<PathBuf>) -> Self {
+        let evidence = &proof.evidence;
         let (accused, view, sequence) = evidence.accused();
         Self {
             id: evidence.id().to_string(),
             accused: accused.0,
+            accused_key: proof.accused_key(),
+            epoch: proof.chain.epoch().0,
             kind: evidence.kind(),
             view: view.0,
             sequence: sequence.map(|sequence| sequence.0),
@@ -42,9 +49,9 @@ pub fn print_items(items: &[Item]) {
     let row = |item: &Item| {
         let sequence = item.sequence.map(|sequence| sequence.to_string()).unwrap_or_default();
         let id = item.id.chars().take(ID_DIGITS).collect();
-        [id, item.accused.to_string(), item.kind.name().to_owned(), item.view.to_string(), sequence]
+        [id, item.accused.to_string(), item.kind.name().to_owned(), item.epoch.to_string(), item.view.to_string(), sequence]
     };
-    print_table(&["id", "replica", "offence", "view", "sequence"], items.iter().map(row));
+    print_table(&["id", "replica", "offence", "epoch", "view", "sequence"], items.iter().map(row));
     for kind in items.iter().map(|item| item.kind).collect::<BTreeSet<_>>() {
         print_text(&format!("{}: {}", kind.name(), describe_kind(kind)));
     }

@@ -1,12 +1,12 @@
 //! `pbft evidence list`: fetches and verifies the replicas' evidence, and saves it to files.
 
-use super::{Item, file, print_items};
+use super::{Item, Proof, file, print_items};
 use crate::client_home::{ClientOptions, Cluster};
 use crate::failure::Failure;
 use crate::output::{print_stderr, print_text};
-use pbft_crypto::Digest;
-use pbft_message::{Authenticator, Evidence, Lie};
+use pbft_message::{Chain, Epoch, Lie};
 use pbft_node::ExitCode;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -22,54 +22,66 @@ pub struct List {
 impl List {
     pub fn run(self) -> ExitCode {
         let folder = self.output_dir.clone().unwrap_or_else(|| self.options.home.join("evidence"));
-        let found = self.options.run(|cluster| async {
-            let id = cluster.genesis.cluster_id();
-            Ok((id, collect(cluster).await?))
-        });
-        let found = found.and_then(|(id, evidence)| write_all(&folder, id, &one_per_offence(evidence)));
-        self.options.format.end(found.map(|items| (items, ExitCode::Yes)), |items| show(items))
+        let found = self.options.run(|cluster| async move { Ok((collect(&cluster).await?, cluster.client.chain())) });
+        let (proofs, chain) = match found {
+            Ok((proofs, chain)) => (one_per_offence(proofs), chain),
+            Err(failure) => return self.options.format.fail(&failure),
+        };
+        self.options
+            .format
+            .end(write_all(&folder, &proofs).map(|items| (items, ExitCode::Yes)), |items| show(items, &proofs, &chain))
     }
 }
 
-/// Fetches evidence from all reachable replicas and returns the distinct valid proofs.
-pub async fn collect(cluster: Cluster) -> Result<Vec<Evidence>, Failure> {
+/// Fetches evidence of all epochs from all reachable replicas, and returns the distinct valid proofs.
+pub async fn collect(cluster: &Cluster) -> Result<Vec<Proof>, Failure> {
     match cluster.client.wait_for_quorum(cluster.timeout).await {
         Err(error) if cluster.client.connected().is_empty() => return Err(cluster.failure(&error)),
         _ => {} // proofs are verified locally, so one replica is enough
     }
-    let authenticator = Authenticator::new(cluster.genesis.clone());
-    let mut found = BTreeMap::new();
+    cluster.client.refresh_chain(cluster.timeout).await;
     // Allow the full timeout: a proof can be as large as a batch, and the link may be slow.
-    for (replica, pieces) in cluster.client.evidence(cluster.timeout).await {
-        for piece in pieces {
-            let id = piece.id();
-            if found.contains_key(&id) {
-                continue;
-            }
-            match authenticator.verify_evidence(piece.clone()) {
-                Ok(_) => drop(found.insert(id, piece)),
+    let (current, chain) = (cluster.client.evidence(cluster.timeout).await, cluster.client.chain());
+    let current =
+        current.into_iter().map(|(replica, pieces)| (replica, pieces.into_iter().map(|piece| (chain.epoch(), piece)).collect()));
+    let mut found = BTreeMap::new();
+    for (replica, pieces) in cluster.client.past_evidence(cluster.timeout).await.into_iter().chain(current) {
+        for (epoch, piece) in pieces {
+            let Entry::Vacant(entry) = found.entry(piece.id()) else { continue };
+            match Proof::verify(&chain, epoch, piece) {
+                Ok(proof) => drop(entry.insert(proof)),
                 Err(invalid) => print_stderr(&format!("pbft: replica {replica} sent invalid evidence: {invalid}")),
             }
         }
     }
-    let mut evidence: Vec<Evidence> = found.into_values().collect();
-    evidence.sort_by_key(Evidence::accused);
-    Ok(evidence)
+    let mut proofs: Vec<Proof> = found.into_values().collect();
+    proofs.sort_by_key(|proof| (proof.chain.epoch(), proof.evidence.accused()));
+    Ok(proofs)
 }
 
 /// Keeps one proof per offence, matching the count in `pbft status`. Replicas may hold different proofs of the same offence.
-fn one_per_offence(evidence: Vec<Evidence>) -> Vec<Evidence> {
-    let mut known: BTreeSet<Lie> = BTreeSet::new();
-    evidence.into_iter().filter(|piece| known.insert(piece.lie())).collect()
+fn one_per_offence(proofs: Vec<Proof>) -> Vec<Proof> {
+    let mut known: BTreeSet<(Epoch, Lie)> = BTreeSet::new();
+    proofs.into_iter().filter(|proof| known.insert((proof.chain.epoch(), proof.evidence.lie()))).collect()
 }
 
-fn write_all(folder: &Path, cluster: Digest, evidence: &[Evidence]) -> Result<Vec<Item>, Failure> {
-    evidence.iter().map(|piece| Ok(Item::new(piece, Some(file::write_into(folder, cluster, piece)?)))).collect()
+fn write_all(folder: &Path, proofs: &[Proof]) -> Result<Vec<Item>, Failure> {
+    proofs.iter().map(|proof| Ok(Item::new(proof, Some(file::write_into(folder, proof)?)))).collect()
 }
 
-fn show(items: &[Item]) {
+fn show(items: &[Item], proofs: &[Proof], chain: &Chain) {
     if items.is_empty() {
         return print_text("no evidence: no reachable replica has detected misbehaviour");
     }
     print_items(items);
+    for key in proofs.iter().filter_map(Proof::accused_key).collect::<BTreeSet<_>>() {
+        print_text(&match chain.head().replica_with(key) {
+            None => format!("The replica with key {} is no longer a member.", key.short()),
+            Some(replica) => format!(
+                "To evict replica {replica}, make a new home and start it after the change:\n  \
+                 pbft keygen --replica --output new --join HOME --listen IP:PORT > new.toml\n  \
+                 pbft member replace {replica} --with new.toml --address HOST:PORT --home OPERATOR"
+            ),
+        });
+    }
 }

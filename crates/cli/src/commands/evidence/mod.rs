@@ -4,9 +4,11 @@ mod export;
 pub mod file;
 mod item;
 mod list;
+mod proof;
 mod verify;
 
 pub use item::{Item, print_items};
+pub use proof::Proof;
 
 use pbft_message::{Evidence, EvidenceKind};
 use pbft_node::ExitCode;

@@ -1,12 +1,12 @@
 //! `pbft evidence verify`: checks an evidence file offline against a genesis.
 
-use super::{describe, file};
+use super::{Proof, file};
 use crate::client_home::find_genesis;
 use crate::failure::Failure;
 use crate::output::{FormatOption, by_ok, print_text};
-use pbft_crypto::Digest;
+use pbft_crypto::{Digest, PublicKey};
 use pbft_files::ReadError;
-use pbft_message::{Authenticator, Genesis};
+use pbft_message::{Chain, Genesis};
 use pbft_node::ExitCode;
 use serde::Serialize;
 use std::path::PathBuf;
@@ -33,6 +33,9 @@ struct Output {
     cluster_id: Option<Digest>,
     accused: Option<u32>,
     kind: Option<&'static str>,
+    /// The epoch in which `accused` is the replica's id, and its signing key. Only for valid evidence.
+    epoch: Option<u64>,
+    accused_key: Option<PublicKey>,
     reason: String,
 }
 
@@ -52,24 +55,35 @@ impl Verify {
 }
 
 fn not_evidence(cause: &str) -> Output {
-    Output { ok: false, cluster_id: None, accused: None, kind: None, reason: format!("not an evidence file: {cause}") }
+    Output {
+        ok: false,
+        cluster_id: None,
+        accused: None,
+        kind: None,
+        epoch: None,
+        accused_key: None,
+        reason: format!("not an evidence file: {cause}"),
+    }
 }
 
 fn verify_bytes(genesis: Genesis, bytes: &[u8]) -> Output {
-    let (cluster, evidence) = match file::decode(bytes) {
+    let (cluster, evidence, hand_offs) = match file::decode(bytes) {
         Ok(decoded) => decoded,
         Err(error) => return not_evidence(&error),
     };
     let (accused, kind) = (Some(evidence.accused().0.0), Some(evidence.kind().name()));
-    let output = |ok, reason| Output { ok, cluster_id: Some(cluster), accused, kind, reason };
+    let output = |ok, reason| Output { ok, cluster_id: Some(cluster), accused, kind, epoch: None, accused_key: None, reason };
     let here = genesis.cluster_id();
     if cluster != here {
         let reason = format!("the evidence is for cluster {}, but the genesis is for cluster {}", cluster.short(), here.short());
         return output(false, reason);
     }
-    let proven = describe(&evidence);
-    match Authenticator::new(Arc::new(genesis)).verify_evidence(evidence) {
-        Ok(_) => output(true, proven),
+    let chain = match Chain::new(Arc::new(genesis)).extend(&hand_offs) {
+        Ok(chain) => chain,
+        Err(error) => return output(false, error.to_string()),
+    };
+    match Proof::verify(&chain, chain.epoch(), evidence) {
+        Ok(proof) => Output { epoch: Some(chain.epoch().0), accused_key: proof.accused_key(), ..output(true, proof.describe()) },
         Err(invalid) => output(false, invalid.to_string()),
     }
 }
@@ -85,6 +99,7 @@ fn show(output: &Output) {
 mod tests {
     use super::*;
     use pbft_crypto::{Digest, SecretKey};
+    use pbft_message::Authenticator;
     use pbft_message::{
         Evidence, Parameters, PrePrepare, ReplicaEntry, ReplicaId, SequenceNumber, ServiceParameters, Signed, Signer, View,
     };
@@ -118,7 +133,7 @@ mod tests {
     fn r17_evidence_is_verified_with_the_genesis_alone() {
         let evidence = Evidence::PrePrepares(pre_prepare(1), pre_prepare(2));
         let cluster = genesis("a").cluster_id();
-        let bytes = file::encode(cluster, &evidence);
+        let bytes = file::encode(cluster, &evidence, &[]);
         let valid = verify_bytes(genesis("a"), &bytes);
         assert_eq!((valid.ok, valid.accused, valid.kind), (true, Some(1), Some("two_pre_prepares")));
         assert!(valid.reason.contains("replica 1 signed two pre-prepares"), "{}", valid.reason);
@@ -126,11 +141,11 @@ mod tests {
         let other_cluster = verify_bytes(genesis("b"), &bytes);
         assert_eq!((other_cluster.ok, other_cluster.accused), (false, Some(1)));
         assert!(other_cluster.reason.contains("the evidence is for cluster"), "{}", other_cluster.reason);
-        let relabelled = verify_bytes(genesis("b"), &file::encode(genesis("b").cluster_id(), &evidence));
+        let relabelled = verify_bytes(genesis("b"), &file::encode(genesis("b").cluster_id(), &evidence, &[]));
         assert_eq!((relabelled.ok, relabelled.accused), (false, Some(1)));
         assert!(relabelled.reason.contains("signature"), "{}", relabelled.reason);
 
-        let same_twice = file::encode(cluster, &Evidence::PrePrepares(pre_prepare(1), pre_prepare(1)));
+        let same_twice = file::encode(cluster, &Evidence::PrePrepares(pre_prepare(1), pre_prepare(1)), &[]);
         assert!(!verify_bytes(genesis("a"), &same_twice).ok);
 
         let torn = verify_bytes(genesis("a"), bytes.get(..bytes.len() - 1).unwrap());

@@ -15,7 +15,7 @@ use pbft_node::{BUILT_IN_SERVICES, ExitCode, genesis_warnings};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// An existing draft is parsed before it is replaced, so its kind is known.
 const DRAFT: Kind = Kind { name: "a draft", private: false, replaces: Some(|_| true) };
@@ -42,7 +42,7 @@ enum Role {
     /// Replicas are numbered from 0 in the order in which they are added.
     Replica,
     Client,
-    /// An operator can add and revoke clients with `pbft client`.
+    /// An operator can add and revoke clients, and a majority of them can replace replicas.
     Operator,
 }
 
@@ -144,9 +144,7 @@ impl Finalise {
     fn finalise(&self) -> Result<Genesis, Failure> {
         let genesis = read_genesis(&self.draft)?;
         self.check_startable(&genesis)?;
-        GENESIS
-            .write(&self.genesis, draft::finalised(&genesis)?.as_bytes())
-            .map_err(|error| write_failure(&self.genesis, &error))?;
+        write_finalised(&self.genesis, &genesis)?;
         for warning in warnings(&genesis) {
             print_warning(&format!("{}: {warning}", self.draft.display()));
         }
@@ -167,6 +165,11 @@ impl Finalise {
         }
         Ok(())
     }
+}
+
+/// Writes a finalised genesis to a new file.
+pub fn write_finalised(path: &Path, genesis: &Genesis) -> Result<(), Failure> {
+    GENESIS.write(path, draft::finalised(genesis)?.as_bytes()).map_err(|error| write_failure(path, &error))
 }
 
 fn warnings(genesis: &Genesis) -> Vec<String> {

@@ -3,6 +3,8 @@
 mod ceremony;
 mod draft;
 
+pub use ceremony::write_finalised;
+
 use crate::client_home::find_genesis;
 use crate::output::{FormatOption, print_table, print_text};
 use pbft_crypto::{Digest, PublicKey};

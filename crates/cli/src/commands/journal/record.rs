@@ -19,6 +19,7 @@ pub fn view(record: &Record) -> Option<View> {
         Record::NewView(new_view) => Some(new_view.view),
         Record::Body(_) | Record::Checkpoint(_) | Record::Stable(_) | Record::Evidence(_) => None,
         Record::Halted(_) | Record::Learner | Record::Repair | Record::Repaired => None,
+        Record::HandOff(_) | Record::PastEvidence(..) => None,
     }
 }
 
@@ -71,6 +72,14 @@ fn fields(record: &Record) -> (&'static str, Value) {
         Record::Learner => ("learner", json!({})),
         Record::Repair => ("repair", json!({})),
         Record::Repaired => ("repaired", json!({})),
+        Record::HandOff(hand_off) => {
+            let (epoch, sequence) = (hand_off.epoch().0, hand_off.end().0);
+            ("hand_off", json!({ "epoch": epoch, "sequence": sequence, "amendment": hand_off.change.change.amendment }))
+        }
+        Record::PastEvidence(epoch, evidence) => {
+            let (id, lie) = (evidence.id().to_string(), evidence.kind().name());
+            ("past_evidence", json!({ "id": id, "epoch": epoch.0, "accused": evidence.accused().0.0, "lie": lie }))
+        }
     }
 }
 

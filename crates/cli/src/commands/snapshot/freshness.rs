@@ -2,12 +2,13 @@
 
 use crate::commands::data::data_directory;
 use pbft_files::{Limit, read_toml};
-use pbft_message::{Genesis, SequenceNumber};
-use pbft_node::{ReplicaConfig, fetch_status};
+use pbft_message::{Chain, Genesis, SequenceNumber};
+use pbft_node::{ReplicaConfig, fetch_status, local_report};
 use pbft_protocol::agreement::Timing;
 use pbft_storage::FileDisk;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Time allowed for the peers' reports and for the replica to catch up with them.
@@ -18,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns a sequence number that covers every request acknowledged before the call, or the reason why none is known. Waits
 /// briefly for the replica to execute it.
-pub fn acknowledged_sequence(home: &Path, http: Option<SocketAddr>, genesis: &Genesis) -> Result<SequenceNumber, String> {
+pub fn acknowledged_sequence(home: &Path, http: Option<SocketAddr>, genesis: &Arc<Genesis>) -> Result<SequenceNumber, String> {
     let started = Instant::now();
     if FileDisk::open_to_read(&data_directory(home)).is_ok() {
         return Err("the replica is not running".to_owned());
@@ -28,17 +29,20 @@ pub fn acknowledged_sequence(home: &Path, http: Option<SocketAddr>, genesis: &Ge
     let address = http.unwrap_or_else(|| config.http_address());
     // Peers report periodically, so one that is heard after this interval has reported since the start.
     let interval = config.timing.status.max(Timing::default().idle_status).saturating_add(REPORT_DELAY);
+    let hand_offs = local_report(address).map(|local| local.hand_offs).unwrap_or_default();
+    let chain = Chain::new(genesis.clone()).extend(&hand_offs).map_err(|error| error.to_string())?;
     let mut acknowledged = None;
     loop {
         let since_interval = started.elapsed().saturating_sub(interval);
         let status =
             fetch_status(address).map_err(|error| format!("http://{address}/status does not answer ({error}; see --http)"))?;
-        if (status.replica, &status.cluster) != (config.replica, &genesis.cluster_id().to_string()) {
+        // After a change, the id in config.toml proves nothing.
+        if status.cluster != chain.cluster_id().to_string() || (hand_offs.is_empty() && status.replica != config.replica) {
             return Err(format!("another replica answers at http://{address}/status (see --http)"));
         }
         let is_fresh = |silent_ms| Duration::from_millis(silent_ms) < since_interval;
         let fresh = status.peers.iter().filter(|peer| peer.silent_ms.is_some_and(is_fresh)).filter_map(|peer| peer.executed);
-        acknowledged = acknowledged.or_else(|| covering(fresh.chain([status.executed]).collect(), genesis.quorum()));
+        acknowledged = acknowledged.or_else(|| covering(fresh.chain([status.executed]).collect(), chain.head().amended().quorum()));
         if acknowledged.is_some_and(|acknowledged| status.executed >= acknowledged) || since_interval >= TIMEOUT {
             return acknowledged.map(SequenceNumber).ok_or_else(|| "the replica does not hear from a quorum".to_owned());
         }

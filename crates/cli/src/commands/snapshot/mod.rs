@@ -43,7 +43,7 @@ enum SnapshotSubcommand {
     Restore(restore::Restore),
     /// Load the keys and values from a lost cluster's snapshot into another cluster.
     ///
-    /// Use this when more than f replicas are permanently lost. The snapshot is verified against the lost cluster's genesis.
+    /// `pbft recover` keeps revisions and clients too; use this to fill a cluster that already runs. The snapshot is verified against the lost cluster's genesis.
     /// Existing keys are never overwritten, so the command can be repeated after an error. Loaded keys get new revisions.
     #[command(after_help = "Example:\n  pbft snapshot load backup.snapshot --genesis lost/genesis.toml --home net/client-0")]
     Load(load::Load),
@@ -68,12 +68,19 @@ struct Extent {
     state_root: Digest,
     /// The sequence number of the last batch, or else of the checkpoint.
     last_sequence: u64,
+    /// The epoch of the batches.
+    epoch: usize,
 }
 
 impl Extent {
     fn of(contents: &BackupContents) -> Self {
         let state_root = contents.certificate().map_or(Digest::ZERO, |certificate| certificate.digest);
-        Self { sequence: contents.checkpoint().0, state_root, last_sequence: contents.last_sequence().0 }
+        Self {
+            sequence: contents.checkpoint().0,
+            state_root,
+            last_sequence: contents.last_sequence().0,
+            epoch: contents.hand_offs().len(),
+        }
     }
 }
 
@@ -93,13 +100,13 @@ fn folder_and_name(path: &Path) -> Result<(&Path, &str), Failure> {
     Ok((pbft_files::parent_directory(path), name))
 }
 
-fn open(path: &Path) -> Result<SnapshotReader<FileDisk>, Failure> {
+pub fn open(path: &Path) -> Result<SnapshotReader<FileDisk>, Failure> {
     let (folder, name) = folder_and_name(path)?;
     let folder = FileDisk::open_unlocked_to_read(folder).map_err(Failure::io)?;
     SnapshotReader::open(folder, name).map_err(|error| failure(error.into()))
 }
 
-fn invalid(error: InvalidBackup) -> Failure {
+pub fn invalid(error: InvalidBackup) -> Failure {
     match error {
         InvalidBackup::State(error) => failure(error),
         other => Failure::new(ExitCode::No, "Invalid", other),
@@ -107,7 +114,7 @@ fn invalid(error: InvalidBackup) -> Failure {
 }
 
 /// Maps a backup error to an exit code, distinguishing I/O errors, the wrong cluster or replica, and invalid data.
-fn failure(error: BackupError) -> Failure {
+pub fn failure(error: BackupError) -> Failure {
     use pbft_storage::{JournalError, OpenError, SnapshotError};
     let (exit, code) = match &error {
         BackupError::Snapshot(SnapshotError::Disk(_) | SnapshotError::Full(_))

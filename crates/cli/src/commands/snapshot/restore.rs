@@ -2,14 +2,14 @@
 
 use super::{Extent, failure, invalid, open};
 use crate::commands::data::lock_failure;
-use crate::commands::replica::load;
+use crate::commands::replica::{home_failure, load};
 use crate::failure::Failure;
 use crate::output::{FormatOption, print_text};
 use crate::testnet::make_folder;
 use pbft_message::Authenticator;
 use pbft_node::ExitCode;
 use pbft_replica::{RestoredInto, restore_backup, verify_backup};
-use pbft_storage::{FileDisk, Identity, Journal};
+use pbft_storage::{FileDisk, Journal};
 use serde::Serialize;
 use std::path::PathBuf;
 
@@ -46,7 +46,7 @@ impl Restore {
         let data = home.data();
         make_folder(&data)?;
         let disk = FileDisk::open(&data).map_err(lock_failure)?;
-        let identity = Identity { cluster: home.genesis.cluster_id(), owner: home.signing_key.public() };
+        let identity = home.data_identity().map_err(home_failure)?;
         // The journal of a replica that has never started is not bound to a cluster yet.
         Journal::bind(disk.share(), &identity).map_err(Failure::io)?;
         let into = restore_backup((disk.share(), disk), &identity, open(&self.file)?, &contents).map_err(failure)?;

@@ -10,7 +10,8 @@ use crate::output::{FormatOption, escape_path, print_text, print_warning};
 use pbft_crypto::Digest;
 use pbft_message::{Authenticator, Genesis, SequenceNumber};
 use pbft_node::ExitCode;
-use pbft_replica::Backup;
+use pbft_protocol::service::Service;
+use pbft_replica::{Backup, BackupError, INITIAL_STATE_FILE, load_initial_state};
 use pbft_services::{kv::KeyValueStore, null::NullService};
 use pbft_storage::{FileDisk, Journal, LockError};
 use serde::Serialize;
@@ -63,10 +64,10 @@ impl Save {
         let mut destination = Destination::open(&self.file)?;
         let data = data_directory(&self.home);
         let acknowledged = acknowledged_sequence(&self.home, self.http, &genesis);
-        let mut backup = read(&data, &genesis)?;
+        let mut backup = read(&self.home, &data, &genesis)?;
         if acknowledged.as_ref().is_ok_and(|acknowledged| backup.contents().last_sequence() < *acknowledged) {
             std::thread::sleep(JOURNAL_DELAY);
-            backup = read(&data, &genesis)?;
+            backup = read(&self.home, &data, &genesis)?;
         }
         backup.write(&mut destination, "backup").map_err(failure)?;
         destination.commit()?;
@@ -95,12 +96,12 @@ fn warning(last: SequenceNumber, newest_commit: SequenceNumber, acknowledged: Re
 
 /// Extracts the backup. A running replica's files are read without the lock: a concurrent change causes an error
 /// and a retry, never a wrong state, because the result is checked against its certificates.
-fn read(data: &Path, genesis: &Arc<Genesis>) -> Result<Backup, Failure> {
+fn read(home: &Path, data: &Path, genesis: &Arc<Genesis>) -> Result<Backup, Failure> {
     let named = |failure: Failure| Failure { message: format!("{}: {failure}", data.display()), ..failure };
     match FileDisk::open_to_read(data) {
-        Ok(disk) => newest(disk, genesis).map_err(named),
+        Ok(disk) => newest(home, disk, genesis).map_err(named),
         Err(LockError::Locked { .. }) => {
-            let read = || newest(FileDisk::open_unlocked_to_read(data).map_err(Failure::io)?, genesis).map_err(named);
+            let read = || newest(home, FileDisk::open_unlocked_to_read(data).map_err(Failure::io)?, genesis).map_err(named);
             let mut found = read();
             for _ in 1..MAX_ATTEMPTS {
                 found = found.or_else(|_| read());
@@ -111,23 +112,29 @@ fn read(data: &Path, genesis: &Arc<Genesis>) -> Result<Backup, Failure> {
     }
 }
 
-fn newest(disk: FileDisk, genesis: &Arc<Genesis>) -> Result<Backup, Failure> {
-    let authenticator = Authenticator::new(genesis.clone());
+fn newest(home: &Path, disk: FileDisk, genesis: &Arc<Genesis>) -> Result<Backup, Failure> {
     let identity = Journal::read(disk.share(), |_, _| {}).map_err(|error| failure(error.into()))?.identity;
     if identity.cluster != genesis.cluster_id() {
         return Err(Failure::configuration(format!("the journal belongs to {identity}, which does not match this genesis")));
     }
-    let disks = (disk.share(), disk);
-    let found = match genesis.service.name.as_str() {
-        "kv" => Backup::extract(disks, KeyValueStore::new(&genesis.service), &authenticator),
-        "null" => Backup::extract(disks, NullService, &authenticator),
-        other => {
-            return Err(Failure::configuration(format!(
-                "the genesis names the service {other}, but only kv and null are built in"
-            )));
-        }
-    };
-    found.map_err(failure)
+    match genesis.service.name.as_str() {
+        "kv" => extract(home, disk, genesis, KeyValueStore::new(&genesis.service)),
+        "null" => extract(home, disk, genesis, NullService),
+        other => Err(Failure::configuration(format!("the genesis names the service {other}, but only kv and null are built in"))),
+    }
+}
+
+fn extract(home: &Path, disk: FileDisk, genesis: &Arc<Genesis>, mut service: impl Service) -> Result<Backup, Failure> {
+    if home.join(INITIAL_STATE_FILE).exists() {
+        let folder = FileDisk::open_unlocked_to_read(home).map_err(Failure::io)?;
+        load_initial_state(folder, genesis, &mut service).map_err(Failure::configuration)?;
+    }
+    let backup = Backup::extract((disk.share(), disk), service, &Authenticator::new(genesis.clone())).map_err(failure)?;
+    // A successor's first batches are useless without its initial state.
+    if genesis.initial_state().is_some() && backup.contents().certificate().is_none() {
+        return Err(failure(BackupError::NothingStable));
+    }
+    Ok(backup)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use crate::observer::{NOT_VOTING, Reports};
 use pbft_crypto::Digest;
-use pbft_message::{Genesis, ReplicaId, ReplicaReport};
+use pbft_message::{Chain, Genesis, ReplicaId, ReplicaReport};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct StatusDocument {
     pub ok: bool,
     pub cluster_id: Digest,
+    pub epoch: u64,
     pub n: usize,
     pub f: usize,
     pub quorum: usize,
@@ -75,12 +76,13 @@ pub struct Details {
 impl StatusDocument {
     /// Builds the document. `problem` is the error code and message, if the status is not ok.
     pub fn new(
-        genesis: &Genesis,
+        chain: &Chain,
         reports: &Reports,
         seen_by: Option<ReplicaId>,
         proven_faulty: BTreeSet<ReplicaId>,
         problem: Option<(&'static str, String)>,
     ) -> Self {
+        let genesis = chain.head().amended();
         let replica = |id: ReplicaId| ReplicaStatus {
             replica: id.0,
             reachable: reports.contains_key(&id),
@@ -88,7 +90,8 @@ impl StatusDocument {
         };
         Self {
             ok: problem.is_none(),
-            cluster_id: genesis.cluster_id(),
+            cluster_id: chain.cluster_id(),
+            epoch: chain.epoch().0,
             n: genesis.replica_count(),
             f: genesis.max_faulty(),
             quorum: genesis.quorum(),

@@ -50,7 +50,7 @@ impl Status {
         }
         let (reports, mut problem) = loop {
             let reports = observer.reports().await.map(|reports| {
-                let problem = problem(&reports, &observer.genesis, self.wait_stable);
+                let problem = problem(&reports, &observer.members(), self.wait_stable);
                 (reports, problem)
             });
             let timed_out = deadline.is_none_or(|deadline| Instant::now() >= deadline);
@@ -67,7 +67,7 @@ impl Status {
         }
         let code = if problem.is_some() { ExitCode::Unknown } else { ExitCode::Yes };
         let faulty = accused(&observer.lies(&reports).await);
-        Ok((StatusDocument::new(&observer.genesis, &reports, observer.seen_by(), faulty, problem), code))
+        Ok((StatusDocument::new(&observer.chain(), &reports, observer.seen_by(), faulty, problem), code))
     }
 }
 
@@ -89,8 +89,8 @@ fn problem(reports: &Reports, genesis: &Genesis, wait_stable: bool) -> Option<(&
 }
 
 fn show(document: &StatusDocument) {
-    let StatusDocument { cluster_id, n, f, quorum, .. } = document;
-    print_text(&format!("cluster {cluster_id}: n = {n}, f = {f}, a quorum is {quorum}"));
+    let StatusDocument { cluster_id, epoch, n, f, quorum, .. } = document;
+    print_text(&format!("cluster {cluster_id}: n = {n}, f = {f}, a quorum is {quorum}, epoch {epoch}"));
     let header = ["replica", "role", "view", "executed", "stable", "state root", "peers up", "view changes", "evidence", "refused"];
     let is_faulty = |status: &ReplicaStatus| document.proven_faulty.iter().any(|id| id.0 == status.replica);
     print_table(&header, document.replicas.iter().map(|status| row(status, is_faulty(status))));

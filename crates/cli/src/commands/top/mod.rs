@@ -72,18 +72,22 @@ impl Top {
             .draw(|frame| frame.render_widget("Connecting to the replicas. Press q to quit.", frame.area()))
             .map_err(Failure::io)?;
         observer.wait_for_connections().await;
-        let mut before = Instant::now();
+        let (mut before, mut epoch) = (Instant::now(), observer.chain().epoch());
         loop {
             let next = sleep(self.interval);
             let (reports, problem) = match observer.reports().await {
                 Ok(reports) => (reports, observer.connection_problem().await),
                 Err(failure) => (Reports::new(), Some(failure.message)),
             };
+            // The history is kept by replica id, which a change may give another meaning.
+            if std::mem::replace(&mut epoch, observer.chain().epoch()) != epoch {
+                history.replace(History { seen_by: observer.seen_by(), ..History::default() });
+            }
             let now = Instant::now();
             history.borrow_mut().add(reports, now.saturating_duration_since(before));
             history.borrow_mut().problem = problem;
             before = now;
-            terminal.draw(|frame| draw::draw(frame, &observer.genesis, &history.borrow())).map_err(Failure::io)?;
+            terminal.draw(|frame| draw::draw(frame, &observer.members(), &history.borrow())).map_err(Failure::io)?;
             next.await;
         }
     }

@@ -75,7 +75,8 @@ impl Fixture {
         let _dial = peer.dial(secret(8).public(), endpoint.local_address().unwrap()).unwrap();
         let Some(Inbound::Up { connection, .. }) = arriving.recv().await else { panic!("the peer did not connect") };
 
-        let (replica, shared) = (ReplicaId(3), Arc::new(Shared::new(4)));
+        let replica = ReplicaId(3);
+        let shared = Arc::new(Shared::new(Roster::new(pbft_message::Chain::new(genesis.clone()), secret(7).public(), replica)));
         let config = ReplicaConfig {
             replica,
             listen: endpoint.local_address().unwrap(),
@@ -88,7 +89,7 @@ impl Fixture {
         let (path, signing_key, transport_key) = (PathBuf::new(), secret(7), secret(8));
         let home = Home { path, config, genesis: genesis.clone(), signing_key, transport_key };
         let inspector = Arc::new(Inspector::new(&home, shared.clone(), clock, 0));
-        let sender = MessageSender::new(endpoint, clock, replica, &genesis, None, (Directory::default(), shared.clone()));
+        let sender = MessageSender::new(endpoint, clock, None, Directory::default(), shared.clone());
         let authenticator = Authenticator::new(genesis.clone());
         let domain = *authenticator.domain();
         let ((core_replicas, core), (core_clients, _clients), (executor, questions)) = (bounded(4096), bounded(4096), bounded(64));
@@ -96,16 +97,16 @@ impl Fixture {
             authenticator,
             relays: Authenticator::with_memory(genesis.clone(), 1000),
             views: Authenticator::with_memory(genesis.clone(), 1000),
-            replicas: genesis.transport_keys().map(|(id, key)| (key, id)).collect(),
             from_clients: arriving,
             core_replicas,
             core_clients,
             executor,
-            queries: Queries { genesis, shared, inspector, sender },
+            queries: Queries { shared, inspector, sender },
             throttle: Throttle::default(),
             request_limiter: ClientRateLimiter::new(50_000),
             query_limiter: ClientRateLimiter::new(QUERIES_PER_SECOND),
             max_burst_bytes_per_peer: 20 * MIB,
+            max_burst_batches: 5,
             verify_budget: VerifyBudget::new(20 * MIB),
             known_evidence: KnownEvidence::default(),
             pool: rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap(),

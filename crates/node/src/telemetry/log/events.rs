@@ -49,6 +49,16 @@ pub fn log_event(event: &Event, shared: &Shared) {
         Event::PeerStranded { peer, view } => {
             tracing::warn!(event = "peer_stranded", %peer, view = view.0, "a replica waits alone in the next view: moving up to it");
         }
+        Event::EpochEntered(chain) => {
+            let (epoch, replicas) = (chain.epoch().0, chain.head().amended().replica_count());
+            tracing::info!(event = "epoch_entered", epoch, replicas, sequence = chain.start().0, "a change has taken effect");
+        }
+        Event::Retired(chain) => tracing::warn!(
+            event = "retired",
+            epoch = chain.epoch().0,
+            "a change has removed this replica's keys: it stops once the others have the hand-off, unless it has new keys; \
+             destroy the old signing key"
+        ),
         Event::Alarm(alarm) => {
             meters.alarms.add(alarm.name(), 1);
             tracing::error!(event = "alarm", alarm = alarm.name(), view = in_view, "{alarm}");

@@ -25,8 +25,9 @@ pub fn write(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
 }
 
 fn readiness(inspector: &Inspector, writer: &mut Writer<'_>, status: &ReplicaStatus) -> Result {
-    writer.gauge("pbft_replicas", "Number of replicas in the cluster.", inspector.genesis.replica_count())?;
-    writer.gauge("pbft_quorum", "Number of replicas in a quorum.", inspector.genesis.quorum())?;
+    writer.gauge("pbft_epoch", "Number of changes to the cluster's configuration.", inspector.chain().epoch().0)?;
+    writer.gauge("pbft_replicas", "Number of replicas in the cluster.", inspector.members().replica_count())?;
+    writer.gauge("pbft_quorum", "Number of replicas in a quorum.", inspector.members().quorum())?;
     let unready = inspector.unready().map(Unready::name);
     writer.flag("pbft_ready", "Whether the replica is ready, as reported by /readyz.", unready.is_none())?;
     let reasons = REASONS.map(|name| (vec![("reason", name)], u32::from(unready == Some(name))));
@@ -40,7 +41,7 @@ fn view(inspector: &Inspector, writer: &mut Writer<'_>, details: &StatusDetails)
     let progress = &details.progress;
     writer.gauge("pbft_view", "The view that the replica is in or is changing to.", progress.view.0)?;
     writer.flag("pbft_view_active", "Whether the replica has entered the view.", progress.active)?;
-    let primary = progress.active && progress.primary == inspector.replica;
+    let primary = progress.active && progress.primary == inspector.replica();
     writer.flag("pbft_is_primary", "Whether the replica is the primary of the view that it has entered.", primary)?;
     let reasons = Reason::ALL.map(|reason| (vec![("reason", reason.name())], u32::from(progress.suspicion == Some(reason))));
     writer.gauges("pbft_suspects_primary", "1 for the reason why the replica suspects its primary.", reasons)?;

@@ -73,6 +73,8 @@ impl Replica {
             bodies.extend(slot.accepted().map(|header| header.digest));
             bodies.extend(slot.prepared.as_ref().map(|certificate| certificate.digest));
         }
+        records.extend(self.chain().hand_offs().iter().map(|hand_off| Record::HandOff(Box::new(hand_off.clone()))));
+        records.extend(self.past_evidence().map(|(epoch, evidence)| Record::PastEvidence(epoch, evidence.clone())));
         let opening = self.is_active_primary().then_some(self.view);
         records.extend(opening.or(self.view_changes.opened).map(Record::Opened));
         records.extend(self.voting.learner.then_some(Record::Learner));

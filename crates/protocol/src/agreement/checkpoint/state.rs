@@ -33,6 +33,11 @@ pub(crate) struct Compaction {
 }
 
 impl Checkpoints {
+    /// The state at the start of an epoch.
+    pub fn starting_at(stable: Option<Verified<StableCertificate>>) -> Self {
+        Self { stable, ..Self::default() }
+    }
+
     /// The number of checkpoint messages and state digests held.
     pub fn count(&self) -> usize {
         let votes = self.votes.values().map(BTreeMap::len);

@@ -48,6 +48,9 @@ impl Replica {
         {
             self.pad_to_checkpoint();
         }
+        while self.epochs.ending.is_some() && self.may_propose_next() {
+            self.propose_body(None);
+        }
     }
 
     /// Whether the log window, the pipeline, the executor's lag and the memory limit all allow another proposal (R19).
@@ -62,9 +65,12 @@ impl Replica {
             && !self.is_memory_full()
     }
 
-    /// Whether the next sequence number is at most H and not yet committed, as it may be by a later view (R6).
+    /// Whether the next sequence number is at most H, in this epoch, and not yet committed, as it may be by a later view (R6).
     fn may_propose_next(&self) -> bool {
         let next = self.proposer.next_sequence;
+        if self.is_void(next) {
+            return false;
+        }
         next <= self.log.high() && self.ordering.committed(next).is_none()
     }
 

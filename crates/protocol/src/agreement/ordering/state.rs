@@ -19,9 +19,10 @@ pub(crate) struct Proposer {
     pub(super) idle: IdleDelay,
 }
 
-impl Default for Proposer {
-    fn default() -> Self {
-        Self { next_sequence: SequenceNumber(1), heartbeat: 0, idle: IdleDelay::default() }
+impl Proposer {
+    /// The counters at the start of an epoch that follows `start`.
+    pub fn after(start: SequenceNumber) -> Self {
+        Self { next_sequence: start.next(), heartbeat: 0, idle: IdleDelay::default() }
     }
 }
 

@@ -11,7 +11,7 @@ impl Replica {
     /// The reason why this replica does not vote, or `None` if it votes.
     pub fn non_voting_reason(&self) -> Option<NonVotingReason> {
         match self.voting.halted {
-            _ if self.voting.learner => Some(NonVotingReason::Learner),
+            _ if self.voting.learner || self.retirement().is_some() => Some(NonVotingReason::Learner),
             Some(alarm) if self.voting.repair == Repair::None => Some(NonVotingReason::Halted(alarm)),
             Some(alarm) => Some(NonVotingReason::Repairing(alarm)),
             None => self.is_recovering().then_some(NonVotingReason::Recovering),
@@ -47,6 +47,7 @@ impl Replica {
             VerifiedMessage::Witness(_)
             | VerifiedMessage::Status(_)
             | VerifiedMessage::FetchBody { .. }
+            | VerifiedMessage::HandOffs(_)
             | VerifiedMessage::Evidence(_) => true,
             VerifiedMessage::Stable(_) => matches!(self.voting.repair, Repair::Asked),
             _ => false,

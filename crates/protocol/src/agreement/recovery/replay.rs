@@ -19,7 +19,7 @@ impl Replica {
     ///
     /// Earlier votes are repeated, never changed, and a pending view-change is resent with the same bytes. A primary that may
     /// have proposed leaves its view first. Voting resumes once a quorum, including this replica, has reported its earlier
-    /// votes (R16).
+    /// votes (R16). The records must be those of the epoch in `config`.
     pub fn recover(
         config: Config,
         signer: Signer,
@@ -99,6 +99,8 @@ impl Replica {
             // A compaction point that was never adopted repeats earlier records.
             Checked::Evidence(evidence) if self.evidence.contains(&evidence) => {}
             Checked::Evidence(evidence) => self.evidence.push(evidence),
+            Checked::HandOff => {}
+            Checked::PastEvidence(epoch, evidence) => self.epochs.keep_evidence(self.config.authenticator.chain(), epoch, evidence),
         }
     }
 

@@ -30,6 +30,7 @@ impl Replica {
                 | VerifiedMessage::Status(_)
                 | VerifiedMessage::FetchBody { .. }
                 | VerifiedMessage::Body(_)
+                | VerifiedMessage::HandOffs(_)
                 | VerifiedMessage::Evidence(_)
         )
     }
@@ -54,7 +55,9 @@ impl Replica {
         let committed = self.ordering.committed_above(SequenceNumber::GENESIS);
         let committed = committed.filter_map(|(_, committed)| committed.certificate.commit_of(peer));
         committed.for_each(|commit| votes.note_commit(&commit));
-        let stable = self.checkpoints.stable.as_ref().and_then(|stable| stable.checkpoint_of(peer));
+        // The epoch's first certificate was signed in the previous one.
+        let stable = self.checkpoints.stable.as_ref().filter(|stable| stable.sequence > self.chain().start());
+        let stable = stable.and_then(|stable| stable.checkpoint_of(peer));
         stable.iter().for_each(|checkpoint| votes.note_checkpoint(checkpoint));
         let current = self.view_changes.current.as_ref();
         let cited = current.and_then(|new_view| new_view.view_changes.iter().find(|change| change.replica == peer));

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 /// The reason why a replica signs no votes. It still serves its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NonVotingReason {
-    /// It lost its journal, and never votes under this key again (R16).
+    /// It lost its journal or has retired (R22), and never votes under this key again (R16).
     Learner,
     /// An alarm stopped it.
     Halted(Alarm),

@@ -3,12 +3,12 @@
 use super::delays::{NotCompared, RequestDelays};
 use crate::execution::{Admission, RequestWindow};
 use pbft_crypto::Digest;
-use pbft_message::{Batch, ClientId, Domain, Genesis, Request, RequestRefusal, Signed, Timestamp, Verified};
+use pbft_message::{Batch, ClientId, Domain, Genesis, Parameters, Request, RequestRefusal, Signed, Timestamp, Verified};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Time that a client should wait before retrying a busy replica, in milliseconds.
-const RETRY_AFTER_MS: u64 = 100;
+pub(super) const RETRY_AFTER_MS: u64 = 100;
 
 /// Number of clients examined to find the longest-waiting request.
 const MEASURED_CLIENTS: usize = 32;
@@ -330,6 +330,15 @@ impl RequestPool {
             if self.windows.get(&client).is_none_or(|window| window.admits(timestamp) != Admission::New) {
                 self.remove(client, timestamp, now);
             }
+        }
+    }
+
+    /// Removes the requests that exceed the limits of a new epoch. They would make a batch invalid (R4).
+    pub fn retain_within(&mut self, parameters: &Parameters, now: Duration) {
+        let requests = self.waiting.values().flat_map(|waiting| waiting.requests.values()).map(|pending| &pending.request);
+        let invalid = requests.filter(|request| parameters.check_request(request).is_err());
+        for (client, timestamp) in invalid.map(|request| (request.client, request.timestamp)).collect::<Vec<_>>() {
+            self.remove(client, timestamp, now);
         }
     }
 

@@ -1,6 +1,6 @@
 //! Accepting requests from clients and peers, and relaying them to the primary (R2).
 
-use super::pool::Admitted;
+use super::pool::{Admitted, RETRY_AFTER_MS};
 use crate::Now;
 use crate::agreement::effects::Action;
 use crate::agreement::rejection::Rejection;
@@ -11,9 +11,15 @@ impl Replica {
     /// Handles a request that came directly from its client.
     pub fn handle_request(&mut self, now: Now, request: Verified<Signed<Request>>) -> Result<(), RequestRefusal> {
         self.now = now;
+        if self.retirement().is_some() {
+            return Err(RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS });
+        }
+        // The request may have been verified in the previous epoch, under other limits.
+        self.genesis().parameters.check_request(&request)?;
         let (client, timestamp) = (request.client, request.timestamp);
         let watch = !self.is_active_primary();
-        let admitted = self.requests.take(request.clone(), self.config.authenticator.domain(), now.monotonic, watch, false)?;
+        let admitted =
+            self.requests.take(request.clone(), self.config.authenticator.request_domain(), now.monotonic, watch, false)?;
         match admitted {
             Admitted::Ordered => self.output.at_once(Action::Answer(client, timestamp)),
             Admitted::Watched => self.relay(request.into_inner()),
@@ -43,7 +49,7 @@ impl Replica {
     /// Handles a request relayed by another replica. It is watched, but not relayed again (R2).
     pub(crate) fn on_relayed_request(&mut self, request: Verified<Signed<Request>>) -> Result<(), Rejection> {
         let watch = !self.is_active_primary();
-        let result = self.requests.take(request, self.config.authenticator.domain(), self.now.monotonic, watch, true);
+        let result = self.requests.take(request, self.config.authenticator.request_domain(), self.now.monotonic, watch, true);
         result.map(|_| ()).map_err(|_| Rejection::RequestNotTaken)
     }
 }

@@ -23,8 +23,13 @@ impl Replica {
         self.config.timing.base_timeout.checked_div(4).unwrap_or_default().saturating_add(self.transmission_time(bytes))
     }
 
-    /// The time at which the oldest watched request is late.
+    /// The time at which the oldest watched request, or the padding to the end of the epoch (R22), is late.
     pub(crate) fn request_deadline(&self) -> Option<Duration> {
+        let padding = self.ending_since().map(|since| self.deadline_for_wait(since));
+        self.oldest_request_deadline().into_iter().chain(padding).min()
+    }
+
+    fn oldest_request_deadline(&self) -> Option<Duration> {
         let (since, bytes) = self.requests.oldest_watched()?;
         Some(self.deadline_for_wait(since).saturating_add(self.relay_time(bytes)))
     }

@@ -216,7 +216,7 @@ impl Replica {
             slot.own_commit = None;
             left_out.extend(header.map(|header| header.signed.digest).filter(|digest| !kept.contains(digest)));
         }
-        let domain = *self.config.authenticator.domain();
+        let domain = *self.config.authenticator.request_domain();
         for digest in left_out {
             let Some(batch) = self.bodies.get(&digest).cloned() else { continue };
             for request in batch.verified_requests() {

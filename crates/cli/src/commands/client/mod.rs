@@ -1,19 +1,22 @@
-//! `pbft client add|revoke|rotate|list`: operator commands that manage the cluster's clients (R8).
+//! `pbft client add|name|revoke|rotate|list`: operator commands that manage the cluster's clients (R8).
+
+mod names;
 
 use super::key;
-use crate::client_home::ClientOptions;
+use crate::client_home::{ClientOptions, Cluster};
 use crate::failure::Failure;
 use crate::id_prefix::{ClientArgument, find_by_prefix};
 use crate::output::{print_table, print_text};
 use crate::public_keys::PublicKeys;
 use clap::{Subcommand, ValueEnum};
+use names::{Selector, look_up_names, parse_name, set_name};
 use pbft_crypto::PublicKey;
 use pbft_message::{ClientEntry, ClientId, ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
-use pbft_node::ExitCode;
+use pbft_node::{ExitCode, escape};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
-/// Add, revoke and list clients, and rotate their keys (operators only).
+/// Add, name, revoke and list clients, and rotate their keys (operators only).
 #[derive(clap::Args)]
 pub struct ClientCommand {
     #[command(subcommand)]
@@ -23,6 +26,7 @@ pub struct ClientCommand {
 #[derive(Subcommand)]
 enum ClientSubcommand {
     Add(Add),
+    Name(Name),
     Revoke(Revoke),
     Rotate(Rotate),
     List(List),
@@ -42,6 +46,22 @@ struct Add {
     /// The client's permissions: read (read only) or write (read and write).
     #[arg(long, value_enum, default_value = "write")]
     role: RoleName,
+    /// A name for the client, as `pbft client name` sets it.
+    #[arg(long, value_parser = parse_name)]
+    name: Option<String>,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+/// Give a client or operator a name, or change it. `pbft client list` shows it, and `pbft client revoke` accepts it.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft client name SIGNING-KEY shop --home net/operator")]
+struct Name {
+    /// The client's signing key, a unique prefix of at least 8 digits, or its present name.
+    signing_key: Selector,
+    /// Up to 64 ASCII letters, digits and characters from -_.@
+    #[arg(value_parser = parse_name)]
+    name: String,
     #[command(flatten)]
     client: ClientOptions,
 }
@@ -52,8 +72,8 @@ struct Add {
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft client revoke SIGNING-KEY --home net/operator")]
 struct Revoke {
-    /// The client's signing key as shown by `pbft client list`, or a unique prefix of at least 8 digits.
-    signing_key: ClientArgument,
+    /// The client's signing key as shown by `pbft client list`, a unique prefix of at least 8 digits, or its name.
+    signing_key: Selector,
     #[command(flatten)]
     client: ClientOptions,
 }
@@ -102,6 +122,8 @@ struct Row {
     /// read, write, operator or revoked.
     role: &'static str,
     transport_key: Option<PublicKey>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
 }
 
 impl ClientCommand {
@@ -110,6 +132,11 @@ impl ClientCommand {
             ClientSubcommand::Add(add) => {
                 let shown = |done: &Done| print_text(&format!("client {} is authorised", done.client));
                 add.client.format.end(add.add(), shown)
+            }
+            ClientSubcommand::Name(Name { signing_key, name, client: options }) => {
+                let named = find(&signing_key, &options).and_then(|client| set_name(&options, client, &name).map(|()| client));
+                let shown = |done: &Done| print_text(&format!("client {} is named {name}", done.client));
+                options.format.end(named.map(|client| (Done { ok: true, client }, ExitCode::Yes)), shown)
             }
             ClientSubcommand::Revoke(revoke) => {
                 let shown = |done: &Done| print_text(&format!("client {} is revoked", done.client));
@@ -138,20 +165,19 @@ impl Add {
             RoleName::Write => ClientRole::Write,
         };
         submit(&self.client, &MembershipOperation::Add { client, role })?;
+        if let Some(wanted) = &self.name {
+            set_name(&self.client, name, wanted).map_err(|failure| Failure {
+                message: format!("client {name} is authorised, but not named (see pbft client name): {failure}"),
+                ..failure
+            })?;
+        }
         Ok((Done { ok: true, client: name }, ExitCode::Yes))
     }
 }
 
 impl Revoke {
     fn revoke(&self) -> Result<(Done, ExitCode), Failure> {
-        let client = match &self.signing_key {
-            ClientArgument::Key(client) => *client,
-            ClientArgument::Prefix(prefix) => {
-                let message = format!("no client's signing key begins with {prefix}: see pbft client list");
-                let found = find_by_prefix(list_clients(&self.client)?, |row| row.client, prefix)?;
-                found.ok_or_else(|| Failure::new(ExitCode::Refused, "UnknownClient", message))?.client
-            }
-        };
+        let client = find(&self.signing_key, &self.client)?;
         submit(&self.client, &MembershipOperation::Revoke { client })?;
         Ok((Done { ok: true, client }, ExitCode::Yes))
     }
@@ -176,6 +202,21 @@ impl List {
     }
 }
 
+fn find(selector: &Selector, options: &ClientOptions) -> Result<ClientId, Failure> {
+    let (found, message) = match selector {
+        Selector::Key(ClientArgument::Key(client)) => return Ok(*client),
+        Selector::Key(ClientArgument::Prefix(prefix)) => (
+            find_by_prefix(list_clients(options)?, |row| row.client, prefix)?,
+            format!("no client's signing key begins with {prefix}"),
+        ),
+        Selector::Name(name) => {
+            (list_clients(options)?.into_iter().find(|row| row.name.as_ref() == Some(name)), format!("no client is named {name}"))
+        }
+    };
+    let unknown = || Failure::new(ExitCode::Refused, "UnknownClient", format!("{message}: see pbft client list"));
+    found.map(|row| row.client).ok_or_else(unknown)
+}
+
 fn list_clients(options: &ClientOptions) -> Result<Vec<Row>, Failure> {
     let mut rows = Vec::new();
     let mut after = None;
@@ -184,7 +225,8 @@ fn list_clients(options: &ClientOptions) -> Result<Vec<Row>, Failure> {
             return Err(unexpected());
         };
         after = clients.last().map(|(client, _)| *client);
-        rows.extend(clients.into_iter().map(|(client, status)| Row::new(client, status)));
+        let mut names = look_up_names(options, clients.iter().map(|(client, _)| *client).collect())?.into_iter();
+        rows.extend(clients.into_iter().map(|(client, status)| Row { name: names.next().flatten(), ..Row::new(client, status) }));
         if !more || after.is_none() {
             return Ok(rows);
         }
@@ -199,12 +241,12 @@ impl Row {
             ClientStatus::Operator { .. } => "operator",
             ClientStatus::Revoked => "revoked",
         };
-        Self { client, role, transport_key: status.transport_key() }
+        Self { client, role, transport_key: status.transport_key(), name: None }
     }
 }
 
 /// Reads a client's public keys from a file.
-fn read_entry(file: &Path) -> Result<ClientEntry, Failure> {
+pub fn read_entry(file: &Path) -> Result<ClientEntry, Failure> {
     let keys = PublicKeys::read(file)?;
     Ok(ClientEntry { signing_key: ClientId(keys.signing_key), transport_key: keys.transport_key })
 }
@@ -213,11 +255,7 @@ fn read_entry(file: &Path) -> Result<ClientEntry, Failure> {
 fn submit(options: &ClientOptions, operation: &MembershipOperation) -> Result<MembershipResult, Failure> {
     let operations = vec![operation.encode()];
     options.run(|cluster| async move {
-        let own = cluster.client.id();
-        if !cluster.genesis.operators.iter().any(|operator| operator.signing_key == own) {
-            let message = "this home's signing key is not an operator key in the genesis: pass an operator's home with --home";
-            return Err(Failure::new(ExitCode::Configuration, "NotAnOperator", message));
-        }
+        check_operator(&cluster).await?;
         let accepted = cluster.client.request(operations).await.map_err(|error| cluster.failure(&error))?;
         let result = accepted.results.first().ok_or_else(unexpected)?;
         match MembershipResult::decode(result).map_err(|_| unexpected())? {
@@ -225,6 +263,20 @@ fn submit(options: &ClientOptions, operation: &MembershipOperation) -> Result<Me
             result => Ok(result),
         }
     })
+}
+
+/// Refuses a home that is not an operator's, whose operations would go to the service.
+async fn check_operator(cluster: &Cluster) -> Result<(), Failure> {
+    let own = cluster.client.id();
+    let is_founding_client = cluster.genesis.clients.iter().any(|entry| entry.signing_key == own);
+    // The home may not know yet of the change that made it an operator.
+    if cluster.client.chain().head().is_operator(own)
+        || (!is_founding_client && cluster.current_chain().await?.head().is_operator(own))
+    {
+        return Ok(());
+    }
+    let message = "this home's signing key is not an operator's: pass an operator's home with --home";
+    Err(Failure::new(ExitCode::Configuration, "NotAnOperator", message))
 }
 
 /// The error code and message, if the encoded result is a refused membership operation.
@@ -256,6 +308,8 @@ fn unexpected() -> Failure {
 
 fn show(listed: &Listed) {
     let key = |key: Option<PublicKey>| key.map_or_else(String::new, |key| key.to_string());
-    let rows = listed.clients.iter().map(|row| [row.client.to_string(), row.role.to_owned(), key(row.transport_key)]);
-    print_table(&["client", "role", "transport key"], rows);
+    let rows = listed.clients.iter().map(|row| {
+        [row.client.to_string(), escape(row.name.as_deref().unwrap_or_default()), row.role.to_owned(), key(row.transport_key)]
+    });
+    print_table(&["client", "name", "role", "transport key"], rows);
 }

@@ -1,0 +1,80 @@
+//! `pbft change`: proposes new parameters, versions or a new threshold (R22).
+
+use crate::failure::Failure;
+use crate::membership::propose::ProposeOptions;
+use pbft_message::{Amendment, Parameters};
+use pbft_node::ExitCode;
+use toml::{Table, Value};
+
+/// Change the cluster's parameters, its versions, or the number of operators that must sign.
+///
+/// Like any change, this needs the signatures of k operators.
+#[derive(clap::Args)]
+pub struct ChangeCommand {
+    #[command(subcommand)]
+    command: ChangeSubcommand,
+}
+
+#[derive(clap::Subcommand)]
+enum ChangeSubcommand {
+    /// Change any of the genesis's [parameters], except requests_in_flight.
+    #[command(after_help = "Example:\n  pbft change parameters max_clients=20000 max_batch_bytes=8MiB --home net/operator")]
+    Parameters {
+        /// The new values. `pbft member list -o json` shows the current ones.
+        #[arg(required = true, value_name = "NAME=VALUE")]
+        settings: Vec<String>,
+        #[command(flatten)]
+        options: ProposeOptions,
+    },
+    /// Raise the protocol version or the service version, once the replicas run a build that has it.
+    #[command(after_help = "Example:\n  pbft change version --service 2 --home net/operator")]
+    Version {
+        /// The new protocol version.
+        #[arg(long, value_name = "NUMBER", required_unless_present = "service")]
+        protocol: Option<u16>,
+        /// The new service version.
+        #[arg(long, value_name = "NUMBER")]
+        service: Option<u32>,
+        #[command(flatten)]
+        options: ProposeOptions,
+    },
+    /// Set the number of operators that must sign a change.
+    #[command(after_help = "Example:\n  pbft change threshold 2 --home net/operator")]
+    Threshold {
+        /// The new number, k.
+        #[arg(value_name = "K")]
+        threshold: u32,
+        #[command(flatten)]
+        options: ProposeOptions,
+    },
+}
+
+impl ChangeCommand {
+    pub fn run(self) -> ExitCode {
+        match self.command {
+            ChangeSubcommand::Parameters { settings, options } => {
+                options.run(|current| with_settings(&current.amended().parameters, &settings).map(Amendment::Parameters))
+            }
+            ChangeSubcommand::Version { protocol, service, options } => options.run(|current| {
+                let protocol = protocol.unwrap_or(current.protocol_version());
+                Ok(Amendment::Versions { protocol, service: service.unwrap_or(current.service_version()) })
+            }),
+            ChangeSubcommand::Threshold { threshold, options } => {
+                options.run(|_| Ok(Amendment::Operators { add: Vec::new(), remove: Vec::new(), threshold }))
+            }
+        }
+    }
+}
+
+/// Applies settings of the form `NAME=VALUE`, read as the genesis would read them.
+fn with_settings(current: &Parameters, settings: &[String]) -> Result<Parameters, Failure> {
+    let mut parameters = current.clone();
+    for setting in settings {
+        let invalid = |problem: &str| Failure::new(ExitCode::Usage, "Usage", format!("{setting}: {problem}"));
+        let (name, value) = setting.split_once('=').ok_or_else(|| invalid("write NAME=VALUE"))?;
+        let mut table = Table::try_from(&parameters).map_err(Failure::configuration)?;
+        table.insert(name.trim().to_owned(), value.trim().parse().map_or_else(|_| Value::String(value.to_owned()), Value::Integer));
+        parameters = table.try_into().map_err(|error: toml::de::Error| invalid(error.message()))?;
+    }
+    Ok(parameters)
+}

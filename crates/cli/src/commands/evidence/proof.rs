@@ -1,0 +1,34 @@
+//! Evidence together with the epoch in which it is valid.
+
+use super::describe;
+use pbft_crypto::PublicKey;
+use pbft_message::{Authenticator, Chain, Epoch, Evidence, Invalid};
+
+/// Verified evidence, and the hand-offs that lead from the genesis to its epoch.
+#[derive(Clone, Debug)]
+pub struct Proof {
+    pub chain: Chain,
+    pub evidence: Evidence,
+}
+
+impl Proof {
+    /// Verifies evidence from any epoch of `chain`.
+    pub fn verify(chain: &Chain, epoch: Epoch, evidence: Evidence) -> Result<Self, Invalid> {
+        let chain = chain.up_to(epoch).ok_or(Invalid::NoEvidence("it is from an unknown epoch"))?;
+        let evidence = Authenticator::for_chain(chain.clone()).verify_evidence(evidence)?.into_inner();
+        Ok(Self { chain, evidence })
+    }
+
+    /// The signing key of the accused replica. Unlike its id, it means the same in every epoch.
+    pub fn accused_key(&self) -> Option<PublicKey> {
+        self.chain.head().amended().replica(self.evidence.accused().0).map(|entry| entry.signing_key)
+    }
+
+    /// Describes the offence in one sentence.
+    pub fn describe(&self) -> String {
+        match (self.chain.epoch(), self.accused_key()) {
+            (Epoch(epoch @ 1..), Some(key)) => format!("{} of epoch {epoch}, with key {key}", describe(&self.evidence)),
+            _ => describe(&self.evidence),
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! `pbft member list` and `export`: show the current configuration, and write the hand-offs that prove it.
+
+use crate::failure::Failure;
+use crate::files::write_failure;
+use crate::observer::{Observer, ObserverOptions};
+use crate::output::{escape_path, print_table, print_text};
+use pbft_crypto::{Digest, PublicKey};
+use pbft_message::{Chain, ClientId, Parameters};
+use pbft_node::{ExitCode, escape};
+use serde::Serialize;
+use std::path::PathBuf;
+
+/// Show the current epoch's replicas, operators and parameters, verified from the genesis.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft member list --home net/client-0")]
+pub struct List {
+    #[command(flatten)]
+    options: ObserverOptions,
+}
+
+/// Write the hand-offs from the genesis to the current epoch to a file.
+///
+/// A client or replica needs the file, as `hand-offs` in its home, only if none of the replicas that it knows is left. It also
+/// keeps a client from trusting retired keys. The file proves itself, so it can come from anyone.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft member export old-client/hand-offs --home net/operator")]
+pub struct Export {
+    /// The file to write. An earlier hand-offs file is replaced; any other file is not.
+    file: PathBuf,
+    #[command(flatten)]
+    options: ObserverOptions,
+}
+
+#[derive(Serialize)]
+struct Listed {
+    ok: bool,
+    cluster_id: Digest,
+    epoch: u64,
+    /// The digest of the configuration.
+    configuration: Digest,
+    n: usize,
+    f: usize,
+    quorum: usize,
+    replicas: Vec<Member>,
+    operators: Vec<ClientId>,
+    signatures_required: u32,
+    protocol_version: u16,
+    service_version: u32,
+    parameters: Parameters,
+}
+
+#[derive(Serialize)]
+struct Member {
+    replica: u32,
+    address: String,
+    signing_key: PublicKey,
+    transport_key: PublicKey,
+}
+
+#[derive(Serialize)]
+struct Exported {
+    ok: bool,
+    epoch: u64,
+    file: PathBuf,
+}
+
+impl List {
+    pub fn run(self) -> ExitCode {
+        let listed = self.options.run(async |observer| Ok(listing(&current_chain(&observer).await?, observer.addresses())));
+        self.options.client.format.end(listed.map(|listed| (listed, ExitCode::Yes)), show)
+    }
+}
+
+impl Export {
+    pub fn run(self) -> ExitCode {
+        let exported = self.options.run(async |observer| {
+            let chain = current_chain(&observer).await?;
+            chain.write_file(&self.file).map_err(|error| write_failure(&self.file, &error))?;
+            Ok((Exported { ok: true, epoch: chain.epoch().0, file: self.file.clone() }, ExitCode::Yes))
+        });
+        let show = |done: &Exported| print_text(&format!("{}: the hand-offs up to epoch {}", escape_path(&done.file), done.epoch));
+        self.options.client.format.end(exported, show)
+    }
+}
+
+async fn current_chain(observer: &Observer) -> Result<Chain, Failure> {
+    observer.wait_for_quorum(observer.timeout).await?;
+    observer.refresh().await?;
+    Ok(observer.chain())
+}
+
+fn listing(chain: &Chain, addresses: Vec<String>) -> Listed {
+    let (head, members) = (chain.head(), chain.head().amended());
+    let replicas = (0..).zip(&members.replicas).zip(addresses).map(|((replica, keys), address)| Member {
+        replica,
+        address,
+        signing_key: keys.signing_key,
+        transport_key: keys.transport_key,
+    });
+    Listed {
+        ok: true,
+        cluster_id: chain.cluster_id(),
+        epoch: chain.epoch().0,
+        configuration: head.digest(),
+        n: members.replica_count(),
+        f: members.max_faulty(),
+        quorum: members.quorum(),
+        replicas: replicas.collect(),
+        operators: members.operators.iter().map(|operator| operator.signing_key).collect(),
+        signatures_required: head.threshold(),
+        protocol_version: head.protocol_version(),
+        service_version: head.service_version(),
+        parameters: members.parameters.clone(),
+    }
+}
+
+fn show(listed: &Listed) {
+    let Listed { cluster_id, epoch, n, f, quorum, signatures_required, protocol_version, service_version, .. } = listed;
+    print_text(&format!("cluster {cluster_id}, epoch {epoch}: n = {n}, f = {f}, a quorum is {quorum}"));
+    let row = |member: &Member| [member.replica.to_string(), escape(&member.address), member.signing_key.to_string()];
+    print_table(&["replica", "address", "signing key"], listed.replicas.iter().map(row));
+    match listed.operators.len() {
+        0 => print_text("The cluster has no operators, so it can never change."),
+        count => print_text(&format!("A change needs {signatures_required} of these {count} operators:")),
+    }
+    listed.operators.iter().for_each(|operator| print_text(&format!("  {operator}")));
+    print_text(&format!("protocol version {protocol_version}, service version {service_version}; -o json adds the parameters"));
+}

@@ -1,0 +1,148 @@
+//! `pbft member`: lists, adds, removes and replaces replicas (R22).
+
+mod list;
+
+use crate::failure::Failure;
+use crate::membership::propose::ProposeOptions;
+use crate::public_keys::PublicKeys;
+use pbft_files::address_mistake;
+use pbft_message::{Address, Amendment, Configuration, ReplicaEntry, ReplicaId};
+use pbft_node::ExitCode;
+use std::path::{Path, PathBuf};
+
+/// List, add, remove and replace replicas while the cluster runs.
+///
+/// A change needs the signatures of k operators. If the home is an operator's and k is 1, as in a test network, the command makes
+/// the change. Otherwise it writes a file for `pbft proposal`.
+#[derive(clap::Args)]
+pub struct MemberCommand {
+    #[command(subcommand)]
+    command: MemberSubcommand,
+}
+
+#[derive(clap::Subcommand)]
+enum MemberSubcommand {
+    List(list::List),
+    Add(Add),
+    Remove(Remove),
+    Replace(Replace),
+    Rotate(Rotate),
+    Export(list::Export),
+}
+
+/// Add a replica. Start its home afterwards.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\
+        \n  pbft keygen --replica --output new --join net/replica-0 --listen 127.0.0.1:7104 > new.toml\
+        \n  pbft member add new.toml --address 127.0.0.1:7104 --home net/operator\
+        \n  pbftd start --home new")]
+#[command(mut_arg("address", |address| address.required(true)))]
+struct Add {
+    /// File with the replica's public keys, as printed by `pbft keygen --replica`; `-` is standard input.
+    keys: PathBuf,
+    #[command(flatten)]
+    place: Place,
+    #[command(flatten)]
+    options: ProposeOptions,
+}
+
+/// Remove a replica. It then stops by itself, and the replicas above it move down by one id.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft member remove 4 --home net/operator")]
+struct Remove {
+    /// The replica's id, as shown by `pbft member list`.
+    replica: u32,
+    #[command(flatten)]
+    options: ProposeOptions,
+}
+
+/// Replace a replica that lost its disk, lied or is moving. Start the new home afterwards.
+///
+/// The new replica takes over the id and, without --address, the address.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\
+        \n  pbft keygen --replica --output new --join net/replica-3 > new.toml\
+        \n  pbft member replace 3 --with new.toml --home net/operator\
+        \n  pbftd start --home new")]
+struct Replace {
+    /// The replica's id, as shown by `pbft member list`.
+    replica: u32,
+    /// File with the new public keys, as printed by `pbft keygen --replica`; `-` is standard input.
+    #[arg(long, value_name = "KEYS")]
+    with: PathBuf,
+    #[command(flatten)]
+    place: Place,
+    #[command(flatten)]
+    options: ProposeOptions,
+}
+
+/// Rotate a replica's signing and transport keys. It keeps running, with its data.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\
+        \n  pbft key rotate --home net/replica-2 > next.toml\
+        \n  pbft member rotate 2 --with next.toml --home net/operator")]
+struct Rotate {
+    /// The replica's id, as shown by `pbft member list`.
+    replica: u32,
+    /// File with the new public keys, as printed by `pbft key rotate`; `-` is standard input.
+    #[arg(long, value_name = "KEYS")]
+    with: PathBuf,
+    #[command(flatten)]
+    options: ProposeOptions,
+}
+
+#[derive(clap::Args)]
+struct Place {
+    /// The address at which the others reach the replica.
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
+    address: Option<String>,
+    /// The address at which clients reach it, if it differs.
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address, requires = "address")]
+    client_address: Option<String>,
+}
+
+impl Place {
+    /// The announced address. Fails if a replica other than `own` is known to have it.
+    fn address(&self, current: &Configuration, configured: &[String], own: Option<u32>) -> Result<Option<Address>, Failure> {
+        let Some(replicas) = self.address.clone() else { return Ok(None) };
+        let has_it =
+            |address: &Address| [address.for_replicas(configured), address.for_clients(configured)].contains(&Some(&replicas));
+        if let Some((id, _)) = (0..).zip(current.addresses()).find(|(id, address)| Some(*id) != own && has_it(address)) {
+            let message = format!("{replicas} is the address of replica {id}: choose another. Nothing was changed");
+            return Err(Failure::new(ExitCode::Refused, "InvalidChange", message));
+        }
+        Ok(Some(Address::Announced { clients: self.client_address.clone().unwrap_or_else(|| replicas.clone()), replicas }))
+    }
+}
+
+fn parse_address(text: &str) -> Result<String, String> {
+    address_mistake(text).map_or_else(|| Ok(text.to_owned()), Err)
+}
+
+impl MemberCommand {
+    pub fn run(self) -> ExitCode {
+        match self.command {
+            MemberSubcommand::List(list) => list.run(),
+            MemberSubcommand::Export(export) => export.run(),
+            MemberSubcommand::Add(Add { keys, place, options }) => options.run(|current| {
+                let address = place.address(current, &options.client.addresses()?, None)?;
+                let address = address.ok_or_else(|| Failure::new(ExitCode::Usage, "Usage", "give --address"))?;
+                Ok(Amendment::AddReplica { keys: read_entry(&keys)?, address })
+            }),
+            MemberSubcommand::Remove(Remove { replica, options }) => {
+                options.run(|_| Ok(Amendment::RemoveReplica { replica: ReplicaId(replica) }))
+            }
+            MemberSubcommand::Replace(Replace { replica, with, place, options }) => options.run(|current| {
+                let address = place.address(current, &options.client.addresses()?, Some(replica))?;
+                Ok(Amendment::ReplaceReplica { replica: ReplicaId(replica), keys: read_entry(&with)?, address })
+            }),
+            MemberSubcommand::Rotate(Rotate { replica, with, options }) => options
+                .run(|_| Ok(Amendment::ReplaceReplica { replica: ReplicaId(replica), keys: read_entry(&with)?, address: None })),
+        }
+    }
+}
+
+/// Reads a replica's public keys from a file.
+pub fn read_entry(file: &Path) -> Result<ReplicaEntry, Failure> {
+    PublicKeys::read(file).map(|PublicKeys { signing_key, transport_key }| ReplicaEntry { signing_key, transport_key })
+}

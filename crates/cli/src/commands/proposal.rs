@@ -1,0 +1,209 @@
+//! `pbft proposal`: shows, signs and submits a proposed change (R22).
+
+use super::recover::write_successor;
+use crate::client_home::{ClientOptions, known_chain};
+use crate::failure::Failure;
+use crate::membership::describe::Description;
+use crate::membership::proposal::{Proposal, Subject, refusal};
+use crate::membership::propose::Outcome;
+use crate::membership::submit::submit_change;
+use crate::output::{FormatOption, escape_path, print_stderr, print_text};
+use pbft_crypto::{Digest, key_path, read_secret_key};
+use pbft_files::parent_directory;
+use pbft_message::{Approval, Chain, ChangeError, ClientId, SignedChange};
+use pbft_node::ExitCode;
+use serde::Serialize;
+use std::path::{Path, PathBuf};
+
+/// Read, sign and submit a proposal file. Reading and signing need no network.
+#[derive(clap::Args)]
+pub struct ProposalCommand {
+    #[command(subcommand)]
+    command: ProposalSubcommand,
+}
+
+#[derive(clap::Subcommand)]
+enum ProposalSubcommand {
+    Show(Show),
+    Sign(Sign),
+    Submit(Submit),
+}
+
+/// Say in plain words what a proposal does, and who has signed it.
+///
+/// Everything is verified from the genesis. Exit code 4 if the proposal is invalid, altered or known to be stale.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft proposal show proposal-1.toml --genesis net/genesis.toml")]
+struct Show {
+    /// The proposal.
+    file: PathBuf,
+    /// The genesis of the cluster.
+    #[arg(long, value_name = "FILE", required_unless_present = "home")]
+    genesis: Option<PathBuf>,
+    /// A directory that contains the cluster's genesis.toml.
+    #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
+    home: Option<PathBuf>,
+    #[command(flatten)]
+    output: FormatOption,
+}
+
+/// Add an operator's signature to a proposal file.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft proposal sign proposal-1.toml --home net/operator")]
+struct Sign {
+    /// The proposal. It is rewritten with the signature.
+    file: PathBuf,
+    /// The operator's home. Only genesis.toml and keys/signing.key are needed.
+    #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
+    home: PathBuf,
+    #[command(flatten)]
+    output: FormatOption,
+}
+
+/// Make a change that has enough signatures. Any client that may write can do this.
+///
+/// For a proposal from `pbft recover`, this needs no network, and writes the successor's genesis.toml next to the first file.
+#[derive(clap::Args)]
+#[command(after_help = "Examples:\
+        \n  pbft proposal submit proposal-1.toml --home net/client-0\
+        \n  pbft proposal submit signed-by-alpha.toml signed-by-beta.toml --home net/client-0")]
+struct Submit {
+    /// The proposal, or several copies of it that different operators have signed.
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Make the change although some replicas have not confirmed that their build and settings can follow it.
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+#[derive(Serialize)]
+struct Shown {
+    ok: bool,
+    cluster_id: Digest,
+    /// The epoch that the proposal ends.
+    epoch: u64,
+    /// The digest that operators sign.
+    digest: Digest,
+    #[serde(flatten)]
+    description: Description,
+    signed_by: Vec<ClientId>,
+    signatures_required: u32,
+    approved: bool,
+}
+
+#[derive(Serialize)]
+struct Succeeded {
+    ok: bool,
+    cluster_id: Digest,
+    genesis: PathBuf,
+}
+
+impl ProposalCommand {
+    pub fn run(self) -> ExitCode {
+        match self.command {
+            ProposalSubcommand::Show(show) => show.output.format.end(show.show().map(|shown| (shown, ExitCode::Yes)), Shown::print),
+            ProposalSubcommand::Sign(sign) => sign.output.format.end(sign.sign().map(|shown| (shown, ExitCode::Yes)), Shown::print),
+            ProposalSubcommand::Submit(submit) => submit.run(),
+        }
+    }
+}
+
+impl Show {
+    fn show(&self) -> Result<Shown, Failure> {
+        let proposal = Proposal::read(&self.file)?;
+        Shown::new(&proposal, &proposal.chain(&known_chain(self.genesis.as_deref(), self.home.as_deref())?)?)
+    }
+}
+
+impl Sign {
+    fn sign(&self) -> Result<Shown, Failure> {
+        let mut proposal = Proposal::read(&self.file)?;
+        let chain = proposal.chain(&known_chain(None, Some(&self.home))?)?;
+        let key = read_secret_key(&key_path(&self.home, "signing.key")).map_err(Failure::configuration)?;
+        proposal.is_approved(chain.head())?;
+        proposal.add_approvals([Approval::sign(&proposal.subject.digest(), &key)]);
+        let shown = Shown::new(&proposal, &chain)?;
+        proposal.update(&self.file)?;
+        Ok(shown)
+    }
+}
+
+impl Submit {
+    fn run(self) -> ExitCode {
+        let format = self.client.format;
+        match self.merged() {
+            Err(failure) => format.fail(&failure),
+            Ok(proposal @ Proposal { subject: Subject::Succession(_), .. }) => {
+                format.end(self.succeed(&proposal).map(|done| (done, ExitCode::Yes)), |done| {
+                    print_text(&format!("Wrote {}, the genesis of cluster {}.", escape_path(&done.genesis), done.cluster_id));
+                })
+            }
+            Ok(proposal) => format.end(self.change(proposal).map(|outcome| (outcome, ExitCode::Yes)), Outcome::print),
+        }
+    }
+
+    /// The proposal with the signatures of all copies.
+    fn merged(&self) -> Result<Proposal, Failure> {
+        let mut merged: Option<Proposal> = None;
+        for file in &self.files {
+            let copy = Proposal::read(file)?;
+            match &mut merged {
+                None => merged = Some(copy),
+                Some(first) if first.subject == copy.subject => first.add_approvals(copy.approvals),
+                Some(_) => {
+                    return Err(Failure::configuration(format!("{} is another proposal: submit one at a time", file.display())));
+                }
+            }
+        }
+        merged.ok_or_else(|| Failure::new(ExitCode::Usage, "Usage", "give a proposal file"))
+    }
+
+    fn change(&self, proposal: Proposal) -> Result<Outcome, Failure> {
+        self.client.run(|cluster| async move {
+            let known = cluster.current_chain().await?;
+            let chain = proposal.chain(&known)?;
+            let description = Description::of(&proposal.subject, &chain)?;
+            let Subject::Change(change) = proposal.subject else { return Err(refusal(&ChangeError::NotReady)) };
+            let signed = SignedChange { change, approvals: proposal.approvals };
+            submit_change(&cluster.client, signed, self.force, cluster.timeout, |step| print_stderr(&format!("pbft: {step}")))
+                .await?;
+            Ok(Outcome::new(&chain, description, None))
+        })
+    }
+
+    fn succeed(&self, proposal: &Proposal) -> Result<Succeeded, Failure> {
+        let chain = proposal.chain(&known_chain(None, Some(&self.client.home))?)?;
+        let folder = self.files.first().map_or(Path::new("."), |file| parent_directory(file));
+        let (genesis, cluster_id) = write_successor(proposal, &chain, folder)?;
+        Ok(Succeeded { ok: true, cluster_id, genesis })
+    }
+}
+
+impl Shown {
+    fn new(proposal: &Proposal, chain: &Chain) -> Result<Self, Failure> {
+        Ok(Self {
+            ok: true,
+            cluster_id: chain.cluster_id(),
+            epoch: chain.epoch().0,
+            digest: proposal.subject.digest(),
+            description: Description::of(&proposal.subject, chain)?,
+            signed_by: proposal.approvals.iter().map(|approval| approval.operator).collect(),
+            signatures_required: chain.head().threshold(),
+            approved: proposal.is_approved(chain.head())?,
+        })
+    }
+
+    fn print(&self) {
+        print_text(&format!("Proposal {}\nfor cluster {} in epoch {}:\n", self.digest, self.cluster_id, self.epoch));
+        self.description.print();
+        let state = if self.approved { "it can be submitted" } else { "it needs more" };
+        print_text(&format!(
+            "\nSigned by {} of the {} required operators: {state}.",
+            self.signed_by.len(),
+            self.signatures_required
+        ));
+        self.signed_by.iter().for_each(|operator| print_text(&format!("  {operator}")));
+    }
+}

@@ -1,0 +1,235 @@
+//! `pbft recover`: builds the successor of a cluster that has lost more than f replicas (R22).
+
+use super::data::open_to_read;
+use super::genesis::write_finalised;
+use super::member::read_entry;
+use super::snapshot;
+use crate::client_home::known_chain;
+use crate::failure::Failure;
+use crate::membership::proposal::{Proposal, Subject, refusal};
+use crate::output::{FormatOption, escape_path, print_text, print_warning};
+use crate::testnet::make_folder;
+use pbft_crypto::{Digest, key_path, read_secret_key};
+use pbft_message::{Approval, Chain, ChangeError, ClientId, ClientRole, Genesis, ReplicaEntry};
+use pbft_node::ExitCode;
+use pbft_protocol::service::Service;
+use pbft_replica::{INITIAL_STATE_FILE, Loss, Salvage, Salvaged, load_initial_state, write_initial_state};
+use pbft_services::{kv::KeyValueStore, null::NullService};
+use pbft_storage::FileDisk;
+use serde::Serialize;
+use std::path::{Path, PathBuf};
+
+/// Build a successor for a cluster that has lost more than f replicas for good.
+///
+/// This rebuilds the newest state that the surviving journals and backups prove, reports what may be lost, and writes that state
+/// and a proposal. Once k operators have signed, the successor's genesis is written; it has a new cluster id and the same
+/// operators and clients. Entries keep their revisions. No network is needed, and the sources are only read.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\
+        \n  pbft recover net/replica-0 nightly.snapshot --home net/operator --output successor \\\
+        \n      --replica a.toml --replica b.toml --replica c.toml --replica d.toml")]
+pub struct Recover {
+    /// Homes or data directories of stopped replicas, and files written by `pbft snapshot save`. Give all that survive.
+    #[arg(required = true, value_name = "SOURCE")]
+    sources: Vec<PathBuf>,
+    /// File with the public keys of a new replica, as printed by `pbft keygen --replica`. Give at least four, in the order of ids.
+    #[arg(long = "replica", required = true, value_name = "KEYS")]
+    replicas: Vec<PathBuf>,
+    /// The directory to create for the results.
+    #[arg(long, value_name = "DIR")]
+    output: PathBuf,
+    /// A directory with the lost cluster's genesis.toml. If it is an operator's home, that operator signs.
+    #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
+    home: PathBuf,
+    /// Added to the store's revision, so that no revision of a lost write is issued again.
+    #[arg(long, value_name = "NUMBER", default_value_t = 1_000_000_000, value_parser = clap::value_parser!(u64).range(..=1 << 48))]
+    revision_margin: u64,
+    #[command(flatten)]
+    format: FormatOption,
+}
+
+#[derive(Serialize)]
+struct Output {
+    ok: bool,
+    /// The successor's id.
+    cluster_id: Digest,
+    /// The last recovered sequence number.
+    sequence: u64,
+    prepared_only: u64,
+    highest_seen: u64,
+    /// Whether no acknowledged write is lost, provided that the journals are honest and current.
+    complete: bool,
+    /// The store's last recovered revision, and the one at which the successor starts.
+    revisions: Option<[u64; 2]>,
+    /// The clients that the successor's operators must add again.
+    read_only_clients: Vec<ClientId>,
+    proposal: PathBuf,
+    /// `None` until k operators have signed.
+    genesis: Option<PathBuf>,
+    #[serde(skip)]
+    loss: Loss,
+}
+
+impl Recover {
+    pub fn run(self) -> ExitCode {
+        self.format.format.end(self.recover().map(|output| (output, ExitCode::Yes)), |output| self.show(output))
+    }
+
+    fn recover(&self) -> Result<Output, Failure> {
+        let chain = known_chain(None, Some(&self.home))?;
+        let replicas = self.replicas.iter().map(|file| read_entry(file)).collect::<Result<Vec<_>, _>>()?;
+        if self.output.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
+            return Err(Failure::new(ExitCode::Io, "Exists", format!("{} is not empty: choose another", self.output.display())));
+        }
+        let genesis = chain.head().genesis().clone();
+        match genesis.service.name.as_str() {
+            "kv" => {
+                let mut salvaged = self.salvage(chain, KeyValueStore::new(&genesis.service))?;
+                let last = salvaged.service.revision();
+                salvaged.service.skip_revisions(self.revision_margin);
+                self.write(&salvaged, replicas, Some([last, salvaged.service.revision()]))
+            }
+            "null" => self.write(&self.salvage(chain, NullService)?, replicas, None),
+            other => {
+                Err(Failure::configuration(format!("only kv and null are built in: recover {other:?} with pbft_replica::Salvage")))
+            }
+        }
+    }
+
+    /// Reads all sources. A bad one is skipped with a warning, so that a faulty replica cannot block the recovery.
+    fn salvage<S: Service>(&self, chain: Chain, mut service: S) -> Result<Salvaged<S>, Failure> {
+        let genesis = chain.head().genesis().clone();
+        let (mut salvage, mut usable) = (Salvage::new(chain), 0_usize);
+        for source in &self.sources {
+            let added = if source.is_dir() {
+                let disk = open_to_read(source)?;
+                salvage.add_data((disk.share(), disk)).map_err(snapshot::failure)
+            } else {
+                source.metadata().map_err(|error| Failure::io(format!("cannot read {}: {error}", source.display())))?;
+                snapshot::open(source).and_then(|file| salvage.add_backup(file).map_err(snapshot::invalid))
+            };
+            match added {
+                Ok(()) => usable = usable.saturating_add(1),
+                Err(failure) => print_warning(&format!("{} is not used: {failure}", source.display())),
+            }
+        }
+        if usable == 0 {
+            return Err(Failure::new(ExitCode::No, "Invalid", "none of the sources is usable"));
+        }
+        if !salvage.has_state() {
+            self.load_initial(&genesis, &mut service)?;
+        }
+        salvage.finish(service).map_err(snapshot::failure)
+    }
+
+    /// Loads the initial state if the lost cluster was itself a successor.
+    fn load_initial(&self, genesis: &Genesis, service: &mut impl Service) -> Result<(), Failure> {
+        let home = self.sources.iter().find(|source| source.join(INITIAL_STATE_FILE).exists()).unwrap_or(&self.home);
+        load_initial_state(FileDisk::open_unlocked_to_read(home).map_err(Failure::io)?, genesis, service)
+            .map_err(Failure::configuration)
+    }
+
+    fn write<S: Service>(
+        &self,
+        salvaged: &Salvaged<S>,
+        replicas: Vec<ReplicaEntry>,
+        revisions: Option<[u64; 2]>,
+    ) -> Result<Output, Failure> {
+        let (chain, loss) = (&salvaged.chain, salvaged.loss);
+        let mut keys = replicas.iter().flat_map(|entry| [entry.signing_key, entry.transport_key]);
+        if let Some(key) = keys.find(|key| chain.head().has_listed(*key)) {
+            return Err(refusal(&ChangeError::KeyInUse(key)));
+        }
+        let succession = salvaged.successor(replicas);
+        succession.successor.check().map_err(Failure::configuration)?;
+        make_folder(&self.output)?;
+        let mut folder = FileDisk::open_unlocked(&self.output).map_err(Failure::io)?;
+        write_initial_state(&mut folder, &succession.successor, &salvaged.service).map_err(Failure::io)?;
+        let cluster_id = succession.successor.cluster_id();
+        let mut proposal = Proposal::new(Subject::Succession(Box::new(succession)), chain);
+        let key = read_secret_key(&key_path(&self.home, "signing.key"))
+            .ok()
+            .filter(|key| chain.head().is_operator(ClientId(key.public())));
+        proposal.add_approvals(key.map(|key| Approval::sign(&proposal.subject.digest(), &key)));
+        let file = self.output.join("proposal.toml");
+        proposal.create(&file)?;
+        let is_approved = chain.head().amended().operators.is_empty() || proposal.is_approved(chain.head())?;
+        let read_only = salvaged.clients.iter().filter(|(_, role)| *role == ClientRole::Read);
+        Ok(Output {
+            ok: true,
+            cluster_id,
+            sequence: loss.recovered.0,
+            prepared_only: loss.prepared_only,
+            highest_seen: loss.highest_seen.0,
+            complete: loss.is_complete(),
+            revisions,
+            read_only_clients: read_only.map(|(entry, _)| entry.signing_key).collect(),
+            proposal: file,
+            genesis: is_approved.then(|| write_successor(&proposal, chain, &self.output)).transpose()?.map(|(genesis, _)| genesis),
+            loss,
+        })
+    }
+
+    fn show(&self, output: &Output) {
+        print_text(&format!("Recovered the writes up to sequence number {}.", output.sequence));
+        describe_loss(&output.loss).iter().for_each(|line| print_text(line));
+        if let Some([last, first]) = output.revisions {
+            print_text(&format!(
+                "Entries keep their revisions. The store's revision jumps by {}, from {last} to {first}.",
+                self.revision_margin
+            ));
+        }
+        for client in &output.read_only_clients {
+            print_text(&format!("Add the read-only client {client} to the successor with pbft client add --role read."));
+        }
+        let (folder, proposal) = (escape_path(&self.output), escape_path(&output.proposal));
+        print_text(&format!("\nThe successor is cluster {}. Next:", output.cluster_id));
+        if output.genesis.is_none() {
+            print_text(&format!(
+                "- Have the operators run pbft proposal sign {proposal}, then run pbft proposal submit {proposal}."
+            ));
+        }
+        print_text(&format!(
+            "- Stop all old replicas for good.\n\
+             - Copy {folder}/genesis.toml and {folder}/{INITIAL_STATE_FILE} into each new replica's home, write its config.toml, and start it.\n\
+             - In each client's and operator's home, replace genesis.toml, delete hand-offs, and list the new addresses in config.toml.\n  \
+             Before that, pbft proposal show {proposal} proves to its owner that the operators chose this successor."
+        ));
+    }
+}
+
+fn describe_loss(loss: &Loss) -> Vec<String> {
+    let Loss { recovered, prepared_only, highest_seen, journals, journals_needed, .. } = *loss;
+    let mut lines = Vec::new();
+    if prepared_only > 0 {
+        lines.push(format!("The last {prepared_only} batches include some whose clients may never have got an answer."));
+    }
+    if highest_seen > recovered {
+        lines.push(format!(
+            "LOST: the cluster reached at least sequence number {highest_seen}, but no source has the batch after {recovered}."
+        ));
+    }
+    lines.push(if loss.is_complete() {
+        format!("No acknowledged write is lost, provided that the {journals} journals are honest and were not restored from copies.")
+    } else if journals < journals_needed {
+        format!(
+            "MAY BE LOST: any write acknowledged after that. Ruling this out takes the journals of {journals_needed} voting replicas, and \
+             {journals} were given."
+        )
+    } else {
+        "Any write acknowledged after that is lost too.".to_owned()
+    });
+    lines
+}
+
+/// Writes the successor's `genesis.toml` into `folder` if k operators have signed. Returns the file and the new cluster id.
+pub fn write_successor(proposal: &Proposal, chain: &Chain, folder: &Path) -> Result<(PathBuf, Digest), Failure> {
+    let Subject::Succession(succession) = &proposal.subject else { return Err(Failure::configuration("this is not a succession")) };
+    // Nobody can sign for a cluster without operators, so its users must agree on the successor by other means.
+    if !chain.head().amended().operators.is_empty() {
+        chain.head().check_approvals(&proposal.subject.digest(), &proposal.approvals).map_err(|error| refusal(&error))?;
+    }
+    let file = folder.join("genesis.toml");
+    write_finalised(&file, &succession.successor)?;
+    Ok((file, succession.successor.cluster_id()))
+}

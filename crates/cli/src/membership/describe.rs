@@ -1,0 +1,141 @@
+//! Says in plain words what a proposal does.
+
+use super::proposal::{Subject, refusal};
+use crate::failure::Failure;
+use crate::output::{print_text, print_warning};
+use pbft_crypto::PublicKey;
+use pbft_message::{Address, Amendment, Chain, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
+use serde::Serialize;
+
+/// The effects of a proposal, and the reasons to think twice.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Description {
+    pub effects: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+impl Description {
+    /// Describes a proposal for the newest epoch of `chain`. Fails if it is not valid.
+    pub fn of(subject: &Subject, chain: &Chain) -> Result<Self, Failure> {
+        match subject {
+            Subject::Change(change) => {
+                let next = chain.head().apply(change).map_err(|error| refusal(&error))?;
+                Ok(of_change(&change.amendment, chain.head(), &next))
+            }
+            Subject::Succession(succession) => of_succession(succession, chain.head()),
+        }
+    }
+
+    pub fn print(&self) {
+        self.effects.iter().for_each(|line| print_text(line));
+        self.warnings.iter().for_each(|warning| print_warning(warning));
+    }
+}
+
+fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuration) -> Description {
+    let (before, after) = (current.amended(), next.amended());
+    let old_keys = |replica: &ReplicaId| before.replica(*replica).map(|keys| key_lines("old", keys)).unwrap_or_default();
+    let mut effects: Vec<String> = match amendment {
+        Amendment::AddReplica { keys, address } => {
+            [vec![format!("Add replica {}, {}.", before.replica_count(), place(address))], key_lines("new", keys)].concat()
+        }
+        Amendment::RemoveReplica { replica } => {
+            let is_last = replica.0 as usize == after.replica_count();
+            let renumbered = if is_last { "" } else { " The replicas above it move down by one id." };
+            [vec![format!("Remove replica {replica}.{renumbered}")], old_keys(replica)].concat()
+        }
+        Amendment::ReplaceReplica { replica, keys, address } => {
+            let place = address.as_ref().map_or_else(|| "at the same address".to_owned(), place);
+            [vec![format!("Replace the keys of replica {replica}, {place}.")], old_keys(replica), key_lines("new", keys)].concat()
+        }
+        Amendment::Operators { add, remove, threshold } => {
+            let added =
+                add.iter().map(|entry| format!("Add operator {}, with transport key {}.", entry.signing_key, entry.transport_key));
+            let removed = remove.iter().map(|operator| format!("Remove operator {operator}."));
+            let (old, count) = (current.threshold(), after.operators.len());
+            let rule =
+                format!("A change then needs {threshold} of {count} operators, instead of {old} of {}.", before.operators.len());
+            added.chain(removed).chain([rule]).collect()
+        }
+        Amendment::Parameters(parameters) => changed_parameters(&before.parameters, parameters),
+        _ => vec![
+            format!("Set the protocol version to {} (now {}).", next.protocol_version(), current.protocol_version()),
+            format!("Set the service version to {} (now {}).", next.service_version(), current.service_version()),
+        ],
+    };
+    if before.replica_count() != after.replica_count() {
+        effects.push(format!("The cluster goes from {} to {}.", size(before), size(after)));
+    }
+    let first =
+        (current.epoch().0 == 0).then(|| "after this first change, no replica can go back to a build without epochs".to_owned());
+    let lone = matches!(amendment, Amendment::Operators { threshold: 1, .. } if after.operators.len() > 1)
+        .then(|| "any single operator can then take over the cluster".to_owned());
+    Description { effects, warnings: first.into_iter().chain(lone).chain(stranded_clients(current, next)).collect() }
+}
+
+/// The warning for a change that takes away a replica that the genesis lists.
+fn stranded_clients(current: &Configuration, next: &Configuration) -> Option<String> {
+    let genesis = next.genesis();
+    let founders = |configuration: &Configuration| {
+        genesis.replicas.iter().filter(|entry| configuration.replica_with(entry.signing_key).is_some()).count()
+    };
+    let left = Some(founders(next)).filter(|left| *left < founders(current) && founders(current) >= genesis.weak_quorum())?;
+    let effect = match left {
+        _ if left < genesis.weak_quorum() => "this change strands them: they get no more answers",
+        _ if left < genesis.quorum() => "their commands that wait for a quorum then fail",
+        _ => "they keep trusting the removed keys",
+    };
+    Some(format!(
+        "client programs built before membership changes know only the genesis's {} replicas, of which {left} will remain, and \
+         {effect}; upgrade those programs first",
+        genesis.replica_count()
+    ))
+}
+
+fn of_succession(succession: &Succession, current: &Configuration) -> Result<Description, Failure> {
+    let Succession { successor, sequence, .. } = succession;
+    successor.check().map_err(Failure::configuration)?;
+    let state =
+        successor.initial_state().ok_or_else(|| Failure::configuration("the successor's genesis names no initial state"))?;
+    let mut effects = vec![
+        format!("Give up this cluster, and continue in cluster {}.", successor.cluster_id()),
+        format!("It starts in state {state}, which holds the writes up to sequence number {sequence}."),
+        format!("It has {}, and {} clients.", size(successor), successor.clients.len()),
+    ];
+    effects
+        .extend(successor.replica_ids().zip(&successor.replicas).flat_map(|(id, keys)| key_lines(&format!("replica {id}"), keys)));
+    effects.extend(successor.operators.iter().map(|operator| format!("  operator: {}", operator.signing_key)));
+    if successor.parameters != current.amended().parameters {
+        effects.extend(changed_parameters(&current.amended().parameters, &successor.parameters));
+    }
+    let fence = "stop all old replicas for good before the successor starts, or both clusters may accept writes";
+    Ok(Description { effects, warnings: vec![fence.to_owned()] })
+}
+
+fn changed_parameters(before: &Parameters, after: &Parameters) -> Vec<String> {
+    let [before, after] = [before, after].map(|parameters| toml::Table::try_from(parameters).unwrap_or_default());
+    let line = |(name, value): (&String, &toml::Value)| {
+        before.get(name).filter(|old| *old != value).map(|old| format!("Set {name} to {value} (now {old})."))
+    };
+    let lines: Vec<String> = after.iter().filter_map(line).collect();
+    if lines.is_empty() { vec!["Keep all parameters as they are.".to_owned()] } else { lines }
+}
+
+fn key_lines(owner: &str, keys: &ReplicaEntry) -> Vec<String> {
+    let line = |(kind, key): (&str, PublicKey)| format!("  {owner} {kind} {key}");
+    [("signing key:  ", keys.signing_key), ("transport key:", keys.transport_key)].map(line).into()
+}
+
+fn place(address: &Address) -> String {
+    match address {
+        Address::Configured(replica) => format!("at the address that each config.toml lists for replica {replica}"),
+        Address::Announced { replicas, clients } if replicas == clients => format!("at {}", replicas.escape_debug()),
+        Address::Announced { replicas, clients } => {
+            format!("at {} (for clients, {})", replicas.escape_debug(), clients.escape_debug())
+        }
+    }
+}
+
+fn size(members: &Genesis) -> String {
+    format!("{} replicas (f = {}, a quorum is {})", members.replica_count(), members.max_faulty(), members.quorum())
+}

@@ -1,0 +1,88 @@
+//! The calls that read and change the cluster's membership (R22).
+
+use super::{Client, next_answer};
+use crate::ClientError;
+use crate::query_wait::QueryWait;
+use pbft_crypto::Signature;
+use pbft_message::{
+    Chain, ChangeError, ClientMessage, ClusterAction, ClusterOperation, Epoch, Evidence, Genesis, Ready, ReplicaId, ReplicaMessage,
+    SignatureList,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+
+impl Client {
+    /// The verified hand-offs up to the newest epoch that this client knows. It follows changes by itself, and replica ids in all
+    /// results are those of this epoch.
+    pub fn chain(&self) -> Chain {
+        self.chain.borrow().clone()
+    }
+
+    /// The replicas and parameters of that epoch.
+    pub(super) fn members(&self) -> Arc<Genesis> {
+        self.chain.borrow().head().amended().clone()
+    }
+
+    /// Asks for newer hand-offs until a quorum, or every connected replica, has none. Returns the chain, after `time` at most.
+    pub async fn refresh_chain(&self, time: Duration) -> Chain {
+        let deadline = Instant::now().checked_add(time);
+        loop {
+            let (known, quorum) = (self.chain().epoch(), self.members().quorum());
+            let mut answers = self.query_all(|query| ClientMessage::HandOffs { query, known }).await;
+            let mut answered = BTreeSet::new();
+            while answered.len() < quorum
+                && !answered.is_superset(&self.connected())
+                && let Some((replica, _)) = next_answer(&mut answers, deadline).await
+            {
+                answered.insert(replica);
+            }
+            if self.chain().epoch() == known {
+                return self.chain();
+            }
+        }
+    }
+
+    /// Waits until this client has verified the hand-off into `epoch`. Returns `None` after `time`.
+    pub async fn wait_for_epoch(&self, epoch: Epoch, time: Duration) -> Option<Chain> {
+        let mut chain = self.chain.clone();
+        let reached = timeout(time, chain.wait_for(|chain| chain.epoch() >= epoch)).await;
+        Some(reached.ok()?.ok()?.clone())
+    }
+
+    /// Asks every replica to check an action. Returns each one's verified READY signature or its objection, if it answered in time.
+    pub async fn readiness(&self, action: &ClusterAction, time: Duration) -> BTreeMap<ReplicaId, Result<Signature, ChangeError>> {
+        let extract = |message| match message {
+            ReplicaMessage::Ready { answer, .. } => Some(answer),
+            _ => None,
+        };
+        let wait = QueryWait::Scaled { max: time, quorum: self.members().quorum() };
+        let mut answers = self.gather(|query| ClientMessage::Ready { query, action: action.clone() }, extract, wait).await;
+        let (chain, action) = (self.chain(), action.digest());
+        answers.retain(|&replica, answer| {
+            answer.clone().map_or(true, |signature| Ready { action, replica }.is_signed(signature, chain.head()))
+        });
+        answers
+    }
+
+    /// Orders an action, given a quorum's signatures from [`readiness`](Self::readiness). Returns `false` if it was refused, which
+    /// means that the cluster has changed since; `readiness` then gives the reason.
+    pub async fn apply(&self, action: ClusterAction, ready: SignatureList) -> Result<bool, ClientError> {
+        let accepted = self.request(vec![ClusterOperation::Apply { action, ready }.encode()]).await?;
+        Ok(accepted.results.first().is_some_and(|result| **result == *ClusterOperation::DONE))
+    }
+
+    /// The unverified evidence from earlier epochs that each replica holds, with its epoch.
+    pub async fn past_evidence(&self, time: Duration) -> Vec<(ReplicaId, Vec<(Epoch, Evidence)>)> {
+        if self.chain().epoch() == Epoch(0) {
+            return Vec::new();
+        }
+        let extract = |message| match message {
+            ReplicaMessage::PastEvidence { evidence, .. } => Some(evidence),
+            _ => None,
+        };
+        let wait = QueryWait::Scaled { max: time, quorum: self.members().quorum() };
+        self.gather(|query| ClientMessage::PastEvidence { query }, extract, wait).await.into_iter().collect()
+    }
+}

@@ -1,0 +1,61 @@
+//! The replicas that a client dials, which change with the epoch (R22).
+
+use crate::ClientConfig;
+use pbft_crypto::PublicKey;
+use pbft_message::{Chain, ReplicaId};
+use pbft_network::{BindError, Class, Dial, Directory, Endpoint};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// The current replicas, each with the guard that keeps its connection up.
+pub(crate) struct Members {
+    config: ClientConfig,
+    directory: Directory,
+    /// The file in which the chain is kept for later processes.
+    file: Option<PathBuf>,
+    /// Ordered by replica id.
+    keys: Vec<PublicKey>,
+    dials: BTreeMap<PublicKey, Dial>,
+}
+
+impl Members {
+    pub const fn new(config: ClientConfig, directory: Directory, file: Option<PathBuf>) -> Self {
+        Self { config, directory, file, keys: Vec::new(), dials: BTreeMap::new() }
+    }
+
+    /// Dials the replicas of the chain's newest epoch, and hangs up on all others.
+    pub fn update(&mut self, chain: &Chain, endpoint: &Endpoint) -> Result<(), BindError> {
+        self.keys = chain.head().amended().transport_keys().map(|(_, key)| key).collect();
+        self.directory.replace(self.keys.iter().map(|key| (*key, Class::Replica)));
+        self.dials.retain(|key, _| self.keys.contains(key));
+        endpoint.set_limits(&self.config.network(chain.head().amended()));
+        for (key, address) in self.keys.iter().zip(chain.head().addresses()) {
+            if let Some(address) = address.for_clients(&self.config.addresses).filter(|_| !self.dials.contains_key(key)) {
+                self.dials.insert(*key, endpoint.dial(*key, address)?);
+            }
+        }
+        Ok(())
+    }
+
+    /// Saves the chain, unless another process has saved a longer one. A home that is read-only just follows it again.
+    pub fn save(&self, chain: &Chain) {
+        let Some(file) = self.file.as_ref().filter(|file| chain.extend_from_file(file).is_ok_and(|known| known == *chain)) else {
+            return;
+        };
+        if let Err(error) = chain.write_file(file) {
+            tracing::debug!(file = %file.display(), %error, "cannot save the hand-offs");
+        }
+    }
+
+    pub fn id_of(&self, transport_key: &PublicKey) -> Option<ReplicaId> {
+        (0..).zip(&self.keys).find(|(_, key)| *key == transport_key).map(|(id, _)| ReplicaId(id))
+    }
+
+    pub fn key_of(&self, replica: ReplicaId) -> Option<&PublicKey> {
+        self.keys.get(replica.0 as usize)
+    }
+
+    pub const fn count(&self) -> usize {
+        self.keys.len()
+    }
+}

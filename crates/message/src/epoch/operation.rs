@@ -1,0 +1,108 @@
+//! The ordered operations that change a cluster, and the READY signatures that switch them on.
+
+use super::change::SignedChange;
+use super::configuration::Configuration;
+use super::error::ChangeError;
+use crate::{Body, ClientId, Party, ReplicaId, SignatureList, codec};
+use pbft_crypto::{Digest, Signature, SignedDigest, verify};
+use serde::{Deserialize, Serialize};
+
+/// The longest name of a client.
+pub const MAX_NAME_BYTES: usize = 64;
+/// The first bytes of an encoded [`ClusterOperation`].
+const PREFIX: &[u8] = b"\xff\xff\xff\xffpbft cluster";
+
+/// An action that release a0b3830 does not know. It takes effect only with a quorum's [`Ready`] signatures.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ClusterAction {
+    /// Ends the epoch with a change. Any client that may write can submit it, so the operators' keys can stay offline.
+    Change(Box<SignedChange>),
+    /// Names a client. Only an operator can submit it.
+    NameClient {
+        /// The client.
+        client: ClientId,
+        /// Its name.
+        name: String,
+    },
+}
+
+impl ClusterAction {
+    /// Whether a name has a valid length and only the allowed characters.
+    pub fn is_valid_name(name: &str) -> bool {
+        (1..=MAX_NAME_BYTES).contains(&name.len())
+            && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte))
+    }
+
+    /// The digest that replicas sign in [`Ready`].
+    pub fn digest(&self) -> Digest {
+        Digest::of("pbft cluster action", &[&codec::encode(self)])
+    }
+}
+
+/// A replica's statement that an action is valid, and that its build and settings can carry it out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ready {
+    /// The action's digest.
+    pub action: Digest,
+    /// The sender.
+    pub replica: ReplicaId,
+}
+
+impl Body for Ready {
+    const TYPE: u8 = 8;
+
+    fn signer(&self) -> Party {
+        Party::Replica(self.replica)
+    }
+}
+
+impl Ready {
+    /// Whether `signature` is the replica's signature on this statement, in the configuration's epoch.
+    pub fn is_signed(&self, signature: Signature, configuration: &Configuration) -> bool {
+        let claim = |key| SignedDigest { key, digest: configuration.domain().body_digest(self), signature };
+        configuration.amended().replica(self.replica).is_some_and(|entry| verify(&claim(entry.signing_key)).is_ok())
+    }
+
+    /// Checks that at least a quorum has signed. It stops at the first bad signature, so a forged list costs little.
+    pub fn check_quorum(action: &ClusterAction, signers: &SignatureList, configuration: &Configuration) -> Result<(), ChangeError> {
+        let action = action.digest();
+        let is_ready = signers.len() >= configuration.amended().quorum()
+            && signers.is_sorted_by(|first, second| first.0 < second.0)
+            && signers.iter().all(|&(replica, signature)| Self { action, replica }.is_signed(signature, configuration));
+        if is_ready { Ok(()) } else { Err(ChangeError::NotReady) }
+    }
+}
+
+/// An operation on the cluster itself. It must be the only one in its request.
+///
+/// If it is refused, it runs as an ordinary operation, exactly as it does in builds that do not know it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ClusterOperation {
+    /// Carries out an action. The result is [`ClusterOperation::DONE`].
+    Apply {
+        /// The action.
+        action: ClusterAction,
+        /// The replicas' [`Ready`] signatures.
+        ready: SignatureList,
+    },
+    /// Looks up the names of clients, for an operator. The result is an encoded `Vec<Option<String>>`. It is refused if no client
+    /// has a name.
+    Names(Vec<ClientId>),
+}
+
+impl ClusterOperation {
+    /// The result of an action that took effect.
+    pub const DONE: &[u8] = b"\xff\xff\xff\xffpbft done";
+
+    /// The encoding, to be sent in a request.
+    pub fn encode(&self) -> Vec<u8> {
+        [PREFIX, &codec::encode(self)].concat()
+    }
+
+    /// Decodes an operation, or returns `None` for any other bytes.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        codec::decode(bytes.strip_prefix(PREFIX)?).ok()
+    }
+}

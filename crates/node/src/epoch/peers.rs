@@ -1,0 +1,91 @@
+//! Keeps the connections to the other replicas in step with the epoch.
+
+use crate::error::RunError;
+use crate::pipeline::sender::MessageSender;
+use crate::setup::home::Home;
+use crate::setup::transport::settings;
+use crate::shared::Shared;
+use crate::shared::roster::Roster;
+use pbft_crypto::PublicKey;
+use pbft_network::{Class, Dial, Endpoint};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// A removed replica stays connected for this long, so that it receives the confirmation of the hand-off.
+const LEAVER_GRACE: Duration = Duration::from_secs(2);
+
+/// The dials to the other replicas.
+pub struct Peers {
+    home: Arc<Home>,
+    endpoint: Endpoint,
+    roster: Arc<Roster>,
+    dials: BTreeMap<PublicKey, Dial>,
+}
+
+impl Peers {
+    /// Starts connecting to the replicas of an epoch.
+    pub fn connect(home: Arc<Home>, endpoint: Endpoint, roster: Arc<Roster>) -> Result<Self, RunError> {
+        let mut peers = Self { home, endpoint, roster, dials: BTreeMap::new() };
+        peers.dial_new()?;
+        Ok(peers)
+    }
+
+    /// Follows the changes of epoch for ever.
+    pub async fn follow(mut self, shared: Arc<Shared>, sender: MessageSender) {
+        let mut rosters = shared.watch_roster();
+        loop {
+            let epoch = self.roster.epoch();
+            let Ok(next) = rosters.wait_for(|roster| roster.epoch() > epoch).await.map(|roster| roster.clone()) else { return };
+            let old = std::mem::replace(&mut self.roster, next);
+            sender.update_directory();
+            sender.announce_epoch();
+            self.apply_limits(&old);
+            if let Err(error) = self.dial_new() {
+                tracing::error!(event = "dial_failed", %error, "cannot dial a new replica");
+            }
+            for key in old.others.values() {
+                if self.roster.peer_with(key).is_none() {
+                    self.disconnect(*key);
+                }
+            }
+        }
+    }
+
+    /// Dials the replicas with a higher id; those with a lower id dial this one. No change reverses the order of two keys, so
+    /// replicas in different epochs agree on who dials.
+    fn dial_new(&mut self) -> Result<(), RunError> {
+        for (replica, key) in &self.roster.others {
+            let address = self.roster.chain.head().addresses().get(replica.0 as usize);
+            let Some(address) = address.and_then(|address| address.for_replicas(&self.home.config.replicas)) else { continue };
+            if *replica < self.roster.own {
+                self.endpoint.expect_from(*key, address);
+            } else if !self.dials.contains_key(key) {
+                self.dials.insert(*key, self.endpoint.dial(*key, address)?);
+            }
+        }
+        Ok(())
+    }
+
+    fn disconnect(&mut self, key: PublicKey) {
+        let (dial, endpoint) = (self.dials.remove(&key), self.endpoint.clone());
+        tokio::spawn(async move {
+            sleep(LEAVER_GRACE).await;
+            endpoint.close_all(&key, "this replica is no longer a member");
+            drop(dial);
+        });
+    }
+
+    /// A connection keeps the frame limits that it started with, so larger ones need new connections.
+    fn apply_limits(&self, old: &Roster) {
+        let (before, now) = (settings(&self.home, old.members()), settings(&self.home, self.roster.members()));
+        self.endpoint.set_limits(&now);
+        for (class, before, now) in [(Class::Replica, before.replicas, now.replicas), (Class::Client, before.clients, now.clients)]
+        {
+            if now.max_frame > before.max_frame {
+                self.endpoint.connected(class).iter().for_each(|key| self.endpoint.close_all(key, "the size limits have changed"));
+            }
+        }
+    }
+}

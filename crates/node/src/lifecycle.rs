@@ -1,0 +1,148 @@
+//! Runs a replica from its admission to its removal, through any rotations of its keys (R22).
+
+use crate::epoch::join::{Admission, find_admission};
+use crate::error::RunError;
+use crate::run::{Ended, run_with_keys};
+use crate::setup::home::{Home, HomeError};
+use crate::setup::membership::was_admitted;
+use crate::setup::warnings::config_warnings;
+use crate::telemetry::http::HttpError;
+use crate::telemetry::log::output::NonBlockingLog;
+use pbft_crypto::SecretKey;
+use pbft_message::Chain;
+use pbft_network::BindError;
+use pbft_protocol::Outbound;
+use pbft_protocol::service::Service;
+use pbft_services::kv::KeyValueStore;
+use pbft_services::null::NullService;
+use pbft_storage::{Identity, LockError};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+/// After a rotation, the ports and the lock of the previous run are awaited for this long.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
+const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The services that [`run_named_service`] can run.
+pub const BUILT_IN_SERVICES: [&str; 2] = ["kv", "null"];
+
+/// Runs a replica of the built-in service that its genesis names, until `stop` is cancelled.
+pub async fn run_named_service(home: Home, outbound: Option<Outbound>, stop: CancellationToken) -> Result<(), RunError> {
+    match home.genesis.service.name.as_str() {
+        "kv" => {
+            let parameters = home.genesis.service.clone();
+            run_with(home, || KeyValueStore::new(&parameters), outbound, stop).await
+        }
+        "null" => run_with(home, || NullService, outbound, stop).await,
+        other => Err(RunError::UnknownService(other.to_owned())),
+    }
+}
+
+/// Runs one replica of `service` until `stop` is cancelled or a change removes it. Needs a multi-threaded tokio runtime.
+///
+/// `outbound` intercepts outgoing messages; an honest replica passes `None`. After a rotation of its keys, the replica must be
+/// started again; [`run_with`] does that by itself.
+///
+/// A daemon for your own service needs little more than the following. Checking `service.name` in the genesis is up to you.
+///
+/// ```no_run
+/// use pbft_node::{Home, LogFormat, block_on, run, start_logging, stop_on_signals};
+/// # use pbft_services::null::NullService as YourService;
+///
+/// fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     start_logging(LogFormat::Text);
+///     let home = Home::load("net/replica-0".as_ref())?;
+///     block_on(async { Ok(run(home, YourService, None, stop_on_signals()?).await?) })?
+/// }
+/// ```
+pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>, stop: CancellationToken) -> Result<(), RunError> {
+    let mut service = Some(service);
+    run_all_keys(home, || service.take(), outbound, stop).await
+}
+
+/// Like [`run()`], but creates the service with `new_service`, and so continues by itself after a rotation of its keys.
+pub async fn run_with<S: Service>(
+    home: Home,
+    mut new_service: impl FnMut() -> S,
+    outbound: Option<Outbound>,
+    stop: CancellationToken,
+) -> Result<(), RunError> {
+    run_all_keys(home, || Some(new_service()), outbound, stop).await
+}
+
+async fn run_all_keys<S: Service>(
+    home: Home,
+    mut new_service: impl FnMut() -> Option<S>,
+    mut outbound: Option<Outbound>,
+    stop: CancellationToken,
+) -> Result<(), RunError> {
+    let _log = NonBlockingLog::begin();
+    for warning in config_warnings(&home.config) {
+        tracing::warn!(event = "doubtful_setting", "{warning}");
+    }
+    home.check_data()?;
+    let Some(admitted) = stop.run_until_cancelled(admit(home.finish_promotion()?)).await else { return Ok(()) };
+    let (home, mut chain, identity) = admitted?;
+    let (mut home, mut rotated_at) = (Arc::new(home), None);
+    loop {
+        let service = new_service().ok_or_else(|| HomeError::Config {
+            path: home.path.join("keys"),
+            reason: "the keys have been rotated: start the replica again".to_owned(),
+        })?;
+        match run_with_keys(home.clone(), (chain.clone(), identity), service, outbound.take(), &stop).await {
+            Ok(Ended::Stopped) => return Ok(()),
+            Ok(Ended::Retired(newest)) => {
+                let Some(keys) = home.next_keys()?.filter(|[signing, _]| was_admitted(&newest, signing.public())) else {
+                    return Ok(());
+                };
+                (home, chain, rotated_at) = (Arc::new(promote(&home, keys)?), newest, Some(Instant::now()));
+            }
+            Err(error) if is_still_held(&error) && rotated_at.is_some_and(|at| at.elapsed() < RELEASE_TIMEOUT) => {
+                sleep(RELEASE_POLL_INTERVAL).await;
+            }
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Finds the keys to run with, a chain that admits them, and the identity of the data.
+async fn admit(home: Home) -> Result<(Home, Chain, Identity), RunError> {
+    let (chain, next_keys) = (home.chain_in_file()?, home.next_keys()?);
+    if home.is_founder() && next_keys.is_none() {
+        let identity = home.identity();
+        return Ok((home, chain, identity));
+    }
+    let (chain, owner) = home.read_membership(chain);
+    // The rotation may have taken effect while the replica was down. The others then refuse its old keys.
+    if let Some(keys) = next_keys
+        && let Admission::Admitted(chain) = find_admission(&home, chain.clone(), keys.each_ref(), false).await?
+    {
+        let home = promote(&home, keys)?;
+        let identity = home.identity_in(&chain, owner);
+        return Ok((home, chain, identity));
+    }
+    match find_admission(&home, chain, [&home.signing_key, &home.transport_key], true).await? {
+        Admission::Admitted(chain) => {
+            let identity = home.identity_in(&chain, owner);
+            Ok((home, chain, identity))
+        }
+        Admission::Unknown(cause) => Err(home.not_a_member(cause).into()),
+    }
+}
+
+fn promote(home: &Home, keys: [SecretKey; 2]) -> Result<Home, HomeError> {
+    let home = home.promote(keys)?;
+    tracing::info!(event = "keys_rotated", signing_key = %home.signing_key.public(), "switched to the new keys and erased the old ones");
+    Ok(home)
+}
+
+const fn is_still_held(error: &RunError) -> bool {
+    matches!(
+        error,
+        RunError::Bind(BindError::AddressInUse { .. })
+            | RunError::Http(HttpError::AddressInUse(_))
+            | RunError::Home(HomeError::Lock(LockError::Locked { .. }))
+    )
+}

@@ -1,0 +1,20 @@
+//! The transport's settings, which follow from the home and the epoch's parameters.
+
+use crate::setup::home::Home;
+use pbft_message::{Genesis, alpn};
+use pbft_network::Settings;
+
+/// The settings for an epoch whose amended genesis is `members`.
+pub fn settings(home: &Home, members: &Genesis) -> Settings {
+    let mut settings = Settings::new(home.transport_key.clone(), alpn());
+    let frame = |bytes: usize| u32::try_from(bytes.saturating_add(64 << 10)).unwrap_or(u32::MAX);
+    settings.listen = Some(home.config.listen);
+    settings.listen_clients = home.config.listen_clients;
+    settings.replicas.max_frame = frame(members.max_message_bytes());
+    settings.replicas.queue_bytes = members.max_message_bytes().saturating_mul(4);
+    // Accept frames beyond the request limit, so that the client gets `TooLarge` instead of a closed connection.
+    settings.clients.max_frame = frame(members.parameters.max_request_bytes.saturating_mul(2));
+    settings.clients.queue_bytes = members.service.max_result_bytes.saturating_mul(2).max(members.max_message_bytes());
+    settings.max_client_connections = home.config.limits.client_connections;
+    settings
+}

@@ -1,0 +1,109 @@
+//! The executor's part in a change of epoch: it runs cluster operations, and enforces the end of an epoch (R22).
+
+use super::Executor;
+use crate::execution::cluster_state::check_versions;
+use crate::service::Service;
+use pbft_message::{
+    Amendment, ChangeError, ClientStatus, ClusterAction, ClusterOperation, Configuration, Epoch, HandOff, Ready, Request,
+    SequenceNumber, SignatureList, codec,
+};
+use std::sync::Arc;
+
+/// The maximum number of names in one lookup.
+const MAX_LOOKUP: usize = 100;
+
+impl<S: Service> Executor<S> {
+    /// The configuration under which the next batch runs.
+    pub const fn configuration(&self) -> &Arc<Configuration> {
+        self.cluster.configuration()
+    }
+
+    /// The last sequence number of the epoch, once a change has been executed.
+    pub fn end_of_epoch(&self) -> Option<SequenceNumber> {
+        self.cluster.end()
+    }
+
+    /// Whether the epoch's last batch has run. Anything else that this epoch orders is void.
+    pub fn has_ended_epoch(&self) -> bool {
+        self.cluster.end().is_some_and(|end| end <= self.executed)
+    }
+
+    /// The hand-off, once the epoch's last checkpoint is stable.
+    pub fn hand_off(&self) -> Option<HandOff> {
+        let (frozen, certificate) = self.frozen(self.cluster.end()?)?;
+        self.cluster.hand_off(frozen.state, certificate)
+    }
+
+    /// Announces that all further batches come from `epoch`. If the state is behind the start of that epoch, a newer one must be
+    /// installed first.
+    pub fn enter_epoch(&mut self, epoch: Epoch) {
+        self.entered = self.entered.max(epoch);
+        if self.has_ended_epoch() && self.entered > self.configuration().epoch() {
+            self.complete_change();
+        }
+    }
+
+    /// Whether this build can run the configuration that is in effect.
+    pub fn check_versions(&self) -> Result<(), ChangeError> {
+        check_versions(self.configuration(), self.service.max_version())
+    }
+
+    /// Decides whether this replica should sign [`Ready`] for an action. Returns the next configuration, if it is a change.
+    pub fn check_action(&self, action: &ClusterAction) -> Result<Option<Configuration>, ChangeError> {
+        let next = self.cluster.check(action, &self.clients)?;
+        next.iter().try_for_each(|next| check_versions(next, self.service.max_version()))?;
+        Ok(next)
+    }
+
+    /// Runs the request if it is a valid cluster operation, and returns its result.
+    pub(super) fn run_cluster_operation(
+        &mut self,
+        sequence: SequenceNumber,
+        request: &Request,
+        is_operator: bool,
+    ) -> Option<Vec<u8>> {
+        let operation = request.operations.each().next().filter(|_| request.operations.len() == 1)?;
+        match ClusterOperation::decode(operation)? {
+            ClusterOperation::Apply { action, ready } if is_operator || matches!(action, ClusterAction::Change(_)) => {
+                self.apply(action, &ready, sequence).ok().map(|()| ClusterOperation::DONE.to_vec())
+            }
+            ClusterOperation::Names(clients) if is_operator && self.cluster.has_names() => {
+                let names: Vec<_> = clients.into_iter().take(MAX_LOOKUP).map(|client| self.cluster.name(client)).collect();
+                Some(codec::encode(&names))
+            }
+            _ => None,
+        }
+    }
+
+    /// The result must not depend on the build, so versions are checked only before READY is signed.
+    fn apply(&mut self, action: ClusterAction, ready: &SignatureList, sequence: SequenceNumber) -> Result<(), ChangeError> {
+        Ready::check_quorum(&action, ready, self.configuration())?;
+        match (self.cluster.check(&action, &self.clients)?, action) {
+            (Some(next), ClusterAction::Change(signed)) => self.cluster.begin_change(*signed, &next, ready, sequence),
+            (_, ClusterAction::NameClient { client, name }) => self.cluster.set_name(client, name),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn complete_change(&mut self) {
+        let Some(change) = self.cluster.complete_change() else { return };
+        if let Amendment::Operators { add, remove, .. } = change.amendment {
+            remove.into_iter().for_each(|operator| self.clients.revoke(operator));
+            for entry in add {
+                self.clients.put(entry.signing_key, ClientStatus::Operator { transport_key: entry.transport_key });
+            }
+        }
+        self.adopt_configuration();
+    }
+
+    /// Applies the configuration's parameters and service version.
+    pub(super) fn adopt_configuration(&mut self) {
+        self.genesis = self.configuration().amended().clone();
+        self.clients.set_limits(&self.genesis.parameters);
+        self.checkpoints.set_limits(&self.genesis.parameters);
+        if self.configuration().service_version() > 1 && self.check_versions().is_ok() {
+            self.service.set_version(self.cluster.configuration().service_version());
+        }
+    }
+}

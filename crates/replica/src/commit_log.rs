@@ -1,0 +1,68 @@
+//! Finds the committed batches among a journal's records, for replay outside the agreement core.
+
+use crate::backup::CommittedBatch;
+use pbft_crypto::Digest;
+use pbft_message::{
+    Authenticator, Batch, CommitCertificate, NULL_DIGEST, PreparedCertificate, Proposal, SequenceNumber, StableCertificate,
+    Verified, View,
+};
+use pbft_protocol::agreement::Record;
+use pbft_protocol::execution::Ordered;
+use std::collections::BTreeMap;
+
+/// The bodies and certificates that a journal holds from one epoch.
+#[derive(Default)]
+pub struct CommitLog {
+    bodies: BTreeMap<Digest, Verified<Batch>>,
+    pub committed: BTreeMap<SequenceNumber, Vec<CommitCertificate>>,
+    prepared: BTreeMap<SequenceNumber, Vec<PreparedCertificate>>,
+    pub stable: BTreeMap<SequenceNumber, StableCertificate>,
+}
+
+impl CommitLog {
+    pub fn new<'a>(records: impl Iterator<Item = &'a Record>, authenticator: &Authenticator) -> Self {
+        let mut log = Self::default();
+        for record in records {
+            match record {
+                Record::Body(body) => {
+                    if let Proposal::Valid(batch) = authenticator.verify_body(body.clone()) {
+                        log.bodies.insert(batch.digest(), batch);
+                    }
+                }
+                Record::Committed(certificate) => log.committed.entry(certificate.sequence).or_default().push(certificate.clone()),
+                Record::Stable(certificate) => drop(log.stable.insert(certificate.sequence, certificate.clone())),
+                Record::Prepared(certificate) => log.prepared.entry(certificate.sequence).or_default().push(certificate.clone()),
+                _ => {}
+            }
+        }
+        log
+    }
+
+    /// Removes the batch at `sequence`. Returns it if the log has its body and a valid certificate.
+    pub fn take_batch(&mut self, sequence: SequenceNumber, authenticator: &Authenticator) -> Option<CommittedBatch> {
+        let certificate = self.committed.remove(&sequence)?.into_iter().find_map(|one| authenticator.verify_committed(one).ok())?;
+        let body = self.bodies.get(&certificate.digest).cloned();
+        (body.is_some() || certificate.digest == NULL_DIGEST).then_some(CommittedBatch { certificate, body })
+    }
+
+    /// Whether the log has a valid commit certificate for `sequence`.
+    pub fn is_committed(&self, sequence: SequenceNumber, authenticator: &Authenticator) -> bool {
+        self.committed.get(&sequence).into_iter().flatten().any(|one| authenticator.verify_committed(one.clone()).is_ok())
+    }
+
+    /// The batch that prepared at `sequence` in the highest view, if the log has its body.
+    pub fn prepared_batch(&self, sequence: SequenceNumber, authenticator: &Authenticator) -> Option<Ordered> {
+        let valid = self.prepared.get(&sequence)?.iter().filter(|one| authenticator.verify_prepared((*one).clone()).is_ok());
+        let digest = valid.max_by_key(|certificate| certificate.view)?.digest;
+        let body = self.bodies.get(&digest).cloned();
+        (body.is_some() || digest == NULL_DIGEST).then_some(Ordered { view: View(0), sequence, body })
+    }
+
+    /// The highest sequence number with a valid certificate of any kind.
+    pub fn highest_certified(&self, authenticator: &Authenticator) -> SequenceNumber {
+        let committed = self.committed.keys().copied().rfind(|sequence| self.is_committed(*sequence, authenticator));
+        let prepared = self.prepared.values().flatten().rfind(|one| authenticator.verify_prepared((*one).clone()).is_ok());
+        let stable = self.stable.values().rfind(|one| authenticator.verify_stable((*one).clone()).is_ok());
+        committed.max(prepared.map(|one| one.sequence)).max(stable.map(|one| one.sequence)).unwrap_or_default()
+    }
+}

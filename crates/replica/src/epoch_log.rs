@@ -1,0 +1,77 @@
+//! Divides a journal's records into epochs, and replays the batches of epochs that have ended (R22).
+
+use crate::commit_log::CommitLog;
+use pbft_message::{Authenticator, Chain, ChainError, Epoch, HandOff, codec};
+use pbft_protocol::agreement::Record;
+use pbft_protocol::execution::Executor;
+use pbft_protocol::service::Service;
+use pbft_storage::{Disk, Identity, Journal, OpenError};
+
+/// Tracks the epoch to which each record of a journal belongs.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct EpochCursor(Epoch);
+
+impl EpochCursor {
+    /// The epoch of the next record. A compaction point repeats earlier hand-offs, which start no epoch.
+    pub fn advance(&mut self, record: &Record) -> Epoch {
+        if let Record::HandOff(hand_off) = record {
+            self.0 = self.0.max(Epoch(hand_off.epoch().0.saturating_add(1)));
+        }
+        self.0
+    }
+}
+
+/// The hand-off in a record.
+pub fn hand_off_in(record: &Record) -> Option<&HandOff> {
+    if let Record::HandOff(hand_off) = record { Some(hand_off) } else { None }
+}
+
+/// Extends a chain by the hand-offs among a journal's records.
+pub fn extend_chain(chain: &Chain, records: &[Record]) -> Result<Chain, ChainError> {
+    chain.extend(&records.iter().filter_map(hand_off_in).cloned().collect::<Vec<_>>())
+}
+
+/// The records that bring a journal in `epoch` to the newest epoch of `chain`.
+pub fn hand_off_records(chain: &Chain, epoch: Epoch) -> impl Iterator<Item = Record> {
+    chain.since(epoch).iter().map(|hand_off| Record::HandOff(Box::new(hand_off.clone())))
+}
+
+/// Reads a journal's owner and its unverified hand-offs, without changing it.
+pub fn read_hand_offs<D: Disk>(disk: D) -> Result<(Identity, Vec<HandOff>), OpenError> {
+    let mut hand_offs = Vec::new();
+    let summary = Journal::read(disk, |_, bytes| {
+        hand_offs.extend(codec::decode(bytes).ok().as_ref().and_then(hand_off_in).cloned());
+    })?;
+    Ok((summary.identity, hand_offs))
+}
+
+/// The records of one epoch.
+pub fn records_in(records: &[Record], epoch: Epoch) -> impl Iterator<Item = &Record> {
+    let mut cursor = EpochCursor::default();
+    records.iter().filter(move |record| cursor.advance(record) == epoch)
+}
+
+/// Executes the journal's batches up to the start of the authenticator's epoch, or up to the first one that is missing.
+pub fn replay_ended_epochs<S: Service>(executor: &mut Executor<S>, records: &[Record], authenticator: &Authenticator) {
+    for hand_off in authenticator.chain().hand_offs() {
+        let epoch = hand_off.epoch();
+        let Some(authenticator) = authenticator.in_epoch(epoch).filter(|_| executor.executed() < hand_off.end()) else { continue };
+        executor.enter_epoch(epoch);
+        let mut log = CommitLog::new(records_in(records, epoch), &authenticator);
+        while executor.executed() < hand_off.end() {
+            let batch = log.take_batch(executor.executed().next(), &authenticator).filter(|_| executor.check_versions().is_ok());
+            if batch.is_none_or(|batch| executor.execute(&batch.ordered()).is_err()) {
+                return;
+            }
+        }
+    }
+}
+
+/// Converts a record of an earlier epoch to the form in which it still holds, or returns `None` if it no longer matters.
+pub fn carry_over(record: Record, epoch: Epoch) -> Option<Record> {
+    match record {
+        Record::Evidence(evidence) => Some(Record::PastEvidence(epoch, evidence)),
+        Record::Learner | Record::Halted(_) | Record::Repair | Record::Repaired | Record::PastEvidence(..) => Some(record),
+        _ => None,
+    }
+}

@@ -1,0 +1,70 @@
+//! The execution stage's part in a change of epoch (R22).
+
+use super::{Execution, ExecutionEffect, ExecutionError};
+use pbft_message::{Chain, ChangeError, ClusterAction, Configuration, HandOff, ReplicaId, SequenceNumber};
+use pbft_protocol::Now;
+use pbft_protocol::agreement::Replica;
+use pbft_protocol::execution::InstallError;
+use pbft_protocol::service::{RestoreError, Service};
+use pbft_storage::Disk;
+
+/// A notification from the executor that the epoch is ending.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EpochNotice {
+    /// A change was executed, and the epoch ends at this sequence number.
+    Ending(SequenceNumber),
+    /// The epoch's last checkpoint is stable.
+    Ended(Box<HandOff>),
+}
+
+impl EpochNotice {
+    /// Passes the notification to the matching handler of `replica`.
+    pub fn tell(self, replica: &mut Replica, now: Now) {
+        match self {
+            Self::Ending(end) => replica.handle_end_of_epoch(now, end),
+            Self::Ended(hand_off) => replica.handle_hand_offs(now, &[*hand_off]),
+        }
+    }
+}
+
+/// The ends of epochs for which each notice has been given.
+#[derive(Debug)]
+pub(super) struct Announced {
+    pub ending: Option<SequenceNumber>,
+    pub ended: Option<SequenceNumber>,
+}
+
+impl<S: Service, D: Disk> Execution<S, D> {
+    /// The next notice for the core. Drain it after the effects of each [`handle`](Self::handle).
+    pub fn poll_epoch(&mut self) -> Option<EpochNotice> {
+        let end = self.executor.end_of_epoch()?;
+        if self.announced.ending.replace(end) != Some(end) {
+            return Some(EpochNotice::Ending(end));
+        }
+        let hand_off = (self.announced.ended != Some(end)).then(|| self.executor.hand_off()).flatten()?;
+        self.announced.ended = Some(end);
+        Some(EpochNotice::Ended(Box::new(hand_off)))
+    }
+
+    /// Handles the core's [`EpochEntered`](pbft_protocol::agreement::Event::EpochEntered), in order with its commands. `own` is
+    /// this replica's id in the new epoch.
+    pub fn enter_epoch(&mut self, chain: &Chain, own: ReplicaId) -> Vec<ExecutionEffect> {
+        self.executor.enter_epoch(chain.epoch());
+        self.others = chain.head().amended().replica_ids().filter(|replica| *replica != own).collect();
+        (self.transfer, self.postponed, self.is_full) = (None, None, false);
+        self.state_server.forget_requests();
+        // The core has marked the requests of void batches as ordered.
+        self.client_effects(self.executor.executed()).into()
+    }
+
+    /// Decides whether this replica should sign READY for an action. Returns the next configuration, if it is a change.
+    pub fn check_action(&self, action: &ClusterAction) -> Result<Option<Configuration>, ChangeError> {
+        self.executor.check_action(action)
+    }
+
+    /// Stops a build that would execute batches by the rules of an earlier version.
+    pub(super) fn check_versions(&self) -> Result<(), ExecutionError> {
+        let unsupported = |error: ChangeError| InstallError::Service(RestoreError { chunk: 0, reason: error.to_string() });
+        self.executor.check_versions().map_err(|error| ExecutionError::Install(unsupported(error)))
+    }
+}

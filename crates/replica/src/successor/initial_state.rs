@@ -1,0 +1,49 @@
+//! The file that holds the state in which a successor cluster's service starts.
+
+use pbft_crypto::{Digest, PublicKey};
+use pbft_message::Genesis;
+use pbft_protocol::execution::{chunk_digest, root_of};
+use pbft_protocol::service::{RestoreError, Service, Snapshot};
+use pbft_storage::{Disk, Identity, SnapshotError, SnapshotReader, write_snapshot};
+
+/// The file's name in a replica's home.
+pub const INITIAL_STATE_FILE: &str = "initial-state";
+
+/// The reason why an initial state cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum InitialStateError {
+    /// The file is missing or damaged.
+    #[error("{0}; this genesis is a successor's, and its replicas need the file that pbft recover wrote")]
+    File(#[from] SnapshotError),
+    /// The file holds another state.
+    #[error("it is not the state that the genesis names: copy it again from the output of pbft recover")]
+    OtherState,
+    /// The service refuses the state.
+    #[error(transparent)]
+    Service(#[from] RestoreError),
+}
+
+/// The Merkle root of a service's state.
+pub(super) fn state_root(state: &dyn Snapshot) -> Digest {
+    root_of(&(0..state.chunk_count()).map(|index| chunk_digest(&state.chunk(index))).collect::<Vec<_>>())
+}
+
+/// Writes the state of `service` as the initial state of the cluster of `genesis`.
+pub fn write_initial_state<D: Disk>(disk: &mut D, genesis: &Genesis, service: &impl Service) -> Result<(), SnapshotError> {
+    let (identity, state) = (Identity { cluster: genesis.cluster_id(), owner: PublicKey::from_bytes([0; 32]) }, service.snapshot());
+    write_snapshot(disk, INITIAL_STATE_FILE, (&identity, 0), &[], (0..state.chunk_count()).map(|index| Ok(state.chunk(index))))
+}
+
+/// Puts `service` into the initial state that the genesis names. Does nothing if it names none.
+pub fn load_initial_state<D: Disk>(disk: D, genesis: &Genesis, service: &mut impl Service) -> Result<(), InitialStateError> {
+    let Some(root) = genesis.initial_state() else { return Ok(()) };
+    let (mut file, mut chunks) = (SnapshotReader::open(disk, INITIAL_STATE_FILE)?, Vec::new());
+    while let Some(chunk) = file.next_chunk()? {
+        chunks.push(chunk);
+    }
+    if root_of(&chunks.iter().map(|chunk| chunk_digest(chunk)).collect::<Vec<_>>()) != root {
+        return Err(InitialStateError::OtherState);
+    }
+    Ok(service.restore(chunks)?)
+}

@@ -1,0 +1,178 @@
+//! Rebuilds the newest state of a lost cluster from the surviving journals and backups.
+
+use super::initial_state::state_root;
+use crate::backup::{BackupError, InvalidBackup, broken_chain, read_backup, read_records};
+use crate::commit_log::CommitLog;
+use crate::epoch_log::{EpochCursor, extend_chain};
+use crate::snapshots::choose_snapshot;
+use pbft_crypto::PublicKey;
+use pbft_message::{
+    Authenticator, Chain, ClientEntry, ClientId, ClientRole, ClientStatus, Epoch, Genesis, ReplicaEntry, SequenceNumber, Succession,
+};
+use pbft_protocol::agreement::Record;
+use pbft_protocol::execution::{Executor, InstalledState, saved_hand_offs};
+use pbft_protocol::service::Service;
+use pbft_storage::{Disk, SnapshotError, SnapshotReader, Snapshots};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Collects what survives of a cluster. No source is trusted: every state and batch needs its certificate.
+#[derive(Debug)]
+pub struct Salvage {
+    chain: Chain,
+    newest: Option<InstalledState>,
+    records: BTreeMap<Epoch, Vec<Record>>,
+    /// The owner and the last epoch of each journal that holds all its votes.
+    voters: BTreeSet<(PublicKey, Epoch)>,
+}
+
+/// The rebuilt state.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Salvaged<S> {
+    /// The service after the last recovered batch.
+    pub service: S,
+    /// The hand-offs that the sources prove.
+    pub chain: Chain,
+    /// The authorised clients, without the operators.
+    pub clients: Vec<(ClientEntry, ClientRole)>,
+    /// The operators of the newest epoch, with their current transport keys.
+    pub operators: Vec<ClientEntry>,
+    /// What was recovered, and what may be missing.
+    pub loss: Loss,
+}
+
+/// The extent of a salvaged state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Loss {
+    /// The last recovered sequence number.
+    pub recovered: SequenceNumber,
+    /// The number of recovered batches that are only proven to be prepared. They may never have been acknowledged.
+    pub prepared_only: u64,
+    /// The highest sequence number for which any source has a certificate. If it is above `recovered`, those between are lost.
+    pub highest_seen: SequenceNumber,
+    /// The number of journals of the newest epoch's voting replicas.
+    pub journals: usize,
+    /// The number of them among which every acknowledged write must appear, provided that they are honest and current.
+    pub journals_needed: usize,
+}
+
+impl Loss {
+    /// Whether the state holds every acknowledged write, provided that the journals are honest and current.
+    pub fn is_complete(&self) -> bool {
+        self.highest_seen <= self.recovered && self.journals >= self.journals_needed
+    }
+}
+
+impl Salvage {
+    /// Starts with the lost cluster's genesis and any known hand-offs.
+    pub const fn new(chain: Chain) -> Self {
+        Self { chain, newest: None, records: BTreeMap::new(), voters: BTreeSet::new() }
+    }
+
+    /// Adds a replica's data directory. The two disks are handles to it.
+    pub fn add_data<D: Disk>(&mut self, (journal_disk, snapshot_disk): (D, D)) -> Result<(), BackupError> {
+        let (owner, records) = read_records(journal_disk)?;
+        if owner.cluster != self.chain.cluster_id() {
+            return Err(SnapshotError::Foreign { file: "the journal".to_owned(), found: owner }.into());
+        }
+        self.chain = extend_chain(&self.chain, &records).map_err(|_| broken_chain())?;
+        if let (Some(snapshot), _) = choose_snapshot(&mut Snapshots::of(snapshot_disk, &owner))? {
+            self.chain = self.chain.extend(&saved_hand_offs(&snapshot.header)).map_err(|_| broken_chain())?;
+            let authenticator = Authenticator::for_chain(self.chain.clone());
+            self.offer(InstalledState::from_saved(&snapshot.header, snapshot.chunks, &authenticator)?);
+        }
+        let mut cursor = EpochCursor::default();
+        let last_epoch = records.iter().fold(Epoch(0), |_, record| cursor.advance(record));
+        // The journal of a replaced replica holds the hand-off, but nothing after it.
+        let last_record = records.iter().rfind(|record| !matches!(record, Record::Stable(_)));
+        let is_retired = matches!(last_record, Some(Record::HandOff(_))) && self.chain.head().replica_with(owner.owner).is_none();
+        if !is_retired && !records.iter().any(|record| matches!(record, Record::Learner | Record::Halted(_))) {
+            self.voters.insert((owner.owner, last_epoch));
+        }
+        let mut cursor = EpochCursor::default();
+        records.into_iter().for_each(|record| self.records.entry(cursor.advance(&record)).or_default().push(record));
+        Ok(())
+    }
+
+    /// Adds a backup.
+    pub fn add_backup<D: Disk>(&mut self, file: SnapshotReader<D>) -> Result<(), InvalidBackup> {
+        let (state, contents) = read_backup(file, &Authenticator::for_chain(self.chain.clone()))?;
+        self.chain = self.chain.extend(contents.hand_offs()).map_err(|_| broken_chain())?;
+        state.into_iter().for_each(|state| self.offer(state));
+        self.records.entry(Epoch(contents.hand_offs().len() as u64)).or_default().extend(contents.records());
+        Ok(())
+    }
+
+    fn offer(&mut self, state: InstalledState) {
+        if self.newest.as_ref().is_none_or(|newest| newest.state().sequence < state.state().sequence) {
+            self.newest = Some(state);
+        }
+    }
+
+    /// Whether any source holds a certified state. If none does, replay starts from the service's initial state.
+    pub const fn has_state(&self) -> bool {
+        self.newest.is_some()
+    }
+
+    /// Installs the newest certified state, and executes each later batch that has a commit certificate or, failing that, a
+    /// prepared certificate: the one from the highest view, as a view change would choose. `service` must be in its initial state.
+    pub fn finish<S: Service>(self, service: S) -> Result<Salvaged<S>, BackupError> {
+        let Self { chain, newest, records, voters } = self;
+        let mut executor = Executor::new(chain.head().genesis().clone(), service);
+        newest.map(|state| executor.install(state)).transpose()?;
+        let (mut prepared_only, mut highest_seen) = (0_u64, chain.start().max(executor.executed()));
+        for epoch in (chain.after(executor.executed()).epoch().0..=chain.epoch().0).map(Epoch) {
+            let Some(authenticator) = chain.up_to(epoch).map(Authenticator::for_chain) else { break };
+            let mut log = CommitLog::new(records.get(&epoch).into_iter().flatten(), &authenticator);
+            if epoch == chain.epoch() {
+                highest_seen = highest_seen.max(log.highest_certified(&authenticator));
+            }
+            executor.enter_epoch(epoch);
+            while executor.configuration().epoch() == epoch && !executor.has_ended_epoch() {
+                let next = executor.executed().next();
+                let is_committed = log.is_committed(next, &authenticator);
+                let committed = log.take_batch(next, &authenticator).map(|batch| batch.ordered());
+                let Some(ordered) = committed.or_else(|| log.prepared_batch(next, &authenticator).filter(|_| !is_committed)) else {
+                    break;
+                };
+                prepared_only = prepared_only.saturating_add((!is_committed).into());
+                executor.execute(&ordered)?;
+            }
+        }
+        // What the newest epoch ordered beyond its end is void, and so is not lost.
+        let end = executor.end_of_epoch().filter(|_| executor.configuration() == chain.head());
+        let highest_seen = end.map_or(highest_seen, |end| end.min(highest_seen));
+        let members = chain.head().amended();
+        let current_id = |(key, _): (PublicKey, Epoch)| chain.head().replica_with(*chain.lineage(key).last()?);
+        // A journal that never reached the newest epoch holds none of its votes.
+        let journals = voters.into_iter().filter(|(_, epoch)| *epoch == chain.epoch()).filter_map(current_id);
+        let journals = journals.collect::<BTreeSet<_>>().len();
+        let journals_needed = members.replica_count().saturating_sub(members.quorum()).saturating_add(1);
+        let loss = Loss { recovered: executor.executed(), prepared_only, highest_seen, journals, journals_needed };
+        let statuses: BTreeMap<ClientId, ClientStatus> = executor.clients().collect();
+        let client = |(signing_key, status): (&ClientId, &ClientStatus)| match *status {
+            ClientStatus::Client { transport_key, role } => Some((ClientEntry { signing_key: *signing_key, transport_key }, role)),
+            _ => None,
+        };
+        let operator = |entry: &ClientEntry| {
+            let rotated = statuses.get(&entry.signing_key).and_then(ClientStatus::transport_key);
+            ClientEntry { transport_key: rotated.unwrap_or(entry.transport_key), ..*entry }
+        };
+        let (clients, operators) = (statuses.iter().filter_map(client).collect(), members.operators.iter().map(operator).collect());
+        Ok(Salvaged { service: executor.into_service(), chain, clients, operators, loss })
+    }
+}
+
+impl<S: Service> Salvaged<S> {
+    /// The succession to a cluster of these replicas that starts in the service's present state. It keeps the parameters, the
+    /// operators and the clients that may write; a genesis cannot list read-only ones.
+    pub fn successor(&self, replicas: Vec<ReplicaEntry>) -> Succession {
+        let head = self.chain.head();
+        let clients = self.clients.iter().filter(|(_, role)| *role == ClientRole::Write).map(|(entry, _)| entry.clone()).collect();
+        let mut successor = Genesis { replicas, clients, operators: self.operators.clone(), ..(**head.amended()).clone() };
+        successor.set_initial_state(state_root(&*self.service.snapshot()));
+        let (cluster, sequence) = (self.chain.cluster_id(), self.loss.recovered);
+        Succession { cluster, epoch: head.epoch(), configuration: head.digest(), sequence, successor }
+    }
+}

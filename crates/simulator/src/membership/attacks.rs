@@ -1,0 +1,116 @@
+//! Forgeries by an adversary that holds every replica key there has ever been, but not k operators' keys (R22).
+//!
+//! So many keys could forge anything within their own epoch. The forgeries are therefore put only to the verifier, which must
+//! refuse each of them.
+
+use super::world::World;
+use crate::checks::Invariant;
+use crate::genesis::{client_key, replica_entry};
+use pbft_crypto::Digest;
+use pbft_message::{
+    Amendment, Chain, Checkpoint, CheckpointState, Commit, Domain, Epoch, HandOff, Message, ReplicaId, SequenceNumber,
+    SignedChange, Signer, StableCertificate, View, ViewChange,
+};
+
+impl World {
+    pub fn attack(&mut self) {
+        if !self.rng.percent(10) {
+            return;
+        }
+        let chain = self.checks.chain.up_to(Epoch(self.rng.between(0, self.checks.chain.epoch().0))).expect("the epoch is known");
+        self.forge_hand_off(&chain);
+        self.forge_votes(&chain);
+    }
+
+    fn forge_hand_off(&mut self, chain: &Chain) {
+        let (current, key) = (chain.head(), self.new_key());
+        let mut change =
+            self.sign(current, Amendment::ReplaceReplica { replica: ReplicaId(0), keys: replica_entry(key), address: None });
+        let (mut signers, quorum) = (self.signers(current), current.amended().quorum());
+        signers.truncate(quorum);
+        let mut state = CheckpointState {
+            sequence: chain.start().plus(64),
+            epoch: chain.epoch(),
+            configuration: HandOff::configuration_digest(&change.change, View(0)),
+            service_root: Digest::ZERO,
+            clients_root: Digest::ZERO,
+            time: 0,
+        };
+        let (mut first_view, mut certified) = (View(0), None);
+        let defect = match self.rng.below(8) {
+            0 => {
+                change.approvals.pop();
+                "too few operators signed"
+            }
+            1 => {
+                change = SignedChange::new(change.change, [1, 2, 0].map(client_key).iter());
+                "clients signed it"
+            }
+            2 => {
+                signers.pop();
+                "too few replicas certified it"
+            }
+            3 => {
+                signers[1] = signers[0].clone();
+                "one replica signed twice"
+            }
+            4 => {
+                state.configuration = current.digest();
+                "its checkpoint ends no epoch"
+            }
+            5 => {
+                first_view = View(1);
+                "its first view was altered"
+            }
+            6 => {
+                certified = Some(Digest::ZERO);
+                "its certificate is for another state"
+            }
+            _ => {
+                let domain = Domain { epoch: Epoch(chain.epoch().0 + 1), ..*current.domain() };
+                signers = signers.iter().map(|signer| signer.in_domain(domain)).collect();
+                "it was certified in another epoch"
+            }
+        };
+        let certificate = certify(state.sequence, certified.unwrap_or(state.digest()), &signers);
+        let is_refused = chain.extend(&[HandOff { change, first_view, state, certificate }]).is_err();
+        self.checks.expect(is_refused, Invariant::CertificatesAreSound, || format!("a hand-off was accepted although {defect}"));
+    }
+
+    fn forge_votes(&mut self, chain: &Chain) {
+        let Some(previous) = chain.head().previous() else { return };
+        let (authenticator, start, members) =
+            (self.authenticator.with_chain(chain.clone()), chain.start(), self.signers(chain.head()));
+        let commit = |signer: &Signer| {
+            let vote = Commit { view: chain.first_view(), sequence: start.next(), digest: Digest::ZERO, replica: signer.replica() };
+            (signer.replica(), Message::Commit(signer.sign(vote).into_inner()))
+        };
+        let mut forgeries = Vec::new();
+        let old = self.signers(previous);
+        for signer in &old {
+            forgeries.push(("a vote of the previous epoch", commit(signer)));
+            if chain.head().replica_with(signer.public_key()).is_none() {
+                forgeries.push(("a vote by a removed key", commit(&signer.in_domain(*chain.head().domain()))));
+            }
+        }
+        let (member, old_quorum) = (&members[0], &old[..previous.amended().quorum()]);
+        let change = ViewChange { view: View(u64::MAX), stable: None, prepared: Vec::new(), replica: member.replica() };
+        forgeries.push((
+            "a view change from before the epoch",
+            (member.replica(), Message::ViewChange(member.sign(change).into_inner())),
+        ));
+        for (what, sequence) in [("another start of the epoch", start), ("a checkpoint by the previous epoch", start.plus(24))] {
+            forgeries.push((what, (member.replica(), Message::Stable(certify(sequence, Digest::ZERO, old_quorum)))));
+        }
+        for (what, (sender, message)) in forgeries {
+            let is_refused = authenticator.verify_message(sender, message).is_err();
+            self.checks.expect(is_refused, Invariant::NothingForeign, || format!("epoch {} accepts {what}", chain.epoch().0));
+        }
+    }
+}
+
+fn certify(sequence: SequenceNumber, digest: Digest, signers: &[Signer]) -> StableCertificate {
+    let sign =
+        |signer: &Signer| (signer.replica(), signer.sign(Checkpoint { sequence, digest, replica: signer.replica() }).signature());
+    StableCertificate { sequence, digest, checkpoints: signers.iter().map(sign).collect() }
+}
