@@ -30,6 +30,7 @@ pub struct Network {
     addresses: Vec<SocketAddr>,
     replica_keys: Vec<Keys>,
     client_keys: Vec<Keys>,
+    operator_keys: Keys,
     folder: TempDir,
 }
 
@@ -39,6 +40,7 @@ impl Network {
         let folder = tempfile::Builder::new().prefix("pbft-test-").tempdir().unwrap();
         let keys = |count: usize| (0..count).map(|_| Keys::generate().unwrap()).collect::<Vec<_>>();
         let (replica_keys, client_keys) = (keys(plan.replicas as usize), keys(CLIENTS));
+        let operator_keys = Keys::generate().unwrap();
         let genesis = Arc::new(Genesis {
             // Monitoring must show these characters escaped.
             name: "test\u{1b}\u{202e}\n".to_owned(),
@@ -46,12 +48,22 @@ impl Network {
             parameters: plan.parameters.clone(),
             service: ServiceParameters::default(),
             replicas: replica_keys.iter().map(Keys::replica_entry).collect(),
-            operators: Vec::new(),
+            operators: vec![operator_keys.client_entry()],
             clients: client_keys.iter().map(Keys::client_entry).collect(),
         });
         let addresses: Vec<SocketAddr> = replica_keys.iter().map(|_| free_port()).collect();
         let links = plan.links.map(|seed| Links::start(&addresses, &free_ports(plan.replicas).unwrap(), seed).unwrap());
-        let network = Self { genesis, links, processes: BTreeMap::new(), starts: 0, addresses, replica_keys, client_keys, folder };
+        let network = Self {
+            genesis,
+            links,
+            processes: BTreeMap::new(),
+            starts: 0,
+            addresses,
+            replica_keys,
+            client_keys,
+            operator_keys,
+            folder,
+        };
         let routes = network.links.as_ref().map_or(&network.addresses[..], Links::proxies);
         for id in network.ids() {
             let config = ReplicaConfig {
@@ -221,6 +233,13 @@ impl Network {
     pub fn client_home(&self, number: usize) -> PathBuf {
         let home = self.folder.path().join(format!("client-{number}"));
         write_home(&home, &self.client_keys[number], &client_config(&self.addresses), &self.genesis).unwrap();
+        home
+    }
+
+    /// Writes the operator's home and returns its path.
+    pub fn operator_home(&self) -> PathBuf {
+        let home = self.folder.path().join("operator");
+        write_home(&home, &self.operator_keys, &client_config(&self.addresses), &self.genesis).unwrap();
         home
     }
 

@@ -111,3 +111,23 @@ async fn the_homes_start_with_all_their_data_and_accept_writes() {
     replicas[0].kill();
     assert_eq!(stored.pbft("put new value")["revision"], 43);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r22_the_released_cluster_evicts_its_liar_and_keeps_its_id_and_data() {
+    let stored = Stored::unpack();
+    let mut replicas = stored.start();
+    stored.pbft("status --wait-stable");
+    replicas[0].kill();
+    let keys = pbft().args("keygen --replica --output new --join net/replica-0".split(' ')).current_dir(&stored.0).output();
+    fs::write(stored.0.path().join("new.toml"), keys.unwrap().stdout).unwrap();
+    assert_eq!(stored.pbft("member replace 0 --with new.toml --home net/operator")["epoch"], 1);
+    let home = stored.0.path().join("new");
+    let _newcomer = Process::spawn(pbftd().args(["start", "--home"]).arg(&home), home.join("log")).unwrap();
+    let is_voting = || matches!(stored.pbft("status")["replicas"][0]["role"].as_str(), Some("primary" | "backup"));
+    eventually("the newcomer votes", async || is_voting().then_some(())).await;
+
+    replicas[1].kill();
+    assert!(includes(&stored.pbft("range  --all")["kvs"], &stored.expected("range")["kvs"]));
+    assert_eq!(stored.pbft("put new value")["revision"], 43);
+    assert_eq!(stored.pbft("member list")["cluster_id"], stored.expected("genesis")["cluster_id"]);
+}

@@ -1,7 +1,7 @@
 //! The programs of the last release together with this build. `.ci/deep upgrade` builds them and sets `PBFT_RELEASED`.
 
 use crate::{OBSERVER, assert_healthy};
-use pbft_tests::{Load, Network, Plan, eventually};
+use pbft_tests::{Load, Network, Plan, eventually, pbft};
 use std::path::Path;
 use std::process::Command;
 
@@ -61,4 +61,27 @@ async fn a_released_cluster_upgrades_one_replica_at_a_time_under_load() {
     load.wait_for_answers(100).await;
     assert_healthy(&network, &observer, load.finish().await).await;
     network.audit_journals();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the programs of the last release"]
+async fn r22_a_change_waits_until_every_replica_is_upgraded() {
+    let mut network = Network::new(&Plan::of(4)).await;
+    let last = network.ids()[3];
+    network.others(last).into_iter().for_each(|id| network.start(id));
+    network.spawn(last, released("pbftd").arg("start"));
+    let (operator, client) = (network.operator_home(), network.client_home(0));
+    let change = |timeout: &str| {
+        let mut command = pbft();
+        command.args(["change", "parameters", "max_clients=77", "-o", "json", "--timeout", timeout]).env("PBFT_HOME", &operator);
+        serde_json::from_slice::<serde_json::Value>(&command.output().unwrap().stdout).unwrap()
+    };
+    let put = || stdout(released("pbft").args(["put", "key", "value", "--timeout=90s"]).env("PBFT_HOME", &client));
+
+    put();
+    assert_eq!(change("10s")["error"]["code"], "NotReady");
+    assert_eq!(network.drain(last), Some(0));
+    network.start(last);
+    assert_eq!(change("90s")["epoch"], 1);
+    put();
 }

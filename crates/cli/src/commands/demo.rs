@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use crate::output::{FormatOption, by_ok, escape_path, print_table, print_text};
 use pbft_node::ExitCode;
 
-/// Watch a cluster survive a crashed and a lying primary. Takes under 30 seconds and needs no setup.
+/// Watch a cluster survive a crashed and a lying primary, and evict the liar. Takes under 30 seconds and needs no setup.
 ///
 /// With -o json, progress messages go to standard error.
 #[derive(clap::Args)]

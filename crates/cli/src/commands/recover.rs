@@ -6,6 +6,7 @@ use super::member::read_entry;
 use super::snapshot;
 use crate::client_home::known_chain;
 use crate::failure::Failure;
+use crate::membership::describe::reset_settings;
 use crate::membership::proposal::{Proposal, Subject, refusal};
 use crate::output::{FormatOption, escape_path, print_text, print_warning};
 use crate::testnet::make_folder;
@@ -102,8 +103,11 @@ impl Recover {
         let (mut salvage, mut usable) = (Salvage::new(chain), 0_usize);
         for source in &self.sources {
             let added = if source.is_dir() {
-                let disk = open_to_read(source)?;
-                salvage.add_data((disk.share(), disk)).map_err(snapshot::failure)
+                match open_to_read(source) {
+                    // A running replica's data is good, and would be missed.
+                    Err(failure) if failure.code == "Locked" => return Err(failure),
+                    opened => opened.and_then(|disk| salvage.add_data((disk.share(), disk)).map_err(snapshot::failure)),
+                }
             } else {
                 source.metadata().map_err(|error| Failure::io(format!("cannot read {}: {error}", source.display())))?;
                 snapshot::open(source).and_then(|file| salvage.add_backup(file).map_err(snapshot::invalid))
@@ -142,6 +146,7 @@ impl Recover {
         }
         let succession = salvaged.successor(replicas);
         succession.successor.check().map_err(Failure::configuration)?;
+        reset_settings(&succession.successor, chain.head()).iter().for_each(|warning| print_warning(warning));
         make_folder(&self.output)?;
         let mut folder = FileDisk::open_unlocked(&self.output).map_err(Failure::io)?;
         write_initial_state(&mut folder, &succession.successor, &salvaged.service).map_err(Failure::io)?;

@@ -6,6 +6,7 @@ use crate::output::{print_text, print_warning};
 use pbft_crypto::PublicKey;
 use pbft_message::{Address, Amendment, Chain, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
 use serde::Serialize;
+use std::sync::Arc;
 
 /// The effects of a proposal, and the reasons to think twice.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -70,7 +71,11 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
         (current.epoch().0 == 0).then(|| "after this first change, no replica can go back to a build without epochs".to_owned());
     let lone = matches!(amendment, Amendment::Operators { threshold: 1, .. } if after.operators.len() > 1)
         .then(|| "any single operator can then take over the cluster".to_owned());
-    Description { effects, warnings: first.into_iter().chain(lone).chain(stranded_clients(current, next)).collect() }
+    let outgrown = (after.max_faulty() > before.max_faulty()).then(|| {
+        let (f, old) = (after.max_faulty(), before.max_faulty());
+        format!("a client tolerates {f} faulty replicas only once it has learnt of this change; older client programs stay at {old} or fewer")
+    });
+    Description { effects, warnings: [first, lone, outgrown, stranded_clients(current, next)].into_iter().flatten().collect() }
 }
 
 /// The warning for a change that takes away a replica that the genesis lists.
@@ -109,7 +114,20 @@ fn of_succession(succession: &Succession, current: &Configuration) -> Result<Des
         effects.extend(changed_parameters(&current.amended().parameters, &successor.parameters));
     }
     let fence = "stop all old replicas for good before the successor starts, or both clusters may accept writes";
-    Ok(Description { effects, warnings: vec![fence.to_owned()] })
+    Ok(Description { effects, warnings: [fence.to_owned()].into_iter().chain(reset_settings(successor, current)).collect() })
+}
+
+/// Warnings for the settings that a genesis cannot hold, and that therefore start afresh in a successor.
+pub fn reset_settings(successor: &Genesis, current: &Configuration) -> Vec<String> {
+    let first = Chain::new(Arc::new(successor.clone()));
+    let settings = [
+        ("number of required signatures", "threshold", first.head().threshold(), current.threshold()),
+        ("service version", "version --service", first.head().service_version(), current.service_version()),
+    ];
+    let warning = |(name, command, new, old): (&str, &str, u32, u32)| {
+        (new != old).then(|| format!("the successor's {name} is {new}, not {old}: first of all, run pbft change {command} {old}"))
+    };
+    settings.into_iter().filter_map(warning).collect()
 }
 
 fn changed_parameters(before: &Parameters, after: &Parameters) -> Vec<String> {

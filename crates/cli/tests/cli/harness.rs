@@ -107,6 +107,50 @@ impl Network {
         Process::spawn_supervised(command.arg("--home").arg(&home), home.join("replica.log")).unwrap()
     }
 
+    /// Starts a replica in the folder `name`. Returns the number under which it can be killed.
+    pub fn start_home(&mut self, name: &str) -> usize {
+        let home = self.folder().join(name);
+        let process = Process::spawn_supervised(command().args(["replica", "--home"]).arg(&home), home.join("replica.log"));
+        self.replicas.push(process.unwrap());
+        self.replicas.len() - 1
+    }
+
+    /// Waits for a replica to exit, and returns its exit code and its log.
+    pub fn wait_for_exit(&mut self, replica: usize) -> (Option<i32>, String) {
+        let status = eventually("the replica to exit", || self.replicas[replica].exit_status());
+        (status.code(), self.replicas[replica].log())
+    }
+
+    /// Runs a command line in the network's folder, by default as client 0.
+    pub fn line(&self, line: &str) -> Outcome {
+        let mut command = command();
+        command.args(line.split(' ')).current_dir(self.folder()).env("PBFT_HOME", self.client()).env("PBFT_TIMEOUT", "60s");
+        command.output().unwrap().into()
+    }
+
+    /// Like [`Self::line`] with `-o json`. The command must succeed.
+    #[track_caller]
+    pub fn succeed(&self, line: &str) -> Value {
+        let outcome = self.line(&format!("{line} -o json"));
+        assert_eq!(outcome.code, 0, "pbft {line}: {} {}", outcome.text(), outcome.stderr);
+        outcome.json()
+    }
+
+    /// Like [`Self::line`]. The command must be refused with this error code.
+    #[track_caller]
+    pub fn refuse(&self, line: &str, error: &str) {
+        let outcome = self.line(&format!("{line} -o json"));
+        assert_error((outcome.code, outcome.json()), 4, error);
+    }
+
+    /// Like [`Self::line`], with the standard output written to `file`. The command must succeed.
+    #[track_caller]
+    pub fn redirect(&self, line: &str, file: &str) {
+        let outcome = self.line(line);
+        assert_eq!(outcome.code, 0, "pbft {line}: {outcome:?}");
+        fs::write(self.folder().join(file), outcome.stdout).unwrap();
+    }
+
     /// Kills a replica with SIGKILL.
     pub fn kill(&mut self, replica: usize) {
         self.replicas[replica].kill();
@@ -114,7 +158,7 @@ impl Network {
 
     /// Kills all replicas with SIGKILL.
     pub fn kill_all(&mut self) {
-        (0..4).for_each(|replica| self.kill(replica));
+        self.replicas.iter_mut().for_each(Process::kill);
     }
 
     /// Kills a replica if it is running, and starts it again.

@@ -8,6 +8,7 @@ mod bench;
 mod client_commands;
 mod counter;
 mod devnet;
+mod epochs;
 mod evidence;
 mod files;
 mod harness;

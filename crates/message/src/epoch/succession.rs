@@ -2,7 +2,6 @@
 
 use crate::{Epoch, Genesis, SequenceNumber, codec};
 use pbft_crypto::Digest;
-use serde::de::value::{Error, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
 /// Precedes the digest of the initial state in a successor's name.
@@ -36,7 +35,9 @@ impl Genesis {
     ///
     /// The genesis has no field for it, so it is the end of the name, which the cluster id covers too.
     pub fn initial_state(&self) -> Option<Digest> {
-        Digest::deserialize(StrDeserializer::<Error>::new(self.name.rsplit_once(STATE_MARKER)?.1)).ok()
+        let mut root = [0; 32];
+        hex::decode_to_slice(self.name.rsplit_once(STATE_MARKER)?.1, &mut root).ok()?;
+        Some(Digest::from_bytes(root))
     }
 
     /// Makes this the genesis of a cluster whose service starts in the state with this root.

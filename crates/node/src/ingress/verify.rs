@@ -24,6 +24,7 @@ use pbft_replica::{ExecutorCommand, Route, Throttle, route};
 use rayon::ThreadPool;
 use rayon::prelude::*;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -174,10 +175,12 @@ impl Ingress {
 
     /// Returns the message if it belongs to this epoch. Otherwise answers or drops it (R22).
     fn route(&mut self, from: ReplicaId, envelope: Envelope, now: Duration) -> Option<Message> {
+        // A removed replica exits on such answers, so they must wait until a crash cannot lose the hand-off.
+        let is_durable = || self.queries.shared.durable_epoch.load(Ordering::Relaxed) >= self.authenticator.chain().epoch().0;
         match route(self.authenticator.chain(), from, envelope, &mut self.throttle, now) {
             Route::Deliver(message) => return Some(message),
-            Route::Answer(answer) => self.queries.sender.send(from, answer),
-            Route::Ignore => self.meters().ignored.add("other_epoch", 1),
+            Route::Answer(answer) if is_durable() => self.queries.sender.send(from, answer),
+            Route::Answer(_) | Route::Ignore => self.meters().ignored.add("other_epoch", 1),
         }
         None
     }

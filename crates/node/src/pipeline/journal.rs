@@ -90,6 +90,7 @@ pub fn run(
                 Action::Tell(event) => {
                     log_event(&event, shared);
                     if let Event::EpochEntered(chain) = event {
+                        shared.durable_epoch.store(chain.epoch().0, Ordering::Relaxed);
                         sender.enter_epoch(chain);
                     }
                 }

@@ -35,6 +35,8 @@ pub struct Shared {
     evidence: Mutex<Vec<Evidence>>,
     past_evidence: Mutex<Vec<(Epoch, Evidence)>>,
     roster: watch::Sender<Arc<Roster>>,
+    /// The newest epoch whose hand-off is on the disk.
+    pub durable_epoch: AtomicU64,
     /// Set once a change has removed the replica's key.
     pub retirement: watch::Sender<Option<Retirement>>,
     /// Refusal counts.
@@ -108,6 +110,7 @@ impl Shared {
             details: Mutex::default(),
             evidence: Mutex::default(),
             past_evidence: Mutex::default(),
+            durable_epoch: AtomicU64::new(roster.epoch().0),
             roster: watch::Sender::new(roster),
             retirement: watch::Sender::new(None),
             refusals: Refusals::default(),
@@ -221,7 +224,7 @@ mod tests {
         assert_eq!(shared.silent_for(ReplicaId(1), at(500)), Some(at(500)));
         shared.record_message(ReplicaId(1), at(450));
         assert_eq!(shared.silent_for(ReplicaId(1), at(500)), Some(at(50)));
-        shared.record_message(ReplicaId(9), at(450));
-        assert_eq!(shared.silent_for(ReplicaId(9), at(500)), None);
+        shared.record_message(ReplicaId(100), at(450));
+        assert_eq!(shared.silent_for(ReplicaId(100), at(500)), None);
     }
 }

@@ -4,7 +4,7 @@ use super::events::{ReplicaState, ReplicaStatus};
 use crate::output::print_text;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use pbft_byzantine::Lie;
-use pbft_message::ReplicaId;
+use pbft_message::{Configuration, Epoch, ReplicaId};
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 
@@ -19,19 +19,18 @@ pub struct StatusDisplay {
 }
 
 impl StatusDisplay {
-    /// Creates a display for `count` replicas.
-    pub fn new(count: usize, liars: &BTreeMap<ReplicaId, Lie>) -> Self {
-        let progress = MultiProgress::new();
-        let plain = ProgressStyle::with_template("{msg}").unwrap_or_else(|_| ProgressStyle::default_bar());
-        let bars = (0..count).map(|_| progress.add(ProgressBar::no_length().with_style(plain.clone()))).collect();
+    /// Creates a display. The ids of `liars` are those of the genesis.
+    pub fn new(liars: &BTreeMap<ReplicaId, Lie>) -> Self {
         let live = std::io::stderr().is_terminal();
-        Self { liars: liars.clone(), progress, bars, live, printed: BTreeMap::new() }
+        Self { liars: liars.clone(), progress: MultiProgress::new(), bars: Vec::new(), live, printed: BTreeMap::new() }
     }
 
-    /// Shows the latest status.
-    pub fn show(&mut self, status: &[ReplicaStatus]) {
+    /// Shows the latest status of the members of `current`.
+    pub fn show(&mut self, status: &[ReplicaStatus], current: &Configuration) {
+        let plain = ProgressStyle::with_template("{msg}").unwrap_or_else(|_| ProgressStyle::default_bar());
+        self.bars.resize_with(status.len(), || self.progress.add(ProgressBar::no_length().with_style(plain.clone())));
         for (line, bar) in status.iter().zip(&self.bars) {
-            let text = self.text(line);
+            let text = self.text(line, current);
             if self.live {
                 bar.set_message(text);
                 continue;
@@ -48,8 +47,9 @@ impl StatusDisplay {
         self.progress.suspend(|| print_text(text));
     }
 
-    fn text(&self, line: &ReplicaStatus) -> String {
-        let lies = self.liars.get(&line.replica).map(|lie| format!("  ({lie})")).unwrap_or_default();
+    fn text(&self, line: &ReplicaStatus, current: &Configuration) -> String {
+        let liar = self.liars.iter().find(|(liar, _)| current.current_id(Epoch(0), **liar) == Some(line.replica));
+        let lies = liar.map(|(_, lie)| format!("  ({lie})")).unwrap_or_default();
         let Some(state) = &line.state else { return format!("replica {}  unreachable{lies}", line.replica) };
         format!(
             "replica {}  {:<13}  view {:<3}  executed {:<7}  stable {:<7}  peers up {}  {:>6} requests/s{lies}",

@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use pbft_localnet::ClusterStatus;
-use pbft_message::{ReplicaId, ReplicaReport};
+use pbft_message::{Genesis, ReplicaId, ReplicaReport};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -104,12 +104,11 @@ impl Event {
     }
 }
 
-/// Builds the entries of a `status` event.
-pub fn status(cluster: &Cluster, status: &ClusterStatus, rates: &mut Rates) -> Vec<ReplicaStatus> {
-    let genesis = &cluster.network.genesis;
+/// Builds the entries of a `status` event, one for each current member.
+pub fn status(members: &Genesis, status: &ClusterStatus, rates: &mut Rates) -> Vec<ReplicaStatus> {
     let mut state = |report: &ReplicaReport| ReplicaState {
         pid: report.pid,
-        role: if genesis.primary(report.view) == report.replica { "primary" } else { "backup" },
+        role: if members.primary(report.view) == report.replica { "primary" } else { "backup" },
         view: report.view.0,
         active: report.active,
         executed: report.executed.0,
@@ -121,7 +120,7 @@ pub fn status(cluster: &Cluster, status: &ClusterStatus, rates: &mut Rates) -> V
         let state = status.reports.get(&replica).map(&mut state);
         ReplicaStatus { replica, reachable: state.is_some(), state }
     };
-    cluster.replicas().map(line).collect()
+    members.replica_ids().map(line).collect()
 }
 
 /// Example client commands, ready to paste into a shell.

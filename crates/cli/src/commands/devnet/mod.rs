@@ -131,7 +131,7 @@ async fn start_and_watch(cluster: &mut Cluster, liars: &BTreeMap<ReplicaId, Lie>
         Format::Json => print_json(&Event::ready(cluster)),
         Format::Table => print_introduction(cluster, liars),
     }
-    watch(cluster, &client, StatusDisplay::new(cluster.replicas().count(), liars), format).await
+    watch(cluster, &client, StatusDisplay::new(liars), format).await
 }
 
 async fn watch(cluster: &mut Cluster, client: &Client, mut display: StatusDisplay, format: Format) -> Result<ExitCode, Failure> {
@@ -146,10 +146,11 @@ async fn watch(cluster: &mut Cluster, client: &Client, mut display: StatusDispla
             }
         }
         let status = ClusterStatus::query(client, QUERY_TIMEOUT).await;
-        let status = events::status(cluster, &status, &mut rates);
+        let chain = client.chain();
+        let status = events::status(chain.head().amended(), &status, &mut rates);
         match format {
             Format::Json => print_json(&Event::Status { replicas: status }),
-            Format::Table => display.show(&status),
+            Format::Table => display.show(&status, chain.head()),
         }
     }
 }

@@ -18,7 +18,7 @@ pub fn healthy() -> Observation {
         replicas: (1..5)
             .map(|number| ReplicaEntry { signing_key: key(number), transport_key: key(number.saturating_add(10)) })
             .collect(),
-        operators: Vec::new(),
+        operators: vec![ClientEntry { signing_key: ClientId(key(20)), transport_key: key(21) }],
         clients: Vec::new(),
     };
     let reports = genesis.replica_ids().map(|id| (id, report(id, &genesis))).collect();

@@ -152,6 +152,6 @@ mod tests {
         assert_eq!((torn.ok, torn.accused, torn.kind), (false, None, None));
         assert!((0..bytes.len()).all(|length| file::decode(&bytes[..length]).unwrap_err().contains("truncated")));
         assert!(file::decode(b"pbft evidence 1\r\n").unwrap_err().contains("converted as text"));
-        assert!(file::decode(b"pbft evidence 2\n").unwrap_err().contains("newer format"));
+        assert!(file::decode(b"pbft evidence 3\n").unwrap_err().contains("newer format"));
     }
 }

@@ -296,7 +296,7 @@ async fn r19_client_queries_leave_queue_capacity_for_replicas() {
     let asked = fixture
         .executor
         .try_iter()
-        .filter(|asked| matches!(asked, ExecutorMessage::Command(ExecutorCommand::Fetch { .. })))
+        .filter(|asked| matches!(asked, ExecutorMessage::FromPeer(_, ExecutorCommand::Fetch { .. })))
         .count();
     assert_eq!(asked, 1);
 }

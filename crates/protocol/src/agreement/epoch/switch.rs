@@ -115,6 +115,7 @@ impl Replica {
         self.ordering.frontier = self.ordering.dispatched;
         self.requests = old.requests;
         self.requests.retain_within(&chain.head().amended().parameters, self.now.monotonic);
+        self.requests.requeue(self.now.monotonic);
 
         // Each of the two streams of actions needs the marker, because ids and frames differ from here on.
         self.output.after(Action::Tell(Event::EpochEntered(chain.clone())));

@@ -1,0 +1,46 @@
+//! Tests `pbft recover`.
+
+use super::{AS_OPERATOR, assert_value, rotate, wait_for_epoch};
+use crate::harness::Network;
+use serde_json::json;
+use std::fs;
+
+#[test]
+fn r22_a_successor_continues_from_the_surviving_journals_and_a_backup() {
+    let mut network = Network::start(None);
+    network.succeed("put a 1");
+    network.succeed("status --wait-stable");
+    network.succeed("snapshot save net/replica-3 old.snapshot");
+    rotate(&network, 1);
+    wait_for_epoch(&network, 1, 4);
+    network.succeed("put b 2");
+    network.succeed("status --wait-stable");
+    network.kill_all();
+
+    (0..4).for_each(|id| network.redirect(&format!("keygen --replica --output new-{id}"), &format!("new-{id}.toml")));
+    let replicas = "--replica new-0.toml --replica new-1.toml --replica new-2.toml --replica new-3.toml --revision-margin 1000";
+    let stale = network.succeed(&format!("recover old.snapshot {replicas} --output stale {AS_OPERATOR}"));
+    assert_eq!((&stale["complete"], &stale["revisions"]), (&json!(false), &json!([2, 1002])));
+
+    fs::remove_dir_all(network.home(2).join("data")).unwrap();
+    let sources = "old.snapshot net/replica-0 net/replica-1 net/replica-2";
+    let recovered = network.succeed(&format!("recover {sources} {replicas} --output successor"));
+    assert_eq!((&recovered["revisions"], &recovered["genesis"]), (&json!([3, 1003]), &json!(null)));
+    network.refuse("proposal submit successor/proposal.toml", "TooFewSignatures");
+    network.succeed(&format!("proposal sign successor/proposal.toml {AS_OPERATOR}"));
+    assert_eq!(network.succeed("proposal submit successor/proposal.toml")["cluster_id"], recovered["cluster_id"]);
+
+    let folder = network.folder().to_owned();
+    let copy = |from: &str, home: &str, file: &str| fs::copy(folder.join(from).join(file), folder.join(home).join(file)).unwrap();
+    for id in 0..4 {
+        let home = format!("new-{id}");
+        copy("successor", &home, "genesis.toml");
+        copy("successor", &home, "initial-state");
+        copy(&format!("net/replica-{id}"), &home, "config.toml");
+        network.start_home(&home);
+    }
+    copy("successor", "net/client-0", "genesis.toml");
+    fs::remove_file(network.client().join("hand-offs")).unwrap();
+    assert_value(&network, "a", "1");
+    assert_eq!(network.succeed("cas b 3 --expect-revision 3")["revision"], 1004);
+}

@@ -1,0 +1,112 @@
+//! Tests `pbft member add`, `remove`, `replace` and `rotate`.
+
+use super::{AS_OPERATOR, assert_value, new_replica, rotate, signing_keys, wait_for_epoch};
+use crate::harness::Network;
+use serde_json::json;
+use std::fs;
+
+#[test]
+fn r22_replacing_a_replica_cures_a_lost_disk() {
+    let mut network = Network::start(None);
+    network.succeed("put a 1");
+    network.kill(3);
+    fs::remove_dir_all(network.home(3).join("data")).unwrap();
+
+    network.redirect("keygen --replica --output new --join net/replica-3", "new.toml");
+    let done = network.succeed(&format!("member replace 3 --with new.toml {AS_OPERATOR}"));
+    assert_eq!((&done["applied"], &done["epoch"]), (&json!(true), &json!(1)));
+    assert_eq!(network.succeed("put b 2")["revision"], 3);
+    network.start_home("new");
+    wait_for_epoch(&network, 1, 4);
+
+    // The next write needs the newcomer's vote.
+    network.kill(0);
+    assert_eq!(network.succeed("put c 3")["revision"], 4);
+    assert_value(&network, "a", "1");
+}
+
+#[test]
+fn r22_four_replicas_become_seven_and_then_four_without_an_original_key() {
+    let mut network = Network::start(None);
+    let originals = signing_keys(&network);
+    let mut epoch = 0;
+    let mut changed = |network: &Network, count: usize| {
+        epoch += 1;
+        wait_for_epoch(network, epoch, count);
+        assert_eq!(network.succeed(&format!("put key-{epoch} {epoch}"))["revision"], epoch + 1);
+    };
+    for count in 5..=7 {
+        let name = format!("new-{count}");
+        let address = new_replica(&network, &name);
+        network.succeed(&format!("member add {name}.toml --address {address} {AS_OPERATOR}"));
+        network.start_home(&name);
+        changed(&network, count);
+    }
+    let listed = network.succeed("member list");
+    assert_eq!([&listed["n"], &listed["f"], &listed["quorum"]], [7, 2, 5]);
+
+    rotate(&network, 3);
+    changed(&network, 7);
+    for original in 0..3 {
+        network.succeed(&format!("member remove 0 {AS_OPERATOR}"));
+        let (code, log) = network.wait_for_exit(original);
+        assert_eq!((code, log.contains("event=\"retired\"")), (Some(0), true), "{log}");
+        changed(&network, 6 - original);
+    }
+    assert!(signing_keys(&network).iter().all(|key| !originals.contains(key)));
+    (1..=7).for_each(|epoch| assert_value(&network, &format!("key-{epoch}"), &epoch.to_string()));
+
+    // Client 1 knows only the genesis, and no replica has a key that the genesis lists.
+    network.succeed("member export net/client-1/hand-offs");
+    assert_eq!(network.succeed("put last value --home net/client-1")["revision"], 9);
+}
+
+#[test]
+fn r22_keys_rotate_while_a_replica_runs_and_while_it_is_down() {
+    let mut network = Network::start(None);
+    let before = signing_keys(&network);
+    rotate(&network, 1);
+    wait_for_epoch(&network, 1, 4);
+    network.kill(2);
+    rotate(&network, 2);
+    network.succeed("put a 1");
+    network.restart(2);
+    wait_for_epoch(&network, 2, 4);
+
+    let kept: Vec<bool> = signing_keys(&network).iter().zip(&before).map(|(after, before)| after == before).collect();
+    assert_eq!(kept, [true, false, false, true]);
+    for replica in [1, 2] {
+        assert!(!network.home(replica).join("keys/signing.next.key").exists());
+        network.restart(replica);
+    }
+    network.kill(0);
+    assert_eq!(network.succeed("put b 2")["revision"], 3);
+}
+
+#[test]
+fn r22_bad_changes_are_refused_and_leave_the_cluster_unchanged() {
+    let mut network = Network::start(None);
+    let before = network.succeed("member list");
+    let address = new_replica(&network, "new");
+    network.redirect("key show --home net/replica-1", "used.toml");
+
+    network.refuse(&format!("member remove 3 {AS_OPERATOR}"), "InvalidChange");
+    network.refuse(&format!("member replace 4 --with new.toml {AS_OPERATOR}"), "UnknownReplica");
+    network.refuse(&format!("member add used.toml --address {address} {AS_OPERATOR}"), "KeyInUse");
+    network.refuse(&format!("change threshold 2 {AS_OPERATOR}"), "InvalidChange");
+
+    let early = network.start_home("new");
+    let (code, log) = network.wait_for_exit(early);
+    assert_eq!((code, log.contains("Run pbft member add or replace first")), (Some(3), true), "{log}");
+
+    network.succeed("testnet --replicas 4 --output other");
+    new_replica(&network, "stranger");
+    fs::copy(network.folder().join("other/genesis.toml"), network.folder().join("stranger/genesis.toml")).unwrap();
+    let stranger = network.start_home("stranger");
+    let (code, log) = network.wait_for_exit(stranger);
+    assert_eq!((code, log.contains("genesis.toml is the cluster's")), (Some(3), true), "{log}");
+
+    network.kill(2);
+    network.refuse(&format!("member replace 3 --with new.toml --force --timeout 5s {AS_OPERATOR}"), "WouldLoseQuorum");
+    assert_eq!(network.succeed("member list"), before);
+}
