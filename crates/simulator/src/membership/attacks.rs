@@ -8,8 +8,8 @@ use crate::checks::Invariant;
 use crate::genesis::{client_key, replica_entry};
 use pbft_crypto::Digest;
 use pbft_message::{
-    Amendment, Chain, Checkpoint, CheckpointState, Commit, Domain, Epoch, HandOff, Message, ReplicaId, SequenceNumber,
-    SignedChange, Signer, StableCertificate, View, ViewChange,
+    Amendment, Chain, Checkpoint, CheckpointState, ClusterAction, Commit, Configuration, Domain, Epoch, HandOff, Message, Ready,
+    ReplicaId, SequenceNumber, SignedChange, Signer, StableCertificate, View, ViewChange,
 };
 
 impl World {
@@ -19,6 +19,7 @@ impl World {
         }
         let chain = self.checks.chain.up_to(Epoch(self.rng.between(0, self.checks.chain.epoch().0))).expect("the epoch is known");
         self.forge_hand_off(&chain);
+        self.forge_ready_quorum(chain.head());
         self.forge_votes(&chain);
     }
 
@@ -37,7 +38,7 @@ impl World {
             time: 0,
         };
         let (mut first_view, mut certified) = (View(0), None);
-        let defect = match self.rng.below(8) {
+        let defect = match self.rng.below(9) {
             0 => {
                 change.approvals.pop();
                 "too few operators signed"
@@ -66,6 +67,10 @@ impl World {
                 certified = Some(Digest::ZERO);
                 "its certificate is for another state"
             }
+            7 if change.approvals.len() > 1 => {
+                change.approvals[1] = change.approvals[0];
+                "one operator signed twice"
+            }
             _ => {
                 let domain = Domain { epoch: Epoch(chain.epoch().0 + 1), ..*current.domain() };
                 signers = signers.iter().map(|signer| signer.in_domain(domain)).collect();
@@ -75,6 +80,18 @@ impl World {
         let certificate = certify(state.sequence, certified.unwrap_or(state.digest()), &signers);
         let is_refused = chain.extend(&[HandOff { change, first_view, state, certificate }]).is_err();
         self.checks.expect(is_refused, Invariant::CertificatesAreSound, || format!("a hand-off was accepted although {defect}"));
+    }
+
+    fn forge_ready_quorum(&mut self, current: &Configuration) {
+        let action = ClusterAction::Change(Box::new(self.sign(current, Amendment::RemoveReplica { replica: ReplicaId(0) })));
+        let mut ready = self.forge_ready(current, &action);
+        ready.truncate(current.amended().quorum());
+        let (first, second) = (ready[0], ready[1]);
+        for (defect, entry) in [("one replica signed twice", first), ("one replica signed for another", (second.0, first.1))] {
+            ready[1] = entry;
+            let is_refused = Ready::check_quorum(&action, &ready, current).is_err();
+            self.checks.expect(is_refused, Invariant::CertificatesAreSound, || format!("a quorum was ready although {defect}"));
+        }
     }
 
     fn forge_votes(&mut self, chain: &Chain) {

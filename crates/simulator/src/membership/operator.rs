@@ -101,7 +101,7 @@ impl World {
     }
 
     /// The READY signatures of all members, whatever they think of the action.
-    fn forge_ready(&self, current: &Configuration, action: &ClusterAction) -> SignatureList {
+    pub fn forge_ready(&self, current: &Configuration, action: &ClusterAction) -> SignatureList {
         let sign = |signer: Signer| {
             (signer.replica(), signer.sign(Ready { action: action.digest(), replica: signer.replica() }).signature())
         };
