@@ -168,6 +168,9 @@ impl Cluster {
         let (replica, status) = self.running.iter_mut().find_map(|(id, process)| Some((*id, process.exit_status()?)))?;
         let process = self.running.remove(&replica)?;
         let log = process.log();
+        if status.success() && log.contains("\"retired\"") {
+            return Some((replica, "was removed by a change, and has stopped".to_owned()));
+        }
         let last_line = log.lines().last().unwrap_or("no output");
         Some((replica, format!("exited unexpectedly, {status}: {last_line} (log: {})", process.log_path().display())))
     }

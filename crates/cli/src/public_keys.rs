@@ -10,6 +10,9 @@ use serde_json::Value;
 use std::fmt;
 use std::path::Path;
 
+/// Precedes the present signing key in the output of `pbft key rotate`.
+pub const PREDECESSOR_COMMENT: &str = "# replaces signing key ";
+
 /// The public keys of a replica, client or operator. Displays as TOML.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -28,7 +31,16 @@ struct JsonOutput {
 impl PublicKeys {
     /// Reads TOML or JSON from a file, or from standard input if `path` is `-`.
     pub fn read(path: &Path) -> Result<Self, Failure> {
-        let keys = read_input(path, Limit::KEY).and_then(|bytes| Self::parse(&decode_text(&bytes)?));
+        Self::read_with_predecessor(path).map(|(keys, _)| keys)
+    }
+
+    /// Also returns the signing key that these keys replace, if the file is the text output of `pbft key rotate`.
+    pub fn read_with_predecessor(path: &Path) -> Result<(Self, Option<PublicKey>), Failure> {
+        let keys = read_input(path, Limit::KEY).and_then(|bytes| {
+            let text = decode_text(&bytes)?;
+            let predecessor = text.lines().find_map(|line| line.strip_prefix(PREDECESSOR_COMMENT)?.trim().parse().ok());
+            Ok((Self::parse(&text)?, predecessor))
+        });
         keys.map_err(|error| {
             Failure::configuration(format!("{}: {error}; expected the output of pbft keygen or pbft key show", input_name(path)))
         })

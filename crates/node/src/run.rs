@@ -3,6 +3,7 @@
 use crate::clock::Clock;
 use crate::epoch::leave::retired;
 use crate::epoch::peers::Peers;
+use crate::epoch::rotation::missed_rotation;
 use crate::error::RunError;
 use crate::ingress::handshake::ReplicaHandshake;
 use crate::ingress::verify::{BURST, BURST_BYTES};
@@ -32,7 +33,8 @@ use pbft_storage::{FileDisk, Identity, Journal};
 use rayon::{ThreadPool, ThreadPoolBuilder};
 use std::io;
 use std::sync::Arc;
-use tokio::sync::mpsc;
+use std::sync::atomic::Ordering;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -81,6 +83,7 @@ pub async fn run_with_keys<S: Service>(
         return Err(HomeError::Config { path: home.path.join("config.toml"), reason }.into());
     }
     shared.enter_epoch(roster.clone());
+    shared.durable_epoch.store(roster.epoch().0, Ordering::Relaxed);
     let (channels, from_replicas, from_clients) = channels();
     let gauge = |(name, sender)| QueueGauge::tokio(name, sender);
     let mut queues: Vec<QueueGauge> =
@@ -115,19 +118,25 @@ pub async fn run_with_keys<S: Service>(
         memory_bound_mb = memory_bound(&home, roster.members()) >> 20,
         "replica ready"
     );
-    let (done, watched) = (stop.child_token(), shared.clone());
-    let retire = done.clone();
-    tasks.spawn(async move {
-        retired(&watched).await;
-        retire.cancel();
+    let (done, (found, mut missed)) = (stop.child_token(), oneshot::channel());
+    tasks.spawn({
+        let (done, home, shared, endpoint) = (done.clone(), home.clone(), shared.clone(), endpoint.clone());
+        async move {
+            tokio::select! {
+                () = retired(&shared) => {}
+                chain = missed_rotation(&home, &shared, &endpoint) => drop(found.send(chain)),
+            }
+            done.cancel();
+        }
     });
     let result = threads.wait(done).await;
     tasks.shutdown().await;
     endpoint.shutdown().await;
     report_dropped();
     tracing::info!(event = "stopped", replica = shared.roster().own.0, "replica stopped");
-    let retirement = shared.retirement.borrow().clone().filter(|_| !stop.is_cancelled());
-    result.map(|()| retirement.map_or(Ended::Stopped, |retirement| Ended::Retired(retirement.chain().clone())))
+    let retirement = shared.retirement.borrow().as_ref().map(|retirement| retirement.chain().clone());
+    let newest = missed.try_recv().ok().or(retirement).filter(|_| !stop.is_cancelled());
+    result.map(|()| newest.map_or(Ended::Stopped, Ended::Retired))
 }
 
 /// Recovers the core and the executor from the journal and the newest snapshot.

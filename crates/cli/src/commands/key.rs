@@ -4,7 +4,7 @@ use super::replica::home_failure;
 use crate::client_home::{ClientOptions, Cluster, load_client_home};
 use crate::failure::Failure;
 use crate::output::{FormatOption, escape_path, print_stderr, print_text};
-use crate::public_keys::PublicKeys;
+use crate::public_keys::{PREDECESSOR_COMMENT, PublicKeys};
 use crate::testnet::random_key;
 use pbft_crypto::{key_path, read_secret_key, write_secret_key};
 use pbft_files::sync_directory;
@@ -92,7 +92,14 @@ impl KeyCommand {
     pub fn run(self) -> ExitCode {
         match self.command {
             KeySubcommand::Show(Show { home, output }) => print_keys(output, public_keys(&home, &key_path(&home, "transport.key"))),
-            KeySubcommand::Rotate(Show { home, output }) => print_keys(output, next_replica_keys(&home)),
+            KeySubcommand::Rotate(Show { home, output }) => {
+                output.format.end(next_replica_keys(&home).map(|keys| (Shown { ok: true, keys }, ExitCode::Yes)), |shown| {
+                    if let Ok(present) = read_secret_key(&key_path(&home, "signing.key")) {
+                        print_text(&format!("{PREDECESSOR_COMMENT}{}", present.public()));
+                    }
+                    print_text(&shown.keys.to_string());
+                })
+            }
             KeySubcommand::RotateTransport(rotate) => {
                 let format = rotate.client.format;
                 format.end(rotate.rotate().map(|output| (output, ExitCode::Yes)), show)

@@ -195,10 +195,10 @@ impl Recover {
             ));
         }
         print_text(&format!(
-            "- Stop all old replicas for good.\n\
+            "- Make sure that no old replica runs again.\n\
              - Copy {folder}/genesis.toml and {folder}/{INITIAL_STATE_FILE} into each new replica's home, write its config.toml, and start it.\n\
              - In each client's and operator's home, replace genesis.toml, delete hand-offs, and list the new addresses in config.toml.\n  \
-             Before that, pbft proposal show {proposal} proves to its owner that the operators chose this successor."
+             Before that, pbft proposal show {proposal} --home HOME proves to its owner that the operators chose this successor."
         ));
     }
 }
@@ -216,6 +216,8 @@ fn describe_loss(loss: &Loss) -> Vec<String> {
     }
     lines.push(if loss.is_complete() {
         format!("No acknowledged write is lost, provided that the {journals} journals are honest and were not restored from copies.")
+    } else if loss.ends_epoch {
+        "MAY BE LOST: a change took effect at that point, and no source holds anything of the epoch after it.".to_owned()
     } else if journals < journals_needed {
         format!(
             "MAY BE LOST: any write acknowledged after that. Ruling this out takes the journals of {journals_needed} voting replicas, and \

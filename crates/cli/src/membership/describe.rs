@@ -109,7 +109,16 @@ fn of_succession(succession: &Succession, current: &Configuration) -> Result<Des
     ];
     effects
         .extend(successor.replica_ids().zip(&successor.replicas).flat_map(|(id, keys)| key_lines(&format!("replica {id}"), keys)));
-    effects.extend(successor.operators.iter().map(|operator| format!("  operator: {}", operator.signing_key)));
+    for (role, entries) in [("operator", &successor.operators), ("client", &successor.clients)] {
+        effects.extend(
+            entries.iter().map(|entry| format!("  {role} {}, with transport key {}", entry.signing_key, entry.transport_key)),
+        );
+    }
+    if (&successor.service, successor.test_network) != (&current.amended().service, current.amended().test_network) {
+        return Err(Failure::configuration(
+            "the successor has other service settings or another test_network, so pbft recover did not write this",
+        ));
+    }
     if successor.parameters != current.amended().parameters {
         effects.extend(changed_parameters(&current.amended().parameters, &successor.parameters));
     }

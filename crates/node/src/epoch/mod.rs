@@ -3,3 +3,4 @@
 pub mod join;
 pub mod leave;
 pub mod peers;
+pub mod rotation;

@@ -4,7 +4,9 @@ use crate::exit::{ExitCode, recovery_exit_code};
 use crate::setup::home::{Home, HomeError, random_secret};
 use pbft_files::create_directory;
 use pbft_replica::{RejoinError, RepairError, create_learner, import_restored_batches};
-use pbft_storage::{FileDisk, LockError, SEGMENT_SIZE, is_segment};
+use pbft_storage::{
+    Disk, FileDisk, Identity, LockError, SEGMENT_SIZE, SnapshotError, SnapshotReader, Snapshots, is_segment, is_snapshot,
+};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
@@ -87,6 +89,9 @@ pub fn rejoin(home: &Home) -> Result<(), OperatorError> {
         // An unreadable journal still counts as a journal.
         Err(error) => return Err(error.into()),
     }
+    if !home.is_founder() {
+        adopt_snapshots(&data, &home.identity()).map_err(|error| io_error(io::Error::other(error)))?;
+    }
     let staging = path.join(STAGING_DIRECTORY);
     if staging.exists() {
         fs::remove_dir_all(&staging).map_err(io_error)?;
@@ -100,6 +105,15 @@ pub fn rejoin(home: &Home) -> Result<(), OperatorError> {
     let imported = imported.map_err(|error| io_error(io::Error::other(error)))?;
     move_into_place(&staging, &path).map_err(io_error)?;
     imported.map_or(Ok(()), |file| fs::remove_file(path.join(file))).map_err(io_error)
+}
+
+/// After a rotation, snapshots name the old key as their owner, whereas the learner's journal will name the current one.
+fn adopt_snapshots(data: &FileDisk, identity: &Identity) -> Result<(), SnapshotError> {
+    let mut snapshots = Snapshots::of(data.share(), identity);
+    let files = data.share().list()?.into_iter().filter(|file| is_snapshot(file));
+    // A damaged one is left for the start to report.
+    let readers = files.filter_map(|file| SnapshotReader::open(data.share(), &file).ok());
+    readers.filter(|reader| reader.identity() != identity).try_for_each(|reader| snapshots.adopt(reader))
 }
 
 /// Moves the segments into `data`, oldest first and each with an atomic rename: a journal without its learner record would allow

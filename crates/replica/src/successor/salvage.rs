@@ -55,12 +55,14 @@ pub struct Loss {
     pub journals: usize,
     /// The number of them among which every acknowledged write must appear, provided that they are honest and current.
     pub journals_needed: usize,
+    /// Whether the state is the last of its epoch. A later epoch, of which no source knows, may then have accepted writes.
+    pub ends_epoch: bool,
 }
 
 impl Loss {
     /// Whether the state holds every acknowledged write, provided that the journals are honest and current.
     pub fn is_complete(&self) -> bool {
-        self.highest_seen <= self.recovered && self.journals >= self.journals_needed
+        self.highest_seen <= self.recovered && self.journals >= self.journals_needed && !self.ends_epoch
     }
 }
 
@@ -149,7 +151,8 @@ impl Salvage {
         let journals = voters.into_iter().filter(|(_, epoch)| *epoch == chain.epoch()).filter_map(current_id);
         let journals = journals.collect::<BTreeSet<_>>().len();
         let journals_needed = members.replica_count().saturating_sub(members.quorum()).saturating_add(1);
-        let loss = Loss { recovered: executor.executed(), prepared_only, highest_seen, journals, journals_needed };
+        let ends_epoch = end.is_some_and(|end| end <= executor.executed());
+        let loss = Loss { recovered: executor.executed(), prepared_only, highest_seen, journals, journals_needed, ends_epoch };
         let statuses: BTreeMap<ClientId, ClientStatus> = executor.clients().collect();
         let client = |(signing_key, status): (&ClientId, &ClientStatus)| match *status {
             ClientStatus::Client { transport_key, role } => Some((ClientEntry { signing_key: *signing_key, transport_key }, role)),

@@ -10,6 +10,7 @@ use crate::output::print_stderr;
 use crate::profile::Profile;
 use crate::testnet::Network;
 use pbft_localnet::check_port;
+use pbft_message::Chain;
 use pbft_node::{ExitCode, Home};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -27,6 +28,11 @@ pub fn reopen(folder: &Path, options: &Devnet) -> Result<Option<Cluster>, Failur
     let addresses: Vec<SocketAddr> = loaded.iter().map(|home| home.config.listen_clients.unwrap_or(home.config.listen)).collect();
     if !genesis.test_network || !addresses.iter().all(|address| address.ip().is_loopback()) {
         return Err(refuse("that is not a local test network: start its replicas with pbftd start".to_owned()));
+    }
+    let keys: Vec<_> = loaded.iter().map(|home| home.signing_key.public()).collect();
+    let has_other_members = |chain: Chain| !chain.head().amended().replicas.iter().map(|entry| &entry.signing_key).eq(&keys);
+    if loaded.iter().filter_map(|home| home.chain().ok()).max_by_key(Chain::epoch).is_some_and(has_other_members) {
+        return Err(refuse("whose replicas have changed: start each current one with pbft replica --home".to_owned()));
     }
     let base_port = addresses.first().map_or(0, SocketAddr::port);
     for (option, wanted, found) in [

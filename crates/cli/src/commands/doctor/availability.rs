@@ -79,7 +79,10 @@ fn unreachable(observed: &Observation, id: ReplicaId) -> Finding {
                 "Check that it is running. Its host name does not resolve: either its container is stopped, or the `replicas` list \
                  in this client's config.toml is wrong"
             }
-            _ => "Check that it is running. If it is not, look in its log for the cause and start it again",
+            _ => {
+                "Check that it is running. If it is not, look in its log for the cause and start it again; if its disk is lost, \
+                  run pbft member replace"
+            }
         };
         return Finding::warning("Unreachable", Some(id.0), message, action);
     }
@@ -120,7 +123,10 @@ fn quorum(observed: &Observation) -> Option<Finding> {
             name_replicas(gone)
         )
     } else {
-        format!("Bring back {lacking} of these: {}. No other step is needed", named.join(", "))
+        format!(
+            "Bring back {lacking} of these: {}. No other step is needed. If their disks are lost, run pbft recover",
+            named.join(", ")
+        )
     };
     Some(Finding::critical("NoQuorum", None, message, action))
 }

@@ -136,10 +136,21 @@ impl MemberCommand {
                 let address = place.address(current, &options.client.addresses()?, Some(replica))?;
                 Ok(Amendment::ReplaceReplica { replica: ReplicaId(replica), keys: read_entry(&with)?, address })
             }),
-            MemberSubcommand::Rotate(Rotate { replica, with, options }) => options
-                .run(|_| Ok(Amendment::ReplaceReplica { replica: ReplicaId(replica), keys: read_entry(&with)?, address: None })),
+            MemberSubcommand::Rotate(Rotate { replica, with, options }) => {
+                options.run(|current| rotation(current, ReplicaId(replica), &with))
+            }
         }
     }
+}
+
+/// Refuses keys that another replica has made: the named one would retire, because it does not hold them.
+fn rotation(current: &Configuration, replica: ReplicaId, file: &Path) -> Result<Amendment, Failure> {
+    let (PublicKeys { signing_key, transport_key }, predecessor) = PublicKeys::read_with_predecessor(file)?;
+    if let Some(owner) = predecessor.and_then(|key| current.replica_with(key)).filter(|owner| *owner != replica) {
+        let message = format!("these are the next keys of replica {owner}, not of replica {replica}. Nothing was changed");
+        return Err(Failure::new(ExitCode::Refused, "InvalidChange", message));
+    }
+    Ok(Amendment::ReplaceReplica { replica, keys: ReplicaEntry { signing_key, transport_key }, address: None })
 }
 
 /// Reads a replica's public keys from a file.

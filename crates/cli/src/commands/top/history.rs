@@ -10,6 +10,8 @@ const MAX_SAMPLES: usize = 72;
 /// The latest reports and the recent samples.
 #[derive(Clone, Debug, Default)]
 pub struct History {
+    /// The epoch that the replica ids belong to.
+    pub epoch: u64,
     /// The latest report of each replica that answered.
     pub reports: BTreeMap<ReplicaId, ReplicaReport>,
     /// The replica whose view the reports are, if the home is a replica's.

@@ -72,7 +72,7 @@ impl Top {
             .draw(|frame| frame.render_widget("Connecting to the replicas. Press q to quit.", frame.area()))
             .map_err(Failure::io)?;
         observer.wait_for_connections().await;
-        let (mut before, mut epoch) = (Instant::now(), observer.chain().epoch());
+        let mut before = Instant::now();
         loop {
             let next = sleep(self.interval);
             let (reports, problem) = match observer.reports().await {
@@ -80,8 +80,9 @@ impl Top {
                 Err(failure) => (Reports::new(), Some(failure.message)),
             };
             // The history is kept by replica id, which a change may give another meaning.
-            if std::mem::replace(&mut epoch, observer.chain().epoch()) != epoch {
-                history.replace(History { seen_by: observer.seen_by(), ..History::default() });
+            let epoch = observer.chain().epoch().0;
+            if history.borrow().epoch != epoch {
+                history.replace(History { epoch, seen_by: observer.seen_by(), ..History::default() });
             }
             let now = Instant::now();
             history.borrow_mut().add(reports, now.saturating_duration_since(before));

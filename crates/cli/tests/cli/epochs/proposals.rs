@@ -90,6 +90,7 @@ fn r22_a_client_is_named_and_revoked_by_its_name() {
     network.succeed(&format!("client add shop.toml --name shop {AS_OPERATOR}"));
     network.succeed(&format!("client name shop store {AS_OPERATOR}"));
     assert_eq!(network.succeed("put a 1 --home shop")["revision"], 2);
+    network.refuse(&format!("member replace 3 --with shop.toml {AS_OPERATOR}"), "KeyInUse");
     let role = || {
         let listed = network.succeed(&format!("client list {AS_OPERATOR}"));
         listed["clients"].as_array().unwrap().iter().find(|client| client["name"] == "store").unwrap()["role"].clone()

@@ -26,6 +26,8 @@ fn r22_a_successor_continues_from_the_surviving_journals_and_a_backup() {
     let sources = "old.snapshot net/replica-0 net/replica-1 net/replica-2";
     let recovered = network.succeed(&format!("recover {sources} {replicas} --output successor"));
     assert_eq!((&recovered["revisions"], &recovered["genesis"]), (&json!([3, 1003]), &json!(null)));
+    let client = network.succeed("key show")["signing_key"].clone();
+    assert!(network.line("proposal show successor/proposal.toml").text().contains(client.as_str().unwrap()));
     network.refuse("proposal submit successor/proposal.toml", "TooFewSignatures");
     network.succeed(&format!("proposal sign successor/proposal.toml {AS_OPERATOR}"));
     assert_eq!(network.succeed("proposal submit successor/proposal.toml")["cluster_id"], recovered["cluster_id"]);

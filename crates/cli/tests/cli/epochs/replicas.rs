@@ -1,7 +1,9 @@
 //! Tests `pbft member add`, `remove`, `replace` and `rotate`.
 
 use super::{AS_OPERATOR, assert_value, new_replica, rotate, signing_keys, wait_for_epoch};
-use crate::harness::Network;
+use crate::harness::{Network, eventually};
+use pbft_node::Home;
+use pbft_storage::is_segment;
 use serde_json::json;
 use std::fs;
 
@@ -16,6 +18,9 @@ fn r22_replacing_a_replica_cures_a_lost_disk() {
     let done = network.succeed(&format!("member replace 3 --with new.toml {AS_OPERATOR}"));
     assert_eq!((&done["applied"], &done["epoch"]), (&json!(true), &json!(1)));
     assert_eq!(network.succeed("put b 2")["revision"], 3);
+    // The newcomer must get the hand-off from replicas that know it only from their journals.
+    (0..3).for_each(|replica| network.restart(replica));
+    network.succeed("status --wait-stable");
     network.start_home("new");
     wait_for_epoch(&network, 1, 4);
 
@@ -23,6 +28,11 @@ fn r22_replacing_a_replica_cures_a_lost_disk() {
     network.kill(0);
     assert_eq!(network.succeed("put c 3")["revision"], 4);
     assert_value(&network, "a", "1");
+
+    network.kill_all();
+    fs::rename(network.folder().join("new/data"), network.home(3).join("data")).unwrap();
+    let devnet = network.line("devnet --home net");
+    assert_eq!((devnet.code, devnet.stderr.contains("whose replicas have changed")), (6, true), "{devnet:?}");
 }
 
 #[test]
@@ -84,6 +94,42 @@ fn r22_keys_rotate_while_a_replica_runs_and_while_it_is_down() {
 }
 
 #[test]
+fn r22_a_running_replica_that_missed_its_rotation_finds_it() {
+    let mut network = Network::start(None);
+    network.kill(2);
+    rotate(&network, 2);
+    network.kill_all();
+    network.restart(2);
+    let log = network.home(2).join("replica.log");
+    eventually("a start with the old keys", || {
+        let answered = network.line("status --home net/replica-2 --timeout 2s -o json").json()["replicas"][2]["reachable"] == true;
+        (answered && fs::read_to_string(&log).unwrap().contains("event=\"joining\"")).then_some(())
+    });
+    [0, 1, 3].into_iter().for_each(|replica| network.restart(replica));
+    wait_for_epoch(&network, 1, 4);
+}
+
+#[test]
+fn r22_a_rotated_replica_that_lost_its_journal_rejoins_with_its_snapshot() {
+    let mut network = Network::start(None);
+    rotate(&network, 2);
+    wait_for_epoch(&network, 1, 4);
+    network.kill(2);
+    network.succeed("put a 1");
+    network.succeed(&format!("change parameters max_clients=77 --force {AS_OPERATOR}"));
+    network.succeed("status --wait-stable");
+    network.succeed("snapshot save net/replica-0 backup.snapshot");
+    network.succeed("snapshot restore backup.snapshot --home net/replica-2");
+    let data = network.home(2).join("data");
+    let files = fs::read_dir(&data).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    files.filter(|file| is_segment(file)).for_each(|segment| fs::remove_file(data.join(segment)).unwrap());
+
+    pbft_node::rejoin(&Home::load(&network.home(2)).unwrap()).unwrap();
+    network.restart(2);
+    eventually("the learner to follow", || (network.succeed("status")["replicas"][2]["role"] == "learner").then_some(()));
+}
+
+#[test]
 fn r22_bad_changes_are_refused_and_leave_the_cluster_unchanged() {
     let mut network = Network::start(None);
     let before = network.succeed("member list");
@@ -93,6 +139,8 @@ fn r22_bad_changes_are_refused_and_leave_the_cluster_unchanged() {
     network.refuse(&format!("member remove 3 {AS_OPERATOR}"), "InvalidChange");
     network.refuse(&format!("member replace 4 --with new.toml {AS_OPERATOR}"), "UnknownReplica");
     network.refuse(&format!("member add used.toml --address {address} {AS_OPERATOR}"), "KeyInUse");
+    network.redirect("key rotate --home net/replica-2", "next.toml");
+    network.refuse(&format!("member rotate 1 --with next.toml {AS_OPERATOR}"), "InvalidChange");
     network.refuse(&format!("change threshold 2 {AS_OPERATOR}"), "InvalidChange");
 
     let early = network.start_home("new");

@@ -22,6 +22,9 @@ use std::time::Duration;
 /// would otherwise cost a state transfer.
 const GRACE_PERIODS: u32 = 2;
 
+/// The most batches that a switch passes to the executor at once. They must fit into its queue, or the core would block.
+const MAX_FINAL_BATCHES: u64 = 256;
+
 impl Replica {
     /// The hand-offs that lead to this replica's epoch.
     pub const fn chain(&self) -> &Chain {
@@ -86,10 +89,13 @@ impl Replica {
         }
     }
 
-    /// Passes all held batches of the ending epoch to the executor, because the next epoch cannot verify or serve them.
+    /// Passes the held batches of the ending epoch to the executor, because the next epoch cannot verify or serve them. A replica
+    /// that is further behind fetches the state.
     fn dispatch_through(&mut self, hand_off: &HandOff) {
-        let may_execute = self.ordering.transferring.is_none() && !self.has_diverged();
-        while may_execute && self.ordering.dispatched < self.ordering.frontier.min(hand_off.end()) {
+        let last = self.ordering.frontier.min(hand_off.end());
+        let is_near = last.above(self.ordering.dispatched) <= MAX_FINAL_BATCHES;
+        let may_execute = is_near && self.ordering.transferring.is_none() && !self.has_diverged();
+        while may_execute && self.ordering.dispatched < last {
             let sequence = self.ordering.dispatched.next();
             let Some(digest) = self.ordering.committed_digest(sequence).filter(|digest| self.bodies.holds(digest)) else { break };
             self.ordering.dispatched = sequence;
