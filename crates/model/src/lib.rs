@@ -1,6 +1,8 @@
 //! Bounded model checking of the real consensus core with stateright. Where the simulator samples executions from a
 //! seed, this crate explores all executions of a small cluster. Only tests use it.
 //!
+//! This page describes the model of ordering and view changes. The switch between epochs has its own, in [`epoch`].
+//!
 //! # The model
 //!
 //! There are four replicas. The correct ones run [`Replica`](pbft_protocol::agreement::Replica) with real signatures and
@@ -47,6 +49,7 @@
 mod adversary;
 mod check;
 mod compat;
+pub mod epoch;
 mod model;
 mod node;
 pub mod properties;

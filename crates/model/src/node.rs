@@ -79,7 +79,7 @@ pub struct Group {
 
 /// Collects records without making them durable; the model decides when that happens.
 #[derive(Default)]
-struct RecordBuffer(Vec<Record>);
+pub struct RecordBuffer(pub Vec<Record>);
 
 impl Persist for RecordBuffer {
     type Error = std::convert::Infallible;
@@ -90,11 +90,11 @@ impl Persist for RecordBuffer {
     }
 
     fn begin_base(&mut self, _: &[Record]) -> Result<(), Self::Error> {
-        panic!("the model reaches no checkpoint, so the journal is never compacted")
+        panic!("the model saves no snapshot, so the journal is never compacted")
     }
 
     fn adopt_base(&mut self) -> Result<(), Self::Error> {
-        panic!("the model reaches no checkpoint, so the journal is never compacted")
+        panic!("the model saves no snapshot, so the journal is never compacted")
     }
 }
 

@@ -31,7 +31,7 @@ pub struct World {
     pub requests: [Verified<Signed<Request>>; 2],
 }
 
-fn key(number: u64) -> SecretKey {
+pub fn key(number: u64) -> SecretKey {
     let mut seed = [0; 32];
     seed[..8].copy_from_slice(&number.to_le_bytes());
     SecretKey::from_seed(&seed)

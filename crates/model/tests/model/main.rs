@@ -2,6 +2,7 @@
 
 mod crash;
 mod deep;
+mod epoch;
 mod mutants;
 mod view_change;
 mod view_zero;

@@ -1,0 +1,213 @@
+//! The states and memoised steps of the real agreement core.
+
+use super::cluster::{Cluster, NEW};
+use super::executors::{Command, CommandId, ExecutorId, Executors, ReportId};
+use super::inputs::Input;
+use super::records::{RecordId, Records};
+use super::votes::{Vote, Votes};
+use crate::node::RecordBuffer;
+use crate::world::World;
+use pbft_message::{Epoch, ReplicaId, VerifiedMessage, View};
+use pbft_protocol::agreement::{Action, Event, JournalPosition, Replica};
+use pbft_replica::{Route, Throttle, executor_command, route};
+use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
+
+/// The index of a core state.
+pub type CoreId = usize;
+
+/// An input to the core.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub enum CoreInput {
+    Deliver(Input),
+    Durable(JournalPosition),
+    Report(ReportId),
+    Timeout,
+}
+
+/// An action that the properties inspect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Output {
+    Send(Vote),
+    /// The later actions of the same stream belong to this epoch.
+    Enter(Epoch),
+}
+
+/// Records that become durable together, and the actions that wait for them.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub struct Group {
+    pub records: Vec<RecordId>,
+    pub after: Vec<Output>,
+    pub position: JournalPosition,
+}
+
+/// The core's next state and its effects.
+#[derive(Default)]
+pub struct CoreStep {
+    pub next: CoreId,
+    pub at_once: Vec<Output>,
+    pub commands: Vec<CommandId>,
+    pub groups: Vec<Arc<Group>>,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+struct Core {
+    replica: Replica,
+    /// The number of clock steps since the start.
+    timeouts: u8,
+}
+
+/// All core states seen so far, and the tables that their effects refer to.
+pub struct Cores {
+    pub cluster: Cluster,
+    pub records: Records,
+    pub executors: Executors,
+    votes: Votes,
+    states: Vec<Core>,
+    /// The states by the hash of their `Debug` output. Equality decides between candidates.
+    index: HashMap<u64, Vec<CoreId>>,
+    steps: HashMap<(CoreId, CoreInput), Arc<CoreStep>>,
+    restarts: HashMap<Vec<RecordId>, (Arc<CoreStep>, ExecutorId)>,
+    /// The messages of an input that pass routing and verification in an epoch.
+    admitted: HashMap<(Input, Epoch), Vec<(ReplicaId, VerifiedMessage)>>,
+}
+
+impl Cores {
+    pub fn new(cluster: Cluster) -> Self {
+        Self {
+            cluster,
+            records: Records::default(),
+            executors: Executors::default(),
+            votes: Votes::default(),
+            states: Vec::new(),
+            index: HashMap::new(),
+            steps: HashMap::new(),
+            restarts: HashMap::new(),
+            admitted: HashMap::new(),
+        }
+    }
+
+    pub fn replica(&self, id: CoreId) -> &Replica {
+        &self.states[id].replica
+    }
+
+    /// Whether the core has entered the new epoch or retired.
+    pub fn has_switched(&self, id: CoreId) -> bool {
+        self.replica(id).chain().epoch() == NEW || self.replica(id).retirement().is_some()
+    }
+
+    /// Starts at genesis.
+    pub fn start(&mut self) -> (Arc<CoreStep>, ExecutorId) {
+        let executor = self.executors.start(&[], &self.records.recover(&self.cluster, &[]));
+        let replica = Replica::new(self.cluster.config.clone(), self.cluster.signer(), World::now(0));
+        (self.settle(Core { replica, timeouts: 0 }, None), executor)
+    }
+
+    /// Starts from a journal.
+    pub fn restart(&mut self, journal: Vec<RecordId>) -> (Arc<CoreStep>, ExecutorId) {
+        if let Some(known) = self.restarts.get(&journal) {
+            return known.clone();
+        }
+        let recovered = self.records.recover(&self.cluster, &journal);
+        let executor = self.executors.start(&journal, &recovered);
+        let started = (self.settle(Core { replica: recovered.replica, timeouts: 0 }, None), executor);
+        self.restarts.insert(journal, started.clone());
+        started
+    }
+
+    pub fn step(&mut self, id: CoreId, input: CoreInput) -> Arc<CoreStep> {
+        if let Some(known) = self.steps.get(&(id, input)) {
+            return known.clone();
+        }
+        let mut core = self.states[id].clone();
+        core.timeouts += u8::from(input == CoreInput::Timeout);
+        let (now, replica) = (World::now(core.timeouts), &mut core.replica);
+        match input {
+            CoreInput::Deliver(input) => {
+                let epoch = replica.chain().epoch();
+                for (sender, message) in self.admitted.entry((input, epoch)).or_insert_with(|| admit(&self.cluster, input, epoch)) {
+                    // The real driver also drops messages that the core rejects.
+                    let _ = replica.handle_message(now, *sender, message.clone());
+                }
+            }
+            CoreInput::Durable(position) => replica.handle_durable(now, position),
+            CoreInput::Report(report) => self.executors.report(report).iter().for_each(|notice| notice.clone().tell(replica, now)),
+            CoreInput::Timeout => replica.handle_timeout(now),
+        }
+        let step = self.settle(core, Some(id));
+        self.steps.insert((id, input), step.clone());
+        step
+    }
+
+    /// Fires due timers and collects the core's effects until there are none left.
+    fn settle(&mut self, mut core: Core, previous: Option<CoreId>) -> Arc<CoreStep> {
+        let (now, mut step) = (World::now(core.timeouts), CoreStep::default());
+        loop {
+            if core.replica.poll_timeout().is_some_and(|due| due <= now.monotonic) {
+                core.replica.handle_timeout(now);
+            }
+            let effects = core.replica.poll_effects();
+            if effects.is_empty() {
+                break;
+            }
+            let (at_once, rest) = effects.split();
+            for action in at_once {
+                step.commands.extend(command(&action).map(|command| self.executors.intern(command)));
+                step.at_once.extend(self.output(action));
+            }
+            let mut buffer = RecordBuffer::default();
+            let Ok((after, position)) = rest.persist(&mut buffer);
+            let records: Vec<_> =
+                buffer.0.into_iter().map(|record| self.records.intern(&self.cluster, &mut self.votes, record)).collect();
+            let after: Vec<_> = after.into_iter().filter_map(|action| self.output(action)).collect();
+            if !records.is_empty() || !after.is_empty() {
+                step.groups.push(Arc::new(Group { records, after, position }));
+            }
+        }
+        step.next = previous.filter(|previous| self.states[*previous] == core).unwrap_or_else(|| self.intern(core));
+        Arc::new(step)
+    }
+
+    fn output(&mut self, action: Action) -> Option<Output> {
+        match action {
+            Action::Broadcast(message) | Action::Send(_, message) => {
+                self.votes.in_message(&self.cluster, message).map(Output::Send)
+            }
+            Action::Tell(Event::EpochEntered(chain)) => Some(Output::Enter(chain.epoch())),
+            _ => None,
+        }
+    }
+
+    fn intern(&mut self, core: Core) -> CoreId {
+        let mut hasher = DefaultHasher::new();
+        format!("{:?}", core.replica).hash(&mut hasher);
+        let candidates = self.index.entry(hasher.finish()).or_default();
+        candidates.iter().copied().find(|known| self.states[*known] == core).unwrap_or_else(|| {
+            candidates.push(self.states.len());
+            self.states.push(core);
+            self.states.len() - 1
+        })
+    }
+}
+
+/// The executor's command for an immediate action, if any.
+fn command(action: &Action) -> Option<Command> {
+    match action {
+        Action::Tell(Event::EpochEntered(chain)) => Some(Command::EnterEpoch(chain.clone())),
+        _ => executor_command(action, View(0)).map(|_| Command::Perform(Box::new(action.clone()))),
+    }
+}
+
+/// Routes and verifies an input as the daemon's ingress does in `epoch`.
+fn admit(cluster: &Cluster, input: Input, epoch: Epoch) -> Vec<(ReplicaId, VerifiedMessage)> {
+    let authenticator = cluster.authenticator(epoch);
+    let admit = |(key, envelope)| {
+        let sender = authenticator.chain().head().replica_with(key)?;
+        match route(authenticator.chain(), sender, envelope, &mut Throttle::default(), World::now(0).monotonic) {
+            Route::Deliver(message) => Some((sender, authenticator.verify_message(sender, message).ok()?)),
+            Route::Answer(_) | Route::Ignore => None,
+        }
+    };
+    input.frames(cluster).into_iter().filter_map(admit).collect()
+}
