@@ -3,6 +3,7 @@
 use crate::client_home::{connect, load_client_home};
 use crate::failure::Failure;
 use crate::profile::Tuning;
+use crate::service_options::ServiceOptions;
 use crate::signals::exit_signal;
 use crate::testnet::{self, Network, Plan, Service};
 use pbft_byzantine::Lie;
@@ -80,6 +81,7 @@ impl Cluster {
             reach: reach.clone(),
             reach_clients: reach,
             service,
+            service_options: ServiceOptions::default(),
             tuning,
         };
         Ok(Self::new(testnet::make(output, &plan)?, addresses, links))

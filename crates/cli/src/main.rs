@@ -16,6 +16,7 @@ mod output;
 mod profile;
 mod progress;
 mod public_keys;
+mod service_options;
 mod signals;
 mod testnet;
 mod usage;
@@ -52,6 +53,11 @@ enum Command {
     Cas(kv::Cas),
     Range(kv::Range),
     Txn(kv::Txn),
+    Watch(kv::Watch),
+    Lease(kv::LeaseCommand),
+    Lock(kv::Lock),
+    Elect(kv::Elect),
+    Compact(kv::Compact),
     Request(request::RequestCommand),
     Client(commands::client::ClientCommand),
     Key(commands::key::KeyCommand),
@@ -94,6 +100,11 @@ fn main() -> std::process::ExitCode {
         Command::Cas(command) => command.run(),
         Command::Range(command) => command.run(),
         Command::Txn(command) => command.run(),
+        Command::Watch(command) => command.run(),
+        Command::Lease(command) => command.run(),
+        Command::Lock(command) => return command.run(),
+        Command::Elect(command) => command.run(),
+        Command::Compact(command) => command.run(),
         Command::Request(command) => command.run(),
         Command::Client(command) => command.run(),
         Command::Key(command) => command.run(),

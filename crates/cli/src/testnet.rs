@@ -2,6 +2,7 @@
 
 use crate::failure::Failure;
 use crate::profile::Tuning;
+use crate::service_options::ServiceOptions;
 use clap::ValueEnum;
 use pbft_crypto::SecretKey;
 use pbft_localnet::{Keys, write_home, write_replica_home, write_toml};
@@ -27,6 +28,8 @@ pub struct Plan {
     pub reach_clients: Vec<String>,
     /// The replicated service.
     pub service: Service,
+    /// The service version and the quota.
+    pub service_options: ServiceOptions,
     /// The timers and the minimum bandwidth.
     pub tuning: Tuning,
 }
@@ -88,7 +91,7 @@ pub fn make(output: &Path, plan: &Plan) -> Result<Network, Failure> {
     let keys = |count| (0..count).map(|_| Keys::generate()).collect::<io::Result<Vec<_>>>().map_err(Failure::io);
     let (replica_keys, client_keys) = (keys(plan.listen.len())?, keys(plan.clients as usize)?);
     let operator_keys = Keys::generate().map_err(Failure::io)?;
-    let genesis = Genesis {
+    let mut genesis = Genesis {
         name: "testnet".to_owned(),
         test_network: true,
         parameters: Parameters::default(),
@@ -97,6 +100,7 @@ pub fn make(output: &Path, plan: &Plan) -> Result<Network, Failure> {
         operators: vec![operator_keys.client_entry()],
         clients: client_keys.iter().map(Keys::client_entry).collect(),
     };
+    plan.service_options.apply(&mut genesis)?;
     genesis.check().map_err(Failure::configuration)?;
     make_empty_folder(output)?;
     write_toml(&output.join("genesis.toml"), &genesis).map_err(Failure::io)?;
@@ -154,7 +158,8 @@ mod tests {
         let listen: Vec<SocketAddr> = (7100..7104).map(|port| ([127, 0, 0, 1], port).into()).collect();
         let reach: Vec<String> = listen.iter().map(SocketAddr::to_string).collect();
         let (reach_clients, tuning) = (reach.clone(), profile.tuning());
-        make(folder, &Plan { clients: 1, listen, listen_clients: None, reach, reach_clients, service: Service::Kv, tuning })
+        let (service, service_options) = (Service::Kv, ServiceOptions::default());
+        make(folder, &Plan { clients: 1, listen, listen_clients: None, reach, reach_clients, service, service_options, tuning })
             .unwrap()
     }
 

@@ -1,12 +1,13 @@
-//! `pbft change`: proposes new parameters, versions or a new threshold (R22).
+//! `pbft change`: proposes new parameters, versions, a quota or a threshold (R22).
 
 use crate::failure::Failure;
 use crate::membership::propose::ProposeOptions;
-use pbft_message::{Amendment, Parameters};
+use crate::service_options::{STORE_VERSION, parse_quota};
+use pbft_message::{Amendment, Configuration, Parameters};
 use pbft_node::ExitCode;
 use toml::{Table, Value};
 
-/// Change the cluster's parameters, its versions, or the number of operators that must sign.
+/// Change the cluster's parameters, its versions, its quota, or the number of operators that must sign.
 ///
 /// Like any change, this needs the signatures of k operators.
 #[derive(clap::Args)]
@@ -38,6 +39,17 @@ enum ChangeSubcommand {
         #[command(flatten)]
         options: ProposeOptions,
     },
+    /// Set the quota on the key-value store.
+    ///
+    /// A quota below the present usage deletes nothing: writes that grow the store are refused until it fits.
+    #[command(after_help = "Example:\n  pbft change quota 4GiB --home net/operator")]
+    Quota {
+        /// The new quota, such as 512MiB: from 1 KiB to 1 TiB.
+        #[arg(value_name = "SIZE", value_parser = parse_quota)]
+        bytes: u64,
+        #[command(flatten)]
+        options: ProposeOptions,
+    },
     /// Set the number of operators that must sign a change.
     #[command(after_help = "Example:\n  pbft change threshold 2 --home net/operator")]
     Threshold {
@@ -59,11 +71,20 @@ impl ChangeCommand {
                 let protocol = protocol.unwrap_or(current.protocol_version());
                 Ok(Amendment::Versions { protocol, service: service.unwrap_or(current.service_version()) })
             }),
+            ChangeSubcommand::Quota { bytes, options } => options.run(|current| quota_amendment(current, bytes)),
             ChangeSubcommand::Threshold { threshold, options } => {
                 options.run(|_| Ok(Amendment::Operators { add: Vec::new(), remove: Vec::new(), threshold }))
             }
         }
     }
+}
+
+fn quota_amendment(current: &Configuration, bytes: u64) -> Result<Amendment, Failure> {
+    if current.amended().service.name == "null" {
+        let message = format!("the null service has no state: a quota needs the key-value store, from version {STORE_VERSION} on");
+        return Err(Failure::new(ExitCode::Configuration, "WrongService", message));
+    }
+    Ok(Amendment::Quota { bytes })
 }
 
 /// Applies settings of the form `NAME=VALUE`, read as the genesis would read them.

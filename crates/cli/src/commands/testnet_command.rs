@@ -3,6 +3,7 @@
 use crate::failure::Failure;
 use crate::output::{FormatOption, escape_path, print_text};
 use crate::profile::Profile;
+use crate::service_options::ServiceOptions;
 use crate::testnet::{self, Network, Plan, Service};
 use pbft_crypto::Digest;
 use pbft_node::ExitCode;
@@ -43,6 +44,8 @@ pub struct Testnet {
     /// The service to replicate.
     #[arg(long, value_enum, default_value_t)]
     service: Service,
+    #[command(flatten)]
+    service_options: ServiceOptions,
     /// The network between the replicas, which sets the timers and the minimum bandwidth.
     #[arg(long, value_enum, default_value_t)]
     profile: Profile,
@@ -86,6 +89,7 @@ impl Testnet {
             reach: reach(&for_replicas),
             reach_clients: reach(for_clients.as_deref().unwrap_or(&for_replicas)),
             service: self.service,
+            service_options: self.service_options,
             tuning: self.profile.tuning(),
         };
         let Network { genesis, replicas, clients } = testnet::make(&self.output, &plan)?;

@@ -3,7 +3,9 @@
 use super::proposal::{Subject, refusal};
 use crate::failure::Failure;
 use crate::output::{print_text, print_warning};
+use crate::service_options::{describe_settings, enforced_quota};
 use pbft_crypto::PublicKey;
+use pbft_files::size;
 use pbft_message::{Address, Amendment, Chain, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
 use serde::Serialize;
 use std::sync::Arc;
@@ -59,6 +61,10 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
             added.chain(removed).chain([rule]).collect()
         }
         Amendment::Parameters(parameters) => changed_parameters(&before.parameters, parameters),
+        Amendment::Quota { bytes } => {
+            let old = current.service_settings().quota_bytes;
+            vec![format!("Set the quota to {} (now {}).", size::display(*bytes), size::display(old))]
+        }
         _ => vec![
             format!("Set the protocol version to {} (now {}).", next.protocol_version(), current.protocol_version()),
             format!("Set the service version to {} (now {}).", next.service_version(), current.service_version()),
@@ -75,7 +81,25 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
         let (f, old) = (after.max_faulty(), before.max_faulty());
         format!("a client tolerates {f} faulty replicas only once it has learnt of this change; older client programs stay at {old} or fewer")
     });
-    Description { effects, warnings: [first, lone, outgrown, stranded_clients(current, next)].into_iter().flatten().collect() }
+    Description {
+        effects,
+        warnings: [first, lone, outgrown, stranded_clients(current, next), quota_warning(current, next)]
+            .into_iter()
+            .flatten()
+            .collect(),
+    }
+}
+
+/// The warning for a change that introduces or lowers the key-value store's quota, or sets one that has no effect yet.
+fn quota_warning(current: &Configuration, next: &Configuration) -> Option<String> {
+    let [old, new] = [current, next].map(|configuration| enforced_quota(configuration.amended(), configuration.service_settings()));
+    let Some(new) = new else {
+        let is_changed = current.service_settings().quota_bytes != next.service_settings().quota_bytes;
+        return (is_changed && next.amended().service.name == "kv")
+            .then(|| "service version 1 has no quota: it takes effect with pbft change version --service 2".to_owned());
+    };
+    let warning = format!("if the store holds more than the quota of {}, writes that grow it are refused", size::display(new));
+    old.is_none_or(|old| new < old).then_some(warning)
 }
 
 /// The warning for a change that takes away a replica that the genesis lists.
@@ -107,6 +131,8 @@ fn of_succession(succession: &Succession, current: &Configuration) -> Result<Des
         format!("It starts in state {state}, which holds the writes up to sequence number {sequence}."),
         format!("It has {}, and {} clients.", size(successor), successor.clients.len()),
     ];
+    let settings = successor.service_settings();
+    effects.push(format!("Its service has {}.", describe_settings(settings.version, enforced_quota(successor, settings))));
     effects
         .extend(successor.replica_ids().zip(&successor.replicas).flat_map(|(id, keys)| key_lines(&format!("replica {id}"), keys)));
     for (role, entries) in [("operator", &successor.operators), ("client", &successor.clients)] {
@@ -130,10 +156,11 @@ fn of_succession(succession: &Succession, current: &Configuration) -> Result<Des
 pub fn reset_settings(successor: &Genesis, current: &Configuration) -> Vec<String> {
     let first = Chain::new(Arc::new(successor.clone()));
     let settings = [
-        ("number of required signatures", "threshold", first.head().threshold(), current.threshold()),
-        ("service version", "version --service", first.head().service_version(), current.service_version()),
+        ("number of required signatures", "threshold", first.head().threshold().into(), current.threshold().into()),
+        ("service version", "version --service", first.head().service_version().into(), current.service_version().into()),
+        ("quota in bytes", "quota", first.head().service_settings().quota_bytes, current.service_settings().quota_bytes),
     ];
-    let warning = |(name, command, new, old): (&str, &str, u32, u32)| {
+    let warning = |(name, command, new, old): (&str, &str, u64, u64)| {
         (new != old).then(|| format!("the successor's {name} is {new}, not {old}: first of all, run pbft change {command} {old}"))
     };
     settings.into_iter().filter_map(warning).collect()

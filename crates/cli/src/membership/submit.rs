@@ -30,9 +30,10 @@ pub async fn submit_change(
     let next = current.apply_signed(&signed).map_err(|error| refusal(&error))?;
     let amendment = signed.change.amendment.clone();
     let action = ClusterAction::Change(Box::new(signed));
-    // After epoch 0 every replica has a build with epochs, so only new parameters and versions can leave one behind.
-    let needs_all =
-        !force && (current.epoch().0 == 0 || matches!(amendment, Amendment::Parameters(_) | Amendment::Versions { .. }));
+    // After epoch 0 every replica has a build with epochs, so only new parameters, versions and quotas can leave one behind.
+    let needs_all = !force
+        && (current.epoch().0 == 0
+            || matches!(amendment, Amendment::Parameters(_) | Amendment::Versions { .. } | Amendment::Quota { .. }));
     progress("asking the replicas whether they are ready");
     let ready = collect_ready(client, &action, time, async |answers: &Answers| {
         check_running(client, answers, &current, &next, time).await?;

@@ -1,4 +1,4 @@
-//! What a replica's home knows about the cluster's changes (R22).
+//! The membership changes recorded in a replica's home (R22).
 
 use crate::setup::home::{Home, HomeError, read_error};
 use crate::setup::keys::is_listed;

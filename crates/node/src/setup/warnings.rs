@@ -62,7 +62,7 @@ pub fn config_warnings(config: &ReplicaConfig) -> Vec<String> {
 /// Describes each doubtful setting of a genesis in a sentence that names it.
 pub fn genesis_warnings(genesis: &Genesis) -> Vec<String> {
     let mut warnings = Vec::new();
-    if genesis.name.trim().is_empty() {
+    if genesis.display_name().trim().is_empty() {
         warnings.push("the cluster's name is empty, so monitoring cannot tell it from others".to_owned());
     }
     match (genesis.clients.is_empty(), genesis.operators.is_empty()) {

@@ -143,7 +143,7 @@ fn status(inspector: &Inspector) -> StatusPage {
     StatusPage {
         replica: inspector.replica(),
         cluster: inspector.chain().cluster_id().to_string(),
-        cluster_name: inspector.members().name.clone(),
+        cluster_name: inspector.members().display_name(),
         version: crate::VERSION.to_owned(),
         pid: std::process::id(),
         time_ms: millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()),

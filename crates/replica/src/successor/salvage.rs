@@ -15,7 +15,7 @@ use pbft_protocol::service::Service;
 use pbft_storage::{Disk, SnapshotError, SnapshotReader, Snapshots};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Collects what survives of a cluster. No source is trusted: every state and batch needs its certificate.
+/// Collects the surviving data of a cluster. No source is trusted: every state and batch needs its certificate.
 #[derive(Debug)]
 pub struct Salvage {
     chain: Chain,
@@ -37,7 +37,7 @@ pub struct Salvaged<S> {
     pub clients: Vec<(ClientEntry, ClientRole)>,
     /// The operators of the newest epoch, with their current transport keys.
     pub operators: Vec<ClientEntry>,
-    /// What was recovered, and what may be missing.
+    /// The extent of the recovered state, and of the possible loss.
     pub loss: Loss,
 }
 
@@ -142,7 +142,7 @@ impl Salvage {
                 executor.execute(&ordered)?;
             }
         }
-        // What the newest epoch ordered beyond its end is void, and so is not lost.
+        // Batches that the newest epoch ordered beyond its end are void, and so are not lost.
         let end = executor.end_of_epoch().filter(|_| executor.configuration() == chain.head());
         let highest_seen = end.map_or(highest_seen, |end| end.min(highest_seen));
         let members = chain.head().amended();
@@ -169,11 +169,15 @@ impl Salvage {
 
 impl<S: Service> Salvaged<S> {
     /// The succession to a cluster of these replicas that starts in the service's present state. It keeps the parameters, the
-    /// operators and the clients that may write; a genesis cannot list read-only ones.
+    /// operators and the clients that may write; a genesis cannot list read-only ones. The key-value store also keeps its
+    /// version and quota.
     pub fn successor(&self, replicas: Vec<ReplicaEntry>) -> Succession {
         let head = self.chain.head();
         let clients = self.clients.iter().filter(|(_, role)| *role == ClientRole::Write).map(|(entry, _)| entry.clone()).collect();
         let mut successor = Genesis { replicas, clients, operators: self.operators.clone(), ..(**head.amended()).clone() };
+        if successor.service.name == "kv" {
+            successor.set_service_settings(head.service_settings());
+        }
         successor.set_initial_state(state_root(&*self.service.snapshot()));
         let (cluster, sequence) = (self.chain.cluster_id(), self.loss.recovered);
         Succession { cluster, epoch: head.epoch(), configuration: head.digest(), sequence, successor }

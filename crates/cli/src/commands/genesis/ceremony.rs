@@ -7,6 +7,7 @@ use crate::failure::Failure;
 use crate::files::{input_name, write_failure};
 use crate::output::{FormatOption, escape_path, print_text, print_warning};
 use crate::public_keys::PublicKeys;
+use crate::service_options::{STORE_VERSION, ServiceOptions};
 use clap::ValueEnum;
 use pbft_crypto::PublicKey;
 use pbft_files::{Kind, Limit, parent_directory, parse_toml, read_text};
@@ -52,6 +53,8 @@ pub struct Finalise {
     draft: PathBuf,
     /// The genesis file to create. It must not exist.
     genesis: PathBuf,
+    #[command(flatten)]
+    service_options: ServiceOptions,
     #[command(flatten)]
     output: FormatOption,
 }
@@ -142,13 +145,30 @@ impl Finalise {
     }
 
     fn finalise(&self) -> Result<Genesis, Failure> {
-        let genesis = read_genesis(&self.draft)?;
+        let mut genesis = read_genesis(&self.draft)?;
         self.check_startable(&genesis)?;
+        self.set_service_settings(&mut genesis)?;
         write_finalised(&self.genesis, &genesis)?;
         for warning in warnings(&genesis) {
             print_warning(&format!("{}: {warning}", self.draft.display()));
         }
         Ok(genesis)
+    }
+
+    /// Sets the service version and the quota. A file that a cluster may depend on keeps its id, unless an option is given.
+    fn set_service_settings(&self, genesis: &mut Genesis) -> Result<(), Failure> {
+        let path = self.draft.display();
+        let text = read_text(&self.draft, Limit::GENESIS).map_err(|error| Failure::configuration(format!("{path}: {error}")))?;
+        if self.service_options.is_given() || !draft::may_be_finalised(&text, genesis) {
+            return self.service_options.apply(genesis);
+        }
+        if genesis.service.name == "kv" && genesis.service_settings().version < STORE_VERSION {
+            print_warning(&format!(
+                "{path} is not marked as a draft, so it keeps its cluster id and service version 1, which has no history, leases or \
+                 quota. For a new cluster, finalise it with --service-version {STORE_VERSION}"
+            ));
+        }
+        Ok(())
     }
 
     /// Refuses a valid genesis with which a member could not start.

@@ -7,6 +7,7 @@ pub use ceremony::write_finalised;
 
 use crate::client_home::find_genesis;
 use crate::output::{FormatOption, print_table, print_text};
+use crate::service_options::{describe_settings, enforced_quota};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{ClientEntry, Genesis, ReplicaEntry};
 use pbft_node::ExitCode;
@@ -33,7 +34,14 @@ enum GenesisSubcommand {
             \n  pbft genesis add draft.toml client shop.toml")]
     Add(ceremony::Add),
     /// Validate a draft, write the final genesis, and show the values that participants should compare.
-    #[command(visible_alias = "finalize", after_help = "Example:\n  pbft genesis finalise draft.toml genesis.toml")]
+    ///
+    /// The key-value store's version and quota are set here, and the cluster id covers them.
+    #[command(
+        visible_alias = "finalize",
+        after_help = "Examples:\
+            \n  pbft genesis finalise draft.toml genesis.toml\
+            \n  pbft genesis finalise draft.toml genesis.toml --quota-bytes 512MiB"
+    )]
     Finalise(ceremony::Finalise),
     /// Show the cluster id, the number of faults tolerated, and the fingerprints of all keys.
     ///
@@ -64,6 +72,9 @@ struct Output {
     f: usize,
     quorum: usize,
     service: String,
+    service_version: u32,
+    /// `None` if the service has no quota.
+    quota_bytes: Option<u64>,
     replicas: Vec<Keys>,
     clients: Vec<Keys>,
     operators: Vec<Keys>,
@@ -99,12 +110,14 @@ impl From<&Genesis> for Output {
         Self {
             ok: true,
             cluster_id: genesis.cluster_id(),
-            name: genesis.name.clone(),
+            name: genesis.display_name(),
             test_network: genesis.test_network,
             n: genesis.replica_count(),
             f: genesis.max_faulty(),
             quorum: genesis.quorum(),
             service: genesis.service.name.clone(),
+            service_version: genesis.service_settings().version,
+            quota_bytes: enforced_quota(genesis, genesis.service_settings()),
             replicas: (0..).zip(&genesis.replicas).map(replica).collect(),
             clients: genesis.clients.iter().map(client).collect(),
             operators: genesis.operators.iter().map(client).collect(),
@@ -140,7 +153,11 @@ fn print(output: &Output) {
     print_text(&format!("cluster id  {}", grouped(&output.cluster_id.to_string())));
     print_text(&format!("name        {}, {network}", name.escape_debug()));
     print_text(&format!("replicas    n = {n}, f = {f} may be faulty, a quorum is {quorum}"));
-    print_text(&format!("service     {}", service.escape_debug()));
+    print_text(&format!(
+        "service     {}, {}",
+        service.escape_debug(),
+        describe_settings(output.service_version, output.quota_bytes)
+    ));
     let replicas = output.replicas.iter().map(|keys| (format!("replica {}", keys.replica.unwrap_or_default()), keys));
     let clients = output.clients.iter().enumerate().map(|(number, keys)| (format!("client {number}"), keys));
     let row = |(who, keys): (String, &Keys)| [who, keys.signing_fingerprint.clone(), keys.transport_fingerprint.clone()];

@@ -4,6 +4,7 @@ use crate::failure::Failure;
 use crate::files::write_failure;
 use crate::observer::{Observer, ObserverOptions};
 use crate::output::{escape_path, print_table, print_text};
+use crate::service_options::{describe_settings, enforced_quota};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{Chain, ClientId, Parameters};
 use pbft_node::{ExitCode, escape};
@@ -46,6 +47,8 @@ struct Listed {
     signatures_required: u32,
     protocol_version: u16,
     service_version: u32,
+    /// `None` if the service has no quota.
+    quota_bytes: Option<u64>,
     parameters: Parameters,
 }
 
@@ -110,6 +113,7 @@ fn listing(chain: &Chain, addresses: Vec<String>) -> Listed {
         signatures_required: head.threshold(),
         protocol_version: head.protocol_version(),
         service_version: head.service_version(),
+        quota_bytes: enforced_quota(members, head.service_settings()),
         parameters: members.parameters.clone(),
     }
 }
@@ -124,5 +128,6 @@ fn show(listed: &Listed) {
         count => print_text(&format!("A change needs {signatures_required} of these {count} operators:")),
     }
     listed.operators.iter().for_each(|operator| print_text(&format!("  {operator}")));
-    print_text(&format!("protocol version {protocol_version}, service version {service_version}; -o json adds the parameters"));
+    let service = describe_settings(*service_version, listed.quota_bytes);
+    print_text(&format!("protocol version {protocol_version}, service {service}; -o json adds the parameters"));
 }

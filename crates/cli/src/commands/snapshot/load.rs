@@ -27,12 +27,14 @@ pub struct Load {
     client: ClientOptions,
 }
 
-/// Counts of keys that were written and keys that already existed.
+/// Counts of keys that were written, that already existed, and that were left out.
 #[derive(Clone, Copy, Default, Serialize)]
 struct Output {
     ok: bool,
     loaded: u64,
     already_there: u64,
+    /// Keys that were attached to a lease. Without it they would never expire, and a lock would be held for ever.
+    leased: u64,
 }
 
 impl Load {
@@ -93,6 +95,8 @@ async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParam
     while let Some(start) = next {
         let (entries, following) = page(&mut store, &start, lost)?;
         next = following;
+        let (entries, leased): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| entry.lease == 0);
+        output.leased = output.leased.saturating_add(leased.len() as u64);
         for operations in pack_requests(entries, &cluster.genesis) {
             put(&cluster, operations, &mut output).await?;
             print_stderr(&format!("pbft: {} keys processed", output.loaded.saturating_add(output.already_there)));
@@ -150,6 +154,9 @@ async fn put(cluster: &Cluster, operations: Vec<Vec<u8>>, output: &mut Output) -
 fn show(output: &Output) {
     let Output { loaded, already_there, .. } = output;
     print_text(&format!("{loaded} keys were loaded; {already_there} already existed and were left unchanged"));
+    if output.leased > 0 {
+        print_text(&format!("{} keys were left out, because they were attached to leases", output.leased));
+    }
 }
 
 #[cfg(test)]

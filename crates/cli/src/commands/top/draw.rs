@@ -36,7 +36,8 @@ pub fn draw(frame: &mut Frame<'_>, genesis: &Genesis, history: &History) {
 fn heading(genesis: &Genesis, history: &History) -> Line<'static> {
     let (n, responding, quorum) = (genesis.replica_count(), history.reports.len(), genesis.quorum());
     let epoch = if history.epoch == 0 { String::new() } else { format!(", epoch {}", history.epoch) };
-    let text = format!("{}: {responding} of {n} replicas answer, a quorum is {quorum}{epoch}", genesis.name.escape_debug());
+    let text =
+        format!("{}: {responding} of {n} replicas answer, a quorum is {quorum}{epoch}", genesis.display_name().escape_debug());
     if responding < quorum { Line::from(text).red().bold() } else { Line::from(text).bold() }
 }
 

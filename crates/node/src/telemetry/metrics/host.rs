@@ -35,7 +35,7 @@ fn process_metrics(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     let bound = "Memory bound that follows from the limits, excluding the service's state.";
     writer.gauge("pbft_memory_limit_bytes", bound, inspector.memory_bound)?;
     let (replica, cluster) = (inspector.replica().to_string(), inspector.chain().cluster_id().to_string());
-    let name = escape_lines(&inspector.members().name); // the encoder escapes newlines
+    let name = escape_lines(&inspector.members().display_name()); // the encoder escapes newlines
     let labels = vec![
         ("replica", replica.as_str()),
         ("cluster", cluster.as_str()),

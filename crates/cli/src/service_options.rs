@@ -1,0 +1,64 @@
+//! The options that set a new cluster's service version and quota.
+
+use crate::failure::Failure;
+use pbft_files::size;
+use pbft_message::{DEFAULT_QUOTA_BYTES, Genesis, QUOTA_BYTES, ServiceSettings};
+use pbft_node::ExitCode;
+
+/// The first version of the key-value store with history, leases and a quota. New clusters start with it.
+pub const STORE_VERSION: u32 = 2;
+
+/// The service version and quota of a new cluster.
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
+pub struct ServiceOptions {
+    /// The quota on the key-value store, such as 512MiB: from 1 KiB to 1 TiB. The default is 2GiB.
+    #[arg(long, value_name = "SIZE", value_parser = parse_quota)]
+    quota_bytes: Option<u64>,
+    /// The version of the key-value store. The default is 2. Version 1 has no history, leases or quota, and runs on older builds.
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=i64::from(STORE_VERSION)))]
+    service_version: Option<u32>,
+}
+
+impl ServiceOptions {
+    /// Whether any option was given.
+    pub const fn is_given(self) -> bool {
+        self.quota_bytes.is_some() || self.service_version.is_some()
+    }
+
+    /// Writes the settings into the genesis of a new cluster. Only the key-value store has any.
+    pub fn apply(self, genesis: &mut Genesis) -> Result<(), Failure> {
+        let usage = |message: String| Err(Failure::new(ExitCode::Usage, "Usage", message));
+        let (service, version) = (&genesis.service.name, self.service_version.unwrap_or(STORE_VERSION));
+        if service != "kv" {
+            let message = format!("--quota-bytes and --service-version apply only to the key-value store (kv), not to {service:?}");
+            return if self.is_given() { usage(message) } else { Ok(()) };
+        }
+        let quota_bytes = match self.quota_bytes {
+            Some(_) if version < STORE_VERSION => {
+                return usage("service version 1 has no quota: leave out --quota-bytes".to_owned());
+            }
+            None if version < STORE_VERSION => DEFAULT_QUOTA_BYTES,
+            // A draft that was copied from a genesis keeps that genesis's quota.
+            quota => quota.unwrap_or(genesis.service_settings().quota_bytes),
+        };
+        genesis.set_service_settings(ServiceSettings { version, quota_bytes });
+        Ok(())
+    }
+}
+
+/// Parses a quota: a size within [`QUOTA_BYTES`].
+pub fn parse_quota(text: &str) -> Result<u64, String> {
+    let bytes = size::parse(text)?;
+    if QUOTA_BYTES.contains(&bytes) { Ok(bytes) } else { Err("the quota must be from 1 KiB to 1 TiB".to_owned()) }
+}
+
+/// The quota in bytes, if the service enforces one with these settings.
+pub fn enforced_quota(genesis: &Genesis, settings: ServiceSettings) -> Option<u64> {
+    (genesis.service.name == "kv" && settings.version >= STORE_VERSION).then_some(settings.quota_bytes)
+}
+
+/// A version and a quota in words, such as `version 2, quota 2 GiB`.
+pub fn describe_settings(version: u32, quota: Option<u64>) -> String {
+    let quota = quota.map(|bytes| format!(", quota {}", size::display(bytes))).unwrap_or_default();
+    format!("version {version}{quota}")
+}
