@@ -32,7 +32,7 @@ pub fn exit_signal() -> Result<impl Future<Output = ExitCode>, Failure> {
 }
 
 /// Whether SIGHUP may be ignored, as under `nohup`. A handler would undo that.
-fn may_ignore_hangup() -> bool {
+pub fn may_ignore_hangup() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| u128::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
     // SIGHUP is the lowest bit. Without /proc, the mask needs unsafe code, but `nohup` never leaves the output on a terminal.

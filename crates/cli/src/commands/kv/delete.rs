@@ -1,23 +1,31 @@
-//! `pbft delete`: removes one key.
+//! `pbft delete`: removes a key or a range of keys.
 
-use super::{ErrorBody, Position, RequestOptions, bytes, unexpected};
+use super::keys::Keys;
+use super::stream::Lines;
+use super::text::EntryJson;
+use super::{ErrorBody, Position, RequestOptions, unexpected};
 use crate::failure::Failure;
-use crate::output::{print_stderr, print_text};
+use crate::output::{by_ok, print_stderr};
 use pbft_node::ExitCode;
-use pbft_services::kv::{KvResult, Operation, StepResult};
+use pbft_services::kv::{Action, ActionResult, Entry, KvResult, Operation, StepResult};
 use serde::Serialize;
 
-/// Delete a key.
+const NO_SUCH_KEY: ErrorBody = ErrorBody { code: "NoSuchKey", message: "there is no such key: nothing was deleted" };
+
+/// Delete a key or a range of keys.
 ///
-/// The exit code is 1 if the key does not exist.
+/// The exit code is 1 if a single key does not exist. A range is deleted in one revision, and may be empty.
 #[derive(clap::Args)]
-#[command(after_help = "Examples:\n  pbft delete --home net/client-0 colour\n  pbft delete -o json colour")]
+#[command(
+    visible_alias = "del",
+    after_help = "Examples:\n  pbft delete --home net/client-0 colour\n  pbft del user/ --prefix\n  pbft delete -o json colour"
+)]
 pub struct Delete {
-    /// The key.
-    key: String,
-    /// Decode KEY from base64.
+    #[command(flatten)]
+    keys: Keys,
+    /// Also print the deleted entries.
     #[arg(long)]
-    key_base64: bool,
+    prev_kv: bool,
     #[command(flatten)]
     options: RequestOptions,
 }
@@ -27,32 +35,45 @@ struct Output {
     ok: bool,
     revision: u64,
     deleted: u64,
+    #[serde(rename = "previous", skip_serializing_if = "Option::is_none")]
+    text: Option<Vec<EntryJson>>,
     #[serde(flatten)]
     position: Position,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<ErrorBody>,
+    #[serde(skip)]
+    previous: Vec<Entry>,
 }
 
 impl Delete {
     pub fn run(self) -> ExitCode {
-        self.options.client.format.end(self.delete(), show)
+        self.options.client.format.end(self.delete(), |output| self.show(output))
     }
 
     fn delete(&self) -> Result<(Output, ExitCode), Failure> {
-        let key = bytes("KEY", &self.key, self.key_base64)?;
-        let (result, position) = self.options.execute(&Operation::delete(key))?;
-        let KvResult::Step(StepResult::Delete { revision, deleted }) = result else { return Err(unexpected()) };
-        if deleted > 0 {
-            return Ok((Output { ok: true, revision, deleted, position, error: None }, ExitCode::Yes));
-        }
-        let error = Some(ErrorBody { code: "NoSuchKey", message: "there is no such key: nothing was deleted" });
-        Ok((Output { ok: false, revision, deleted, position, error }, ExitCode::No))
+        let keys = self.keys.range()?;
+        let (revision, deleted, previous, position) = if self.keys.is_range() || self.prev_kv {
+            let (result, position) = self.options.execute_action(Action::Delete { keys, previous: self.prev_kv })?;
+            let ActionResult::Delete { revision, deleted, previous } = result else { return Err(unexpected()) };
+            (revision, deleted, previous, position)
+        } else {
+            let (result, position) = self.options.execute(&Operation::delete(&*keys.start))?;
+            let KvResult::Step(StepResult::Delete { revision, deleted }) = result else { return Err(unexpected()) };
+            (revision, deleted, Vec::new(), position)
+        };
+        let ok = deleted > 0 || self.keys.is_range();
+        let text = self.prev_kv.then(|| previous.iter().map(EntryJson::from).collect());
+        Ok(by_ok(ok, Output { ok, revision, deleted, text, position, error: (!ok).then_some(NO_SUCH_KEY), previous }))
     }
-}
 
-fn show(output: &Output) {
-    match output.error {
-        None => print_text(&format!("deleted; revision {}", output.revision)),
-        Some(error) => print_stderr(&format!("pbft: {}", error.message)),
+    fn show(&self, output: &Output) {
+        if let Some(error) = output.error {
+            return print_stderr(&format!("pbft: {}", error.message));
+        }
+        let count = if self.keys.is_range() { format!(" {}", output.deleted) } else { String::new() };
+        let mut lines = Lines::new();
+        lines.text(&format!("deleted{count}; revision {}", output.revision));
+        output.previous.iter().for_each(|entry| lines.entry(entry));
+        lines.print();
     }
 }

@@ -1,28 +1,38 @@
-//! `pbft get`: reads one key.
+//! `pbft get`: reads one key, or lists a range.
 
+use super::keys::Keys;
+use super::list::Listing;
 use super::text::{EntryJson, KeyJson, line};
-use super::{ErrorBody, Position, RequestOptions, bytes, unexpected};
+use super::{ErrorBody, Position, RequestOptions, unexpected, usage};
 use crate::failure::Failure;
 use crate::output::{print_bytes, print_stderr, print_text};
 use pbft_node::ExitCode;
-use pbft_services::kv::{Entry, KvResult, Operation, StepResult};
+use pbft_services::kv::{Action, ActionResult, Entry, KeyRange, KvResult, Operation, Range, StepResult};
 use serde::Serialize;
 use std::io::{IsTerminal, stdout};
 
-/// Read a key.
+/// Read a key or a range of keys.
 ///
 /// The read is ordered like a write, so it sees every write that completed before it. The exit code is 1 if the key does not
 /// exist. A file or pipe gets the value's exact bytes; on a terminal, control characters are escaped and binary data is base64.
+///
+/// With a range, or any option from --limit to --order, the output is a listing: a line for each key and one for its value, all
+/// from one revision. An empty listing has exit code 0.
 #[derive(clap::Args)]
-#[command(
-    after_help = "Examples:\n  pbft get --home net/client-0 colour\n  pbft get colour > picture.png\n  pbft get -o json colour"
-)]
+#[command(after_help = "Examples:\
+        \n  pbft get --home net/client-0 colour\
+        \n  pbft get colour > picture.png\
+        \n  pbft get colour --rev 17\
+        \n  pbft get user/ --prefix --keys-only\
+        \n  pbft get -o json colour")]
 pub struct Get {
-    /// The key.
-    key: String,
-    /// Decode KEY from base64.
-    #[arg(long)]
-    key_base64: bool,
+    #[command(flatten)]
+    keys: Keys,
+    /// Read the store as it was at this revision; 0 is the current one.
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    rev: u64,
+    #[command(flatten)]
+    listing: Listing,
     #[command(flatten)]
     options: RequestOptions,
 }
@@ -53,19 +63,42 @@ enum Output {
 
 impl Get {
     pub fn run(self) -> ExitCode {
-        self.options.client.format.end(self.get(), show)
+        let format = self.options.client.format;
+        if self.keys.is_range() || self.listing.is_requested() {
+            return self.list().map_or_else(|failure| format.fail(&failure), |()| ExitCode::Yes);
+        }
+        format.end(self.get(), show)
+    }
+
+    fn list(&self) -> Result<(), Failure> {
+        if self.options.timestamp.is_some() {
+            return Err(usage("a listing may take several requests and changes nothing: repeat it without --timestamp"));
+        }
+        self.listing.print(&self.options.client, self.keys.range()?, self.rev)
+    }
+
+    /// The key's entry, and the store's revision.
+    fn read(&self, key: &[u8]) -> Result<(Option<Entry>, u64, Position), Failure> {
+        if self.rev == 0 {
+            let (result, position) = self.options.execute(&Operation::get(key))?;
+            let KvResult::Step(StepResult::Get { revision, entry }) = result else { return Err(unexpected()) };
+            return Ok((entry, revision, position));
+        }
+        match self.options.execute_action(Action::Range(Range { revision: self.rev, ..Range::new(KeyRange::key(key)) }))? {
+            (ActionResult::Range(mut read), position) => Ok((read.entries.pop(), read.revision, position)),
+            _ => Err(unexpected()),
+        }
     }
 
     fn get(&self) -> Result<(Output, ExitCode), Failure> {
-        let key = bytes("KEY", &self.key, self.key_base64)?;
-        let (result, position) = self.options.execute(&Operation::get(&key))?;
-        let KvResult::Step(StepResult::Get { revision, entry }) = result else { return Err(unexpected()) };
+        let key = self.keys.range()?.start;
+        let (entry, revision, position) = self.read(&key)?;
         if let Some(entry) = entry {
             let text = EntryJson::from(&entry);
             return Ok((Output::Found { ok: true, text, revision, position, entry }, ExitCode::Yes));
         }
         let error = ErrorBody { code: "NoSuchKey", message: "there is no such key" };
-        let key = KeyJson::from(key.as_slice());
+        let key = KeyJson::from(&*key);
         Ok((Output::Missing { ok: false, key, revision, position, error }, ExitCode::No))
     }
 }

@@ -1,20 +1,39 @@
 //! The key-value commands and their shared code. Each request contains one operation.
+//!
+//! A form that store version 1 can serve is sent as an [`Operation`], so it works on every cluster. All others are a [`Command`].
 
 mod cas;
+mod child;
+mod compact;
+mod connection;
+mod contender;
 mod delete;
+mod elect;
 mod get;
+mod keys;
+mod lease;
+mod list;
+mod lock;
 mod put;
 mod range;
+mod response;
+mod stream;
 mod text;
 mod txn;
+mod watch;
 
 pub use cas::Cas;
+pub use compact::Compact;
 pub use delete::Delete;
+pub use elect::Elect;
 pub use get::Get;
+pub use lease::LeaseCommand;
+pub use lock::Lock;
 pub use put::Put;
 pub use range::Range;
 pub use text::result_json;
 pub use txn::Txn;
+pub use watch::Watch;
 
 use crate::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
 use crate::failure::Failure;
@@ -22,16 +41,20 @@ use crate::files::{input_name, read_input};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_files::{Limit, ReadError, decode_text};
-use pbft_message::Timestamp;
+use pbft_message::{Blob, Genesis, Timestamp};
 use pbft_node::ExitCode;
-use pbft_services::kv::{KvError, KvResult, Operation, Step};
+use pbft_services::kv::{Action, ActionResult, Command, KvError, KvResult, Operation, Response, ResponseBody, Step, StoreError};
 use serde::Serialize;
 use std::path::Path;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// The largest value that any genesis allows.
 const VALUE_LIMIT: Limit = Limit { name: "a value", bytes: 8 << 20 };
 /// Allows for the largest request, with its data in base64 and its text in UTF-16.
 const TEXT_LIMIT: Limit = Limit { name: "a request as text", bytes: 32 << 20 };
+/// The pause before an action that the store refused as busy is sent again.
+const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Options shared by the key-value commands.
 #[derive(Clone, Debug, clap::Args)]
@@ -63,11 +86,15 @@ const COMPARE_FAILED: ErrorBody =
 
 /// The error code and message, if the encoded result is an error or a failed comparison.
 pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
-    let no = match KvResult::decode(result).ok()? {
-        KvResult::Error(error) => return Some((error_name(&error), error.to_string())),
-        KvResult::CompareAndSwap { swapped: false, .. } => MISMATCH,
-        KvResult::Transaction { succeeded: false, .. } => COMPARE_FAILED,
-        _ => return None,
+    let no = match KvResult::decode(result) {
+        Ok(KvResult::Error(error)) => return Some((error_name(&error), error.to_string())),
+        Ok(KvResult::CompareAndSwap { swapped: false, .. }) => MISMATCH,
+        Ok(KvResult::Transaction { succeeded: false, .. }) => COMPARE_FAILED,
+        Ok(_) => return None,
+        Err(_) => match response::decode(result)? {
+            Ok(response) => response::is_failed_transaction(&response).then_some(COMPARE_FAILED)?,
+            Err(error) => return Some((error.name(), error.to_string())),
+        },
     };
     Some((no.code, no.message.to_owned()))
 }
@@ -78,14 +105,44 @@ impl RequestOptions {
         self.client.run(|cluster| async move { Self::request(&cluster, operation, self.timestamp).await })
     }
 
-    /// Sends an operation as a new request, or retries the request with `timestamp`.
+    /// Submits an action of store version 2 and waits for its result.
+    fn execute_action(&self, action: Action) -> Result<(ActionResult, Position), Failure> {
+        let command = Command::Action(action);
+        self.client.run(|cluster| async move {
+            let began = Instant::now();
+            loop {
+                let (result, position) = Self::send(&cluster, command.encode(), self.timestamp, command.is_read()).await?;
+                match Response::decode(&result).map(|response| response.body) {
+                    Ok(ResponseBody::Actions(mut results)) => return Ok((results.pop().ok_or_else(unexpected)?, position)),
+                    Ok(_) => return Err(unexpected()),
+                    Err(StoreError::Busy) if self.timestamp.is_none() && began.elapsed() < cluster.timeout => {
+                        sleep(BUSY_PAUSE).await
+                    }
+                    Err(error) => return Err(connection::refusal(&error)),
+                }
+            }
+        })
+    }
+
+    /// Sends an operation, and decodes its result.
     async fn request(cluster: &Cluster, operation: &Operation, timestamp: Option<u64>) -> Result<(KvResult, Position), Failure> {
-        let operations = vec![operation.encode()];
-        let service = &cluster.genesis.service.name;
-        if service != "kv" {
-            let message = format!("this cluster replicates the service {service:?}, not the key-value store (kv)");
-            return Err(Failure::new(ExitCode::Configuration, "WrongService", message));
+        let is_range = matches!(operation, Operation::Step(Step::Range { .. }));
+        let (result, position) = Self::send(cluster, operation.encode(), timestamp, is_range).await?;
+        match KvResult::decode(&result).map_err(|_| unexpected())? {
+            KvResult::Error(error) => Err(Failure::new(ExitCode::Refused, error_name(&error), error)),
+            result => Ok((result, position)),
         }
+    }
+
+    /// Sends an encoded operation as a new request, or retries the request with `timestamp`.
+    async fn send(
+        cluster: &Cluster,
+        operation: Vec<u8>,
+        timestamp: Option<u64>,
+        is_range: bool,
+    ) -> Result<(Blob, Position), Failure> {
+        check_service(&cluster.genesis)?;
+        let operations = vec![operation];
         let accepted = match timestamp {
             Some(timestamp) => cluster.client.retry(Timestamp(timestamp), operations).await,
             None => cluster.client.request(operations).await,
@@ -93,20 +150,23 @@ impl RequestOptions {
         let accepted = accepted.map_err(|error| {
             let mut failure = cluster.failure(&error);
             // A range may take several requests, and can simply be repeated.
-            if let Some(timestamp) =
-                timestamp_if_possibly_sent(&error).filter(|_| !matches!(operation, Operation::Step(Step::Range { .. })))
-            {
+            if let Some(timestamp) = timestamp_if_possibly_sent(&error).filter(|_| !is_range) {
                 failure.message.push_str(&format!("; to retry safely, repeat the command with `--timestamp {timestamp}`"));
             }
             failure
         })?;
         let position = Position { sequence: accepted.sequence.0, timestamp: accepted.timestamp.0 };
-        let result = accepted.results.first().ok_or_else(unexpected)?;
-        match KvResult::decode(result).map_err(|_| unexpected())? {
-            KvResult::Error(error) => Err(Failure::new(ExitCode::Refused, error_name(&error), error)),
-            result => Ok((result, position)),
-        }
+        Ok((accepted.results.into_iter().next().ok_or_else(unexpected)?, position))
     }
+}
+
+fn check_service(genesis: &Genesis) -> Result<(), Failure> {
+    let service = &genesis.service.name;
+    if service == "kv" {
+        return Ok(());
+    }
+    let message = format!("this cluster replicates the service {service:?}, not the key-value store (kv)");
+    Err(Failure::new(ExitCode::Configuration, "WrongService", message))
 }
 
 /// The stable error code used in JSON output.

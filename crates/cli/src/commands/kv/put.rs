@@ -1,11 +1,13 @@
 //! `pbft put`: writes one key.
 
-use super::{Position, RequestOptions, bytes, unexpected, value_bytes};
+use super::stream::Lines;
+use super::text::{EntryJson, parse_lease};
+use super::{Position, RequestOptions, bytes, unexpected, usage, value_bytes};
 use crate::failure::Failure;
-use crate::output::print_text;
 use pbft_node::ExitCode;
-use pbft_services::kv::{KvResult, Operation, StepResult};
+use pbft_services::kv::{self, Action, ActionResult, Entry, KvResult, LeaseId, Operation, StepResult};
 use serde::Serialize;
+use std::io::{IsTerminal, stdin};
 
 /// Set a key to a value.
 ///
@@ -13,14 +15,27 @@ use serde::Serialize;
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
         \n  pbft put --home net/client-0 colour blue\
-        \n  pbft put colour - < picture.png\
+        \n  pbft put colour < picture.png\
+        \n  pbft put worker/1 alive --lease ID\
         \n  pbft put -o json colour blue")]
 pub struct Put {
     /// The key.
     key: String,
-    /// The value; `-` reads it from standard input.
+    /// The value. If it is `-` or omitted, it is read from standard input.
     #[arg(allow_hyphen_values = true)]
-    value: String,
+    value: Option<String>,
+    /// Attach the key to this lease, so that it is deleted when the lease ends.
+    #[arg(long, value_name = "ID", value_parser = parse_lease)]
+    lease: Option<LeaseId>,
+    /// Keep the lease of the existing key. Otherwise a put without --lease detaches it.
+    #[arg(long, conflicts_with = "lease")]
+    ignore_lease: bool,
+    /// Keep the value of the existing key.
+    #[arg(long, conflicts_with = "value")]
+    ignore_value: bool,
+    /// Also print the replaced entry.
+    #[arg(long)]
+    prev_kv: bool,
     /// Decode KEY from base64.
     #[arg(long)]
     key_base64: bool,
@@ -37,24 +52,65 @@ struct Output {
     revision: u64,
     /// The revision at which the replaced value was set; null if there was none.
     previous_revision: Option<u64>,
+    #[serde(rename = "previous", skip_serializing_if = "Option::is_none")]
+    text: Option<EntryJson>,
     #[serde(flatten)]
     position: Position,
+    #[serde(skip)]
+    previous: Option<Entry>,
 }
 
 impl Put {
     pub fn run(self) -> ExitCode {
-        let found = self.put().map(|output| (output, ExitCode::Yes));
-        self.options.client.format.end(found, |output| print_text(&format!("revision {}", output.revision)))
+        self.options.client.format.end(self.put().map(|output| (output, ExitCode::Yes)), show)
     }
 
     fn put(&self) -> Result<Output, Failure> {
         let key = bytes("KEY", &self.key, self.key_base64)?;
-        let value = value_bytes(&self.value, self.value_base64)?;
-        match self.options.execute(&Operation::put(key, value))? {
-            (KvResult::Step(StepResult::Put { revision, previous }), position) => {
-                Ok(Output { ok: true, revision, previous_revision: previous, position })
+        match self.value()? {
+            Some(value) if self.lease.is_none() && !self.ignore_lease && !self.prev_kv => self.put_plain(key, value),
+            value => {
+                let lease = (!self.ignore_lease).then(|| self.lease.unwrap_or(0));
+                // `previous_revision` needs the replaced entry too.
+                self.put_with_options(kv::Put { key: key.into(), value: value.map(Into::into), lease, previous: true })
             }
-            _ => Err(unexpected()),
         }
     }
+
+    fn put_plain(&self, key: Vec<u8>, value: Vec<u8>) -> Result<Output, Failure> {
+        let (result, position) = self.options.execute(&Operation::put(key, value))?;
+        let KvResult::Step(StepResult::Put { revision, previous }) = result else { return Err(unexpected()) };
+        Ok(Output { ok: true, revision, previous_revision: previous, text: None, position, previous: None })
+    }
+
+    fn put_with_options(&self, put: kv::Put) -> Result<Output, Failure> {
+        let (result, position) = self.options.execute_action(Action::Put(put))?;
+        let ActionResult::Put { revision, previous } = result else { return Err(unexpected()) };
+        let previous_revision = previous.as_ref().map(|entry| entry.mod_revision);
+        let previous = previous.filter(|_| self.prev_kv);
+        Ok(Output { ok: true, revision, previous_revision, text: previous.as_ref().map(EntryJson::from), position, previous })
+    }
+
+    /// The new value, or `None` to keep the existing one.
+    fn value(&self) -> Result<Option<Vec<u8>>, Failure> {
+        if self.ignore_value {
+            return Ok(None);
+        }
+        if let Some(text) = &self.value {
+            return value_bytes(text, self.value_base64).map(Some);
+        }
+        // An unset shell variable must not empty the key, so empty input counts as no value.
+        let piped = if stdin().is_terminal() { Vec::new() } else { value_bytes("-", self.value_base64)? };
+        if piped.is_empty() {
+            return Err(usage(r#"VALUE is missing: give it after KEY or on standard input; "" is the empty value"#));
+        }
+        Ok(Some(piped))
+    }
+}
+
+fn show(output: &Output) {
+    let mut lines = Lines::new();
+    lines.text(&format!("revision {}", output.revision));
+    output.previous.iter().for_each(|entry| lines.entry(entry));
+    lines.print();
 }

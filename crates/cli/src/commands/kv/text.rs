@@ -1,10 +1,10 @@
 //! Formats keys, values and results as JSON and as terminal text.
 
-use super::error_name;
+use super::{error_name, response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_node::escape;
-use pbft_services::kv::{Entry, KvResult, StepResult};
+use pbft_services::kv::{Entry, KvResult, LeaseId, StepResult};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -33,10 +33,12 @@ pub struct EntryJson {
     #[serde(flatten)]
     key: KeyJson,
     #[serde(flatten)]
-    value: ValueJson,
+    value: Option<ValueJson>,
     create_revision: u64,
     mod_revision: u64,
     version: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lease: Option<String>,
 }
 
 /// The result of a transaction step in JSON.
@@ -71,11 +73,18 @@ impl From<&Entry> for EntryJson {
     fn from(entry: &Entry) -> Self {
         Self {
             key: (&*entry.key).into(),
-            value: (&*entry.value).into(),
+            value: Some((&*entry.value).into()),
             create_revision: entry.create_revision,
             mod_revision: entry.mod_revision,
             version: entry.version,
+            lease: (entry.lease != 0).then(|| lease_hex(entry.lease)),
         }
+    }
+}
+
+impl EntryJson {
+    pub fn without_value(self) -> Self {
+        Self { value: None, ..self }
     }
 }
 
@@ -90,6 +99,17 @@ impl From<&StepResult> for StepJson {
             }
         }
     }
+}
+
+/// Formats a lease's ID. It is text in JSON too, because many parsers round numbers above 2^53.
+pub fn lease_hex(id: LeaseId) -> String {
+    format!("{id:016x}")
+}
+
+/// Parses a lease's ID.
+pub fn parse_lease(text: &str) -> Result<LeaseId, String> {
+    LeaseId::from_str_radix(text, 16)
+        .map_err(|_| "a lease's ID has up to 16 hexadecimal digits, as `pbft lease grant` prints it".to_owned())
 }
 
 /// Formats bytes as one line: text with control characters escaped, or base64 if they are not UTF-8.
@@ -142,7 +162,11 @@ pub fn result_json(bytes: &[u8]) -> Value {
             json!({ "op": "txn", "revision": revision, "succeeded": succeeded, "results": results })
         }
         Ok(KvResult::Error(error)) => json!({ "error": { "code": error_name(&error), "message": error.to_string() } }),
-        Err(_) => json!({ "base64": BASE64.encode(bytes) }),
+        Err(_) => match response::decode(bytes) {
+            Some(Ok(response)) => response::response_json(&response),
+            Some(Err(error)) => json!({ "error": { "code": error.name(), "message": error.to_string() } }),
+            None => json!({ "base64": BASE64.encode(bytes) }),
+        },
     }
 }
 

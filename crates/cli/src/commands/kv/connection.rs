@@ -1,0 +1,105 @@
+//! Connects the commands of store version 2 to a [`Store`], and converts its errors to failures.
+
+use super::{check_service, unexpected};
+use crate::client_home::{ClientOptions, client_failure, connect, load_client_home};
+use crate::failure::Failure;
+use crate::signals::may_ignore_hangup;
+use pbft_kv::{Error, Loss, Store};
+use pbft_node::ExitCode;
+use pbft_services::kv::StoreError;
+use rustix::process::Signal;
+use std::time::Duration;
+use tokio::signal::unix::{self, SignalKind};
+use tokio::time::timeout;
+
+/// Time allowed for closing the connections cleanly.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// Runs a short command. Ctrl-C cancels it.
+pub fn with_store<T>(options: &ClientOptions, work: impl AsyncFnOnce(&Store) -> Result<T, Error>) -> Result<T, Failure> {
+    options.run(|cluster| async move {
+        check_service(&cluster.genesis)?;
+        let store = Store::new(cluster.client);
+        work(&store).await.map_err(|error| failure(&store, error))
+    })
+}
+
+/// Runs a command that handles signals itself.
+pub fn with_signals<T>(
+    options: &ClientOptions,
+    work: impl AsyncFnOnce(&Store, &mut Signals) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let home = load_client_home(&options.home)?;
+    check_service(&home.config.genesis)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::io)?;
+    let result = runtime.block_on(async {
+        let mut signals = Signals::new()?;
+        let client = connect(&home, options.timeout)?;
+        let result = work(&Store::new(client.clone()), &mut signals).await;
+        let _ = timeout(CLOSE_TIMEOUT, client.close()).await;
+        result
+    });
+    runtime.shutdown_background(); // do not wait for DNS lookups or a blocked write
+    result
+}
+
+/// Runs a command that prints until a signal arrives or its reader goes away, and returns its exit code.
+pub fn until_signal(options: &ClientOptions, work: impl AsyncFnOnce(&Store) -> Result<(), Error>) -> ExitCode {
+    let ended = with_signals(options, async |store, signals| {
+        tokio::select! {
+            result = work(store) => result.map(|()| ExitCode::Yes).map_err(|error| failure(store, error)),
+            signal = signals.next() => Ok(exit_code(signal)),
+        }
+    });
+    ended.unwrap_or_else(|failure| options.format.fail(&failure))
+}
+
+/// The signals that ask a command to end: SIGINT, SIGTERM and, unless it is ignored, SIGHUP.
+pub struct Signals {
+    interrupt: unix::Signal,
+    terminate: unix::Signal,
+    hangup: Option<unix::Signal>,
+}
+
+impl Signals {
+    fn new() -> Result<Self, Failure> {
+        let on = |kind| unix::signal(kind).map_err(Failure::io);
+        let hangup = if may_ignore_hangup() { None } else { Some(on(SignalKind::hangup())?) };
+        Ok(Self { interrupt: on(SignalKind::interrupt())?, terminate: on(SignalKind::terminate())?, hangup })
+    }
+
+    /// Waits for the next signal.
+    pub async fn next(&mut self) -> Signal {
+        tokio::select! {
+            _ = self.interrupt.recv() => Signal::INT,
+            _ = self.terminate.recv() => Signal::TERM,
+            Some(()) = async { self.hangup.as_mut()?.recv().await } => Signal::HUP,
+        }
+    }
+}
+
+/// The exit code of a command that is meant to run until a signal.
+pub fn exit_code(signal: Signal) -> ExitCode {
+    if signal == Signal::INT { ExitCode::Interrupted } else { ExitCode::Yes }
+}
+
+/// Converts an error of `store` to a failure.
+pub fn failure(store: &Store, error: Error) -> Failure {
+    match error {
+        Error::Store(error) => refusal(&error),
+        Error::Client(error) => client_failure(store.client(), &error),
+        Error::Lost(loss) => lost("the place in the queue", loss),
+        _ => unexpected(),
+    }
+}
+
+/// The failure for a command that the store refused.
+pub fn refusal(error: &StoreError) -> Failure {
+    Failure::new(ExitCode::Refused, error.name(), error)
+}
+
+/// The failure for a lock, a leadership or a place in a queue that can no longer be relied on.
+pub fn lost(subject: &str, loss: Loss) -> Failure {
+    let advice = if loss == Loss::Unconfirmed { "; run `pbft doctor`, or raise --ttl" } else { "" };
+    Failure::new(ExitCode::Unknown, "LockLost", format!("{subject} was lost: {loss}{advice}"))
+}

@@ -1,0 +1,113 @@
+//! The forms of `pbft get` that list entries, as etcdctl does.
+
+use super::connection::with_store;
+use super::stream::Lines;
+use super::text::EntryJson;
+use crate::client_home::ClientOptions;
+use crate::failure::Failure;
+use crate::output::Format;
+use clap::ValueEnum;
+use pbft_kv::{Error, Store};
+use pbft_services::kv::{KeyRange, Range, RangeResult, Sort, SortField};
+use serde_json::json;
+
+/// The options that make `get` print a listing.
+#[derive(Default, PartialEq, Eq, clap::Args)]
+pub struct Listing {
+    /// Maximum number of entries; 0 lists all.
+    #[arg(long, value_name = "N")]
+    limit: Option<u64>,
+    /// Print only the keys.
+    #[arg(long, conflicts_with_all = ["count_only", "print_value_only"])]
+    keys_only: bool,
+    /// Print only the number of keys.
+    #[arg(long, conflicts_with = "print_value_only")]
+    count_only: bool,
+    /// Print only the values.
+    #[arg(long)]
+    print_value_only: bool,
+    /// Sort by this field instead of the key.
+    #[arg(long, value_name = "FIELD", value_enum, ignore_case = true)]
+    sort_by: Option<SortBy>,
+    /// The direction of the order.
+    #[arg(long, value_enum, ignore_case = true)]
+    order: Option<Order>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum SortBy {
+    Key,
+    Version,
+    Create,
+    Modify,
+    Value,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Order {
+    Ascend,
+    Descend,
+}
+
+impl Listing {
+    /// Whether any of the options was given.
+    pub fn is_requested(&self) -> bool {
+        *self != Self::default()
+    }
+
+    /// Reads `keys` at `revision` and prints them.
+    pub fn print(&self, options: &ClientOptions, keys: KeyRange, revision: u64) -> Result<(), Failure> {
+        let Self { keys_only, count_only, .. } = *self;
+        let range =
+            Range { revision, limit: self.limit.unwrap_or(0), sort: self.sort(), keys_only, count_only, ..Range::new(keys) };
+        with_store(options, async |store| match options.format {
+            Format::Table => self.print_pages(store, range).await,
+            Format::Json => {
+                self.document(&store.range(range).await?).send().await;
+                Ok(())
+            }
+        })
+    }
+
+    fn sort(&self) -> Option<Sort> {
+        let field = match self.sort_by {
+            None | Some(SortBy::Key) => SortField::Key,
+            Some(SortBy::Version) => SortField::Version,
+            Some(SortBy::Create) => SortField::CreateRevision,
+            Some(SortBy::Modify) => SortField::ModRevision,
+            Some(SortBy::Value) => SortField::Value,
+        };
+        let descending = self.order == Some(Order::Descend);
+        (descending || field != SortField::Key).then_some(Sort { field, descending })
+    }
+
+    /// Prints each page as it arrives, so that a listing of any size needs the memory of one page.
+    async fn print_pages(&self, store: &Store, range: Range) -> Result<(), Error> {
+        let mut pages = store.pages(range);
+        while let Some(page) = pages.next().await? {
+            let mut lines = Lines::new();
+            if self.count_only {
+                lines.text(&page.count.to_string());
+            }
+            for entry in &page.entries {
+                match (self.keys_only, self.print_value_only) {
+                    (true, _) => lines.key(&entry.key),
+                    (_, true) => lines.value(&entry.value),
+                    _ => lines.entry(entry),
+                }
+            }
+            if !lines.send().await {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn document(&self, read: &RangeResult) -> Lines {
+        let entries = read.entries.iter().map(EntryJson::from);
+        let kvs: Vec<_> = entries.map(|entry| if self.keys_only { entry.without_value() } else { entry }).collect();
+        let mut lines = Lines::new();
+        lines.json(&json!({ "ok": true, "kvs": kvs, "count": read.count, "more": read.more, "revision": read.revision }));
+        lines
+    }
+}

@@ -1,0 +1,98 @@
+//! `pbft watch`: prints the changes of a key or range.
+
+use super::connection::until_signal;
+use super::keys::Keys;
+use super::stream::Lines;
+use super::text::{EntryJson, KeyJson};
+use crate::client_home::ClientOptions;
+use crate::output::Format;
+use pbft_kv::{Error, Store};
+use pbft_node::ExitCode;
+use pbft_services::kv::{Event, KeyRange, Revision, StoreError};
+use serde::Serialize;
+use serde_json::json;
+
+/// Print the changes of a key or range as they happen.
+///
+/// Each change is printed once and in order, after f + 1 replicas have reported it alike. The watch continues through outages,
+/// until Ctrl-C. An event has three lines: PUT or DELETE, the key and the value. `-o json` prints one line per revision.
+#[derive(clap::Args)]
+#[command(after_help = "Examples:\
+        \n  pbft watch --home net/client-0 colour\
+        \n  pbft watch user/ --prefix --rev 17 --prev-kv\
+        \n  pbft watch -o json \"\" --prefix")]
+pub struct Watch {
+    #[command(flatten)]
+    keys: Keys,
+    /// Start at this revision; 0 starts with the next change.
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    rev: u64,
+    /// Also print the entry that each change replaced.
+    #[arg(long)]
+    prev_kv: bool,
+    #[command(flatten)]
+    options: ClientOptions,
+}
+
+#[derive(Serialize)]
+struct EventJson {
+    #[serde(rename = "type")]
+    kind: &'static str,
+    #[serde(flatten)]
+    subject: Subject,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    previous: Option<EntryJson>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Subject {
+    Entry(EntryJson),
+    Key(KeyJson),
+}
+
+impl Watch {
+    pub fn run(self) -> ExitCode {
+        match self.keys.range() {
+            Ok(keys) => until_signal(&self.options, async |store| self.follow(store, keys).await),
+            Err(failure) => self.options.format.fail(&failure),
+        }
+    }
+
+    async fn follow(&self, store: &Store, keys: KeyRange) -> Result<(), Error> {
+        if keys.start.is_empty() {
+            return Err(StoreError::EmptyKey.into());
+        }
+        // Read even if --rev is given: a watch alone would wait silently for a cluster that cannot be reached.
+        let next = store.revision().await?.saturating_add(1);
+        let mut watch = pbft_kv::Watch::new(store, keys, if self.rev == 0 { next } else { self.rev });
+        while self.lines(&watch.next().await?).send().await {}
+        Ok(())
+    }
+
+    fn lines(&self, revision: &Revision) -> Lines {
+        let mut lines = Lines::new();
+        if self.options.format == Format::Json {
+            let events: Vec<_> = revision.events.iter().map(|event| self.json(event)).collect();
+            lines.json(&json!({ "ok": true, "revision": revision.revision, "events": events }));
+            return lines;
+        }
+        for event in &revision.events {
+            lines.text(if event.entry.is_some() { "PUT" } else { "DELETE" });
+            if let Some(previous) = event.previous.as_ref().filter(|_| self.prev_kv) {
+                lines.entry(previous);
+            }
+            lines.key(&event.key);
+            lines.value(event.entry.as_ref().map_or(&[], |entry| &entry.value));
+        }
+        lines
+    }
+
+    fn json(&self, event: &Event) -> EventJson {
+        let (kind, subject) = match &event.entry {
+            Some(entry) => ("put", Subject::Entry(entry.into())),
+            None => ("delete", Subject::Key((&*event.key).into())),
+        };
+        EventJson { kind, subject, previous: event.previous.as_ref().filter(|_| self.prev_kv).map(EntryJson::from) }
+    }
+}

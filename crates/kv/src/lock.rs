@@ -1,0 +1,199 @@
+//! [`Lock`], a fair distributed lock with a fencing token.
+//!
+//! Each contender creates the key `NAME/<lease id in hex>` under its lease. The key with the lowest create revision holds the lock,
+//! and every other contender waits for the deletion of the key before its own. etcd's clients use the same layout.
+
+use crate::lease::revoke;
+use crate::retry::{RETRY_PAUSE, execute_idempotent};
+use crate::{Error, Lease, Loss, Store, Watch};
+use pbft_services::kv::{
+    Action, ActionResult, Command, Condition, KeyRange, Operand, Put, Range, Relation, Sort, SortField, StoreError, Transaction,
+};
+use tokio::runtime::Handle;
+use tokio::time::sleep;
+
+/// A held lock. Dropping it releases it in the background.
+///
+/// A holder can be paused for longer than its lease, so protect writes with [`token`](Self::token) or [`guard`](Self::guard).
+///
+/// ```no_run
+/// # async fn work(token: u64) {}
+/// # async fn example(store: pbft_kv::Store) -> Result<(), pbft_kv::Error> {
+/// use pbft_kv::{Lease, Lock};
+///
+/// let lock = Lock::acquire(Lease::grant(&store, 10).await?, "jobs").await?;
+/// tokio::select! {
+///     () = work(lock.token()) => {}
+///     loss = lock.lost() => eprintln!("stopped: {loss}"),
+/// }
+/// lock.release().await
+/// # }
+/// ```
+pub struct Lock {
+    lease: Lease,
+    key: Vec<u8>,
+    token: u64,
+    is_released: bool,
+}
+
+impl Lock {
+    /// Waits, through outages too, until the lock is held. Contenders get it in the order of their arrival. Cancelling the call
+    /// leaves the queue.
+    ///
+    /// The lock owns the lease and ends by revoking it, so that no delayed request can bring its key back. Fails with
+    /// [`Error::Lost`] if the lease or the key ends during the wait.
+    pub async fn acquire(lease: Lease, name: impl AsRef<[u8]>) -> Result<Self, Error> {
+        Self::acquire_with_value(lease, name.as_ref(), b"").await
+    }
+
+    pub(crate) async fn acquire_with_value(lease: Lease, name: &[u8], value: &[u8]) -> Result<Self, Error> {
+        let queue = queue_of(name);
+        let key = [&*queue.start, format!("{:x}", lease.id()).as_bytes()].concat();
+        let mut lock = Self { lease, key, token: 0, is_released: false };
+        match lock.wait_in_queue(&queue, value).await {
+            Ok(()) => Ok(lock),
+            Err(Error::Store(StoreError::LeaseNotFound)) => Err(Error::Lost(Loss::Ended)),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The fencing token: the revision that created the key. It is above the token of every earlier holder.
+    pub const fn token(&self) -> u64 {
+        self.token
+    }
+
+    /// The holder's key.
+    pub fn key(&self) -> &[u8] {
+        &self.key
+    }
+
+    /// The lease. Keys that are attached to it are deleted together with the lock.
+    pub const fn lease(&self) -> &Lease {
+        &self.lease
+    }
+
+    /// A condition that is true exactly while the lock is held, for transactions that only the holder may run.
+    pub fn guard(&self) -> Condition {
+        created_at(&self.key, self.token)
+    }
+
+    /// Completes when the lock can no longer be relied on: its lease is [lost](Lease::lost), or its key was deleted.
+    pub async fn lost(&self) -> Loss {
+        tokio::select! {
+            biased;
+            loss = self.lease.lost() => loss,
+            () = self.key_deleted() => Loss::Ended,
+        }
+    }
+
+    /// Releases the lock by revoking its lease. If that fails, the lease expires by itself.
+    pub async fn release(mut self) -> Result<(), Error> {
+        self.is_released = true;
+        revoke(self.store(), self.lease.id()).await
+    }
+
+    const fn store(&self) -> &Store {
+        self.lease.store()
+    }
+
+    /// The action that writes the holder's key.
+    pub(crate) fn put(&self, value: &[u8]) -> Action {
+        Action::Put(Put { lease: Some(self.lease.id()), ..Put::new(&self.key, value) })
+    }
+
+    async fn wait_in_queue(&mut self, queue: &KeyRange, value: &[u8]) -> Result<(), Error> {
+        self.token = self.enqueue(value).await?;
+        loop {
+            let (revision, predecessor) = self.predecessor(queue).await?;
+            match predecessor {
+                Some(key) => wait_for_deletion(self.store(), queue.clone(), revision, &[&key, &self.key]).await?,
+                // After an outage the key may be first while the lease is in doubt.
+                None if self.lease.valid_for().is_zero() => sleep(RETRY_PAUSE).await,
+                None => return Ok(()),
+            }
+        }
+    }
+
+    /// Creates the key unless an earlier attempt has, and returns its create revision.
+    async fn enqueue(&self, value: &[u8]) -> Result<u64, Error> {
+        let read = Action::Range(Range { keys_only: true, ..Range::new(KeyRange::key(&self.key)) });
+        let create =
+            Transaction { conditions: vec![created_at(&self.key, 0)], success: vec![self.put(value)], failure: vec![read] };
+        match execute_idempotent(self.store(), &Command::Transaction(vec![create])).await?.1.last() {
+            Some(ActionResult::Put { revision, .. }) => Ok(*revision),
+            Some(ActionResult::Range(read)) => read.entries.first().map(|own| own.create_revision).ok_or(Error::UnexpectedResult),
+            _ => Err(Error::UnexpectedResult),
+        }
+    }
+
+    /// The store's revision, and the key that is directly before this one in the queue.
+    async fn predecessor(&self, queue: &KeyRange) -> Result<(u64, Option<Vec<u8>>), Error> {
+        let newest_earlier = Range {
+            limit: 1,
+            keys_only: true,
+            sort: Some(Sort { field: SortField::CreateRevision, descending: true }),
+            create_revisions: (0, self.token.saturating_sub(1)),
+            ..Range::new(queue.clone())
+        };
+        match self.execute_guarded(Action::Range(newest_earlier)).await? {
+            (revision, ActionResult::Range(read)) => Ok((revision, read.entries.first().map(|entry| entry.key.to_vec()))),
+            _ => Err(Error::UnexpectedResult),
+        }
+    }
+
+    /// Runs an idempotent action if the key still exists, and returns the store's revision and the result.
+    async fn execute_guarded(&self, action: Action) -> Result<(u64, ActionResult), Error> {
+        let guarded = Transaction { conditions: vec![self.guard()], success: vec![action], failure: Vec::new() };
+        let (revision, mut results) = execute_idempotent(self.store(), &Command::Transaction(vec![guarded])).await?;
+        match results.pop().ok_or(Error::UnexpectedResult)? {
+            ActionResult::Transaction { .. } => Err(Error::Lost(Loss::Ended)),
+            result => Ok((revision, result)),
+        }
+    }
+
+    async fn key_deleted(&self) {
+        let own = KeyRange::key(&self.key);
+        loop {
+            let waited = match self.execute_guarded(Action::Range(Range { count_only: true, ..Range::new(own.clone()) })).await {
+                Ok((revision, _)) => wait_for_deletion(self.store(), own.clone(), revision, &[&self.key]).await,
+                Err(Error::Lost(_)) => return,
+                Err(error) => Err(error),
+            };
+            // A lasting failure stops the renewals too, and so ends the wait.
+            if waited.is_err() {
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+}
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        if let (false, Ok(runtime)) = (self.is_released, Handle::try_current()) {
+            let (store, id) = (self.store().clone(), self.lease.id());
+            runtime.spawn(async move { revoke(&store, id).await });
+        }
+    }
+}
+
+/// The keys of all contenders for a name.
+pub(crate) fn queue_of(name: &[u8]) -> KeyRange {
+    KeyRange::prefix([name, b"/"].concat())
+}
+
+fn created_at(key: &[u8], revision: u64) -> Condition {
+    Condition { keys: KeyRange::key(key), relation: Relation::Equal, operand: Operand::CreateRevision(revision.cast_signed()) }
+}
+
+/// Waits until one of `keys` is deleted after `revision`. Also returns if compaction may have hidden that, so read again afterwards.
+async fn wait_for_deletion(store: &Store, range: KeyRange, revision: u64, keys: &[&[u8]]) -> Result<(), Error> {
+    let mut watch = Watch::new(store, range, revision.saturating_add(1));
+    loop {
+        match watch.next().await {
+            Ok(next) if next.events.iter().any(|event| event.entry.is_none() && keys.contains(&&*event.key)) => return Ok(()),
+            Ok(_) => {}
+            Err(Error::Store(StoreError::Compacted { .. })) => return Ok(()),
+            Err(error) => return Err(error),
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Repeats commands that are safe to run twice until the cluster answers.
+
+use crate::{Error, Store};
+use pbft_client::ClientError;
+use pbft_message::RequestRefusal;
+use pbft_services::kv::{ActionResult, Command, Response, ResponseBody, StoreError};
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// The pause after a failed attempt.
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Runs an idempotent action or transaction, through outages too, and returns the store's revision and the results.
+pub(crate) async fn execute_idempotent(store: &Store, command: &Command) -> Result<(u64, Vec<ActionResult>), Error> {
+    loop {
+        match store.execute(command).await {
+            Ok(Response { revision, body: ResponseBody::Actions(results) }) => return Ok((revision, results)),
+            Ok(_) => return Err(Error::UnexpectedResult),
+            Err(error) if is_transient(&error) => sleep(RETRY_PAUSE).await,
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+const fn is_transient(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::Store(StoreError::Busy)
+            | Error::Client(
+                ClientError::NotSent
+                    | ClientError::OutcomeUnknown { .. }
+                    | ClientError::NoQuorum { .. }
+                    | ClientError::ResultGone(_)
+                    // Processes that share a client key can cause these two.
+                    | ClientError::Refused(RequestRefusal::TooOld | RequestRefusal::TimestampReused)
+            )
+    )
+}
