@@ -1,0 +1,97 @@
+"""Local clusters that serve the etcd API: ours, and etcd itself."""
+
+import signal
+import statistics
+from dataclasses import dataclass
+
+from harness import HOST, TIMEOUT, Process, Workspace, call, free_ports, http_get, metric, output_of, revision, wait_until
+
+REPLICAS = 4
+MAX_GATEWAYS = 4
+
+
+@dataclass
+class Endpoint:
+    """A process that serves the etcd API on a loopback port."""
+
+    process: Process
+    port: int
+
+    @property
+    def url(self) -> str:
+        return f"http://{HOST}:{self.port}"
+
+    def wait_until_listening(self) -> None:
+        wait_until(f"{self.process.name} listens", lambda: http_get(self.port, "/version"))
+
+    def wait_until_serving(self, timeout: float = TIMEOUT) -> None:
+        wait_until(f"{self.process.name} serves reads", lambda: revision(self.port), timeout)
+
+
+class Cluster:
+    """Four replicas, each a process of its own, and their gateways. `liars` maps replica ids to Byzantine strategies."""
+
+    def __init__(self, space: Workspace, liars: dict[int, str], quota: int | None = None) -> None:
+        self._space, self._liars, self._port = space, liars, free_ports()
+        self._net = space.folder / "net"
+        self.gateways: list[Endpoint] = []
+        options = [f"--replicas={REPLICAS}", f"--clients={MAX_GATEWAYS}", f"--base-port={self._port}", f"--output={self._net}"]
+        output_of("pbft", "testnet", *options, *([f"--quota-bytes={quota}"] if quota else []))
+        self.replicas = [self._start_replica(replica) for replica in range(REPLICAS)]
+        for replica in range(REPLICAS):
+            self.wait_until_ready(replica)
+        self.add_gateway()
+
+    def _start_replica(self, replica: int) -> Process:
+        name = f"replica-{replica}"
+        command = ["pbft", "byzantine", "--strategy", self._liars[replica]] if replica in self._liars else ["pbftd", "start"]
+        return self._space.spawn(name, *command, "--home", self._net / name)
+
+    def add_gateway(self) -> Endpoint:
+        """Starts a gateway with a client identity of its own."""
+        number, port = len(self.gateways), free_ports()
+        command = ["pbft", "gateway", "--home", self._net / f"client-{number}", "--listen", f"{HOST}:{port}"]
+        gateway = Endpoint(self._space.spawn(f"gateway-{number}", *command), port)
+        gateway.wait_until_serving()
+        self.gateways.append(gateway)
+        return gateway
+
+    def wait_until_ready(self, replica: int, timeout: float = TIMEOUT) -> None:
+        wait_until(f"replica {replica} is ready", lambda: http_get(self._port + replica, "/readyz")[0] == 200, timeout)
+
+    def metric(self, replica: int, name: str, label: str = "") -> float:
+        return metric(self._port + replica, name, label)
+
+    def view(self) -> int:
+        """The view of most of the correct replicas that are running."""
+        correct = [replica for replica in range(REPLICAS) if replica not in self._liars and self.replicas[replica].is_running()]
+        return int(statistics.median_high(self.metric(replica, "pbft_view") for replica in correct))
+
+    def primary(self) -> int:
+        return self.view() % REPLICAS
+
+    def restart(self, replica: int, number: signal.Signals, timeout: float = TIMEOUT) -> None:
+        self.replicas[replica].stop(number)
+        self.replicas[replica].start()
+        self.wait_until_ready(replica, timeout)
+
+
+def start_etcd(space: Workspace, members: int, *flags: str) -> list[Endpoint]:
+    """Starts an etcd cluster and returns its members, the leader first."""
+    ports = [free_ports() for _ in range(members)]
+    peers = ",".join(f"etcd-{port}=http://{HOST}:{port + 1}" for port in ports)
+    endpoints = []
+    for port in ports:
+        name, client, peer = f"etcd-{port}", f"http://{HOST}:{port}", f"http://{HOST}:{port + 1}"
+        options = [f"--name={name}", f"--data-dir={name}", f"--initial-cluster={peers}"]
+        options += [f"--listen-client-urls={client}", f"--advertise-client-urls={client}"]
+        options += [f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"]
+        endpoints.append(Endpoint(space.spawn(name, "etcd", *options, *flags), port))
+    for endpoint in endpoints:
+        endpoint.wait_until_serving()
+    return sorted(endpoints, key=_is_follower)
+
+
+def _is_follower(member: Endpoint) -> bool:
+    status = call(member.port, "maintenance/status", {})
+    return bool(status["leader"] != status["header"]["member_id"])

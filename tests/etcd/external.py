@@ -1,0 +1,78 @@
+"""Runs etcd-diff and kube-smoke, which are not part of this repository."""
+
+import base64
+import json
+import signal
+import sys
+import time
+from pathlib import Path
+
+from clusters import start_etcd
+from harness import ENVIRONMENT, TIMEOUT, Failure, Process, expect, free_ports, post, prefix_range, revision, wait_until
+from scenarios import Scenario
+
+SEED_TIMEOUT = 600
+
+
+def etcd_diff(scenario: Scenario, program: Path, seeds: range) -> str:
+    """Compares the answers to seeded operations with those of a real etcd. Each seed has one fault."""
+    reference = start_etcd(scenario.space, 1, "--unsafe-no-fsync")[0]
+    operations = 0
+    for seed in seeds:
+        # etcd-diff cannot reconnect.
+        if scenario.disconnects:
+            scenario.inject()
+        start = revision(scenario.endpoint.port)
+        command = [sys.executable, program, reference.url, scenario.endpoint.url, f"--seed={seed}"]
+        diff = scenario.space.spawn(f"etcd-diff-{seed}", *command)
+        if not scenario.disconnects:
+            _wait_for_revision(scenario, diff, start + 20)
+            scenario.inject()
+        operations += int(_verdict(diff, SEED_TIMEOUT).split()[0])
+    return f"seeds {seeds[0]} to {seeds[-1]}, {operations} operations alike"
+
+
+def kube_smoke(scenario: Scenario, program: Path) -> str:
+    """Runs a kube-apiserver, with one fault before its lists and watches and one while an event's lease runs out."""
+    start = revision(scenario.endpoint.port)
+    environment = ENVIRONMENT | {"KUBE_LOG": str(scenario.space.folder / "kube-apiserver.log")}
+    smoke = scenario.space.spawn("kube-smoke", sys.executable, program, scenario.endpoint.url, free_ports(), env=environment)
+    try:
+        # No write follows these two at once. A write in flight when the gateway dies has an unknown outcome, with etcd too.
+        for key in ("/namespaces/smoke", "/events/smoke/brief") if scenario.stalls else ():
+            start = _wait_for_key(scenario, smoke, key, start)
+            scenario.inject()
+        return _verdict(smoke, TIMEOUT).removeprefix("kube-apiserver: ")
+    finally:
+        # SIGKILL would leave its kube-apiserver running.
+        smoke.stop(signal.SIGTERM)
+
+
+def _verdict(process: Process, timeout: float) -> str:
+    code = process.wait(timeout)
+    expect(code == 0, f"{process.name} exited with {code}:\n{process.output()}{process.log()}")
+    return process.output().splitlines()[-1]
+
+
+def _wait_for_revision(scenario: Scenario, writer: Process, target: int) -> None:
+    wait_until(f"{writer.name} writes", lambda: not writer.is_running() or revision(scenario.endpoint.port) >= target)
+
+
+def _wait_for_key(scenario: Scenario, smoke: Process, suffix: str, after: int) -> int:
+    """Returns the store's revision once kube-smoke has written a key with this suffix."""
+    port, deadline = scenario.endpoint.port, time.monotonic() + TIMEOUT
+    request = prefix_range("/smoke-") | {"start_revision": after + 1}
+    with post(port, "watch", {"create_request": request}) as stream:
+        while time.monotonic() < deadline:
+            try:
+                events = json.loads(stream.readline()).get("result", {}).get("events", [])
+            except (TimeoutError, ValueError):
+                break
+            if any(base64.b64decode(event["kv"]["key"]).endswith(suffix.encode()) for event in events):
+                # This read is ordered after the write, so the writer has had its answer too.
+                return revision(port)
+            # kube-smoke deletes all its keys when it ends.
+            if sum(event.get("type") == "DELETE" for event in events) > 1:
+                break
+    _verdict(smoke, TIMEOUT)
+    raise Failure(f"no event for {suffix} arrived")

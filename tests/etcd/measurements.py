@@ -1,0 +1,220 @@
+"""The parts of the benchmark. Each function measures one system and returns a line of figures."""
+
+import collections
+import contextlib
+import os
+import re
+import signal
+import subprocess
+import time
+from collections.abc import Iterator
+from functools import partial
+
+from clusters import REPLICAS, Cluster, Endpoint
+from grpc_client import Connection, message, parse, poll, poll_until
+from harness import ENVIRONMENT, Failure, Workspace, call, expect, expect_equal, prefix_range, wait_until
+
+MIB = 1 << 20
+# Below the limits on concurrent HTTP/2 streams of both servers.
+STREAMS_PER_CONNECTION = 100
+RESTART_TIMEOUT = 900
+
+
+@contextlib.contextmanager
+def _connections(endpoint: Endpoint, count: int) -> Iterator[list[Connection]]:
+    with contextlib.ExitStack() as cleanup:
+        yield [cleanup.enter_context(contextlib.closing(Connection(endpoint.port))) for _ in range(count)]
+
+
+def _answer(what: str, response: bytes | None) -> bytes:
+    if response is None:
+        raise Failure(f"{what} failed")
+    return response
+
+
+def _percentiles(seconds: list[float]) -> str:
+    ordered = sorted(seconds)
+    return f"p50 {ordered[len(ordered) // 2] * 1e3:.2f} ms, p99 {ordered[len(ordered) * 99 // 100] * 1e3:.2f} ms"
+
+
+def _count(endpoint: Endpoint, prefix: str) -> int:
+    return int(call(endpoint.port, "kv/range", prefix_range(prefix) | {"count_only": True}).get("count", 0))
+
+
+def check_perf(endpoints: list[Endpoint], load: str) -> str:
+    urls = ",".join(endpoint.url for endpoint in endpoints)
+    command = ["etcdctl", f"--endpoints={urls}", "--dial-timeout=30s", "--command-timeout=60s", "check", "perf", f"--load={load}"]
+    done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=600, check=False)
+    figures = re.findall(r"(?:Throughput|Slowest request|Stddev|ERROR)[^\r\n]*", done.stdout)
+    expect(figures, f"check perf exited with {done.returncode}: {done.stdout[-300:]}{done.stderr[-1000:]}")
+    return "; ".join(figures)
+
+
+def watch(endpoint: Endpoint, watchers: int, keys: int, puts: int) -> str:
+    """Times single puts of 100 bytes and their events. Each watcher has a stream of its own and watches one of `keys` keys."""
+    audience, warmup = watchers // keys, puts // 10
+    answers: list[float] = []
+    events: list[float] = []
+    put_times, first_times, last_times = [], [], []
+
+    def note(what: str, times: list[float], response: bytes | None) -> None:
+        times.append(time.perf_counter())
+        _answer(what, response)
+
+    with _connections(endpoint, 1 + -(-watchers // STREAMS_PER_CONNECTION)) as connections:
+        for watcher in range(watchers):
+            connection = connections[1 + watcher // STREAMS_PER_CONNECTION]
+            stream = connection.open("Watch/Watch", partial(note, "a watch", events))
+            connection.send(stream, message({1: message({1: b"watched/%d" % (watcher % keys)})}))
+        poll_until("the watches are created", connections, lambda: len(events) == watchers)
+        for number in range(warmup + puts):
+            answers.clear()
+            events.clear()
+            request = message({1: b"watched/%d" % (number % keys), 2: bytes(100)})
+            connections[0].call("KV/Put", request, partial(note, "a put", answers))
+            sent = time.perf_counter()
+            poll_until("a put's events arrive", connections, lambda: bool(answers) and len(events) >= audience)
+            expect_equal("the number of events for a put", len(events), audience)
+            if number >= warmup:
+                put_times.append(answers[0] - sent)
+                first_times.append(events[0] - sent)
+                last_times.append(events[-1] - sent)
+    figures = {"put": put_times, "event": first_times, "event after put": [a - b for a, b in zip(first_times, put_times)]}
+    if audience > 1:
+        figures["last event"] = last_times
+    return "; ".join(f"{name} {_percentiles(times)}" for name, times in figures.items())
+
+
+class _LeaseHolders:
+    """Grants leases with one key each, and renews each one a third of its TTL after its last renewal, as etcd's client does."""
+
+    GRANTS_IN_FLIGHT = 64
+
+    def __init__(self, connections: list[Connection], count: int, ttl: int) -> None:
+        self._writer, self._ttl = connections[0], ttl
+        self._streams = [(connection, connection.open("Lease/LeaseKeepAlive", self._renewed)) for connection in connections]
+        self._ungranted = iter(range(1, count + 1))
+        self._due: collections.deque[tuple[float, int]] = collections.deque()
+        self._sent: dict[int, float] = {}
+        self.attached = 0
+        self.renewal_times: list[float] = []
+        for _ in range(self.GRANTS_IN_FLIGHT):
+            self._grant_next()
+
+    def renew_due(self) -> None:
+        while self._due and self._due[0][0] <= time.monotonic():
+            lease = self._due.popleft()[1]
+            self._sent[lease] = time.monotonic()
+            connection, stream = self._streams[lease % len(self._streams)]
+            connection.send(stream, message({1: lease}))
+
+    def _grant_next(self) -> None:
+        if lease := next(self._ungranted, None):
+            self._writer.call("Lease/LeaseGrant", message({1: self._ttl, 2: lease}), partial(self._granted, lease))
+
+    def _granted(self, lease: int, response: bytes | None) -> None:
+        _answer("a grant", response)
+        self._due.append((time.monotonic() + self._ttl / 3, lease))
+        self._writer.call("KV/Put", message({1: b"leased/%d" % lease, 3: lease}), self._attached)
+
+    def _attached(self, response: bytes | None) -> None:
+        _answer("a put with a lease", response)
+        self.attached += 1
+        self._grant_next()
+
+    def _renewed(self, response: bytes | None) -> None:
+        fields = parse(_answer("a keep-alive stream", response))
+        lease, is_alive = fields[2], 3 in fields
+        self.renewal_times.append(time.monotonic() - self._sent.pop(lease))
+        if is_alive:
+            self._due.append((time.monotonic() + self._ttl / 3, lease))
+
+
+def leases(endpoint: Endpoint, count: int, ttl: int) -> str:
+    """Keeps `count` leases alive for twice their TTL, then lets them all expire."""
+    with _connections(endpoint, 10) as connections:
+        began = time.monotonic()
+        holders = _LeaseHolders(connections, count, ttl)
+        while holders.attached < count:
+            expect(time.monotonic() < began + 300, f"only {holders.attached} leases were granted in 300 s")
+            holders.renew_due()
+            poll(connections, 0.01)
+        granted = time.monotonic()
+        holders.renewal_times.clear()
+        while time.monotonic() < granted + 2 * ttl:
+            holders.renew_due()
+            poll(connections, 0.01)
+    abandoned = time.monotonic()
+    lost = count - _count(endpoint, "leased/")
+    wait_until("the abandoned leases expire", lambda: _count(endpoint, "leased/") == 0, 300)
+    expect(holders.renewal_times, "no renewal was answered")
+    return (
+        f"{lost} lost; granted in {granted - began:.1f} s; {len(holders.renewal_times) / (2 * ttl):.0f} renewals/s, "
+        f"{_percentiles(holders.renewal_times)}; all gone {time.monotonic() - abandoned:.1f} s after the renewals stopped"
+    )
+
+
+def _write(endpoint: Endpoint, keys: int, value: bytes) -> int:
+    """Writes the keys with up to 8 MiB in flight. Returns the number of puts that failed and were repeated."""
+    unwritten = iter(range(keys))
+    written = repeated = 0
+
+    def put(connection: Connection, number: int | None) -> None:
+        if number is not None:
+            connection.call("KV/Put", message({1: b"fill/%011d" % number, 2: value}), partial(answered, connection, number))
+
+    def answered(connection: Connection, number: int, response: bytes | None) -> None:
+        nonlocal written, repeated
+        if response is None:
+            repeated += 1
+            expect(repeated < 10_000, f"{repeated} puts failed, with {written} of {keys} keys written")
+            put(connection, number)
+        else:
+            written += 1
+            put(connection, next(unwritten, None))
+
+    with _connections(endpoint, 4) as connections:
+        for slot in range(min(len(connections) * STREAMS_PER_CONNECTION, max(1, 8 * MIB // len(value)))):
+            put(connections[slot % len(connections)], next(unwritten, None))
+        poll_until("the store is filled", connections, lambda: written == keys, 3600)
+    return repeated
+
+
+def fill(space: Workspace, size: int, value_size: int) -> Iterator[str]:
+    """Fills a new cluster with `size` bytes of 16-byte keys and their values, then restarts one replica and all of them."""
+    keys = max(1, size // (16 + value_size))
+    # The quota counts a key twice and 128 bytes more for each entry.
+    cluster = Cluster(space, {}, quota=max(2048 * MIB, keys * (2 * 16 + value_size + 128) * 11 // 10))
+    gateway = cluster.gateways[0]
+    began = time.monotonic()
+    repeated = _write(gateway, keys, os.urandom(value_size))
+    took = time.monotonic() - began
+    yield f"{keys} keys in {took:.1f} s, {size / took / 1e6:.1f} MB/s, {repeated} puts repeated"
+
+    # The last checkpoint and snapshot follow the load.
+    time.sleep(5)
+    yield f"view changes: {cluster.view()}"
+    aim = 1.5 * size + cluster.metric(0, "pbft_memory_limit_bytes")
+    yield f"{_memory(cluster)}; 1.5 times the state plus the fixed bound is {aim / MIB:.0f} MiB"
+    disk = sum(path.stat().st_size for path in (space.folder / "net/replica-0/data").rglob("*"))
+    yield f"disk of replica 0: {disk / MIB:.0f} MiB; peak memory of the gateway: {gateway.process.memory('VmHWM') / MIB:.0f} MiB"
+
+    began = time.monotonic()
+    cluster.restart((cluster.primary() + 2) % REPLICAS, signal.SIGKILL, RESTART_TIMEOUT)
+    yield f"a backup is ready {time.monotonic() - began:.1f} s after kill -9"
+
+    for replica in cluster.replicas:
+        replica.stop()
+    began = time.monotonic()
+    for replica in cluster.replicas:
+        replica.start()
+    for number in range(REPLICAS):
+        cluster.wait_until_ready(number, RESTART_TIMEOUT)
+    gateway.wait_until_serving(RESTART_TIMEOUT)
+    yield f"all are ready and serve {time.monotonic() - began:.1f} s after kill -9 of all; {_memory(cluster)}"
+    expect_equal("the keys after the restart", _count(gateway, "fill/"), keys)
+
+
+def _memory(cluster: Cluster) -> str:
+    now, peak = (", ".join(f"{replica.memory(field) / MIB:.0f}" for replica in cluster.replicas) for field in ("VmRSS", "VmHWM"))
+    return f"resident {now} MiB, peak {peak} MiB"
