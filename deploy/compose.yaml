@@ -1,11 +1,13 @@
-# Four replicas on one machine, for evaluation. In production, each organisation runs one replica on its own machine.
+# Four replicas and an etcd gateway on one machine, for evaluation. In production, each organisation runs one replica on its own
+# machine.
 #
 #   deploy/build
-#   deploy/bin/pbft testnet --replicas 4 --output deploy/net --host 'replica-{id}.replicas' --base-port 7100 \
+#   deploy/bin/pbft testnet --replicas 4 --clients 2 --output deploy/net --host 'replica-{id}.replicas' --base-port 7100 \
 #       --client-host 'replica-{id}.clients' --client-base-port 7200
 #   sudo chown -R 10001:10001 deploy/net
 #   docker compose -f deploy/compose.yaml up -d
 #   docker compose -f deploy/compose.yaml run --rm client doctor
+#   etcdctl put greeting hello
 #
 # Replicas talk to each other on the internal network `replicas`. Clients reach them on the network `clients`.
 x-replica: &replica
@@ -50,6 +52,22 @@ services:
     networks:
       replicas: { aliases: [replica-3.replicas] }
       clients: { aliases: [replica-3.clients] }
+  # The etcd API, without authentication. It is published on the host's loopback only, but the containers on the network `clients`
+  # reach it too.
+  gateway:
+    image: pbft
+    restart: unless-stopped
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    ulimits:
+      nofile: 65536
+    logging:
+      options: { max-size: "50m", max-file: "4" }
+    volumes: ["${PBFT_NET:-./net}/client-1:/home"]
+    networks: [clients]
+    ports: ["127.0.0.1:2379:2379"]
+    command: ["gateway", "--listen", "0.0.0.0:2379", "--allow-unauthenticated"]
   # For one-off commands: docker compose run --rm client put greeting hello
   client:
     image: pbft

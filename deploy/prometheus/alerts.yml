@@ -22,6 +22,20 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanize }} view changes in 10 minutes"
           action: "Primaries are being replaced repeatedly. Check pbft_view_changes_total by reason, and the network between the replicas."
+      # The median, so that a replica that lags or lies neither raises nor hides the alert.
+      - alert: PbftStoreFills
+        expr: 0.8 <= quantile by (job) (0.5, pbft_store_bytes / (pbft_store_quota_bytes > 0)) < 0.95
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the store uses {{ $value | humanizePercentage }} of its quota"
+          action: "Delete keys, or raise the quota with pbft change quota."
+      - alert: PbftStoreFull
+        expr: quantile by (job) (0.5, pbft_store_bytes / (pbft_store_quota_bytes > 0)) >= 0.95
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: the store uses {{ $value | humanizePercentage }} of its quota"
+          action: "Writes that would exceed the quota are refused. Delete keys, or raise it with pbft change quota; writes then resume."
       - alert: PbftVersionsDiffer
         expr: count by (job) (count by (job, version) (pbft_build_info)) > 1
         for: 1h

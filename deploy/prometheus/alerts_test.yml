@@ -209,3 +209,45 @@ tests:
           - { labels: '{alertname="PbftDiskSlow"}', value: 1 }
           - { labels: '{alertname="PbftFilesRunOut"}', value: 1 }
           - { labels: '{alertname="PbftLogFlood"}', value: 1 }
+  - name: a store at 80% of its quota is a warning
+    interval: 1m
+    input_series:
+      - { series: 'pbft_store_bytes{job="pbft",instance="r0"}', values: '80x60' }
+      - { series: 'pbft_store_quota_bytes{job="pbft",instance="r0"}', values: '100x60' }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 59m
+        exp_samples:
+          - { labels: '{alertname="PbftStoreFills"}', value: 1 }
+  - name: a store at 95% of its quota is critical
+    interval: 1m
+    input_series:
+      - { series: 'pbft_store_bytes{job="pbft",instance="r0"}', values: '95x60' }
+      - { series: 'pbft_store_quota_bytes{job="pbft",instance="r0"}', values: '100x60' }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 59m
+        exp_samples:
+          - { labels: '{alertname="PbftStoreFull"}', value: 1 }
+  - name: one replica cannot make the store look full
+    interval: 1m
+    input_series:
+      - { series: 'pbft_store_bytes{job="pbft",instance="r0"}', values: '79x60' }
+      - { series: 'pbft_store_quota_bytes{job="pbft",instance="r0"}', values: '100x60' }
+      - { series: 'pbft_store_bytes{job="pbft",instance="r1"}', values: '79x60' }
+      - { series: 'pbft_store_quota_bytes{job="pbft",instance="r1"}', values: '100x60' }
+      - { series: 'pbft_store_bytes{job="pbft",instance="r2"}', values: '100x60' }
+      - { series: 'pbft_store_quota_bytes{job="pbft",instance="r2"}', values: '100x60' }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 59m
+        exp_samples: []
+  - name: a service without a quota raises no alert
+    interval: 1m
+    input_series:
+      - { series: 'pbft_store_bytes{job="pbft",instance="r0"}', values: '0x60' }
+      - { series: 'pbft_store_quota_bytes{job="pbft",instance="r0"}', values: '0x60' }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 59m
+        exp_samples: []
