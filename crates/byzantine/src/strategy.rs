@@ -65,7 +65,7 @@ strategies! {
     BadSigner, "bad-signer", "corrupts the signature on half of its signed messages and forwarded requests";
     StatusLiar, "status-liar", "misreports its progress, suspects every primary and fakes the primary's heartbeats";
     Flooder, "flooder", "floods peers with requests for retransmissions and batch bodies";
-    WrongReplier, "wrong-replier", "sends clients false replies";
+    WrongReplier, "wrong-replier", "sends clients false replies and false events";
     SmallScopeMutator, "small-scope-mutator", "slightly alters one field in some messages";
     SelectiveSender, "selective-sender", "sends to fewer replicas than a quorum";
     StateTransferPoisoner, "state-transfer-poisoner",

@@ -1,6 +1,9 @@
 //! [`Client`], the public handle. It sends commands to the driver task and applies timeouts to the results.
 
 mod membership;
+mod service_query;
+
+pub use service_query::ServiceAnswers;
 
 use crate::clock::Clock;
 use crate::coalesce::Operation;

@@ -380,6 +380,7 @@ impl Driver {
             | ReplicaMessage::Links { query, .. }
             | ReplicaMessage::Ready { query, .. }
             | ReplicaMessage::PastEvidence { query, .. }
+            | ReplicaMessage::ServiceAnswer { query, .. }
             | ReplicaMessage::TimestampFloor { query, .. } => self.on_answer(*query, replica, message),
         }
     }

@@ -37,7 +37,7 @@ mod query_wait;
 #[cfg(test)]
 mod tests;
 
-pub use client::{Client, Executed};
+pub use client::{Client, Executed, ServiceAnswers};
 pub use config::ClientConfig;
 pub use error::ClientError;
 pub use home::{ClientHome, HomeError};

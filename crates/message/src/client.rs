@@ -1,8 +1,8 @@
 //! Messages between clients and replicas.
 
 use crate::{
-    Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence, HandOff, LinkReport, ReplicaReport, Request,
-    SequenceNumber, Signed, Timestamp, View,
+    Blob, Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence, HandOff, LinkReport, QUERY_VERSION,
+    ReplicaReport, Request, SequenceNumber, Signed, Timestamp, View,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -66,6 +66,13 @@ pub enum ClientMessage {
         /// A query id, echoed in the answer.
         query: u64,
     },
+    /// Asks the replica's service a question, without ordering (R26).
+    ServiceQuery {
+        /// A query id, echoed in the answer.
+        query: u64,
+        /// The question, in the service's encoding.
+        question: Blob,
+    },
 }
 
 impl ClientMessage {
@@ -74,6 +81,7 @@ impl ClientMessage {
         match self {
             Self::TimestampFloor { .. } | Self::Links { .. } => 2,
             Self::HandOffs { .. } | Self::Ready { .. } | Self::PastEvidence { .. } => EPOCH_VERSION,
+            Self::ServiceQuery { .. } => QUERY_VERSION,
             _ => 1,
         }
     }
@@ -152,6 +160,13 @@ pub enum ReplicaMessage {
         query: u64,
         /// Each proof with its epoch.
         evidence: Vec<(Epoch, Evidence)>,
+    },
+    /// Answer to [`ClientMessage::ServiceQuery`].
+    ServiceAnswer {
+        /// The query id.
+        query: u64,
+        /// The answer, in the service's encoding.
+        answer: Blob,
     },
 }
 

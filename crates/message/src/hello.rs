@@ -7,7 +7,10 @@ use std::ops::RangeInclusive;
 
 /// The wire versions that this build supports. Two peers use their highest common version, which allows rolling upgrades.
 /// Signatures always use the epoch's protocol version.
-pub const WIRE_VERSIONS: RangeInclusive<u16> = 1..=if cfg!(pbft_next_wire) { 4 } else { 3 };
+pub const WIRE_VERSIONS: RangeInclusive<u16> = 1..=if cfg!(pbft_next_wire) { 5 } else { 4 };
+
+/// The wire version that adds service queries, quotas and clock reports (R25, R26).
+pub const QUERY_VERSION: u16 = 4;
 
 /// The ALPN protocol names with which the TLS handshake negotiates the wire version, highest first.
 pub fn alpn() -> Vec<Vec<u8>> {

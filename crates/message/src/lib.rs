@@ -41,11 +41,12 @@ pub use client::{CHECKPOINT_QUERY, ClientMessage, Outcome, ReplicaMessage, Reply
 pub use compat::*;
 pub use epoch::{
     Address, Amendment, Approval, Chain, ChainError, Change, ChangeError, ClusterAction, ClusterOperation, Configuration,
-    EPOCH_VERSION, Envelope, HandOff, MAX_EPOCH, MAX_NAME_BYTES, Ready, SignedChange, Succession,
+    DEFAULT_QUOTA_BYTES, EPOCH_VERSION, Envelope, HandOff, MAX_EPOCH, MAX_NAME_BYTES, QUOTA_BYTES, Ready, ServiceSettings,
+    SignedChange, Succession,
 };
 pub use evidence::{Evidence, EvidenceKind, Lie};
 pub use genesis::{ClientEntry, Genesis, GenesisError, Parameters, ReplicaEntry, ServiceParameters};
-pub use hello::{Hello, HelloRefused, Role, WIRE_VERSIONS, alpn};
+pub use hello::{Hello, HelloRefused, QUERY_VERSION, Role, WIRE_VERSIONS, alpn};
 pub use ids::{ClientId, Epoch, ReplicaId, SequenceNumber, Timestamp, View};
 pub use membership::{ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
 pub use plan::{NewViewPlan, TooManyFaults};

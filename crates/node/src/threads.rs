@@ -15,6 +15,7 @@ use crate::pipeline::inbox::Inbox;
 use crate::pipeline::journal;
 use crate::pipeline::ready::ReadySigner;
 use crate::pipeline::sender::MessageSender;
+use crate::pipeline::service_queries::QueryServer;
 use crate::pipeline::snapshot::SnapshotWriter;
 use crate::setup::home::Home;
 use crate::shared::Shared;
@@ -25,7 +26,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use pbft_message::{Authenticator, Parameters, ReplicaId};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::service::Service;
-use pbft_replica::{Execution, Recovered, SnapshotPolicy, Throttle};
+use pbft_replica::{Execution, ReclaimPolicy, Recovered, SnapshotPolicy, Throttle};
 use pbft_storage::{FileDisk, Identity};
 use rayon::ThreadPool;
 use std::sync::Arc;
@@ -147,10 +148,11 @@ pub fn start<S: Service>(
     let roster = shared.roster();
     let others: Vec<ReplicaId> = roster.others.keys().copied().collect();
     let policy = SnapshotPolicy::new(home.config.limits.journal_bytes, roster.own, roster.members().replica_count());
+    let reclaim = ReclaimPolicy::new(home.config.limits.journal_bytes, executor.usage());
     let failure = fail.clone();
     let on_failure = move |error| drop(failure.try_send(error));
     let (snapshots, snapshot_thread) =
-        SnapshotWriter::start(snapshots, policy, shared.clone(), (for_core.clone(), for_queries.clone()), on_failure)
+        SnapshotWriter::start(snapshots, (policy, reclaim), shared.clone(), (for_core.clone(), for_queries.clone()), on_failure)
             .map_err(RunError::Thread)?;
 
     let core = CoreThread {
@@ -173,11 +175,14 @@ pub fn start<S: Service>(
     };
     let mut execution = Execution::new(executor, others, fetched, home.config.limits.transfer_bytes_per_second);
     execution.set_min_bandwidth(bandwidth);
+    let (service_queries, query_server) = QueryServer::new();
     let execution = ExecutorThread {
         execution,
         inbox: Inbox::new(executor_inbox, query_inbox),
         core: for_core,
         ready: ReadySigner { key: home.signing_key.clone(), limits: home.config.limits.clone() },
+        authenticator: Authenticator::new(home.genesis.clone()),
+        queries: query_server,
         sender: sender.clone(),
         snapshots,
         forensics,
@@ -193,6 +198,7 @@ pub fn start<S: Service>(
     let max_burst_bytes_per_peer = max_batch_bytes.saturating_mul(max_burst_batches);
     let caching = || Authenticator::with_memory(home.genesis.clone(), signatures).with_chain(roster.chain.clone());
     let ingress = Ingress {
+        service_queries,
         authenticator,
         relays: caching(),
         views: caching(),

@@ -1,6 +1,7 @@
 //! The [`Service`] trait, which applications implement to be replicated.
 
 use pbft_message::{ClientId, SequenceNumber};
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// A deterministic state machine to replicate.
@@ -73,8 +74,8 @@ pub trait Service: Send + 'static {
         (0..self.snapshot().chunk_count()).collect()
     }
 
-    /// The highest version of the service that this code implements. A cluster starts with version 1, and its operators raise
-    /// the version once the replicas run newer code (R22).
+    /// The highest version of the service that this code implements. A custom service starts with version 1, and the operators
+    /// raise it once the replicas run newer code (R22).
     fn max_version(&self) -> u32 {
         1
     }
@@ -83,8 +84,48 @@ pub trait Service: Send + 'static {
     /// each later change and after each [`restore`](Self::restore), so repeating it must have no effect.
     fn set_version(&mut self, _version: u32) {}
 
+    /// Sets the quota of the epoch's configuration, in bytes. It is called after each [`set_version`](Self::set_version).
+    fn set_quota(&mut self, _bytes: u64) {}
+
+    /// The size of the state, if the service accounts for it. It is used for metrics and to reclaim space.
+    fn usage(&self) -> Option<Usage> {
+        None
+    }
+
+    /// Whether the service has deadlines. Replicas may then order clock reports (R25). The answer may change only in
+    /// [`set_version`](Self::set_version) and [`restore`](Self::restore).
+    fn uses_clock(&self) -> bool {
+        false
+    }
+
+    /// The time, in microseconds since 1970, from which the service needs [`advance_clock`](Self::advance_clock).
+    fn next_deadline(&self) -> Option<u64> {
+        None
+    }
+
+    /// Reports that the clock of a correct replica has passed `clock`. `time` is the agreed time, which a faulty primary can hold
+    /// back or advance, and so must not end a lease. The work per call should be bounded: more calls follow while a deadline is due.
+    fn advance_clock(&mut self, _clock: u64, _time: u64) {}
+
+    /// Answers an authorised client's question from the current state, without ordering (R26). Keep answers small and cheap.
+    /// With `None` the question waits, and is asked again after later batches. The default answers with no bytes.
+    fn query(&self, _question: &[u8]) -> Option<Vec<u8>> {
+        Some(Vec::new())
+    }
+
     /// Replaces the whole state. The chunks are authentic: a quorum signed their root.
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError>;
+}
+
+/// The size of a service's state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Usage {
+    /// The bytes that count towards the quota.
+    pub bytes: u64,
+    /// The quota in bytes.
+    pub quota: u64,
+    /// The bytes of history, which has a budget of its own.
+    pub history_bytes: u64,
 }
 
 /// An immutable copy of a service's state.

@@ -2,12 +2,14 @@
 //!
 //! [`Execution`] takes [`ExecutorCommand`]s and returns [`ExecutionEffect`]s for its caller to carry out.
 
+mod clock;
 mod epochs;
 
 pub use epochs::EpochNotice;
 
 use crate::reply_limiter::ReplyLimiter;
 use crate::state_server::StateServer;
+use clock::SentReport;
 use epochs::Announced;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
@@ -18,7 +20,7 @@ use pbft_protocol::Bandwidth;
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Action, Replica};
 use pbft_protocol::execution::{Executor, FrozenState, InstallError, Ordered, OutOfOrder, Poison, RequestWindow, Transfer};
-use pbft_protocol::service::Service;
+use pbft_protocol::service::{Service, Usage};
 use pbft_storage::{Disk, DiskError, FetchedChunks};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -193,6 +195,7 @@ pub struct Execution<S, D> {
     reply_limiter: ReplyLimiter,
     bandwidth: Bandwidth,
     announced: Announced,
+    clock_report: Option<SentReport>,
 }
 
 impl<S: Service, D: Disk> Execution<S, D> {
@@ -213,6 +216,7 @@ impl<S: Service, D: Disk> Execution<S, D> {
             reply_limiter,
             bandwidth: Bandwidth::LAN,
             announced: Announced { ending: None, ended: None },
+            clock_report: None,
         }
     }
 
@@ -313,6 +317,22 @@ impl<S: Service, D: Disk> Execution<S, D> {
     /// The timestamp above which a client should continue after `TooOld` (R8).
     pub fn timestamp_floor(&self, client: ClientId) -> Timestamp {
         self.executor.timestamp_floor(client)
+    }
+
+    /// The service's answer to a question, or `None` if it has none yet (R26).
+    pub fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
+        self.executor.query(question)
+    }
+
+    /// The size of the service's state, if the service accounts for it.
+    pub fn usage(&self) -> Option<Usage> {
+        self.executor.usage()
+    }
+
+    /// Frees the older stable states that no peer is fetching. Call it when idle: under load, newer checkpoints displace them.
+    pub fn release_older_states(&mut self, now: Duration) {
+        self.state_server.prune(now, &mut self.executor);
+        self.executor.release_older_states();
     }
 
     /// The last executed sequence number.

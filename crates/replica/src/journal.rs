@@ -85,6 +85,11 @@ impl<D: Disk> JournalWriter<D> {
         ignore_full(self.journal.seal())
     }
 
+    /// Removes one of the segments that a compaction has made obsolete, if any is left.
+    pub fn remove_obsolete_segment(&mut self) -> Result<(), JournalError> {
+        self.journal.remove_obsolete_segment()
+    }
+
     /// The underlying disk.
     pub fn disk(&mut self) -> &mut D {
         self.journal.disk_mut()

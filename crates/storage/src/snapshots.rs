@@ -153,6 +153,17 @@ impl<D: Disk> Snapshots<D> {
         Ok(())
     }
 
+    /// Removes the snapshots before the one at `sequence` that are more than `margin` bytes larger than it.
+    pub fn remove_larger(&mut self, sequence: u64, margin: u64) -> Result<(), SnapshotError> {
+        let limit = self.disk.size(&format::name(sequence))?.saturating_add(margin);
+        for file in self.list()?.into_iter().filter(|older| *older < sequence).map(format::name) {
+            if self.disk.size(&file)? > limit {
+                self.disk.remove(&file)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Of the snapshots up to sequence number `up_to`, removes all but the newest `count`. Files with higher numbers are not
     /// counted: this replica did not save them, and they must not displace a snapshot that it did save.
     pub fn keep_newest(&mut self, count: usize, up_to: u64) -> Result<(), SnapshotError> {

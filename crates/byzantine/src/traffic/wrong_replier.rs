@@ -1,16 +1,23 @@
-//! The `wrong-replier` strategy: sends clients false replies.
+//! The `wrong-replier` strategy: sends clients false replies and false events.
 //!
 //! A reply has a wrong result, sequence number, view or request digest, or is a refusal from before or after ordering. The
 //! request's digest selects the fault, so all replicas with this strategy agree and a client sees up to f matching lies.
+//!
+//! A page of events has a changed, missing, repeated or invented event, or claims a compaction. Its first revision selects the fault.
 
 use pbft_crypto::Digest;
-use pbft_message::{Blobs, Outcome, ReplicaMessage, Reply, RequestRefusal, View};
+use pbft_message::{Blobs, Outcome, ReplicaMessage, Reply, RequestRefusal, View, codec};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
+use pbft_services::kv::{Event, EventPage};
 
 pub fn outbound() -> Outbound {
     Box::new(|_, traffic| match traffic {
         Traffic::Answering { message } => match *message {
             ReplicaMessage::Replies(replies) => replies.into_iter().map(|reply| Outgoing::Client(answer(reply))).collect(),
+            ReplicaMessage::ServiceAnswer { query, answer } => {
+                let answer = codec::decode(&answer).map_or(answer, |page| codec::encode(&false_page(page)).into());
+                vec![Outgoing::Client(ReplicaMessage::ServiceAnswer { query, answer })]
+            }
             other => vec![Outgoing::Client(other)],
         },
         other => other.unchanged(),
@@ -48,4 +55,19 @@ fn other_results(outcome: Outcome) -> Outcome {
         _ => 1,
     };
     Outcome::Executed(Blobs::new(&vec![b"a lie"; count]))
+}
+
+fn false_page(page: EventPage) -> EventPage {
+    let EventPage::Events(mut events) = page else { return EventPage::Compacted { oldest: u64::MAX } };
+    let Some(first) = events.first().cloned() else { return EventPage::Events(events) };
+    let lie = || b"a lie".as_slice().into();
+    match first.revision % 6 {
+        0 => events.iter_mut().filter_map(|event| event.entry.as_mut()).for_each(|entry| entry.value = lie()),
+        1 => _ = events.remove(0),
+        2 => events.insert(0, first),
+        3 => events.insert(0, Event { key: lie(), entry: None, ends_revision: false, ..first }),
+        4 => events = vec![first.clone(), Event { revision: first.revision.saturating_add(1), entry: None, ..first }],
+        _ => return EventPage::Compacted { oldest: first.revision.saturating_add(1) },
+    }
+    EventPage::Events(events)
 }

@@ -2,6 +2,7 @@
 
 use super::change::{Amendment, Approval, Change, SignedChange};
 use super::error::ChangeError;
+use super::service_settings::{QUOTA_BYTES, ServiceSettings};
 use crate::{ClientId, Domain, Epoch, Genesis, GenesisError, PROTOCOL_VERSION, ReplicaId};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_files::address_mistake;
@@ -72,7 +73,7 @@ pub struct Configuration {
     addresses: Vec<Address>,
     threshold: u32,
     protocol_version: u16,
-    service_version: u32,
+    service: ServiceSettings,
     previous: Option<Arc<Self>>,
 }
 
@@ -86,7 +87,7 @@ impl Configuration {
             addresses: genesis.replica_ids().map(Address::Configured).collect(),
             threshold: count(genesis.operators.len() / 2).saturating_add(1),
             protocol_version: PROTOCOL_VERSION,
-            service_version: 1,
+            service: genesis.service_settings(),
             amended: genesis,
             previous: None,
         }
@@ -135,7 +136,12 @@ impl Configuration {
 
     /// The service version.
     pub const fn service_version(&self) -> u32 {
-        self.service_version
+        self.service.version
+    }
+
+    /// The service version and the quota.
+    pub const fn service_settings(&self) -> ServiceSettings {
+        self.service
     }
 
     /// The configuration of the previous epoch.
@@ -261,7 +267,8 @@ impl Configuration {
                 self.threshold = threshold;
             }
             Amendment::Parameters(parameters) => amended.parameters = parameters,
-            Amendment::Versions { protocol, service } => (self.protocol_version, self.service_version) = (protocol, service),
+            Amendment::Versions { protocol, service } => (self.protocol_version, self.service.version) = (protocol, service),
+            Amendment::Quota { bytes } => self.service.quota_bytes = bytes,
         }
         self.amended = Arc::new(amended);
         Ok(())
@@ -277,8 +284,10 @@ impl Configuration {
             )
         } else if self.amended.parameters.requests_in_flight != previous.amended.parameters.requests_in_flight {
             "requests_in_flight cannot change, because forgotten requests could then run again".to_owned()
-        } else if self.protocol_version < previous.protocol_version || self.service_version < previous.service_version {
+        } else if self.protocol_version < previous.protocol_version || self.service.version < previous.service.version {
             "a version cannot be lowered".to_owned()
+        } else if !QUOTA_BYTES.contains(&self.service.quota_bytes) {
+            "the quota must be from 1 KiB to 1 TiB".to_owned()
         } else if let Some(mistake) = self.addresses.iter().find_map(|address| address.mistake(genesis)) {
             mistake
         } else {

@@ -42,8 +42,10 @@ impl Genesis {
 
     /// Makes this the genesis of a cluster whose service starts in the state with this root.
     pub fn set_initial_state(&mut self, root: Digest) {
-        let name =
-            self.name.rsplit_once(STATE_MARKER).filter(|_| self.initial_state().is_some()).map_or(&*self.name, |parts| parts.0);
-        self.name = format!("{name}{STATE_MARKER}{root}");
+        self.name = format!("{}{STATE_MARKER}{root}", self.name_without_state());
+    }
+
+    pub(super) fn name_without_state(&self) -> &str {
+        self.name.rsplit_once(STATE_MARKER).filter(|_| self.initial_state().is_some()).map_or(&self.name, |parts| parts.0)
     }
 }

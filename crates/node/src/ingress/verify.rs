@@ -20,7 +20,7 @@ use pbft_message::{
     ReplicaId, ReplicaMessage, Request, RequestRefusal, Role, Signed, Timestamp, Verified, VerifiedMessage, codec,
 };
 use pbft_network::{ConnectionId, Inbound};
-use pbft_replica::{ExecutorCommand, Route, Throttle, route};
+use pbft_replica::{ExecutorCommand, MAX_QUESTION_BYTES, Route, ServiceQuery, Throttle, route};
 use rayon::ThreadPool;
 use rayon::prelude::*;
 use std::collections::BTreeMap;
@@ -54,6 +54,7 @@ pub struct Ingress {
     pub core_replicas: Sender<CoreMessage>,
     pub core_clients: Sender<CoreMessage>,
     pub executor: Sender<ExecutorMessage>,
+    pub service_queries: Sender<ServiceQuery<ConnectionId>>,
     pub queries: Queries,
     pub throttle: Throttle,
     pub request_limiter: ClientRateLimiter,
@@ -322,8 +323,8 @@ impl Ingress {
                     continue;
                 }
                 Inbound::Up { connection, hello, .. } => {
-                    if codec::decode(&hello).is_ok_and(|hello: Hello| hello.wire_max >= EPOCH_VERSION) {
-                        self.queries.sender.add_follower(connection);
+                    if let Ok(Hello { wire_max: version @ EPOCH_VERSION.., .. }) = codec::decode(&hello) {
+                        self.queries.sender.add_follower(connection, version);
                     }
                     continue;
                 }
@@ -335,6 +336,14 @@ impl Ingress {
                     match admitted {
                         Ok(()) => requests.push(((connection, peer), request)),
                         Err(wait) => self.refuse_busy((connection, peer), &request, wait),
+                    }
+                }
+                // A watcher asks after every batch, so only the limit on all messages applies.
+                Ok(ClientMessage::ServiceQuery { query, question }) if question.len() <= MAX_QUESTION_BYTES => {
+                    if admitted.is_ok()
+                        && self.service_queries.try_send(ServiceQuery { asker: connection, query, question }).is_ok()
+                    {
+                        let _ = self.executor.is_empty().then(|| self.executor.try_send(ExecutorMessage::Wake));
                     }
                 }
                 // Drop queries beyond the rate limit; the client retries.
@@ -367,7 +376,9 @@ impl Ingress {
                 Ok(ClientMessage::TimestampFloor { query, client }) => {
                     let _ = send_client_query(&self.executor, ExecutorMessage::TimestampFloor { connection, query, client });
                 }
-                Err(_) => self.drop_peer(connection, "malformed_message", Source::Key(peer)),
+                Ok(ClientMessage::ServiceQuery { .. }) | Err(_) => {
+                    self.drop_peer(connection, "malformed_message", Source::Key(peer))
+                }
             }
         }
         self.meters().add_cpu_time(Stage::Codec, cpu.lap());

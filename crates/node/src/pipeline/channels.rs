@@ -39,6 +39,8 @@ pub enum ExecutorMessage {
     RequestStatus { connection: ConnectionId, query: u64, client: ClientId, timestamp: Timestamp },
     /// A client's query for its timestamp floor.
     TimestampFloor { connection: ConnectionId, query: u64, client: ClientId },
+    /// A service query has been queued.
+    Wake,
     /// Stops the thread, even if queries are still queued.
     Stop,
 }
@@ -47,6 +49,8 @@ pub enum ExecutorMessage {
 pub enum ExecutorReport {
     Execution(FromExecutor),
     Epoch(EpochNotice),
+    /// This replica's clock report, to be ordered (R25).
+    Clock(Box<Verified<Signed<Request>>>),
 }
 
 /// Queues a client's query for the executor. A quarter of the queue is reserved for replicas (R19). If the rest is full, the

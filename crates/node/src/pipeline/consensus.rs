@@ -155,6 +155,8 @@ impl CoreThread {
             match message {
                 ExecutorReport::Execution(report) => report.tell(&mut self.replica, self.clock.now()),
                 ExecutorReport::Epoch(notice) => notice.tell(&mut self.replica, self.clock.now()),
+                // A refused report is followed by another.
+                ExecutorReport::Clock(report) => _ = self.replica.handle_request(self.clock.now(), *report),
             }
         }
         for message in self.from_replicas.try_iter().take(BURST).collect::<Vec<_>>() {

@@ -5,6 +5,7 @@ use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
 use crate::pipeline::inbox::Inbox;
 use crate::pipeline::ready::ReadySigner;
 use crate::pipeline::sender::MessageSender;
+use crate::pipeline::service_queries::QueryServer;
 use crate::pipeline::snapshot::SnapshotWriter;
 use crate::shared::Shared;
 use crate::shared::meters::Stage;
@@ -13,7 +14,7 @@ use crate::shared::watchdog::Worker;
 use crate::telemetry::cpu::CpuClock;
 use crate::telemetry::metered_service::HashingStart;
 use crossbeam_channel::{RecvTimeoutError, Sender};
-use pbft_message::{ReplicaMessage, StableCertificate};
+use pbft_message::{Authenticator, ReplicaMessage, StableCertificate};
 use pbft_protocol::execution::{FrozenState, Ordered};
 use pbft_protocol::service::Service;
 use pbft_replica::{Execution, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, keep_for_forensics};
@@ -22,12 +23,18 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+/// The time without an executed batch after which memory and disk space are reclaimed, and the interval between attempts.
+const RECLAIM_AFTER: Duration = Duration::from_secs(2);
+
 /// The service and the channel ends that the executor thread owns.
 pub struct ExecutorThread<S> {
     pub execution: Execution<S, FileDisk>,
     pub inbox: Inbox<ExecutorMessage>,
     pub core: Sender<ExecutorReport>,
     pub ready: ReadySigner,
+    /// Verifies this replica's own clock reports.
+    pub authenticator: Authenticator,
+    pub queries: QueryServer,
     pub sender: MessageSender,
     pub snapshots: SnapshotWriter,
     /// The disk on which a diverged state is saved for investigation.
@@ -44,8 +51,10 @@ impl<S: Service> ExecutorThread<S> {
     pub fn run(mut self) -> Result<(), ExecutionError> {
         let (mut cpu, shared) = (CpuClock::start(), self.shared.clone());
         self.sender.authorise(self.execution.authorised());
+        let mut has_queries = false;
+        let (mut executed, mut idle_since) = (self.execution.executed(), self.clock.now().monotonic);
         loop {
-            let timeout = || next_timeout(&self.execution, self.clock);
+            let timeout = || if has_queries { Duration::ZERO } else { next_timeout(&self.execution, self.clock) };
             let message = self.inbox.next(timeout);
             let _watch = shared.watchdog.watch(Worker::Executor);
             match message {
@@ -70,6 +79,7 @@ impl<S: Service> ExecutorThread<S> {
                     let floor = self.execution.timestamp_floor(client);
                     self.sender.answer(connection, &ReplicaMessage::TimestampFloor { query, floor });
                 }
+                Ok(ExecutorMessage::Wake) => {}
                 Err(RecvTimeoutError::Timeout) => {
                     let effects = self.execution.handle_timeout(self.clock.now().monotonic)?;
                     effects.into_iter().for_each(|effect| self.apply(effect));
@@ -78,8 +88,27 @@ impl<S: Service> ExecutorThread<S> {
             while let Some(notice) = self.execution.poll_epoch() {
                 let _ = self.core.send(ExecutorReport::Epoch(notice));
             }
+            let now = self.clock.now();
+            has_queries = self.queries.serve(now.monotonic, &self.execution, &self.sender);
+            if let Some(report) = self.execution.poll_clock_report(now, &self.authenticator, &self.ready.key) {
+                let _ = self.core.send(ExecutorReport::Clock(Box::new(report)));
+            }
             self.report_disk_space();
+            self.report_usage();
+            if executed != self.execution.executed() {
+                (executed, idle_since) = (self.execution.executed(), now.monotonic);
+            } else if now.monotonic.saturating_sub(idle_since) >= RECLAIM_AFTER {
+                idle_since = now.monotonic;
+                self.execution.release_older_states(now.monotonic);
+                self.snapshots.consider_when_idle();
+            }
         }
+    }
+
+    fn report_usage(&mut self) {
+        let usage = self.execution.usage();
+        self.shared.meters.usage.set(usage);
+        self.snapshots.record_usage(usage);
     }
 
     /// Publishes whether state transfer is waiting for free space, and logs when that changes.
@@ -153,6 +182,11 @@ impl<S: Service> ExecutorThread<S> {
             ExecutionEffect::Authorise(clients) => self.sender.authorise(clients),
             ExecutionEffect::Send(to, message) => self.sender.send(to, message),
             ExecutionEffect::Tell(message) => {
+                if let FromExecutor::Executed { sequence, checkpoint: Some(_) } | FromExecutor::Installed { sequence, .. } =
+                    &message
+                {
+                    self.snapshots.record_checkpoint(*sequence, self.execution.usage());
+                }
                 if let FromExecutor::Installed { sequence, fetched_bytes, .. } = &message {
                     fail_point("install", "state");
                     self.shared.meters.installed.inc();
@@ -173,7 +207,8 @@ impl<S: Service> ExecutorThread<S> {
 
 /// Returns the time until the next execution timer expires.
 fn next_timeout<S: Service>(execution: &Execution<S, FileDisk>, clock: Clock) -> Duration {
-    let now = clock.now().monotonic;
-    let deadline = execution.poll_timeout();
-    deadline.map_or(Duration::from_secs(1), |deadline| deadline.saturating_sub(now).max(Duration::from_millis(1)))
+    let now = clock.now();
+    let timer = execution.poll_timeout().map(|deadline| deadline.saturating_sub(now.monotonic));
+    let shortest = timer.into_iter().chain(execution.clock_report_timeout(now)).min();
+    shortest.unwrap_or(Duration::MAX).clamp(Duration::from_millis(1), Duration::from_secs(1))
 }

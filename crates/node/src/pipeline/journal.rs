@@ -19,6 +19,8 @@ use std::time::{Duration, Instant};
 const SEAL_AFTER: Duration = Duration::from_secs(1);
 /// Records that no action waits for are delayed this long, to share an fsync with later ones.
 const GROUP_DELAY: Duration = Duration::from_millis(20);
+/// Interval between removals of obsolete segments while writes are too few to remove them, but too many for a seal.
+const REMOVAL_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between write attempts while the disk is full.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -33,6 +35,8 @@ pub fn run(
     let mut writer = JournalWriter::new(journal);
     let mut cpu = CpuClock::start();
     let mut reported = writer.disk().work();
+    let mut last_removal = Instant::now();
+    shared.journal_bytes.store(writer.bytes(), Ordering::Relaxed);
     loop {
         if writer.is_idle() {
             match inbox.recv_timeout(SEAL_AFTER) {
@@ -100,6 +104,11 @@ pub fn run(
         }
         shared.meters.add_cpu_time(Stage::Codec, cpu.lap());
         waker.durable(position);
+        if last_removal.elapsed() >= REMOVAL_INTERVAL {
+            let _watch = shared.watchdog.watch(Worker::Journal);
+            writer.remove_obsolete_segment()?;
+            last_removal = Instant::now();
+        }
     }
 }
 

@@ -8,4 +8,5 @@ pub mod inbox;
 pub mod journal;
 pub mod ready;
 pub mod sender;
+pub mod service_queries;
 pub mod snapshot;

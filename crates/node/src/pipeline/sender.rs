@@ -29,8 +29,8 @@ struct Inner {
     clock: Clock,
     /// The highest wire version of each peer. A peer without an entry is assumed to speak the lowest.
     versions: RwLock<BTreeMap<PublicKey, u16>>,
-    /// The connections of the clients that follow changes of epoch.
-    followers: Mutex<BTreeSet<ConnectionId>>,
+    /// The connections of the clients that follow changes of epoch, each with its highest wire version.
+    followers: Mutex<BTreeMap<ConnectionId, u16>>,
     clients: RwLock<BTreeMap<ClientId, PublicKey>>,
     directory: Directory,
     outbound: Option<Mutex<Outbound>>,
@@ -87,8 +87,8 @@ impl MessageSender {
     }
 
     /// Tells a client's connection of every epoch after 0, from the current one on (R22).
-    pub fn add_follower(&self, connection: ConnectionId) {
-        self.followers().insert(connection);
+    pub fn add_follower(&self, connection: ConnectionId, wire_version: u16) {
+        self.followers().insert(connection, wire_version);
         let epoch = self.inner.shared.roster().epoch();
         if epoch > Epoch(0) {
             self.answer(connection, &ReplicaMessage::Epoch(epoch));
@@ -99,13 +99,18 @@ impl MessageSender {
         self.followers().remove(&connection);
     }
 
+    /// The highest wire version of a follower.
+    pub fn follower_version(&self, connection: ConnectionId) -> u16 {
+        self.followers().get(&connection).copied().unwrap_or(EPOCH_VERSION)
+    }
+
     /// Tells all followers of the current epoch.
     pub fn announce_epoch(&self) {
         let message = ReplicaMessage::Epoch(self.inner.shared.roster().epoch());
-        self.followers().iter().for_each(|connection| self.answer(*connection, &message));
+        self.followers().keys().for_each(|connection| self.answer(*connection, &message));
     }
 
-    fn followers(&self) -> MutexGuard<'_, BTreeSet<ConnectionId>> {
+    fn followers(&self) -> MutexGuard<'_, BTreeMap<ConnectionId, u16>> {
         self.inner.followers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -178,16 +183,17 @@ impl MessageSender {
         }
     }
 
-    /// Runs traffic through the `Outbound` hook, if there is one, and sends the result.
-    fn route(&self, traffic: Traffic<'_>) {
-        let messages = match &self.inner.outbound {
-            Some(outbound) => {
-                let mut outbound = outbound.lock().unwrap_or_else(PoisonError::into_inner);
-                outbound(self.inner.clock.now(), traffic)
-            }
+    /// Runs traffic through the `Outbound` hook, if there is one.
+    fn intercept(&self, traffic: Traffic<'_>) -> Vec<Outgoing> {
+        match &self.inner.outbound {
+            Some(outbound) => outbound.lock().unwrap_or_else(PoisonError::into_inner)(self.inner.clock.now(), traffic),
             None => traffic.unchanged(),
-        };
-        for outgoing in messages {
+        }
+    }
+
+    /// Sends what the `Outbound` hook makes of the traffic.
+    fn route(&self, traffic: Traffic<'_>) {
+        for outgoing in self.intercept(traffic) {
             match outgoing {
                 Outgoing::Replica(to, message) => self.transmit(to, &message, self.frame(&message)),
                 Outgoing::Client(message) => {
@@ -240,12 +246,24 @@ impl MessageSender {
         frames
     }
 
-    /// Responds on the connection that a query or request came from. Refusals go through the `Outbound` hook, if there is one.
+    /// Responds on the connection that a query or request came from. Refusals and the service's answers go through the `Outbound`
+    /// hook, if there is one.
     pub fn answer(&self, connection: ConnectionId, message: &ReplicaMessage) {
-        if self.inner.outbound.is_some() && matches!(message, ReplicaMessage::Refused { .. }) {
-            return self.route(Traffic::Answering { message: Box::new(message.clone()) });
+        let send =
+            |message: &ReplicaMessage| _ = self.inner.endpoint.send_to(connection, Lane::Votes, codec::encode(message).into());
+        let traffic = || Traffic::Answering { message: Box::new(message.clone()) };
+        match (&self.inner.outbound, message) {
+            (Some(_), ReplicaMessage::Refused { .. }) => self.route(traffic()),
+            (Some(_), ReplicaMessage::ServiceAnswer { .. }) => {
+                for outgoing in self.intercept(traffic()) {
+                    match outgoing {
+                        Outgoing::Replica(to, message) => self.transmit(to, &message, self.frame(&message)),
+                        Outgoing::Client(message) => send(&message),
+                    }
+                }
+            }
+            _ => send(message),
         }
-        let _ = self.inner.endpoint.send_to(connection, Lane::Votes, codec::encode(message).into());
     }
 
     pub fn close(&self, connection: ConnectionId, reason: &str) {

@@ -7,10 +7,10 @@ use crate::shared::meters::Stage;
 use crate::shared::watchdog::Worker;
 use crate::telemetry::cpu::CpuClock;
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
-use pbft_message::StableCertificate;
+use pbft_message::{SequenceNumber, StableCertificate};
 use pbft_protocol::execution::FrozenState;
-use pbft_protocol::service::Snapshot;
-use pbft_replica::{ExecutorCommand, FromExecutor, SnapshotPolicy, save_snapshot_with};
+use pbft_protocol::service::{Snapshot, Usage};
+use pbft_replica::{ExecutorCommand, FromExecutor, ReclaimPolicy, SnapshotPolicy, save_snapshot_with};
 use pbft_storage::{FileDisk, SnapshotError, Snapshots};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -33,12 +33,17 @@ pub struct SnapshotWriter {
     installed: (Sender<StableState>, Receiver<StableState>),
     last_size: Arc<AtomicU64>,
     policy: SnapshotPolicy,
+    reclaim: ReclaimPolicy,
+    /// The newest stable state, unless the thread has taken it. The executor holds the same state, so it costs no memory.
+    unsaved: Option<StableState>,
     shared: Arc<Shared>,
 }
 
 /// The state that the snapshot thread owns.
 struct SnapshotThread {
     snapshots: Snapshots<FileDisk>,
+    /// An older snapshot is removed if it exceeds the newest by this many bytes.
+    margin: u64,
     due: Receiver<StableState>,
     installed: Receiver<StableState>,
     last_size: Arc<AtomicU64>,
@@ -52,7 +57,7 @@ impl SnapshotWriter {
     /// On a full disk the thread retries, with a newer state if there is one.
     pub fn start(
         snapshots: Snapshots<FileDisk>,
-        policy: SnapshotPolicy,
+        (policy, reclaim): (SnapshotPolicy, ReclaimPolicy),
         shared: Arc<Shared>,
         (core, executor): (Sender<ExecutorReport>, Sender<ExecutorMessage>),
         failed: impl FnOnce(RunError) + Send + 'static,
@@ -62,6 +67,7 @@ impl SnapshotWriter {
         let last_size = Arc::new(AtomicU64::new(0));
         let thread = SnapshotThread {
             snapshots,
+            margin: reclaim.margin(),
             due: due_inbox,
             installed: installed.1.clone(),
             last_size: last_size.clone(),
@@ -75,20 +81,54 @@ impl SnapshotWriter {
             Err(_) => failed(RunError::Panicked("snapshots")),
         };
         let thread = std::thread::Builder::new().name("snapshots".to_owned()).spawn(run)?;
-        Ok((Self { due, installed, last_size, policy, shared }, thread))
+        Ok((Self { due, installed, last_size, policy, reclaim, unsaved: None, shared }, thread))
+    }
+
+    /// Records the present size of the state.
+    pub fn record_usage(&mut self, usage: Option<Usage>) {
+        self.reclaim.record_usage(usage);
+    }
+
+    /// Records the size of the state at a checkpoint that was just executed or installed.
+    pub fn record_checkpoint(&mut self, sequence: SequenceNumber, usage: Option<Usage>) {
+        self.reclaim.record_checkpoint(sequence, usage);
     }
 
     /// Saves the state if a snapshot is due. A fetched (`installed`) state is always saved, because journal replay cannot reach
     /// it.
-    pub fn consider(&self, stable: StableState, installed: bool) {
+    pub fn consider(&mut self, stable: StableState, installed: bool) {
+        self.reclaim.record_stable(stable.1.sequence);
         if installed {
+            self.unsaved = None;
+            self.reclaim.record_snapshot();
             return self.save_installed(stable);
         }
+        self.unsaved = Some(stable);
+        if self.is_due() {
+            self.offer();
+        }
+    }
+
+    /// Reconsiders the newest stable state while no later checkpoint is coming. A snapshot now delays no request, so it is also
+    /// written just to shorten the journal.
+    pub fn consider_when_idle(&mut self) {
+        if self.is_due() || self.reclaim.is_excessive(self.shared.journal_bytes.load(Ordering::Relaxed)) {
+            self.offer();
+        }
+    }
+
+    fn is_due(&self) -> bool {
         let journal_bytes = self.shared.journal_bytes.load(Ordering::Relaxed);
         let is_retry = self.shared.snapshots_full.load(Ordering::Relaxed);
-        if is_retry || self.policy.is_due(journal_bytes, self.last_size.load(Ordering::Relaxed)) {
-            // If the thread is busy, skip this state; a later checkpoint will be saved instead.
-            let _ = self.due.try_send(stable);
+        is_retry || self.policy.is_due(journal_bytes, self.last_size.load(Ordering::Relaxed)) || self.reclaim.has_shrunk()
+    }
+
+    /// Passes the newest stable state to the thread, unless the thread is busy.
+    fn offer(&mut self) {
+        let Some(stable) = self.unsaved.take() else { return };
+        match self.due.try_send(stable) {
+            Ok(()) => self.reclaim.record_snapshot(),
+            Err(refused) => self.unsaved = Some(refused.into_inner()),
         }
     }
 
@@ -103,6 +143,10 @@ impl SnapshotWriter {
 
 impl SnapshotThread {
     fn run(mut self) -> Result<(), SnapshotError> {
+        // A crash may have prevented or undone this removal.
+        if let Some(newest) = self.snapshots.list()?.last() {
+            self.snapshots.remove_larger(*newest, self.margin)?;
+        }
         let mut unsaved = None;
         let mut delay = BASE_RETRY_DELAY;
         while let Some(stable) = self.next(unsaved.take(), delay) {
@@ -148,6 +192,7 @@ impl SnapshotThread {
         let watch = self.shared.watchdog.watch(Worker::Snapshot);
         let (state, chain) = (FrozenState { service, ..state.clone() }, self.shared.roster().chain.after(sequence));
         let result = save_snapshot_with(&mut self.snapshots, &state, certificate, chain.hand_offs());
+        let result = result.and_then(|bytes| self.snapshots.remove_larger(sequence.0, self.margin).map(|()| bytes));
         drop(watch);
         self.shared.meters.add_cpu_time(Stage::Snapshot, cpu.lap());
         match result {

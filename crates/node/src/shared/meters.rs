@@ -1,6 +1,7 @@
 //! Counters and histograms that the threads update as they work. They never influence the protocol.
 
 use pbft_protocol::agreement::{Alarm, Reason, Timer};
+use pbft_protocol::service::Usage;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
@@ -124,11 +125,38 @@ pub struct Meters {
     pub installed: Counter,
     /// Bytes of chunks fetched for installed states.
     pub fetched_bytes: Counter,
+    /// The size of the service's state.
+    pub usage: UsageGauges,
 
     /// Time to make a snapshot durable.
     pub snapshots: Histogram,
     /// Size of the last snapshot.
     pub snapshot_bytes: AtomicU64,
+}
+
+/// The service's last reported [`Usage`].
+#[derive(Debug, Default)]
+pub struct UsageGauges {
+    bytes: AtomicU64,
+    quota: AtomicU64,
+    history_bytes: AtomicU64,
+}
+
+impl UsageGauges {
+    /// Publishes the usage.
+    pub fn set(&self, usage: Option<Usage>) {
+        let Usage { bytes, quota, history_bytes } = usage.unwrap_or_default();
+        self.bytes.store(bytes, Ordering::Relaxed);
+        self.quota.store(quota, Ordering::Relaxed);
+        self.history_bytes.store(history_bytes, Ordering::Relaxed);
+    }
+
+    /// The usage, or `None` if the service reports none.
+    pub fn get(&self) -> Option<Usage> {
+        let [bytes, quota, history_bytes] =
+            [&self.bytes, &self.quota, &self.history_bytes].map(|gauge| gauge.load(Ordering::Relaxed));
+        (quota > 0).then_some(Usage { bytes, quota, history_bytes })
+    }
 }
 
 /// A histogram with buckets from 20 microseconds to 10 seconds.
@@ -167,6 +195,7 @@ impl Default for Meters {
             transfers: Counter::default(),
             installed: Counter::default(),
             fetched_bytes: Counter::default(),
+            usage: UsageGauges::default(),
             snapshots: durations(),
             snapshot_bytes: AtomicU64::new(0),
         }

@@ -5,6 +5,7 @@ use crate::telemetry::inspector::Inspector;
 use pbft_crypto::Digest;
 use pbft_message::{HandOff, Lie, LinkReport, ReplicaId, ReplicaReport, SequenceNumber, View};
 use pbft_protocol::agreement::PeerProgress;
+use pbft_protocol::service::Usage;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::net::SocketAddr;
@@ -24,6 +25,8 @@ pub struct LocalReport {
     pub links: LinkReport,
     /// The hand-offs that lead to the replica's epoch.
     pub hand_offs: Vec<HandOff>,
+    /// The size of the service's state, if it reports one.
+    pub usage: Option<Usage>,
 }
 
 /// The last status that a peer sent.
@@ -64,6 +67,7 @@ pub(super) fn page(inspector: &Inspector) -> String {
         lies,
         links: inspector.link_report(),
         hand_offs: inspector.chain().hand_offs().to_vec(),
+        usage: inspector.shared.meters.usage.get(),
     };
     // Serialization cannot fail: the document has no maps.
     serde_json::to_string(&document).unwrap_or_default() + "\n"

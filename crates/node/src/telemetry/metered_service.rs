@@ -1,7 +1,7 @@
 //! A service wrapper that separates the CPU time of hashing from that of execution.
 
 use crate::telemetry::cpu::thread_cpu;
-use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
+use pbft_protocol::service::{Context, RestoreError, Service, Snapshot, Usage};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -51,6 +51,30 @@ impl<S: Service> Service for Metered<S> {
 
     fn set_version(&mut self, version: u32) {
         self.service.set_version(version);
+    }
+
+    fn set_quota(&mut self, bytes: u64) {
+        self.service.set_quota(bytes);
+    }
+
+    fn usage(&self) -> Option<Usage> {
+        self.service.usage()
+    }
+
+    fn uses_clock(&self) -> bool {
+        self.service.uses_clock()
+    }
+
+    fn next_deadline(&self) -> Option<u64> {
+        self.service.next_deadline()
+    }
+
+    fn advance_clock(&mut self, clock: u64, time: u64) {
+        self.service.advance_clock(clock, time);
+    }
+
+    fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
+        self.service.query(question)
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {

@@ -41,6 +41,15 @@ impl Checkpoints {
         self.prune();
     }
 
+    /// Drops the servable states other than the newest and the pinned ones.
+    pub(super) fn release_older(&mut self) {
+        let servable = self.servable().rev().skip(1).map(|(frozen, _)| frozen.state.sequence);
+        for sequence in servable.filter(|sequence| !self.pinned.contains(sequence)).collect::<Vec<_>>() {
+            self.frozen.remove(&sequence);
+            self.certificates.remove(&sequence);
+        }
+    }
+
     /// The states that match their certificates, in ascending order.
     pub(super) fn servable(&self) -> impl DoubleEndedIterator<Item = (&FrozenState, &StableCertificate)> {
         self.certificates.values().filter_map(|certificate| {

@@ -112,6 +112,11 @@ impl Entry {
     const fn is_authorised(&self) -> bool {
         !matches!(self.status, ClientStatus::Revoked)
     }
+
+    /// A replica's entry names its signing key as its transport key, which no client's may.
+    fn is_replica(&self, client: ClientId) -> bool {
+        self.status.transport_key() == Some(client.0)
+    }
 }
 
 impl ClientTable {
@@ -243,7 +248,7 @@ impl ClientTable {
             requests.keys().for_each(|timestamp| _ = window.insert(*timestamp));
             window
         };
-        self.entries()
+        (self.buckets.values().flat_map(|bucket| bucket.iter()))
             .filter(|(_, entry)| entry.is_authorised())
             .map(|(client, entry)| (*client, window(&entry.requests)))
             .collect()
@@ -269,16 +274,27 @@ impl ClientTable {
         self.entry(client).map(|entry| entry.status)
     }
 
-    /// All entries, bucket by bucket.
+    /// Whether this is the entry of a present or former replica (R25).
+    pub(super) fn is_replica(&self, client: ClientId) -> bool {
+        self.entry(client).is_some_and(|entry| entry.is_replica(client))
+    }
+
+    /// The timestamp of the client's request that was executed last.
+    pub(super) fn last_executed(&self, client: ClientId) -> Option<Timestamp> {
+        self.requests(client)?.iter().max_by_key(|(_, remembered)| remembered.position()).map(|(timestamp, _)| *timestamp)
+    }
+
+    /// The entries of all clients and operators, bucket by bucket.
     pub(super) fn entries(&self) -> impl Iterator<Item = (&ClientId, &Entry)> {
-        self.buckets.values().flat_map(|bucket| bucket.iter())
+        self.entries_after(None)
     }
 
     /// The entries that follow `after` in the order of [`entries`](Self::entries), or all of them.
     pub(super) fn entries_after(&self, after: Option<ClientId>) -> impl Iterator<Item = (&ClientId, &Entry)> {
         let first = after.map_or(0, bucket_of);
         let is_after = move |client: &ClientId| after.is_none_or(|after| bucket_of(*client) > first || *client > after);
-        self.buckets.range(first..).flat_map(|(_, bucket)| bucket.iter()).filter(move |(client, _)| is_after(client))
+        let entries = self.buckets.range(first..).flat_map(|(_, bucket)| bucket.iter());
+        entries.filter(move |(client, entry)| is_after(client) && !entry.is_replica(**client))
     }
 
     /// Inserts or replaces a client's entry, with no executed requests.

@@ -4,7 +4,7 @@
 //! byte of the state is as in release a0b3830.
 
 use super::client_table::{CLIENT_CHUNKS, ClientTable};
-use super::membership::is_in_table;
+use super::membership::{client_status, is_in_table};
 use crate::service::Snapshot;
 use pbft_crypto::Digest;
 use pbft_message::{
@@ -104,7 +104,9 @@ impl ClusterState {
                 }
             }
             ClusterAction::NameClient { client, name } => {
-                table.status(*client).and_then(|status| status.transport_key()).ok_or(ChangeError::UnknownClient(*client))?;
+                client_status(table, *client)
+                    .and_then(|status| status.transport_key())
+                    .ok_or(ChangeError::UnknownClient(*client))?;
                 let others = || self.stored.names.iter().filter(|(other, _)| other != client);
                 let is_free = others().count() < MAX_NAMES && others().all(|(_, taken)| taken != name);
                 if is_free && ClusterAction::is_valid_name(name) { Ok(None) } else { Err(ChangeError::BadName) }
@@ -169,9 +171,11 @@ impl ClusterState {
 
 /// Checks that this build, with a service that implements versions up to `max_service_version`, can run a configuration.
 pub(super) fn check_versions(configuration: &Configuration, max_service_version: u32) -> Result<(), ChangeError> {
+    // A program with a service of its own may use a genesis that the tools wrote for the store. Its version is not meant.
+    let is_meant = max_service_version > 1 || configuration.service_version() > configuration.genesis().service_settings().version;
     let versions = [
         ("protocol", u32::from(configuration.protocol_version()), u32::from(PROTOCOL_VERSION)),
-        ("service", configuration.service_version(), max_service_version),
+        ("service", if is_meant { configuration.service_version() } else { 1 }, max_service_version),
     ];
     match versions.into_iter().find(|(_, wanted, max)| wanted > max) {
         Some((kind, wanted, max)) => {

@@ -1,5 +1,6 @@
 //! The executor: runs ordered batches on the service, takes checkpoints, and serves and installs states.
 
+mod clock;
 mod epochs;
 
 use super::checkpoints::Checkpoints;
@@ -12,7 +13,8 @@ use super::membership;
 use super::merkle::MerkleTree;
 use super::server::Server;
 use super::window::RequestWindow;
-use crate::service::{Context, RestoreError, Service, Snapshot};
+use crate::service::{Context, RestoreError, Service, Snapshot, Usage};
+use epochs::configure;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
     Batch, Blobs, Chain, CheckpointState, ClientId, ClientRole, ClientStatus, Domain, Epoch, FetchState, Genesis, MembershipResult,
@@ -133,6 +135,7 @@ impl<S: Service> Executor<S> {
         let cluster = ClusterState::new(&Chain::new(genesis.clone()));
         let domain = *cluster.configuration().domain();
         let clients = ClientTable::new(&genesis);
+        configure(&mut service, cluster.configuration());
         let (service_snapshot, clients_snapshot) = (service.snapshot(), clients.snapshot());
         // Discard earlier changes: the trees are built from all chunks.
         service.changed_chunks();
@@ -213,14 +216,20 @@ impl<S: Service> Executor<S> {
 
     fn execute_request(&mut self, ordered: &Ordered, index: u32, request: &Signed<Request>) -> Reply {
         let digest = request.digest(&self.domain);
+        self.admit_reporter(request.client);
         let (sequence, outcome) = match self.clients.decide(request.client, request.timestamp, &digest) {
             Decision::Remembered(remembered) => (remembered.sequence, remembered.outcome()),
             Decision::Refused(refusal) => (ordered.sequence, Outcome::Refused(refusal)),
             Decision::Execute => {
-                let results = if self.may_run(request) { self.run(ordered.sequence, request) } else { Remembered::refused() };
+                let is_report = self.clients.is_replica(request.client);
+                let may_run = !is_report && self.may_run(request);
+                let results = if may_run { self.run(ordered.sequence, request) } else { Remembered::refused() };
                 let executed = Remembered { request: digest, sequence: ordered.sequence, index, results: Some(results) };
                 let outcome = executed.outcome();
                 self.clients.remember(request.client, request.timestamp, executed);
+                if is_report {
+                    self.certify_clock();
+                }
                 (ordered.sequence, outcome)
             }
         };
@@ -345,7 +354,8 @@ impl<S: Service> Executor<S> {
 
     /// The executed timestamps of every authorised client, from which agreement detects duplicates (R8).
     pub fn windows(&self) -> BTreeMap<ClientId, RequestWindow> {
-        self.clients.windows()
+        let may_submit = |client: &ClientId| !self.clients.is_replica(*client) || self.is_reporter(*client);
+        self.reporter_windows().chain(self.clients.windows().into_iter().filter(|(client, _)| may_submit(client))).collect()
     }
 
     /// Whether the authorised clients may have changed since the last call.
@@ -355,12 +365,22 @@ impl<S: Service> Executor<S> {
 
     /// The authorised clients, each with the transport key that authenticates its connections.
     pub fn authorised(&self) -> BTreeMap<ClientId, PublicKey> {
-        self.clients.entries().filter_map(|(client, entry)| Some((*client, entry.status.transport_key()?))).collect()
+        self.clients().filter_map(|(client, status)| Some((client, status.transport_key()?))).collect()
     }
 
-    /// All entries of the client table.
+    /// All clients and operators, revoked ones too.
     pub fn clients(&self) -> impl Iterator<Item = (ClientId, ClientStatus)> {
         self.clients.entries().map(|(client, entry)| (*client, entry.status))
+    }
+
+    /// The service's answer to a question, or `None` if it has none yet (R26).
+    pub fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
+        self.service.query(question)
+    }
+
+    /// The size of the service's state, if the service accounts for it.
+    pub fn usage(&self) -> Option<Usage> {
+        self.service.usage()
     }
 
     /// The cached reply to an executed request (R2).
@@ -390,6 +410,11 @@ impl<S: Service> Executor<S> {
     /// Keeps these servable states even when newer ones become stable. Replaces the previous set.
     pub fn pin(&mut self, pinned: BTreeSet<SequenceNumber>) {
         self.checkpoints.pin(pinned);
+    }
+
+    /// Drops the servable states other than the newest and the pinned ones, and with them any deleted data that they hold.
+    pub fn release_older_states(&mut self) {
+        self.checkpoints.release_older();
     }
 
     /// The sequence numbers of the servable states, ascending: the two newest stable ones and those that are pinned.

@@ -31,7 +31,7 @@ pub fn run(table: &mut ClientTable, cluster: &ClusterState, operation: &[u8], bu
 
 fn add(table: &mut ClientTable, cluster: &ClusterState, client: &ClientEntry, role: ClientRole) -> Result<(), MembershipError> {
     let ClientEntry { signing_key, transport_key } = *client;
-    match table.status(signing_key) {
+    match client_status(table, signing_key) {
         None => {}
         Some(ClientStatus::Revoked) => return Err(MembershipError::Revoked(signing_key)),
         Some(ClientStatus::Client { .. }) => return Err(MembershipError::AlreadyAuthorised(signing_key)),
@@ -57,7 +57,7 @@ fn add(table: &mut ClientTable, cluster: &ClusterState, client: &ClientEntry, ro
 /// Replaces a transport key. The old key need not be remembered: it authenticated only connections, which cannot be replayed.
 fn rotate(table: &mut ClientTable, cluster: &ClusterState, client: &ClientEntry) -> Result<(), MembershipError> {
     let ClientEntry { signing_key, transport_key } = *client;
-    let status = match table.status(signing_key) {
+    let status = match client_status(table, signing_key) {
         None => return Err(MembershipError::Unknown(signing_key)),
         Some(ClientStatus::Revoked) => return Err(MembershipError::Revoked(signing_key)),
         Some(ClientStatus::Client { role, .. }) => ClientStatus::Client { transport_key, role },
@@ -72,7 +72,7 @@ fn rotate(table: &mut ClientTable, cluster: &ClusterState, client: &ClientEntry)
 }
 
 fn revoke(table: &mut ClientTable, client: ClientId) -> Result<(), MembershipError> {
-    match table.status(client) {
+    match client_status(table, client) {
         None => Err(MembershipError::Unknown(client)),
         Some(ClientStatus::Revoked) => Err(MembershipError::Revoked(client)),
         Some(ClientStatus::Operator { .. }) => Err(MembershipError::IsOperator(client)),
@@ -90,6 +90,11 @@ fn list(table: &ClientTable, after: Option<ClientId>, budget: usize) -> Membersh
     let more = clients.len() > limit;
     clients.truncate(limit);
     MembershipResult::Clients { clients, more }
+}
+
+/// The status of a client or operator. Operators cannot touch the entries of replicas (R25).
+pub fn client_status(table: &ClientTable, client: ClientId) -> Option<ClientStatus> {
+    table.status(client).filter(|_| !table.is_replica(client))
 }
 
 /// Whether a replica, client or operator uses this key, or is about to. All signing and transport keys must be distinct, and a

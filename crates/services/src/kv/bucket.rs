@@ -24,17 +24,18 @@ impl Bucket {
         self.entries.get(key)
     }
 
-    /// Inserts or replaces an entry. Returns whether its key is new.
-    pub(super) fn put(&mut self, entry: StoredEntry) -> bool {
+    /// Inserts or replaces an entry. Returns the one that it replaces.
+    pub(super) fn put(&mut self, entry: StoredEntry) -> Option<StoredEntry> {
         self.bytes = self.bytes.saturating_add(framed_size(&entry));
         let replaced = self.entries.put(entry);
         self.bytes = self.bytes.saturating_sub(replaced.as_ref().map_or(0, framed_size));
-        replaced.is_none()
+        replaced
     }
 
-    pub(super) fn remove(&mut self, key: &[u8]) {
+    pub(super) fn remove(&mut self, key: &[u8]) -> Option<StoredEntry> {
         let removed = self.entries.remove(key);
         self.bytes = self.bytes.saturating_sub(removed.as_ref().map_or(0, framed_size));
+        removed
     }
 
     pub(super) fn entries(&self) -> impl Iterator<Item = &StoredEntry> {

@@ -1,5 +1,6 @@
 //! Evaluates an operation against a read-only store, collecting its changes and enforcing the result size limit.
 
+use super::changes::Change;
 use super::entries::{Entries, EntryView, StoredEntry};
 use super::limits::{Limits, result_too_large};
 use super::result::{EMPTY_RANGE_BYTES, EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
@@ -9,14 +10,14 @@ use pbft_message::Blob;
 
 /// The pending changes of an operation. A key is in at most one of the two sets.
 #[derive(Debug, Default)]
-pub(super) struct Changes {
-    pub(super) put: Entries,
+struct Changes {
+    put: Entries,
     /// The deleted entries, with their last values.
-    pub(super) deleted: Entries,
+    deleted: Entries,
 }
 
 impl Changes {
-    pub(super) fn is_empty(&self) -> bool {
+    fn is_empty(&self) -> bool {
         self.put.len() == 0 && self.deleted.len() == 0
     }
 }
@@ -59,10 +60,10 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The changes, and the store's revision after them.
-    pub(super) fn finish(self) -> (Changes, u64) {
-        let revision = self.revision();
-        (self.changes, revision)
+    /// The changes: first the deletions, then the puts, each in the order of their keys.
+    pub(super) fn finish(self) -> Vec<Change> {
+        let deleted = self.changes.deleted.iter().map(|entry| Change { key: entry.key().into(), entry: None });
+        deleted.chain(self.changes.put.iter().map(|entry| Change { key: entry.key().into(), entry: Some(entry.clone()) })).collect()
     }
 
     /// The size of the result so far, in bytes.

@@ -9,12 +9,13 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 /// A borrowed view of an entry. It avoids copying the value, which may be large and is rarely needed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct EntryView<'a> {
     pub value: &'a [u8],
     pub create_revision: u64,
     pub mod_revision: u64,
     pub version: u64,
+    pub lease: u64,
 }
 
 /// A set of entries ordered by key. A map would store each key twice.
@@ -44,7 +45,7 @@ impl StoredEntry {
         let (value, numbers) = split_length_prefixed(split_length_prefixed(&self.0).1);
         let (numbers, _) = numbers.as_chunks();
         let number = |index: usize| numbers.get(index).map_or(0, |bytes| u64::from_le_bytes(*bytes));
-        EntryView { value, create_revision: number(0), mod_revision: number(1), version: number(2) }
+        EntryView { value, create_revision: number(0), mod_revision: number(1), version: number(2), lease: number(3) }
     }
 
     /// Decodes an owned copy. Always `Some`, because the bytes were produced by encoding an entry.
@@ -136,7 +137,7 @@ mod tests {
     #[test]
     fn a_view_shows_the_encoded_fields() {
         let entries = Entries([stored("a", 7)].into());
-        let view = EntryView { value: b"value", create_revision: 2, mod_revision: 3, version: 7 };
+        let view = EntryView { value: b"value", create_revision: 2, mod_revision: 3, version: 7, lease: 0 };
         assert_eq!(entries.get(b"a").map(StoredEntry::view), Some(view));
         assert!(entries.get(b"").is_none());
     }

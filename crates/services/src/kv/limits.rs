@@ -14,12 +14,18 @@ pub const MAX_TRANSACTION_STEPS: usize = 1024;
 const MIN_BUCKET_LIMIT: u64 = 16 << 20;
 /// The bytes that are divided among the buckets to give each its size limit, before clamping.
 const TOTAL_BUCKET_BYTES: u64 = 4 << 30;
+/// The description of the size limit of a bucket.
+pub(super) const BUCKET_LIMIT: &str = "the size in bytes of all entries in one bucket";
+/// The size of the largest request that etcd accepts by default.
+const ETCD_REQUEST_BYTES: usize = 3 << 19;
 
 /// The size limits derived from the genesis.
 #[derive(Clone, Debug)]
 pub(super) struct Limits {
-    key_bytes: usize,
+    pub(super) key_bytes: usize,
     value_bytes: usize,
+    /// The limit on values in commands.
+    pub(super) command_value_bytes: usize,
     range_entries: usize,
     result_bytes: usize,
     /// The size limit of a bucket. A bucket is hashed whole after a change and fetched whole in a state transfer (R14), and a
@@ -38,7 +44,11 @@ pub(super) fn result_too_large(maximum: usize) -> KvError {
 
 impl Limits {
     pub(super) fn new(parameters: &ServiceParameters) -> Self {
+        // A genesis with the default sizes accepts all that etcd does. Any other choice is kept.
+        let sizes = |of: &ServiceParameters| (of.max_key_bytes, of.max_value_bytes, of.max_result_bytes);
+        let is_default = sizes(parameters) == sizes(&ServiceParameters::default());
         Self {
+            command_value_bytes: if is_default { ETCD_REQUEST_BYTES } else { parameters.max_value_bytes },
             key_bytes: parameters.max_key_bytes,
             value_bytes: parameters.max_value_bytes,
             range_entries: parameters.max_range_entries,
@@ -52,7 +62,7 @@ impl Limits {
 
     /// The error for a put into a full bucket.
     pub(super) fn bucket_too_large(&self) -> KvError {
-        too_large("the size in bytes of all entries in one bucket", usize::try_from(self.bucket_bytes).unwrap_or(usize::MAX))
+        too_large(BUCKET_LIMIT, usize::try_from(self.bucket_bytes).unwrap_or(usize::MAX))
     }
 
     /// Whether a client whose refused operations have cost `bytes` of results may still get large results in this batch.

@@ -4,28 +4,41 @@
 //! changes of a transaction share one revision. Reads, deletions of absent keys, failed compare-and-swaps and refused operations
 //! leave it unchanged.
 //!
-//! - [`Operation`] and [`KvResult`]: the requests and results that clients exchange with the store.
+//! - [`Operation`] and [`KvResult`]: the requests and results that every version accepts.
+//! - [`Command`] and [`Response`]: those of version 2, which adds history, leases, [`Event`]s and a quota to the same entries.
 //! - [`KeyValueStore`]: the replicated service.
 //! - [`Model`]: a simple reference implementation to check results against.
 //!
-//! An operation runs in three steps: `limits` checks its size, `draft` computes its result and changes without modifying the
-//! store, and `store` applies the changes. A refused operation therefore has no effect.
+//! An operation runs in three steps: `limits` checks its size, `draft` (for a command, `evaluate`) computes its result and changes
+//! without modifying the store, and `state` applies the changes. A refused operation therefore has no effect.
 
 mod bucket;
+mod changes;
+mod command;
 mod cow_buckets;
 mod draft;
 mod entries;
+mod evaluate;
+mod feed;
+mod history;
+mod leases;
 mod limits;
 mod model;
 mod operation;
 mod result;
 mod snapshot;
+mod state;
 mod store;
 mod table;
 #[cfg(test)]
 #[allow(clippy::arithmetic_side_effects)]
 mod tests;
 
+pub use command::{
+    Action, ActionResult, Command, Condition, Cursor, Event, EventPage, KeyRange, LeaseId, LeaseInfo, Operand, Put, Query, Range,
+    RangeResult, Response, ResponseBody, Sort, SortField, StoreError, Transaction,
+};
+pub use feed::{Revision, RevisionAssembler, agreed_page};
 pub use limits::MAX_TRANSACTION_STEPS;
 pub use model::Model;
 pub use operation::{Compare, Expected, Operation, RangeEnd, Relation, Step, Target};

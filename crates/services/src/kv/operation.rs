@@ -4,6 +4,7 @@ use super::entries::EntryView;
 use pbft_message::Blob;
 use pbft_message::codec::{self, DecodeError};
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 
 /// A request to the store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -246,11 +247,18 @@ impl Compare {
                 None => return false,
             },
         };
-        match self.relation {
-            Relation::Equal => ordering.is_eq(),
-            Relation::NotEqual => ordering.is_ne(),
-            Relation::Greater => ordering.is_gt(),
-            Relation::Less => ordering.is_lt(),
+        self.relation.holds(ordering)
+    }
+}
+
+impl Relation {
+    /// Whether the relation holds, given the field's order relative to the operand.
+    pub(super) const fn holds(self, ordering: Ordering) -> bool {
+        match self {
+            Self::Equal => ordering.is_eq(),
+            Self::NotEqual => ordering.is_ne(),
+            Self::Greater => ordering.is_gt(),
+            Self::Less => ordering.is_lt(),
         }
     }
 }

@@ -17,7 +17,7 @@ pub struct Entry {
     pub mod_revision: u64,
     /// The number of puts since the key was created, starting at 1.
     pub version: u64,
-    /// Reserved for leases, which are not implemented. Always 0.
+    /// The lease whose end deletes the key, or 0.
     pub lease: u64,
 }
 

@@ -1,16 +1,19 @@
 //! [`KeyValueStore`] and its implementation of the [`Service`] trait.
 
-use super::bucket::{Bucket, framed_size};
+mod commands;
+
+use super::bucket::framed_size;
+use super::changes::Change;
 use super::cow_buckets::CowBuckets;
-use super::draft::{Changes, Draft};
-use super::entries::{Entries, StoredEntry};
+use super::draft::Draft;
+use super::entries::StoredEntry;
 use super::limits::Limits;
-use super::snapshot::{FrozenStore, Header, chunk_of};
+use super::snapshot::{self, FrozenStore};
+use super::state::State;
 use super::table::Table;
-use super::{KvError, KvResult, Operation};
+use super::{Command, KvError, KvResult, Operation, Query};
 use pbft_message::{ClientId, SequenceNumber, ServiceParameters, codec};
-use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
-use std::collections::BTreeSet;
+use pbft_protocol::service::{Context, RestoreError, Service, Snapshot, Usage};
 use std::sync::Arc;
 
 /// The revision of a new store, as in etcd. In comparisons, 0 means "absent".
@@ -23,39 +26,34 @@ pub(super) const FIRST_REVISION: u64 = 1;
 #[derive(Debug)]
 pub struct KeyValueStore {
     limits: Limits,
-    revision: u64,
-    entries: Table,
-    /// The chunks modified since the last call of `changed_chunks`.
-    changed: BTreeSet<u32>,
+    state: State,
     /// The client and batch of the last operation. It is not part of the state, because snapshots are taken between batches.
     running: Option<(ClientId, SequenceNumber)>,
     /// The result bytes computed for refused operations since `running` last changed (R19).
     wasted: usize,
+    /// The work of the commands since `running` last changed (R19).
+    work: u64,
 }
 
 impl KeyValueStore {
-    /// An empty store, at revision 1. All its chunks count as changed.
+    /// An empty store of version 1, at revision 1. All its chunks count as changed.
     pub fn new(limits: &ServiceParameters) -> Self {
-        Self {
-            limits: Limits::new(limits),
-            revision: FIRST_REVISION,
-            entries: Table::new(CowBuckets::empty(limits.buckets)),
-            changed: (0..=limits.buckets).collect(),
-            running: None,
-            wasted: 0,
-        }
+        let mut state = State::new(FIRST_REVISION, Table::new(CowBuckets::empty(limits.buckets)));
+        state.changed.extend(0..=limits.buckets);
+        Self { limits: Limits::new(limits), state, running: None, wasted: 0, work: 0 }
     }
 
     /// The current revision.
     pub fn revision(&self) -> u64 {
-        self.revision
+        self.state.revision
     }
 
-    /// Raises the revision without changing any entry. A successor cluster does this once, before it starts, so that it never
-    /// issues the revision of a lost write again.
+    /// Raises the revision and discards the history, without changing any entry. A successor cluster does this once, before it
+    /// starts, so that it never issues the revision of a lost write again.
     pub fn skip_revisions(&mut self, margin: u64) {
-        self.revision = self.revision.saturating_add(margin);
-        self.changed.insert(0);
+        self.state.revision = self.state.revision.saturating_add(margin);
+        self.state.history.clear(self.state.revision);
+        self.state.changed.insert(0);
     }
 
     /// Runs one operation. Its encoded result has at most `max_result_bytes` bytes, except for
@@ -66,44 +64,51 @@ impl KeyValueStore {
 
     fn try_apply(&mut self, operation: &Operation, max_result_bytes: usize) -> Result<KvResult, KvError> {
         self.limits.check(operation)?;
-        let mut draft = Draft::new(&self.entries, &self.limits, self.revision, max_result_bytes);
+        let mut draft = Draft::new(&self.state.entries, &self.limits, self.state.revision, max_result_bytes);
         let result = draft.run(operation);
         let wasted = self.wasted;
         self.wasted = wasted.saturating_add(draft.used());
-        let (changes, revision) = draft.finish();
+        let changes = draft.finish();
         let result = result?;
-        self.check_bucket_limit(&changes.put)?;
-        self.apply_changes(&changes, revision);
+        if self.state.check_quota(self.state.growth(&changes)).is_err() {
+            let limit = "the store is full: its size in bytes".to_owned();
+            return Err(KvError::TooLarge { limit, maximum: self.state.quota });
+        }
+        if !self.fits_buckets(&changes) {
+            return Err(self.limits.bucket_too_large());
+        }
+        self.state.commit(changes);
         // The operation succeeded, so its work was not wasted.
         self.wasted = wasted;
         Ok(result)
     }
 
-    /// Refuses puts that could take a bucket over its size limit. Each affected bucket is charged the growth of all the puts.
-    fn check_bucket_limit(&self, put: &Entries) -> Result<(), KvError> {
-        let growth = |entry: &StoredEntry| framed_size(entry).saturating_sub(self.entries.get(entry.key()).map_or(0, framed_size));
-        let bytes = put.iter().map(growth).fold(0, u64::saturating_add);
-        let mut buckets = put.iter().filter_map(|entry| self.entries.bucket(entry.key()));
-        let fits = bytes == 0 || buckets.all(|bucket| bucket.bytes().saturating_add(bytes) <= self.limits.bucket_bytes);
-        if fits { Ok(()) } else { Err(self.limits.bucket_too_large()) }
+    /// Whether the puts keep every bucket within its size limit. Each affected bucket is charged the growth of all the puts.
+    fn fits_buckets(&self, changes: &[Change]) -> bool {
+        let (entries, put) = (&self.state.entries, || changes.iter().filter_map(|change| change.entry.as_ref()));
+        let growth = |entry: &StoredEntry| framed_size(entry).saturating_sub(entries.get(entry.key()).map_or(0, framed_size));
+        let bytes = put().map(growth).fold(0, u64::saturating_add);
+        let mut buckets = put().filter_map(|entry| entries.bucket(entry.key()));
+        bytes == 0 || buckets.all(|bucket| bucket.bytes().saturating_add(bytes) <= self.limits.bucket_bytes)
     }
 
-    fn apply_changes(&mut self, changes: &Changes, revision: u64) {
-        if changes.is_empty() {
-            return;
-        }
-        self.revision = revision;
-        self.changed.insert(0);
-        for entry in changes.deleted.iter() {
-            self.changed.insert(chunk_of(self.entries.remove(entry.key())));
-        }
-        for entry in changes.put.iter() {
-            self.changed.insert(chunk_of(self.entries.put(entry)));
-        }
+    /// Decodes a command, if the store's version has commands.
+    fn command(&self, bytes: &[u8]) -> Option<Command> {
+        self.state.is_version_2.then(|| Command::decode(bytes)).flatten()
     }
 
-    fn header(&self) -> Header {
-        Header { revision: self.revision, keys: self.entries.len() as u64 }
+    fn run_operation(&mut self, context: &Context, operation: &[u8]) -> KvResult {
+        // Without this limit, each of a request's many operations could cost the work of a full result and then be refused.
+        // Operations with small results, such as writes, still succeed.
+        let result_limit = if self.limits.is_within_waste_budget(self.wasted) {
+            context.max_result_bytes
+        } else {
+            context.max_result_bytes.min(SMALL_RESULT_BYTES)
+        };
+        match Operation::decode(operation) {
+            Ok(operation) => self.apply(&operation, result_limit),
+            Err(_) => KvResult::Error(KvError::Malformed),
+        }
     }
 }
 
@@ -114,65 +119,74 @@ impl Service for KeyValueStore {
     fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
         let running = Some((context.client, context.sequence));
         if self.running != running {
-            (self.running, self.wasted) = (running, 0);
+            (self.running, self.wasted, self.work) = (running, 0, 0);
         }
-        // Without this limit, each of a request's many operations could cost the work of a full result and then be refused.
-        // Operations with small results, such as writes, still succeed.
-        let result_limit = if self.limits.is_within_waste_budget(self.wasted) {
-            context.max_result_bytes
-        } else {
-            context.max_result_bytes.min(SMALL_RESULT_BYTES)
+        let bytes = match self.command(operation) {
+            Some(command) => codec::encode(&self.run_command(context, &command)),
+            None => self.run_operation(context, operation).encode(),
         };
-        let result = match Operation::decode(operation) {
-            Ok(operation) => self.apply(&operation, result_limit),
-            Err(_) => KvResult::Error(KvError::Malformed),
-        };
-        let bytes = result.encode();
         // Only an error can exceed the remaining limit. An empty result also means that the operation had no effect.
         if bytes.len() > context.max_result_bytes { Vec::new() } else { bytes }
     }
 
     fn is_read(&self, operation: &[u8]) -> bool {
-        Operation::decode(operation).is_ok_and(|operation| operation.is_read())
+        match self.command(operation) {
+            Some(command) => command.is_read(),
+            None => Operation::decode(operation).is_ok_and(|operation| operation.is_read()),
+        }
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
-        Arc::new(FrozenStore { header: self.header(), buckets: self.entries.buckets().clone() })
+        Arc::new(FrozenStore::of(&self.state))
     }
 
     fn changed_chunks(&mut self) -> Vec<u32> {
-        std::mem::take(&mut self.changed).into_iter().collect()
+        snapshot::take_changed_chunks(&mut self.state)
+    }
+
+    fn max_version(&self) -> u32 {
+        2
+    }
+
+    /// Version 2 keeps the entries and revisions. Its history starts at the switch.
+    fn set_version(&mut self, version: u32) {
+        if version >= 2 && !std::mem::replace(&mut self.state.is_version_2, true) && self.state.revision > FIRST_REVISION {
+            self.state.history.clear(self.state.revision);
+        }
+    }
+
+    fn set_quota(&mut self, bytes: u64) {
+        self.state.quota = bytes;
+    }
+
+    fn usage(&self) -> Option<Usage> {
+        self.state.is_version_2.then(|| self.state.usage())
+    }
+
+    fn uses_clock(&self) -> bool {
+        self.state.is_version_2
+    }
+
+    fn next_deadline(&self) -> Option<u64> {
+        self.state.next_deadline()
+    }
+
+    fn advance_clock(&mut self, clock: u64, time: u64) {
+        self.state.advance_clock(clock, time);
+    }
+
+    fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
+        match codec::decode(question) {
+            Ok(Query::Events(cursor)) if self.state.is_version_2 => self.state.events(cursor).map(|page| codec::encode(&page)),
+            Ok(Query::Usage) => Some(codec::encode(&self.usage())),
+            _ => Some(Vec::new()),
+        }
     }
 
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
-        let (header, buckets) = decode_chunks(chunks, self.entries.buckets().count())?;
-        let entries = Table::new(buckets);
-        if entries.len() as u64 != header.keys {
-            let reason = format!("the header counts {} keys, but the buckets hold {}", header.keys, entries.len());
-            return Err(RestoreError { chunk: 0, reason });
-        }
-        self.revision = header.revision;
-        self.entries = entries;
-        self.changed.clear();
+        let quota = self.state.quota;
+        self.state = snapshot::restore(chunks, self.state.entries.buckets().count())?;
+        self.state.quota = quota;
         Ok(())
     }
-}
-
-/// Decodes a snapshot. Each chunk is dropped once decoded, so that the whole state is never in memory twice.
-fn decode_chunks(chunks: Vec<Vec<u8>>, count: u32) -> Result<(Header, CowBuckets), RestoreError> {
-    let refuse = |chunk: u32, reason: String| RestoreError { chunk, reason };
-    if chunks.len() != (count as usize).saturating_add(1) {
-        return Err(refuse(0, format!("there are {} chunks; this store has a header and {count} buckets", chunks.len())));
-    }
-    let mut chunks = chunks.into_iter();
-    let header = chunks.next().ok_or_else(|| refuse(0, "it is missing".to_owned()))?;
-    let header: Header = codec::decode(&header).map_err(|error| refuse(0, format!("the header has a {error}")))?;
-    if header.revision < FIRST_REVISION {
-        return Err(refuse(0, format!("the revision is below {FIRST_REVISION}")));
-    }
-    let buckets = (0..count).zip(chunks).map(|(number, bytes)| {
-        let bucket = Bucket::decode(&bytes, (number, count), header.revision);
-        bucket.map(Arc::new).map_err(|reason| refuse(chunk_of(number), reason))
-    });
-    Ok((header, CowBuckets::of(&buckets.collect::<Result<Vec<_>, _>>()?)))
 }

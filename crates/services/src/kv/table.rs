@@ -39,26 +39,29 @@ impl Table {
     }
 
     /// The keys at or above `key`, in order.
-    pub(super) fn keys_from(&self, key: &[u8]) -> impl Iterator<Item = &[u8]> {
+    pub(super) fn keys_from<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         self.keys.range::<[u8], _>((Bound::Included(key), Bound::Unbounded)).map(|key| &**key)
     }
 
-    /// Returns the number of the bucket that changed.
-    pub(super) fn put(&mut self, entry: &StoredEntry) -> u32 {
-        let number = bucket_of(entry.key(), self.buckets.count());
-        if self.buckets.get_mut(number).is_some_and(|bucket| bucket.put(entry.clone())) {
-            self.keys.insert(entry.key().into());
-        }
-        number
+    /// All entries, bucket by bucket.
+    pub(super) fn iter(&self) -> impl Iterator<Item = &StoredEntry> {
+        self.buckets.iter().flat_map(Bucket::entries)
     }
 
-    /// Returns the number of the bucket that changed.
-    pub(super) fn remove(&mut self, key: &[u8]) -> u32 {
-        let number = bucket_of(key, self.buckets.count());
-        if let Some(bucket) = self.buckets.get_mut(number) {
-            bucket.remove(key);
+    /// Returns the number of the bucket that changed, and the entry that was replaced.
+    pub(super) fn put(&mut self, entry: &StoredEntry) -> (u32, Option<StoredEntry>) {
+        let number = bucket_of(entry.key(), self.buckets.count());
+        let replaced = self.buckets.get_mut(number).and_then(|bucket| bucket.put(entry.clone()));
+        if replaced.is_none() {
+            self.keys.insert(entry.key().into());
         }
+        (number, replaced)
+    }
+
+    /// Returns the number of the bucket that changed, and the entry that was removed.
+    pub(super) fn remove(&mut self, key: &[u8]) -> (u32, Option<StoredEntry>) {
+        let number = bucket_of(key, self.buckets.count());
         self.keys.remove(key);
-        number
+        (number, self.buckets.get_mut(number).and_then(|bucket| bucket.remove(key)))
     }
 }

@@ -2,7 +2,13 @@
 
 mod behaviour;
 mod chunks;
+mod commands;
+mod feed;
+mod history;
+mod leases;
 mod properties;
+mod quota;
+mod version_2;
 
 use super::{KeyValueStore, KvResult, Operation};
 use pbft_crypto::SecretKey;

@@ -43,6 +43,11 @@ impl<D: Disk> Journal<D> {
         self.unless_poisoned(Self::activate_compaction_point)
     }
 
+    /// Removes one obsolete segment, if any is left. Writes remove them too, but slowly if there are few.
+    pub fn remove_obsolete_segment(&mut self) -> Result<(), JournalError> {
+        self.unless_poisoned(|journal| journal.remove_obsolete(1))
+    }
+
     fn write_compaction_point(&mut self, live: &[impl AsRef<[u8]>]) -> Result<(), JournalError> {
         let groups = frame_groups(live);
         let length = groups.iter().fold(0, |sum: usize, group| sum.saturating_add(frame::length(group))) as u64;

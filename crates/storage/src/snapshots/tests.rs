@@ -288,3 +288,13 @@ fn attachments_are_read_back_and_any_damage_to_them_is_detected() {
         assert!(read(flipped).is_err() && read(cut).is_err(), "byte {at}");
     }
 }
+
+#[test]
+fn only_older_snapshots_that_exceed_the_margin_are_removed() {
+    let mut snapshots = open(MemoryDisk::default());
+    for (sequence, bytes) in [(1, 111), (2, 110), (3, 10), (4, 999)] {
+        snapshots.save(sequence, b"", [vec![0; bytes]]).unwrap();
+    }
+    snapshots.remove_larger(3, 100).unwrap();
+    assert_eq!(snapshots.list().unwrap(), [2, 3, 4]);
+}

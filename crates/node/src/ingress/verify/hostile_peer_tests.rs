@@ -94,6 +94,7 @@ impl Fixture {
         let domain = *authenticator.domain();
         let ((core_replicas, core), (core_clients, _clients), (executor, questions)) = (bounded(4096), bounded(4096), bounded(64));
         let ingress = Ingress {
+            service_queries: crossbeam_channel::bounded(1).0,
             authenticator,
             relays: Authenticator::with_memory(genesis.clone(), 1000),
             views: Authenticator::with_memory(genesis.clone(), 1000),

@@ -1,4 +1,4 @@
-//! Metrics for the process, CPU time by stage, queues, the disk and the log.
+//! Metrics for the process, CPU time by stage, queues, the store, the disk and the log.
 
 use crate::escape::escape_lines;
 use crate::shared::MAX_JOURNAL_BACKLOG_BYTES;
@@ -14,6 +14,7 @@ use std::time::UNIX_EPOCH;
 pub fn write(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     process_metrics(inspector, writer)?;
     stages(inspector, writer)?;
+    store(inspector, writer)?;
     disk(inspector, writer)?;
     log_lines(writer)
 }
@@ -54,6 +55,13 @@ fn stages(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     writer.gauges("pbft_queue_length", "Items in a queue between threads.", lengths)?;
     let limits = queues().map(|queue| (vec![("queue", queue.name)], queue.limit));
     writer.gauges("pbft_queue_limit", "Capacity of a queue between threads.", limits)
+}
+
+fn store(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
+    let usage = inspector.shared.meters.usage.get().unwrap_or_default();
+    writer.gauge("pbft_store_bytes", "Bytes of the state that count towards the quota.", usage.bytes)?;
+    writer.gauge("pbft_store_quota_bytes", "The quota on the state; 0 if the service has none.", usage.quota)?;
+    writer.gauge("pbft_store_history_bytes", "Bytes of history, which has a budget of its own.", usage.history_bytes)
 }
 
 fn disk(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {

@@ -7,6 +7,9 @@ use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use pbft_message::{Request, RequestRefusal, Signed, Verified};
 
+/// The size limit of a clock report, in bytes (R25).
+const MAX_REPORT_BYTES: usize = 256;
+
 impl Replica {
     /// Handles a request that came directly from its client.
     pub fn handle_request(&mut self, now: Now, request: Verified<Signed<Request>>) -> Result<(), RequestRefusal> {
@@ -16,6 +19,7 @@ impl Replica {
         }
         // The request may have been verified in the previous epoch, under other limits.
         self.genesis().parameters.check_request(&request)?;
+        self.check_report_size(&request)?;
         let (client, timestamp) = (request.client, request.timestamp);
         let watch = !self.is_active_primary();
         let admitted =
@@ -26,6 +30,12 @@ impl Replica {
             Admitted::Waiting => {}
         }
         Ok(())
+    }
+
+    /// Keeps a faulty replica from filling the pool and the journals with requests of its own.
+    fn check_report_size(&self, request: &Signed<Request>) -> Result<(), RequestRefusal> {
+        let is_of_replica = || self.genesis().replicas.iter().any(|entry| entry.signing_key == request.client.0);
+        if request.size() > MAX_REPORT_BYTES && is_of_replica() { Err(RequestRefusal::Malformed) } else { Ok(()) }
     }
 
     /// Relays a request to the primary, or to all replicas if it is its client's lowest: backups run a timer only for that one
@@ -48,6 +58,7 @@ impl Replica {
 
     /// Handles a request relayed by another replica. It is watched, but not relayed again (R2).
     pub(crate) fn on_relayed_request(&mut self, request: Verified<Signed<Request>>) -> Result<(), Rejection> {
+        self.check_report_size(&request).map_err(|_| Rejection::RequestNotTaken)?;
         let watch = !self.is_active_primary();
         let result = self.requests.take(request, self.config.authenticator.request_domain(), self.now.monotonic, watch, true);
         result.map(|_| ()).map_err(|_| Rejection::RequestNotTaken)

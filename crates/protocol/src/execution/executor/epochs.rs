@@ -5,7 +5,7 @@ use crate::execution::cluster_state::check_versions;
 use crate::service::Service;
 use pbft_message::{
     Amendment, ChangeError, ClientStatus, ClusterAction, ClusterOperation, Configuration, Epoch, HandOff, Ready, Request,
-    SequenceNumber, SignatureList, codec,
+    SequenceNumber, ServiceSettings, SignatureList, codec,
 };
 use std::sync::Arc;
 
@@ -102,8 +102,15 @@ impl<S: Service> Executor<S> {
         self.genesis = self.configuration().amended().clone();
         self.clients.set_limits(&self.genesis.parameters);
         self.checkpoints.set_limits(&self.genesis.parameters);
-        if self.configuration().service_version() > 1 && self.check_versions().is_ok() {
-            self.service.set_version(self.cluster.configuration().service_version());
-        }
+        configure(&mut self.service, self.cluster.configuration());
+    }
+}
+
+/// Passes a configuration's version and quota to a service that implements that version.
+pub(super) fn configure(service: &mut impl Service, configuration: &Configuration) {
+    let ServiceSettings { version, quota_bytes } = configuration.service_settings();
+    if (2..=service.max_version()).contains(&version) {
+        service.set_version(version);
+        service.set_quota(quota_bytes);
     }
 }

@@ -4,6 +4,7 @@
 
 mod checkpoint;
 mod client_table;
+mod clock;
 mod executor;
 mod fixture;
 mod membership;

@@ -125,3 +125,16 @@ fn r14_a_pinned_state_is_served_for_as_long_as_it_is_pinned() {
     fixture.executor.pin([first].into());
     assert_eq!(fixture.executor.servable(), [fourth, fifth]);
 }
+
+#[test]
+fn r14_releasing_older_states_keeps_the_newest_and_the_pinned_ones() {
+    let mut fixture = Fixture::new();
+    let first = fixture.reach_stable().sequence;
+    fixture.executor.pin([first].into());
+    let [_, third] = std::array::from_fn(|_| fixture.reach_stable().sequence);
+    fixture.executor.release_older_states();
+    assert_eq!(fixture.executor.servable(), [first, third]);
+    fixture.executor.pin([].into());
+    fixture.executor.release_older_states();
+    assert_eq!(fixture.executor.servable(), [third]);
+}

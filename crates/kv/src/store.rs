@@ -1,0 +1,167 @@
+//! [`Store`], which sends commands, and [`Pages`], which reads a range of any size.
+
+use crate::{Error, Feed};
+use pbft_client::{Client, ClientError};
+use pbft_services::kv::{
+    Action, ActionResult, Command, LeaseId, LeaseInfo, Range, RangeEnd, RangeResult, Response, ResponseBody, StoreError,
+};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::time::sleep;
+
+/// The number of times that a command without effect is sent, and the pause in between.
+const ATTEMPTS: u32 = 8;
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// A client of the key-value store. Clones share the connections.
+#[derive(Clone)]
+pub struct Store {
+    client: Client,
+}
+
+impl Store {
+    /// Uses a connected client.
+    pub const fn new(client: Client) -> Self {
+        Self { client }
+    }
+
+    /// The underlying client.
+    pub const fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// Runs a command, at most once. Concurrent commands share requests. A write is repeated only after a refusal, never after an
+    /// unknown outcome. Read large ranges with [`pages`](Self::pages).
+    pub async fn execute(&self, command: &Command) -> Result<Response, Error> {
+        let mut result = self.send(command, is_range_read(command)).await;
+        if matches!(result, Err(Error::Store(StoreError::ResultTooLarge))) && !is_range_read(command) {
+            // Other commands may have used up the shared request's result limit.
+            result = self.send(command, true).await;
+        }
+        for _ in 1..ATTEMPTS {
+            match &result {
+                Err(Error::Store(StoreError::Busy | StoreError::ClockAhead)) => sleep(RETRY_PAUSE).await,
+                Err(Error::Client(ClientError::ResultGone(_))) if command.is_read() => {}
+                _ => break,
+            }
+            result = self.send(command, true).await;
+        }
+        result
+    }
+
+    async fn send(&self, command: &Command, alone: bool) -> Result<Response, Error> {
+        let result = if alone {
+            self.client.request(vec![command.encode()]).await?.results.into_iter().next().unwrap_or_default()
+        } else {
+            self.client.operation(command.encode()).await?.result
+        };
+        Ok(Response::decode(&result)?)
+    }
+
+    /// Reads a range page by page, all at one revision.
+    pub fn pages(&self, range: Range) -> Pages {
+        Pages { store: self.clone(), next: Some(range), first: None }
+    }
+
+    /// Reads a whole range into memory, at one revision.
+    pub async fn range(&self, range: Range) -> Result<RangeResult, Error> {
+        let (mut pages, mut entries, mut last) = (self.pages(range), Vec::new(), RangeResult::default());
+        while let Some(mut page) = pages.next().await? {
+            entries.append(&mut page.entries);
+            last = page;
+        }
+        Ok(RangeResult { entries, ..last })
+    }
+
+    /// The store's current revision.
+    pub async fn revision(&self) -> Result<u64, Error> {
+        Ok(self.execute(&Command::Status).await?.revision)
+    }
+
+    /// Creates a lease of `ttl` seconds; `id` 0 lets the store choose. Returns it with the store's revision.
+    pub async fn grant(&self, id: LeaseId, ttl: u64) -> Result<(LeaseInfo, u64), Error> {
+        self.lease(&Command::Grant { id, ttl, sent: wall_clock() }).await
+    }
+
+    /// Renews a lease. It then lasts at least its time to live from the start of this call, less the skew of the clocks.
+    pub async fn renew(&self, id: LeaseId) -> Result<(LeaseInfo, u64), Error> {
+        self.lease(&Command::Renew { id, sent: wall_clock() }).await
+    }
+
+    /// Describes a lease, with its keys if `keys` is set.
+    pub async fn time_to_live(&self, id: LeaseId, keys: bool) -> Result<(LeaseInfo, u64), Error> {
+        self.lease(&Command::TimeToLive { id, keys }).await
+    }
+
+    async fn lease(&self, command: &Command) -> Result<(LeaseInfo, u64), Error> {
+        match self.execute(command).await? {
+            Response { revision, body: ResponseBody::Lease(lease) } => Ok((lease, revision)),
+            _ => Err(Error::UnexpectedResult),
+        }
+    }
+
+    /// All events of all keys, from `revision` on. It may be a future revision.
+    pub fn feed(&self, revision: u64) -> Feed {
+        Feed::new(self.client.clone(), revision)
+    }
+}
+
+/// Whether the command reads a range that may fill a result. It gets a request of its own, so that it displaces no other result.
+fn is_range_read(command: &Command) -> bool {
+    matches!(command, Command::Action(Action::Range(range)) if range.keys.end != RangeEnd::Start && !range.count_only)
+}
+
+fn wall_clock() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| u64::try_from(time.as_micros()).unwrap_or(u64::MAX))
+}
+
+/// A read of a range in pages of at most `max_result_bytes`.
+pub struct Pages {
+    store: Store,
+    next: Option<Range>,
+    /// The store's revision and the count, as the first page reported them.
+    first: Option<(u64, u64)>,
+}
+
+impl Pages {
+    /// The next page, or `None` after the last. Each has the revision and count of the first. If that revision is compacted in
+    /// between, the read fails with [`StoreError::Compacted`].
+    pub async fn next(&mut self) -> Result<Option<RangeResult>, Error> {
+        let Some(range) = self.next.clone() else { return Ok(None) };
+        let ResponseBody::Actions(mut results) = self.store.execute(&range.clone().into()).await?.body else {
+            return Err(Error::UnexpectedResult);
+        };
+        let Some(ActionResult::Range(page)) = results.pop() else { return Err(Error::UnexpectedResult) };
+        let (revision, count) = *self.first.get_or_insert((page.revision, page.count));
+        self.next = page.is_partial.then(|| rest(range, &page));
+        Ok(Some(RangeResult { revision, count, ..page }))
+    }
+}
+
+/// The read of the entries that follow a partial page.
+fn rest(mut range: Range, page: &RangeResult) -> Range {
+    let read = page.entries.len() as u64;
+    range.revision = if range.revision == 0 { page.revision } else { range.revision };
+    range.limit = range.limit.saturating_sub(read);
+    match page.entries.last().filter(|_| range.sort.is_none()) {
+        // Restart at the last key, and skip only that one.
+        Some(last) => {
+            if range.keys.end == RangeEnd::Prefix {
+                range.keys.end = end_of_prefix(&range.keys.start);
+            }
+            (range.keys.start, range.offset) = (last.key.clone(), 1);
+        }
+        None => range.offset = range.offset.saturating_add(read),
+    }
+    range
+}
+
+fn end_of_prefix(prefix: &[u8]) -> RangeEnd {
+    let mut end = prefix.to_vec();
+    while let Some(last) = end.pop() {
+        if let Some(next) = last.checked_add(1) {
+            end.push(next);
+            return RangeEnd::before(end);
+        }
+    }
+    RangeEnd::Last
+}

@@ -1,0 +1,83 @@
+//! Tests of clock reports (R25).
+
+use super::fixture::{client, domain, entry, genesis, key};
+use crate::execution::{Executor, Ordered};
+use crate::service::{Context, RestoreError, Service, Snapshot};
+use pbft_message::*;
+use std::sync::Arc;
+
+/// Records the certified clocks, if it has deadlines.
+struct Clocks(Option<Vec<u64>>);
+
+impl Service for Clocks {
+    fn execute(&mut self, _context: &Context, _operation: &[u8]) -> Vec<u8> {
+        panic!("a report reached the service")
+    }
+
+    fn is_read(&self, _operation: &[u8]) -> bool {
+        true
+    }
+
+    fn uses_clock(&self) -> bool {
+        self.0.is_some()
+    }
+
+    fn advance_clock(&mut self, clock: u64, _time: u64) {
+        self.0.as_mut().unwrap().push(clock);
+    }
+
+    fn snapshot(&self) -> Arc<dyn Snapshot> {
+        Arc::new(Vec::new())
+    }
+
+    fn restore(&mut self, _chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
+        Ok(())
+    }
+}
+
+fn executor(clocks: Option<Vec<u64>>) -> Executor<Clocks> {
+    Executor::new(Arc::new(Genesis { operators: vec![entry(4)], ..genesis() }), Clocks(clocks))
+}
+
+fn replica(id: u64) -> ClientId {
+    ClientId(key(2 * id).public())
+}
+
+fn submit(executor: &mut Executor<Clocks>, key_number: u64, timestamp: u64, operation: &[u8]) -> Outcome {
+    let (genesis, key) = (executor.configuration().genesis().clone(), key(key_number));
+    let request = Request { client: ClientId(key.public()), timestamp: Timestamp(timestamp), operations: Blobs::new(&[operation]) };
+    let signed = sign_request(request, &domain(&genesis), &key);
+    let verified = Authenticator::new(genesis).verify_requests(vec![signed]).remove(0).unwrap();
+    let ordered =
+        Ordered { view: View(0), sequence: executor.executed().next(), body: Some(Batch::of_verified(0, vec![verified])) };
+    executor.execute(&ordered).unwrap().replies.remove(0).outcome
+}
+
+#[test]
+fn r25_the_certified_clock_is_the_second_highest_of_four_replicas_last_reports() {
+    let mut executor = executor(Some(vec![]));
+    for (id, timestamp) in [(0, 9000), (0, 9001), (1, 10), (2, 20), (3, 15), (0, 1), (2, 20)] {
+        submit(&mut executor, 2 * id, timestamp, b"clock");
+    }
+    assert_eq!(executor.into_service().0, Some(vec![10, 20, 20, 15]));
+}
+
+#[test]
+fn r25_replicas_may_report_only_to_a_service_with_deadlines() {
+    let mut without = executor(None);
+    assert_eq!(submit(&mut without, 0, 1, b"clock"), Outcome::Refused(RequestRefusal::UnknownClient));
+    assert_eq!([without.windows().len(), executor(Some(vec![])).windows().len()], [5, 9]);
+}
+
+#[test]
+fn r25_a_replica_is_not_a_client() {
+    let mut executor = executor(Some(vec![]));
+    let before = (executor.authorised(), executor.clients().collect::<Vec<_>>());
+    submit(&mut executor, 2, 7, b"clock");
+    assert_eq!((executor.authorised(), executor.clients().collect::<Vec<_>>()), before);
+    assert_eq!(executor.windows()[&replica(1)].admits(Timestamp(7)), crate::execution::Admission::Ordered);
+    let revoked = submit(&mut executor, 1008, 1, &MembershipOperation::Revoke { client: replica(1) }.encode());
+    let unknown = MembershipResult::Refused(MembershipError::Unknown(replica(1)));
+    assert_eq!(revoked, Outcome::Executed(Blobs::new(&[unknown.encode()])));
+    assert!(executor.authorised().contains_key(&client(4)));
+}

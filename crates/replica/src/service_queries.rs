@@ -1,0 +1,125 @@
+//! The clients' questions that wait for the service to have an answer (R26).
+
+use pbft_message::{Blob, ReplicaMessage, SequenceNumber};
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// The size limit of a question, in bytes.
+pub const MAX_QUESTION_BYTES: usize = 1024;
+/// The most questions that wait, in all and per asker. A further one displaces the oldest, whose client asks again.
+pub const MAX_WAITING_QUERIES: usize = 4096;
+const MAX_PER_ASKER: usize = 32;
+/// A question is dropped after this time. Clients repeat theirs sooner.
+const MAX_WAIT: Duration = Duration::from_secs(60);
+/// One poll stops answering after this many bytes, so that execution goes on in between (R19).
+const MAX_BYTES_PER_POLL: usize = 2 << 20;
+
+/// A client's question. `A` identifies its connection.
+#[derive(Clone, Debug)]
+pub struct ServiceQuery<A> {
+    /// The connection to answer on.
+    pub asker: A,
+    /// The query id.
+    pub query: u64,
+    /// The question.
+    pub question: Blob,
+}
+
+#[derive(Debug)]
+struct Waiting<A> {
+    query: ServiceQuery<A>,
+    since: Duration,
+    /// The last executed sequence number when the service last had no answer.
+    asked_at: Option<SequenceNumber>,
+}
+
+/// The waiting questions, oldest first.
+#[derive(Debug)]
+pub struct ServiceQueries<A> {
+    waiting: VecDeque<Waiting<A>>,
+}
+
+impl<A> Default for ServiceQueries<A> {
+    fn default() -> Self {
+        Self { waiting: VecDeque::new() }
+    }
+}
+
+impl<A: Copy + PartialEq> ServiceQueries<A> {
+    /// Adds a question at monotonic time `now`.
+    pub fn push(&mut self, now: Duration, query: ServiceQuery<A>) {
+        let is_own = |waiting: &Waiting<A>| waiting.query.asker == query.asker;
+        if self.waiting.iter().filter(|waiting| is_own(waiting)).count() >= MAX_PER_ASKER {
+            self.waiting.iter().position(is_own).and_then(|oldest| self.waiting.remove(oldest));
+        } else if self.waiting.len() >= MAX_WAITING_QUERIES {
+            self.waiting.pop_front();
+        }
+        self.waiting.push_back(Waiting { query, since: now, asked_at: None });
+    }
+
+    /// Whether [`poll`](Self::poll) has questions left to ask in the state after `executed`.
+    pub fn has_unasked(&self, executed: SequenceNumber) -> bool {
+        self.waiting.iter().any(|waiting| waiting.asked_at != Some(executed))
+    }
+
+    /// Asks the service each question that it has not seen in the state after `executed`, and returns the answers.
+    pub fn poll(
+        &mut self,
+        now: Duration,
+        executed: SequenceNumber,
+        ask: impl Fn(&[u8]) -> Option<Vec<u8>>,
+    ) -> Vec<(A, ReplicaMessage)> {
+        let (mut answers, mut bytes) = (Vec::new(), 0_usize);
+        self.waiting.retain_mut(|Waiting { query: ServiceQuery { asker, query, question }, since, asked_at }| {
+            if bytes < MAX_BYTES_PER_POLL
+                && asked_at.replace(executed) != Some(executed)
+                && let Some(answer) = ask(question)
+            {
+                bytes = bytes.saturating_add(answer.len());
+                answers.push((*asker, ReplicaMessage::ServiceAnswer { query: *query, answer: answer.into() }));
+                return false;
+            }
+            now.saturating_sub(*since) < MAX_WAIT
+        });
+        answers
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn queries(askers: impl IntoIterator<Item = u64>) -> ServiceQueries<u64> {
+        let mut queries = ServiceQueries::default();
+        for (query, asker) in (0..).zip(askers) {
+            queries.push(Duration::ZERO, ServiceQuery { asker, query, question: Blob::default() });
+        }
+        queries
+    }
+
+    fn answered(queries: &mut ServiceQueries<u64>, seconds: u64, executed: u64, bytes: Option<usize>) -> Vec<u64> {
+        let answers = queries.poll(Duration::from_secs(seconds), SequenceNumber(executed), |_| bytes.map(|bytes| vec![0; bytes]));
+        let id = |(_, message)| if let ReplicaMessage::ServiceAnswer { query, .. } = message { query } else { u64::MAX };
+        answers.into_iter().map(id).collect()
+    }
+
+    #[test]
+    fn r26_a_question_is_asked_again_after_a_batch_and_dropped_in_the_end() {
+        let mut waiting = queries([7]);
+        assert_eq!([answered(&mut waiting, 0, 1, None), answered(&mut waiting, 0, 1, Some(1))], [[]; 2]);
+        assert_eq!([answered(&mut waiting, 0, 2, Some(1)), answered(&mut waiting, 0, 3, Some(1))], [vec![0], vec![]]);
+        let mut waiting = queries([7]);
+        assert_eq!([answered(&mut waiting, 60, 1, None), answered(&mut waiting, 60, 2, Some(1))], [[]; 2]);
+    }
+
+    #[test]
+    fn r26_waiting_questions_and_the_bytes_per_poll_are_bounded() {
+        let expected: Vec<u64> = [0].into_iter().chain(9..=40).collect();
+        assert_eq!(answered(&mut queries([1].into_iter().chain([2; 40])), 0, 1, Some(1)), expected);
+        assert_eq!(answered(&mut queries(0..4100), 0, 1, Some(1)), (4..4100).collect::<Vec<_>>());
+        let mut waiting = queries(0..3);
+        assert_eq!(answered(&mut waiting, 0, 1, Some(1 << 20)), [0, 1]);
+        assert!(waiting.has_unasked(SequenceNumber(1)));
+        assert_eq!(answered(&mut waiting, 0, 1, Some(1 << 20)), [2]);
+    }
+}

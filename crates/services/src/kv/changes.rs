@@ -1,0 +1,12 @@
+//! The changes of one revision.
+
+use super::entries::StoredEntry;
+use std::sync::Arc;
+
+/// A put or deletion. A revision changes each key at most once, and deletes only keys that exist.
+#[derive(Clone, Debug)]
+pub(super) struct Change {
+    pub key: Arc<[u8]>,
+    /// The new entry, or `None` for a deletion.
+    pub entry: Option<StoredEntry>,
+}

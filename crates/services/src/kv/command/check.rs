@@ -1,0 +1,74 @@
+//! The checks of a command that do not depend on the store's contents.
+
+use super::{Action, Command, KeyRange, Operand, StoreError, Transaction};
+use crate::kv::RangeEnd;
+use crate::kv::limits::Limits;
+use std::collections::BTreeSet;
+
+/// The maximum number of conditions and actions in a transaction, with those nested in it.
+const MAX_TRANSACTION_PARTS: usize = 1 << 15;
+
+impl Command {
+    pub(in crate::kv) fn check(&self, limits: &Limits) -> Result<(), StoreError> {
+        match self {
+            Self::Action(action) => check_action(action, limits),
+            Self::Transaction(all) => check_transactions(all, limits),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn check_transactions(all: &[Transaction], limits: &Limits) -> Result<(), StoreError> {
+    if all.iter().map(|one| one.conditions.len().saturating_add(one.actions().count())).sum::<usize>() > MAX_TRANSACTION_PARTS {
+        return Err(StoreError::too_large("the number of conditions and actions in a transaction", MAX_TRANSACTION_PARTS));
+    }
+    let mut used = BTreeSet::new();
+    for (index, transaction) in all.iter().enumerate() {
+        for condition in &transaction.conditions {
+            check_keys(&condition.keys, limits)?;
+            if let Operand::Value(value) = &condition.operand {
+                check_value(value, limits)?;
+            }
+        }
+        for action in transaction.actions() {
+            match action {
+                Action::Nested(nested)
+                    if (index.saturating_add(1)..all.len()).contains(&(*nested as usize)) && used.insert(nested) => {}
+                action => check_action(action, limits)?,
+            }
+        }
+    }
+    if used.len().saturating_add(1) == all.len() { Ok(()) } else { Err(StoreError::Malformed) }
+}
+
+fn check_action(action: &Action, limits: &Limits) -> Result<(), StoreError> {
+    match action {
+        Action::Range(range) => check_keys(&range.keys, limits),
+        Action::Delete { keys, .. } => check_keys(keys, limits),
+        Action::Put(put) if put.key.is_empty() => Err(StoreError::EmptyKey),
+        Action::Put(put) => {
+            check_key_size(put.key.len(), limits)?;
+            put.value.iter().try_for_each(|value| check_value(value, limits))
+        }
+        Action::Nested(_) => Err(StoreError::Malformed),
+    }
+}
+
+/// A bound may be one byte longer than a key, so that a range can start or end just after the longest key.
+fn check_keys(keys: &KeyRange, limits: &Limits) -> Result<(), StoreError> {
+    let end = match &keys.end {
+        RangeEnd::Start if keys.start.is_empty() => return Err(StoreError::EmptyKey),
+        RangeEnd::Before(end) => end.len(),
+        _ => 0,
+    };
+    check_key_size(keys.start.len().max(end).saturating_sub(1), limits)
+}
+
+fn check_key_size(bytes: usize, limits: &Limits) -> Result<(), StoreError> {
+    if bytes > limits.key_bytes { Err(StoreError::too_large("the key's length in bytes", limits.key_bytes)) } else { Ok(()) }
+}
+
+fn check_value(value: &[u8], limits: &Limits) -> Result<(), StoreError> {
+    let maximum = limits.command_value_bytes;
+    if value.len() > maximum { Err(StoreError::too_large("the value's length in bytes", maximum)) } else { Ok(()) }
+}

@@ -1,0 +1,93 @@
+//! The reasons for refusing a command.
+
+use serde::{Deserialize, Serialize};
+
+/// The reason that a command was refused. A refused command changes no key and no lease.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+pub enum StoreError {
+    /// The cluster runs version 1 of the store.
+    #[error("this cluster's store has no history, leases or watches yet: its operators can run `pbft change version --service 2`")]
+    Unsupported,
+    /// The nested transactions do not form a tree.
+    #[error("each nested transaction must be used once, by an earlier one")]
+    Malformed,
+    /// A key is empty.
+    #[error("the key is empty: it needs at least one byte")]
+    EmptyKey,
+    /// A transaction would change a key twice.
+    #[error("a transaction may change a key only once")]
+    DuplicateKey,
+    /// A put keeps the value or lease of a key that does not exist.
+    #[error("there is no such key")]
+    KeyNotFound,
+    /// The lease does not exist.
+    #[error("there is no such lease: it may have expired")]
+    LeaseNotFound,
+    /// A lease with the requested id exists.
+    #[error("a lease with this id exists already")]
+    LeaseExists,
+    /// The time to live is above 9,000,000,000 seconds.
+    #[error("a lease's time to live may be at most 9000000000 seconds")]
+    TtlTooLarge,
+    /// The sender's clock is too far ahead of the cluster's. A retry succeeds if the primary's clock was the wrong one.
+    #[error("this machine's clock is more than 30 s ahead of the cluster's: set it correctly")]
+    ClockAhead,
+    /// The revision is no longer in the history.
+    #[error("the revision has been compacted: the history starts at revision {oldest}")]
+    Compacted {
+        /// The oldest available revision.
+        oldest: u64,
+    },
+    /// The revision does not exist yet.
+    #[error("the revision is in the future: the store is at revision {current}")]
+    FutureRevision {
+        /// The store's revision.
+        current: u64,
+    },
+    /// The command would take the store over its quota.
+    #[error("the store is full: its quota is {quota} bytes; delete keys, or have the operators run `pbft change quota`")]
+    NoSpace {
+        /// The quota in bytes.
+        quota: u64,
+    },
+    /// The result does not fit into the remainder of the request's `max_result_bytes`.
+    #[error("the result is too large: ask for fewer entries, or read the range outside a transaction")]
+    ResultTooLarge,
+    /// The client's earlier commands have used up its work budget for the batch. A retry may succeed.
+    #[error("this client's other commands have used up its share of work: try again")]
+    Busy,
+    /// A limit of the store was exceeded.
+    #[error("{limit} may be at most {maximum}")]
+    TooLarge {
+        /// A description of the limit.
+        limit: String,
+        /// The limit's value.
+        maximum: u64,
+    },
+}
+
+impl StoreError {
+    /// The error's machine-readable name.
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Unsupported => "OldStoreVersion",
+            Self::Malformed => "Malformed",
+            Self::EmptyKey => "EmptyKey",
+            Self::DuplicateKey => "DuplicateKey",
+            Self::KeyNotFound => "NoSuchKey",
+            Self::LeaseNotFound => "NoSuchLease",
+            Self::LeaseExists => "LeaseExists",
+            Self::ClockAhead => "ClockAhead",
+            Self::Compacted { .. } => "Compacted",
+            Self::FutureRevision { .. } => "FutureRevision",
+            Self::NoSpace { .. } => "NoSpace",
+            Self::Busy => "Busy",
+            Self::TtlTooLarge | Self::ResultTooLarge | Self::TooLarge { .. } => "TooLarge",
+        }
+    }
+
+    pub(in crate::kv) fn too_large(limit: &str, maximum: usize) -> Self {
+        Self::TooLarge { limit: limit.to_owned(), maximum: maximum as u64 }
+    }
+}

@@ -1,0 +1,270 @@
+//! The commands that clients send to a store of version 2.
+
+use crate::kv::{RangeEnd, Relation};
+use pbft_message::{Blob, codec};
+use serde::{Deserialize, Serialize};
+
+/// The first bytes of an encoded command. No [`Operation`](crate::kv::Operation) starts with them.
+const PREFIX: &[u8] = b"\xfe\xff\xff\xff";
+
+/// The id of a lease. 0 means none.
+pub type LeaseId = u64;
+
+/// A request to a store of version 2. A store of version 1 refuses it as malformed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Command {
+    /// One read or write.
+    Action(Action),
+    /// A transaction, followed by those nested in it. The list is flat, so decoding needs no recursion.
+    Transaction(Vec<Transaction>),
+    /// Discards the history before a revision.
+    Compact {
+        /// The oldest revision that stays readable.
+        revision: u64,
+    },
+    /// Creates a lease.
+    Grant {
+        /// The id, or 0 to let the store choose one.
+        id: LeaseId,
+        /// The time to live in seconds. Less than 2 becomes 2.
+        ttl: u64,
+        /// The sender's clock, in microseconds since 1970. The lease lasts at least `ttl` from then.
+        sent: u64,
+    },
+    /// Restarts a lease's time to live.
+    Renew {
+        /// The lease.
+        id: LeaseId,
+        /// The sender's clock, as in [`Command::Grant`].
+        sent: u64,
+    },
+    /// Ends a lease and deletes its keys in one revision.
+    Revoke {
+        /// The lease.
+        id: LeaseId,
+    },
+    /// Describes a lease.
+    TimeToLive {
+        /// The lease.
+        id: LeaseId,
+        /// Whether to list its keys.
+        keys: bool,
+    },
+    /// Lists all leases.
+    Leases,
+    /// Reports the store's revisions and size.
+    Status,
+}
+
+/// A read or write, alone or in a transaction.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Action {
+    /// Reads a range.
+    Range(Range),
+    /// Writes a key.
+    Put(Put),
+    /// Deletes a range.
+    Delete {
+        /// The keys.
+        keys: KeyRange,
+        /// Whether to return the deleted entries.
+        previous: bool,
+    },
+    /// Runs the transaction with this index in [`Command::Transaction`]. The index must be above that of the enclosing
+    /// transaction, and each may be used once.
+    Nested(u32),
+}
+
+/// A choice between two lists of actions. All conditions, nested ones too, see the state before the outermost transaction.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Transaction {
+    /// The conditions.
+    pub conditions: Vec<Condition>,
+    /// The actions to run if all conditions hold. Each sees the changes of earlier ones.
+    pub success: Vec<Action>,
+    /// The actions to run otherwise.
+    pub failure: Vec<Action>,
+}
+
+/// A comparison that every key in a range must satisfy. An empty range counts as one absent key, whose numbers are 0 and whose
+/// value satisfies nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Condition {
+    /// The keys.
+    pub keys: KeyRange,
+    /// The operator.
+    pub relation: Relation,
+    /// The field, and the value to compare it with.
+    pub operand: Operand,
+}
+
+/// A field of an entry, and the value to compare it with. Numbers are signed, as in etcd.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Operand {
+    /// The number of puts since the key was created.
+    Version(i64),
+    /// The revision that created the key.
+    CreateRevision(i64),
+    /// The revision that last changed the key.
+    ModRevision(i64),
+    /// The value, compared bytewise.
+    Value(Blob),
+    /// The lease.
+    Lease(i64),
+}
+
+/// A set of consecutive keys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyRange {
+    /// The inclusive lower bound.
+    pub start: Blob,
+    /// The end.
+    pub end: RangeEnd,
+}
+
+/// A write of one key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Put {
+    /// The key.
+    pub key: Blob,
+    /// The value, or `None` to keep that of the existing key.
+    pub value: Option<Blob>,
+    /// The lease (0 for none), or `None` to keep that of the existing key.
+    pub lease: Option<LeaseId>,
+    /// Whether to return the replaced entry.
+    pub previous: bool,
+}
+
+/// A read of a range.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Range {
+    /// The keys.
+    pub keys: KeyRange,
+    /// The revision to read at, or 0 for the current one.
+    pub revision: u64,
+    /// The maximum number of entries, or 0 for all.
+    pub limit: u64,
+    /// The number of entries to skip. A later page also skips counting, and reports a count of 0.
+    pub offset: u64,
+    /// The order, if it is not ascending by key.
+    pub sort: Option<Sort>,
+    /// Whether to omit the values.
+    pub keys_only: bool,
+    /// Whether to omit the entries.
+    pub count_only: bool,
+    /// The inclusive bounds on the entries' `mod_revision`.
+    pub mod_revisions: (u64, u64),
+    /// The inclusive bounds on the entries' `create_revision`.
+    pub create_revisions: (u64, u64),
+}
+
+/// The order of a range's entries. Ties stay in ascending order of keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sort {
+    /// The field to sort by.
+    pub field: SortField,
+    /// Whether the greatest comes first.
+    pub descending: bool,
+}
+
+/// A field by which entries are sorted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SortField {
+    /// The key.
+    Key,
+    /// The version.
+    Version,
+    /// The revision that created the key.
+    CreateRevision,
+    /// The revision that last changed the key.
+    ModRevision,
+    /// The value.
+    Value,
+}
+
+impl Command {
+    /// The canonical bytes, to be sent in a request.
+    pub fn encode(&self) -> Vec<u8> {
+        [PREFIX, &codec::encode(self)].concat()
+    }
+
+    /// Decodes a command, or returns `None` for any other bytes.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        codec::decode(bytes.strip_prefix(PREFIX)?).ok()
+    }
+
+    /// Whether the command is read-only in every state of the store.
+    pub fn is_read(&self) -> bool {
+        let is_read = |action: &Action| matches!(action, Action::Range(_) | Action::Nested(_));
+        match self {
+            Self::Action(action) => is_read(action),
+            Self::Transaction(all) => all.iter().flat_map(Transaction::actions).all(is_read),
+            Self::TimeToLive { .. } | Self::Leases | Self::Status => true,
+            Self::Compact { .. } | Self::Grant { .. } | Self::Renew { .. } | Self::Revoke { .. } => false,
+        }
+    }
+}
+
+impl From<Put> for Command {
+    fn from(put: Put) -> Self {
+        Self::Action(Action::Put(put))
+    }
+}
+
+impl From<Range> for Command {
+    fn from(range: Range) -> Self {
+        Self::Action(Action::Range(range))
+    }
+}
+
+impl Transaction {
+    pub(in crate::kv) fn actions(&self) -> impl Iterator<Item = &Action> {
+        self.success.iter().chain(&self.failure)
+    }
+}
+
+impl KeyRange {
+    /// One key.
+    pub fn key(key: impl AsRef<[u8]>) -> Self {
+        Self { start: key.as_ref().into(), end: RangeEnd::Start }
+    }
+
+    /// All keys with a prefix.
+    pub fn prefix(prefix: impl AsRef<[u8]>) -> Self {
+        Self { start: prefix.as_ref().into(), end: RangeEnd::Prefix }
+    }
+
+    /// Whether the range holds `key`.
+    pub fn contains(&self, key: &[u8]) -> bool {
+        key >= &*self.start && self.end.includes(&self.start, key)
+    }
+}
+
+impl Put {
+    /// Writes a value without a lease.
+    pub fn new(key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Self {
+        Self { key: key.as_ref().into(), value: Some(value.as_ref().into()), lease: Some(0), previous: false }
+    }
+}
+
+impl Range {
+    /// The bounds that admit every revision.
+    pub const ANY_REVISION: (u64, u64) = (0, u64::MAX);
+
+    /// Reads all current entries of `keys`, in order.
+    pub const fn new(keys: KeyRange) -> Self {
+        Self {
+            keys,
+            revision: 0,
+            limit: 0,
+            offset: 0,
+            sort: None,
+            keys_only: false,
+            count_only: false,
+            mod_revisions: Self::ANY_REVISION,
+            create_revisions: Self::ANY_REVISION,
+        }
+    }
+}

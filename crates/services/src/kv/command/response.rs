@@ -1,0 +1,112 @@
+//! The results of commands.
+
+use super::{LeaseId, StoreError};
+use crate::kv::Entry;
+use pbft_message::{Blob, codec};
+use pbft_protocol::service::Usage;
+use serde::{Deserialize, Serialize};
+
+/// The result of a command that succeeded.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Response {
+    /// The store's revision after the command.
+    pub revision: u64,
+    /// The part that depends on the command.
+    pub body: ResponseBody,
+}
+
+/// The part of a [`Response`] that depends on the command.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ResponseBody {
+    /// The result of an action, or those of a transaction: first its [`ActionResult::Transaction`], then one for each action that
+    /// ran, in order. A nested transaction's results follow its own entry in the same way.
+    Actions(Vec<ActionResult>),
+    /// The compaction or revocation took effect.
+    Done,
+    /// The lease that was granted, renewed or described.
+    Lease(LeaseInfo),
+    /// The ids of all leases, in ascending order.
+    Leases(Vec<LeaseId>),
+    /// The store's status.
+    Status {
+        /// The oldest readable revision, or 0 if nothing was compacted.
+        compacted: u64,
+        /// The number of keys.
+        keys: u64,
+        /// The number of leases.
+        leases: u64,
+        /// The store's size and quota.
+        usage: Usage,
+    },
+}
+
+/// The result of an action. `revision` is the store's revision after that action.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ActionResult {
+    /// The result of a read.
+    Range(RangeResult),
+    /// The result of a put.
+    Put {
+        /// The store's revision.
+        revision: u64,
+        /// The replaced entry, if there was one and it was asked for.
+        previous: Option<Entry>,
+    },
+    /// The result of a deletion.
+    Delete {
+        /// The store's revision.
+        revision: u64,
+        /// The number of keys deleted.
+        deleted: u64,
+        /// The deleted entries, if they were asked for.
+        previous: Vec<Entry>,
+    },
+    /// The start of a transaction's results.
+    Transaction {
+        /// Whether all conditions held.
+        succeeded: bool,
+        /// The number of actions in the branch that ran.
+        actions: u32,
+    },
+}
+
+/// The entries of a range.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RangeResult {
+    /// The store's revision, also for a read of an earlier one.
+    pub revision: u64,
+    /// The entries.
+    pub entries: Vec<Entry>,
+    /// The number of keys in the range, whatever the limit and the bounds on revisions.
+    pub count: u64,
+    /// Whether more entries follow.
+    pub more: bool,
+    /// Whether the result size limit, and not the requested limit, ended the page. Never set in a transaction.
+    pub is_partial: bool,
+}
+
+/// A lease.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeaseInfo {
+    /// Its id.
+    pub id: LeaseId,
+    /// The time to live that was granted, in seconds.
+    pub granted_ttl: u64,
+    /// The whole seconds left.
+    pub ttl: u64,
+    /// Its keys in ascending order, if they were asked for.
+    pub keys: Vec<Blob>,
+}
+
+impl Response {
+    /// Decodes the result of a command.
+    pub fn decode(bytes: &[u8]) -> Result<Self, StoreError> {
+        if bytes.is_empty() {
+            return Err(StoreError::ResultTooLarge);
+        }
+        // Version 1 answers `KvResult::Error`, whose tag is neither `Ok` nor `Err`.
+        codec::decode(bytes).unwrap_or(Err(StoreError::Unsupported))
+    }
+}

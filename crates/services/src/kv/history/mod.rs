@@ -1,0 +1,211 @@
+//! The store's history: a log of changes by revision, with an index by key that each replica rebuilds for itself.
+
+mod segment;
+
+pub(super) use segment::{Record, Segment};
+
+use super::entries::StoredEntry;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound;
+use std::sync::Arc;
+
+/// The number of chunks that hold segments. Segment n is in slot n modulo this.
+pub(super) const HISTORY_CHUNKS: u32 = 768;
+/// A segment of this size takes no more records. The largest budget then needs fewer than [`HISTORY_CHUNKS`] segments.
+const SEGMENT_BYTES: u64 = 384 << 10;
+
+/// The history's budget in bytes under a quota.
+pub(super) fn budget(quota: u64) -> u64 {
+    (quota / 16).clamp(4 << 20, 256 << 20)
+}
+
+/// The extent of the history, as the state's header records it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Extent {
+    /// The oldest readable revision, or 0 if nothing was compacted.
+    pub compacted: u64,
+    /// The oldest revision whose events are kept: `compacted`, or the one after it.
+    pub oldest_event: u64,
+    /// The number of the first segment.
+    pub first_segment: u64,
+}
+
+/// The part of the history that is replicated state. A clone shares each segment until it changes.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Log {
+    pub extent: Extent,
+    /// No segment is empty.
+    segments: VecDeque<Arc<Segment>>,
+}
+
+impl Log {
+    /// The chunk in a slot; empty if the slot is unused.
+    pub fn chunk(&self, slot: u32) -> Vec<u8> {
+        let index = slot.saturating_add(HISTORY_CHUNKS).saturating_sub(self.slot(0)) % HISTORY_CHUNKS;
+        self.segments.get(index as usize).map(|segment| segment.encode()).unwrap_or_default()
+    }
+
+    fn slot(&self, index: usize) -> u32 {
+        let number = self.extent.first_segment.saturating_add(index as u64);
+        u32::try_from(number.checked_rem(HISTORY_CHUNKS.into()).unwrap_or(0)).unwrap_or(0)
+    }
+
+    fn record(&self, position: u64) -> Option<&Record> {
+        let segment = self.segments.get(self.segments.partition_point(|segment| segment.end() <= position))?;
+        segment.records.get(usize::try_from(position.checked_sub(segment.first)?).ok()?)
+    }
+
+    /// The position of the first record at or above `revision`, or the end.
+    fn position_of(&self, revision: u64) -> u64 {
+        let is_below = |record: &Record| record.revision < revision;
+        let index = self.segments.partition_point(|segment| segment.records.back().is_some_and(is_below));
+        let position = |segment: &Arc<Segment>| segment.first.saturating_add(segment.records.partition_point(is_below) as u64);
+        self.segments.get(index).map_or_else(|| self.end(), position)
+    }
+
+    fn end(&self) -> u64 {
+        self.segments.back().map_or(0, |segment| segment.end())
+    }
+}
+
+/// The revision and position of each of a key's records, oldest first.
+type Versions = VecDeque<(u64, u64)>;
+
+/// The log with its index.
+#[derive(Debug, Default)]
+pub(super) struct History {
+    log: Log,
+    index: BTreeMap<Arc<[u8]>, Versions>,
+    bytes: u64,
+    /// The slots that changed since the last call of `changed_slots`.
+    changed: BTreeSet<u32>,
+}
+
+impl History {
+    /// Rebuilds a history from the chunks of its slots.
+    pub fn restore(extent: Extent, mut chunks: Vec<Vec<u8>>) -> Result<Self, String> {
+        let mut history = Self { log: Log { extent, segments: VecDeque::new() }, ..Self::default() };
+        let first = (history.log.slot(0) as usize).min(chunks.len());
+        chunks.rotate_left(first);
+        for chunk in chunks.into_iter().take_while(|chunk| !chunk.is_empty()) {
+            history.start_segment();
+            Segment::decode_records(&chunk)?.into_iter().for_each(|record| history.append(record));
+        }
+        history.changed.clear();
+        Ok(history)
+    }
+
+    pub const fn log(&self) -> &Log {
+        &self.log
+    }
+
+    pub const fn extent(&self) -> Extent {
+        self.log.extent
+    }
+
+    pub const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub fn changed_slots(&mut self) -> BTreeSet<u32> {
+        std::mem::take(&mut self.changed)
+    }
+
+    pub fn push(&mut self, record: Record) {
+        if self.log.segments.back().is_none_or(|segment| segment.bytes >= SEGMENT_BYTES) {
+            self.start_segment();
+        }
+        self.append(record);
+    }
+
+    fn start_segment(&mut self) {
+        self.log.segments.push_back(Arc::new(Segment { first: self.log.end(), ..Segment::default() }));
+    }
+
+    fn append(&mut self, record: Record) {
+        self.changed.insert(self.log.slot(self.log.segments.len().saturating_sub(1)));
+        let Some(segment) = self.log.segments.back_mut().map(Arc::make_mut) else { return };
+        self.index.entry(record.key.clone()).or_default().push_back((record.revision, segment.end()));
+        self.bytes = self.bytes.saturating_add(record.size());
+        segment.bytes = segment.bytes.saturating_add(record.size());
+        segment.records.push_back(record);
+    }
+
+    /// The records from the `index`-th of `revision` on.
+    pub fn records_from(&self, revision: u64, index: u64) -> impl Iterator<Item = &Record> {
+        (self.log.position_of(revision).saturating_add(index)..self.log.end()).map_while(|position| self.log.record(position))
+    }
+
+    /// The key's entry at `revision`, if it has changed since. The inner `None` means that the key was absent.
+    pub fn overwritten(&self, key: &[u8], revision: u64) -> Option<Option<&StoredEntry>> {
+        self.first_after(self.index.get(key)?, revision)
+    }
+
+    /// [`overwritten`](Self::overwritten) for each key from `start` on that has records.
+    pub fn keys_from(&self, start: &[u8], revision: u64) -> impl Iterator<Item = (&[u8], Option<Option<&StoredEntry>>)> {
+        let keys = self.index.range::<[u8], _>((Bound::Included(start), Bound::Unbounded));
+        keys.map(move |(key, versions)| (&**key, self.first_after(versions, revision)))
+    }
+
+    fn first_after(&self, versions: &Versions, revision: u64) -> Option<Option<&StoredEntry>> {
+        let (_, position) = versions.get(versions.partition_point(|(changed, _)| *changed <= revision))?;
+        Some(self.log.record(*position)?.previous.as_ref())
+    }
+
+    /// Makes `revision` the oldest readable one. Its events stay, without the entries that they replaced.
+    pub fn compact(&mut self, revision: u64) {
+        self.drop_below(revision);
+        self.log.extent.compacted = revision;
+        for index in 0..self.log.segments.len() {
+            let slot = self.log.slot(index);
+            let is_affected = |segment: &&mut Arc<Segment>| segment.records.front().is_some_and(|first| first.revision == revision);
+            let Some(segment) = self.log.segments.get_mut(index).filter(is_affected).map(Arc::make_mut) else { break };
+            let records = segment.records.iter_mut().take_while(|record| record.revision == revision);
+            let freed: u64 = records.filter_map(|record| record.previous.take()).map(|entry| entry.encoding().len() as u64).sum();
+            segment.bytes = segment.bytes.saturating_sub(freed);
+            self.bytes = self.bytes.saturating_sub(freed);
+            self.changed.insert(slot);
+        }
+    }
+
+    /// Discards all events, and all revisions before `current`.
+    pub fn clear(&mut self, current: u64) {
+        self.drop_below(current.saturating_add(1));
+        self.log.extent.compacted = current;
+    }
+
+    /// Compacts as little as makes the history fit.
+    pub fn shrink(&mut self, budget: u64, current: u64) {
+        while self.bytes > budget || self.log.segments.len() > HISTORY_CHUNKS as usize {
+            let oldest = self.records_from(0, 0).next().map_or(current, |record| record.revision);
+            match self.log.extent.compacted {
+                compacted if compacted >= current => self.clear(current),
+                compacted => self.compact(oldest.max(compacted.saturating_add(1))),
+            }
+        }
+    }
+
+    fn drop_below(&mut self, revision: u64) {
+        self.log.extent.oldest_event = self.log.extent.oldest_event.max(revision);
+        let is_below = |segment: &&mut Arc<Segment>| segment.records.front().is_some_and(|first| first.revision < revision);
+        loop {
+            let slot = self.log.slot(0);
+            let Some(segment) = self.log.segments.front_mut().filter(is_below).map(Arc::make_mut) else { return };
+            self.changed.insert(slot);
+            while let Some(record) = segment.records.pop_front_if(|record| record.revision < revision) {
+                segment.first = segment.first.saturating_add(1);
+                segment.bytes = segment.bytes.saturating_sub(record.size());
+                self.bytes = self.bytes.saturating_sub(record.size());
+                let versions = self.index.get_mut(&record.key);
+                if versions.is_some_and(|versions| versions.pop_front().is_some() && versions.is_empty()) {
+                    self.index.remove(&record.key);
+                }
+            }
+            if segment.records.is_empty() {
+                self.log.segments.pop_front();
+                self.log.extent.first_segment = self.log.extent.first_segment.saturating_add(1);
+            }
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Granting, renewing and expiring leases (R25).
+//!
+//! A faulty primary controls the agreed time within wide limits. A deadline is therefore counted from the latest of the agreed
+//! time, the certified clock and the renewer's own clock, and only the certified clock can reach it.
+
+mod table;
+
+pub(super) use table::{LEASE_CHUNKS, LeaseBuckets, Leases};
+
+use super::changes::Change;
+use super::state::{LEASE_BYTES, State};
+use super::{LeaseId, LeaseInfo, StoreError};
+use pbft_crypto::Digest;
+use serde::{Deserialize, Serialize};
+use table::Lease;
+
+const SECOND: u64 = 1_000_000;
+const MIN_TTL: u64 = 2;
+const MAX_TTL: u64 = 9_000_000_000;
+/// The most leases. A list of all then fits into a result of the default size.
+const MAX_LEASES: usize = 250_000;
+/// The most keys of one lease, which bounds the work of its expiry.
+pub(super) const MAX_LEASE_KEYS: usize = 100_000;
+/// The furthest that a sender's clock may be ahead, in microseconds. A wrong clock then prolongs a lease by at most this.
+const MAX_CLOCK_LEAD: u64 = 30 * SECOND;
+/// A lease that is found this long after its deadline, in microseconds, fell due during an outage.
+const OVERDUE: u64 = SECOND;
+/// The longest grace after an outage, in seconds.
+const MAX_GRACE: u64 = 60;
+/// One clock report stops expiring leases after this many leases and keys.
+const MAX_EXPIRED_PER_REPORT: usize = 5000;
+
+/// The part of the state's header that concerns leases.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct LeaseClock {
+    /// The last time that the clock of a correct replica is known to have passed.
+    certified: u64,
+    /// Whether a sender's clock seemed ahead. The agreed time may be the one that lags, so clock reports are wanted.
+    is_doubted: bool,
+    /// The number of ids that the store has chosen.
+    chosen_ids: u64,
+}
+
+impl State {
+    pub(super) fn grant(&mut self, id: LeaseId, ttl: u64, sent: u64, time: u64) -> Result<LeaseInfo, StoreError> {
+        if ttl > MAX_TTL {
+            return Err(StoreError::TtlTooLarge);
+        }
+        if self.leases.get(id).is_some() {
+            return Err(StoreError::LeaseExists);
+        }
+        if self.leases.len() >= MAX_LEASES {
+            return Err(StoreError::too_large("the number of leases", MAX_LEASES));
+        }
+        self.check_quota(LEASE_BYTES)?;
+        let start = self.start_of_ttl(sent, time)?;
+        let id = if id == 0 { self.choose_id(time) } else { id };
+        Ok(self.start_lease(id, ttl.max(MIN_TTL), start))
+    }
+
+    pub(super) fn renew(&mut self, id: LeaseId, sent: u64, time: u64) -> Result<LeaseInfo, StoreError> {
+        let Lease { ttl, .. } = self.leases.get(id).ok_or(StoreError::LeaseNotFound)?;
+        let start = self.start_of_ttl(sent, time)?;
+        Ok(self.start_lease(id, ttl, start))
+    }
+
+    /// A stamp that is too far ahead is refused and not clamped: under a primary that holds the agreed time back, a clamped
+    /// deadline would come before the one that the holder relies on.
+    fn start_of_ttl(&mut self, sent: u64, time: u64) -> Result<u64, StoreError> {
+        let now = time.max(self.clock.certified);
+        if sent > now.saturating_add(MAX_CLOCK_LEAD) {
+            self.clock.is_doubted = true;
+            return Err(StoreError::ClockAhead);
+        }
+        Ok(now.max(sent))
+    }
+
+    fn start_lease(&mut self, id: LeaseId, ttl: u64, start: u64) -> LeaseInfo {
+        // Renewals may be ordered out of turn, and a late old one must not shorten the lease.
+        let earlier = self.leases.get(id).filter(|lease| !lease.had_grace).map_or(0, |lease| lease.deadline);
+        let deadline = start.saturating_add(ttl.saturating_mul(SECOND)).max(earlier);
+        self.leases.put(id, Lease { ttl, deadline, had_grace: false });
+        LeaseInfo { id, granted_ttl: ttl, ttl, keys: Vec::new() }
+    }
+
+    /// An unused id that is positive as a signed number, as etcd's clients expect.
+    fn choose_id(&mut self, time: u64) -> LeaseId {
+        loop {
+            self.clock.chosen_ids = self.clock.chosen_ids.wrapping_add(1);
+            let digest = Digest::of("pbft kv lease", &[&time.to_le_bytes(), &self.clock.chosen_ids.to_le_bytes()]);
+            let id = digest.as_bytes().first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes) / 2);
+            if id != 0 && self.leases.get(id).is_none() {
+                return id;
+            }
+        }
+    }
+
+    pub(super) fn revoke(&mut self, id: LeaseId) -> Result<(), StoreError> {
+        self.leases.get(id).ok_or(StoreError::LeaseNotFound)?;
+        self.end_lease(id);
+        Ok(())
+    }
+
+    fn end_lease(&mut self, id: LeaseId) {
+        self.commit(self.leases.keys(id).map(|key| Change { key: key.clone(), entry: None }).collect());
+        self.leases.remove(id);
+    }
+
+    /// Describes a lease, without its keys.
+    pub(super) fn time_to_live(&self, id: LeaseId, time: u64) -> Result<LeaseInfo, StoreError> {
+        let Lease { ttl, deadline, .. } = self.leases.get(id).ok_or(StoreError::LeaseNotFound)?;
+        let left = deadline.saturating_sub(time.max(self.clock.certified)) / SECOND;
+        Ok(LeaseInfo { id, granted_ttl: ttl, ttl: left.min(ttl), keys: Vec::new() })
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<u64> {
+        if self.clock.is_doubted { Some(0) } else { self.leases.earliest().map(|(_, lease)| lease.deadline) }
+    }
+
+    /// Expires the leases that are due at the certified `clock`, each in its own revision.
+    pub(super) fn advance_clock(&mut self, clock: u64, time: u64) {
+        // Until f + 1 replicas have reported anew, the clock stands still and the doubt remains.
+        self.clock.is_doubted &= clock == self.clock.certified;
+        self.clock.certified = clock;
+        let (now, mut work) = (clock.max(time), 0_usize);
+        while work < MAX_EXPIRED_PER_REPORT
+            && let Some((id, lease)) = self.leases.earliest().filter(|(_, lease)| lease.deadline <= clock)
+        {
+            work = work.saturating_add(self.leases.key_count(id)).saturating_add(1);
+            if lease.had_grace || now <= lease.deadline.saturating_add(OVERDUE) {
+                self.end_lease(id);
+            } else {
+                // The holder may have been unable to renew.
+                let deadline = now.saturating_add(lease.ttl.min(MAX_GRACE).saturating_mul(SECOND));
+                self.leases.put(id, Lease { deadline, had_grace: true, ..lease });
+            }
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! The store's contents, and the one place that changes its entries.
+
+use super::changes::Change;
+use super::entries::StoredEntry;
+use super::history::{self, History, Record};
+use super::leases::{LeaseClock, Leases};
+use super::snapshot::chunk_of;
+use super::table::Table;
+use super::{Cursor, Event, EventPage, StoreError};
+use pbft_message::{Blob, DEFAULT_QUOTA_BYTES, codec};
+use pbft_protocol::service::Usage;
+use std::collections::BTreeSet;
+
+/// The memory of an entry beyond its value and two copies of its key.
+const ENTRY_OVERHEAD: u64 = 128;
+/// The bytes that a lease counts towards the quota.
+pub(super) const LEASE_BYTES: u64 = 128;
+/// A page of events ends once it has this size.
+const EVENT_PAGE_BYTES: usize = 256 << 10;
+
+/// The entries, and in version 2 also the history and the leases.
+#[derive(Debug)]
+pub(super) struct State {
+    pub revision: u64,
+    pub entries: Table,
+    pub is_version_2: bool,
+    pub history: History,
+    pub leases: Leases,
+    pub clock: LeaseClock,
+    /// The epoch's quota, which the chunks do not hold.
+    pub quota: u64,
+    /// The bytes that the entries count towards the quota.
+    entry_bytes: u64,
+    /// The header and bucket chunks modified since the last call of `changed_chunks`.
+    pub changed: BTreeSet<u32>,
+}
+
+/// The bytes that an entry counts towards the quota.
+fn quota_bytes(entry: &StoredEntry) -> u64 {
+    (entry.key().len().saturating_mul(2).saturating_add(entry.view().value.len()) as u64).saturating_add(ENTRY_OVERHEAD)
+}
+
+impl State {
+    /// A state of version 1.
+    pub fn new(revision: u64, entries: Table) -> Self {
+        Self {
+            revision,
+            entry_bytes: entries.iter().map(quota_bytes).sum(),
+            entries,
+            is_version_2: false,
+            history: History::default(),
+            leases: Leases::default(),
+            clock: LeaseClock::default(),
+            quota: DEFAULT_QUOTA_BYTES,
+            changed: BTreeSet::new(),
+        }
+    }
+
+    pub fn usage(&self) -> Usage {
+        let bytes = self.entry_bytes.saturating_add(LEASE_BYTES.saturating_mul(self.leases.len() as u64));
+        Usage { bytes, quota: self.quota, history_bytes: self.history.bytes() }
+    }
+
+    /// Refuses growth beyond the quota. Anything that does not grow the store passes, even above the quota.
+    pub fn check_quota(&self, growth: u64) -> Result<(), StoreError> {
+        let fits = growth == 0 || !self.is_version_2 || self.usage().bytes.saturating_add(growth) <= self.quota;
+        if fits { Ok(()) } else { Err(StoreError::NoSpace { quota: self.quota }) }
+    }
+
+    /// The net bytes that the changes add to the quota's count, or 0.
+    pub fn growth(&self, changes: &[Change]) -> u64 {
+        let added: u64 = changes.iter().filter_map(|change| change.entry.as_ref()).map(quota_bytes).sum();
+        // The lookups are needed only near the quota.
+        if self.check_quota(added).is_ok() {
+            return added;
+        }
+        added.saturating_sub(changes.iter().filter_map(|change| self.entries.get(&change.key)).map(quota_bytes).sum())
+    }
+
+    /// Applies the changes as the next revision. Without changes, the revision stays.
+    pub fn commit(&mut self, changes: Vec<Change>) {
+        if changes.is_empty() {
+            return;
+        }
+        self.revision = self.revision.saturating_add(1);
+        self.changed.insert(0);
+        for Change { key, entry } in changes {
+            let (bucket, previous) = match &entry {
+                Some(entry) => self.entries.put(entry),
+                None => self.entries.remove(&key),
+            };
+            self.changed.insert(chunk_of(bucket));
+            let [removed, added] = [&previous, &entry].map(|entry| entry.as_ref().map_or(0, quota_bytes));
+            self.entry_bytes = self.entry_bytes.saturating_add(added).saturating_sub(removed);
+            if self.is_version_2 {
+                let [from, to] = [&previous, &entry].map(|entry| entry.as_ref().map_or(0, |entry| entry.view().lease));
+                self.leases.move_key(&key, from, to);
+                self.history.push(Record { revision: self.revision, key, previous });
+            }
+        }
+        self.history.shrink(history::budget(self.quota), self.revision);
+    }
+
+    /// Checks that `revision` can be read; 0 stands for the current one.
+    pub fn check_readable(&self, revision: u64) -> Result<(), StoreError> {
+        let oldest = self.history.extent().compacted;
+        match revision {
+            _ if revision > self.revision => Err(StoreError::FutureRevision { current: self.revision }),
+            1.. if revision < oldest => Err(StoreError::Compacted { oldest }),
+            _ => Ok(()),
+        }
+    }
+
+    pub fn compact(&mut self, revision: u64) -> Result<(), StoreError> {
+        let oldest = self.history.extent().compacted;
+        if oldest > 0 && revision <= oldest {
+            return Err(StoreError::Compacted { oldest });
+        }
+        self.check_readable(revision)?;
+        self.history.compact(revision);
+        Ok(())
+    }
+
+    /// The events from `cursor` on, or `None` if there are none yet.
+    pub fn events(&self, cursor: Cursor) -> Option<EventPage> {
+        let oldest = self.history.extent().oldest_event;
+        if cursor.revision < oldest {
+            return Some(EventPage::Compacted { oldest });
+        }
+        let mut records = self.history.records_from(cursor.revision, cursor.index).peekable();
+        let (mut events, mut bytes) = (Vec::new(), 0_usize);
+        while bytes < EVENT_PAGE_BYTES
+            && let Some(Record { revision, key, previous }) = records.next()
+        {
+            let entry = self.history.overwritten(key, *revision).unwrap_or_else(|| self.entries.get(key));
+            let event = Event {
+                revision: *revision,
+                key: Blob::from(&**key),
+                entry: entry.and_then(StoredEntry::entry),
+                previous: previous.as_ref().and_then(StoredEntry::entry),
+                ends_revision: records.peek().is_none_or(|next| next.revision > *revision),
+            };
+            bytes = bytes.saturating_add(codec::encoded_size(&event));
+            events.push(event);
+        }
+        (!events.is_empty()).then_some(EventPage::Events(events))
+    }
+}

@@ -1,0 +1,87 @@
+//! Runs the commands of version 2.
+
+use super::KeyValueStore;
+use crate::kv::evaluate::{DELETE_WORK, Evaluated, Evaluation, Work};
+use crate::kv::limits::BUCKET_LIMIT;
+use crate::kv::{Command, LeaseId, LeaseInfo, Response, ResponseBody, StoreError};
+use pbft_message::Blob;
+use pbft_protocol::service::Context;
+
+/// The work that one client's consecutive commands may cost in a batch (R19): about a second.
+const MAX_WORK: u64 = 64_000_000;
+/// The work that a command may cost even after that, which is enough for one on a few keys.
+const MIN_WORK: u64 = 1024;
+/// An upper bound on the encoded size of a response without its lists.
+const RESPONSE_BYTES: usize = 80;
+
+impl KeyValueStore {
+    /// Runs a command. A response has at most `context.max_result_bytes` bytes.
+    pub(super) fn run_command(&mut self, context: &Context, command: &Command) -> Result<Response, StoreError> {
+        command.check(&self.limits)?;
+        let remaining = context.max_result_bytes.checked_sub(RESPONSE_BYTES).ok_or(StoreError::ResultTooLarge)?;
+        let work = Work::new(MAX_WORK.saturating_sub(self.work).max(MIN_WORK));
+        let body = self.dispatch(command, context.time, &work, remaining);
+        let is_first = self.work == 0;
+        self.work = self.work.saturating_add(work.done());
+        match body {
+            Err(StoreError::Busy) if is_first => Err(StoreError::TooLarge {
+                limit: "the work of one command (1 per key counted, 33 per key read, 129 per key deleted)".to_owned(),
+                maximum: MAX_WORK,
+            }),
+            body => Ok(Response { revision: self.state.revision, body: body? }),
+        }
+    }
+
+    fn dispatch(&mut self, command: &Command, time: u64, work: &Work, remaining: usize) -> Result<ResponseBody, StoreError> {
+        let afford = |units: u64| if work.add(units) { Ok(()) } else { Err(StoreError::Busy) };
+        let state = &mut self.state;
+        match *command {
+            Command::Action(ref action) => {
+                let evaluated = Evaluation::new(state, work, remaining).action(action);
+                self.finish(evaluated)
+            }
+            Command::Transaction(ref all) => {
+                let evaluated = Evaluation::new(state, work, remaining).transaction(all);
+                self.finish(evaluated)
+            }
+            Command::Compact { revision } => state.compact(revision).map(|()| ResponseBody::Done),
+            Command::Grant { id, ttl, sent } => state.grant(id, ttl, sent, time).map(ResponseBody::Lease),
+            Command::Renew { id, sent } => state.renew(id, sent, time).map(ResponseBody::Lease),
+            Command::Revoke { id } => {
+                afford(DELETE_WORK.saturating_mul(state.leases.key_count(id) as u64))?;
+                state.revoke(id).map(|()| ResponseBody::Done)
+            }
+            Command::TimeToLive { id, keys: false } => state.time_to_live(id, time).map(ResponseBody::Lease),
+            Command::TimeToLive { id, keys: true } => {
+                afford(8_u64.saturating_mul(state.leases.key_count(id) as u64))?;
+                let lease = state.time_to_live(id, time)?;
+                Ok(ResponseBody::Lease(LeaseInfo { keys: self.keys_of(id, remaining)?, ..lease }))
+            }
+            Command::Leases if state.leases.len().saturating_mul(8) > remaining => Err(StoreError::ResultTooLarge),
+            Command::Leases => Ok(ResponseBody::Leases(state.leases.ids())),
+            Command::Status => Ok(ResponseBody::Status {
+                compacted: state.history.extent().compacted,
+                keys: state.entries.len() as u64,
+                leases: state.leases.len() as u64,
+                usage: state.usage(),
+            }),
+        }
+    }
+
+    fn finish(&mut self, evaluated: Evaluated) -> Result<ResponseBody, StoreError> {
+        let (results, changes) = evaluated?;
+        self.state.check_quota(self.state.growth(&changes))?;
+        if !self.fits_buckets(&changes) {
+            return Err(StoreError::TooLarge { limit: BUCKET_LIMIT.to_owned(), maximum: self.limits.bucket_bytes });
+        }
+        self.state.commit(changes);
+        Ok(ResponseBody::Actions(results))
+    }
+
+    fn keys_of(&self, id: LeaseId, max_bytes: usize) -> Result<Vec<Blob>, StoreError> {
+        if self.state.leases.keys(id).map(|key| key.len().saturating_add(8)).sum::<usize>() > max_bytes {
+            return Err(StoreError::ResultTooLarge);
+        }
+        Ok(self.state.leases.keys(id).map(|key| Blob::from(&**key)).collect())
+    }
+}
