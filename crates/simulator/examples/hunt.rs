@@ -1,10 +1,10 @@
-//! `hunt FIRST COUNT [twins|membership]`: runs up to COUNT seeds or Twins scenarios from FIRST, on all cores, until one fails.
+//! `hunt FIRST COUNT [twins|membership|store]`: runs up to COUNT seeds or Twins scenarios from FIRST, on all cores, until one fails.
 //!
 //! Prints the number of seeds that it took and the violated invariant. Exits with 1 if none failed. The mutation tests use it: see
 //! mutants/README.md.
 
 #![allow(clippy::unwrap_used, reason = "a tool for tests")]
-use pbft_simulator::{Options, Violation, run, run_membership, run_twins};
+use pbft_simulator::{Options, Violation, run, run_membership, run_store, run_twins};
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -31,6 +31,7 @@ fn main() -> ExitCode {
             let outcome = match kind {
                 "twins" => run_twins(seed, false),
                 "membership" => run_membership(seed, false),
+                "store" => run_store(seed, false),
                 _ => run(seed, &options, false),
             };
             if let Some(violation) = outcome.violation {

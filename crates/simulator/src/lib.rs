@@ -3,8 +3,8 @@
 //! It runs the daemon's real replica, journal, executor, service and client session. One seed determines time, network, disks,
 //! crashes and Byzantine behaviour. [`run()`] runs one seed and is the place to start reading: `plan` draws the configuration,
 //! `world` simulates the cluster, `faults` disturbs it, `checks` verifies invariants after each event, and `scenarios` tests the
-//! cluster once the faults have stopped. `twins` replaces random faults with enumerated partitions, and `membership` changes
-//! the replicas during a run.
+//! cluster once the faults have stopped. `twins` replaces random faults with enumerated partitions. `membership` changes
+//! the replicas during a run and `store` tests watches, leases and locks; both use the smaller world in `cluster`.
 
 #![allow(
     clippy::unwrap_used,
@@ -17,6 +17,7 @@
 
 mod campaign;
 mod checks;
+mod cluster;
 mod faults;
 mod genesis;
 mod membership;
@@ -25,6 +26,7 @@ mod plan;
 mod run;
 mod scenarios;
 mod service;
+mod store;
 mod twins;
 mod world;
 
@@ -33,4 +35,5 @@ pub use checks::{Invariant, Violation};
 pub use membership::run_membership;
 pub use options::{Fault, Options, UnknownFault};
 pub use run::{Outcome, run};
+pub use store::run_store;
 pub use twins::{Round, TwinsScenario, run_twins, scenario_count};

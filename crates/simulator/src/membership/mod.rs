@@ -1,47 +1,57 @@
 //! Runs in which the membership changes (R22), amid crashes, lost messages, isolated replicas and a liar.
-//!
-//! The world of the other runs identifies a replica by its id, which means nothing across epochs. This one identifies it by its
-//! key. It runs the same real components: the core, the journal, recovery, execution, routing and the client's session.
 
-mod attacks;
-mod checks;
-mod clients;
-mod machine;
-mod operator;
+mod increments;
 mod service;
-mod world;
 
-use crate::checks::{Invariant, Violation};
+use crate::cluster::{World, genesis};
 use crate::run::Outcome;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use world::World;
+use increments::Increments;
+use pbft_message::Parameters;
+use pbft_random::Rng;
+
+/// The number of clients. The first submits changes, and the others increments.
+const CLIENTS: u32 = 3;
 
 /// Runs one seed with changes of membership. With `verbose`, the outcome includes a readable trace.
 pub fn run_membership(seed: u64, verbose: bool) -> Outcome {
-    let mut world = World::new(seed, verbose);
-    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| world.run())) {
-        let detail = panic.downcast_ref::<String>().cloned().unwrap_or_else(|| "panic without a message".to_owned());
-        world.checks.violation.get_or_insert(Violation { invariant: Invariant::NoPanic, detail });
-    }
-    let (hash, events) = (world.trace.hash(), world.trace.events());
-    Outcome { seed, hash, events, violation: world.checks.violation, lines: world.trace.into_lines() }
+    draw_world(seed, verbose).into_outcome(seed, run_phases)
+}
+
+fn draw_world(seed: u64, verbose: bool) -> World<Increments> {
+    let mut rng = Rng::new(seed);
+    let (replicas, checkpoint_interval) = (rng.pick(&[4, 4, 4, 5, 6]), rng.pick(&[1, 2, 4, 8]));
+    let parameters = Parameters { checkpoint_interval, log_window: 16, requests_in_flight: 4, ..Parameters::default() };
+    let liar = rng.percent(70).then(|| rng.below(replicas.into()) as u32);
+    let genesis = genesis("membership", replicas, CLIENTS, parameters);
+    World::new(Increments::new(CLIENTS as usize), genesis, liar.as_slice(), rng, verbose)
+}
+
+fn run_phases(world: &mut World<Increments>) {
+    world.start_all();
+    let end = world.rng.micros(4_000_000, 12_000_000);
+    while world.changes_left > 0 && world.step(end) {}
+    let end = world.now + world.rng.micros(0, 1_000_000);
+    while world.step(end) {}
+    world.heal();
+    Increments::expect_exact_counts(world);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::Situation;
     use std::collections::BTreeSet;
 
     #[test]
     fn r22_changes_are_safe_and_live_and_the_seeds_reach_every_risky_situation() {
         let mut reached = BTreeSet::new();
         for seed in 0..16 {
-            let mut world = World::new(seed, false);
-            world.run();
+            let mut world = draw_world(seed, false);
+            run_phases(&mut world);
             assert_eq!(world.checks.violation, None, "seed {seed}");
             reached.append(&mut world.checks.reached);
         }
-        assert_eq!(reached, checks::Situation::ALL.into());
+        assert_eq!(reached, Situation::ALL.into());
     }
 
     #[test]

@@ -17,7 +17,8 @@ pub fn render(seed: u64, violation: &Violation, lines: &[String], location: Opti
     let (plan, events) = lines.split_first().map_or(("", lines), |(plan, events)| (plan.as_str(), events));
     text.push("\nPlan for this seed (main fields):".to_owned());
     text.extend(summarise_plan(plan).into_iter().map(|field| format!("  {field}")));
-    let relevant: Vec<&String> = events.iter().filter(|line| !line.contains("  heartbeat ") && !line.ends_with(" wakes")).collect();
+    let is_routine = |line: &str| line.contains("  heartbeat ") || line.ends_with(" wakes") || line.ends_with("  step");
+    let relevant: Vec<&String> = events.iter().filter(|line| !is_routine(line)).collect();
     let before = relevant.len().saturating_sub(TAIL_LINES);
     text.push(format!("\nLast events (heartbeats and {before} earlier lines omitted):"));
     text.extend(relevant.into_iter().skip(before).cloned());

@@ -15,7 +15,7 @@ use interrupt::Interrupt;
 use panic_hook::PanicCapture;
 use pbft_byzantine::{Lie, UnknownStrategy};
 use pbft_node::ExitCode;
-use pbft_simulator::{Extent, Fault, Options, Outcome, Summary, UnknownFault, run, run_all, run_membership, run_twins};
+use pbft_simulator::{Extent, Fault, Options, Outcome, Summary, UnknownFault, run, run_all, run_membership, run_store, run_twins};
 use progress::SeedProgress;
 use report::Report;
 use std::collections::BTreeSet;
@@ -48,7 +48,7 @@ pub struct Sim {
     /// The first seed.
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=u64::MAX / 2))]
     seed_start: u64,
-    /// Run seeds for this long, for example 10m. At least one is run; --seeds, --twins and --membership still limit the count.
+    /// Run seeds for this long, for example 10m. At least one is run; an option that sets the count still limits it.
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     time: Option<Duration>,
     /// Run this many Twins scenarios instead of seeds, starting at --seed-start. One or two replicas each run as two honest
@@ -61,6 +61,12 @@ pub struct Sim {
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["seed", "seeds", "twins", "replicas", "byzantine", "faults", "requests"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
     membership: Option<u64>,
+    /// Run this many seeds in which gateways use watches, leases and locks, starting at --seed-start. Up to f replicas lie about
+    /// time and events, amid skewed clocks, crashes and lost messages.
+    #[arg(long, value_name = "COUNT", conflicts_with_all = ["seed", "seeds", "twins", "membership"])]
+    #[arg(conflicts_with_all = ["replicas", "byzantine", "faults", "requests"])]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
+    store: Option<u64>,
     /// Number of replicas. By default the seed picks 4 to 10.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(4..=100))]
     replicas: Option<u64>,
@@ -97,6 +103,7 @@ fn after_help() -> String {
         \n  pbft sim --time 10m\
         \n  pbft sim --twins 20000\
         \n  pbft sim --membership 1000\
+        \n  pbft sim --store 300\
         \n  pbft sim --seed 7 --trace seed-7.txt\
         \n  pbft sim --seeds 1000 --replicas 4 --byzantine equivocate,intermittent:mute --faults crash,partition -o json\
         \n\nCtrl-C stops the run early and prints the results so far.\
@@ -146,7 +153,7 @@ impl Sim {
 
     /// Runs all seeds. Returns the summary and the trace hash of the last seed to finish.
     fn run_seeds(&self, interrupt: &Interrupt) -> (Summary, u64) {
-        let count = self.seed.and(Some(1)).or(self.twins).or(self.membership).or(self.seeds);
+        let count = self.seed.and(Some(1)).or(self.twins).or(self.membership).or(self.store).or(self.seeds);
         let extent = Extent {
             count: count.unwrap_or(if self.time.is_some() { u64::MAX } else { DEFAULT_SEEDS }),
             time: self.time.unwrap_or(Duration::MAX),
@@ -176,6 +183,7 @@ impl Sim {
         match self.twins {
             Some(_) => run_twins(seed, keep_trace),
             None if self.membership.is_some() => run_membership(seed, keep_trace),
+            None if self.store.is_some() => run_store(seed, keep_trace),
             None => run(seed, &self.options(), keep_trace),
         }
     }
@@ -196,6 +204,9 @@ impl Sim {
         }
         if self.membership.is_some() {
             return format!("pbft sim --membership 1 --seed-start {seed}");
+        }
+        if self.store.is_some() {
+            return format!("pbft sim --store 1 --seed-start {seed}");
         }
         let mut command = format!("pbft sim --seed {seed}");
         if let Some(replicas) = self.replicas {
@@ -234,6 +245,7 @@ mod tests {
         assert_eq!(replayed("--time 1m --byzantine all --faults all"), "pbft sim --seed 7");
         assert_eq!(replayed("--twins 100"), "pbft sim --twins 1 --seed-start 7");
         assert_eq!(replayed("--membership 100"), "pbft sim --membership 1 --seed-start 7");
+        assert_eq!(replayed("--store 100"), "pbft sim --store 1 --seed-start 7");
         let options = "--replicas 4 --byzantine mute,intermittent:censor --faults none --requests 50";
         assert_eq!(replayed(options), format!("pbft sim --seed 7 {options}"));
     }

@@ -1,21 +1,22 @@
-//! The event loop, the network and the faults of a run with changes of membership.
+//! The event loop, the network and the faults.
 
 use super::checks::{Checks, Situation};
 use super::clients::Client;
 use super::machine::Machine;
-use crate::checks::Invariant;
+use super::workload::Workload;
+use crate::checks::{Invariant, Violation};
 use crate::genesis::{client_entry, replica_entry};
+use crate::run::Outcome;
 use crate::world::trace::Trace;
 use pbft_crypto::PublicKey;
-use pbft_message::{Authenticator, Genesis, Parameters, ReplicaMessage, Request, ServiceParameters, Signed};
+use pbft_message::{Authenticator, Blob, Genesis, Parameters, ReplicaMessage, Request, ServiceParameters, Signed};
 use pbft_random::Rng;
 use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The number of clients. The first submits changes, and the others increments.
-const CLIENTS: u32 = 3;
 /// The id of the first operator's keys, and the number of operators in the genesis.
 pub const FIRST_OPERATOR: u32 = 100;
 pub const OPERATORS: u32 = 3;
@@ -38,6 +39,12 @@ pub enum Event {
         to: PublicKey,
         request: Signed<Request>,
     },
+    Query {
+        to: PublicKey,
+        client: usize,
+        query: u64,
+        question: Blob,
+    },
     Reply {
         from: PublicKey,
         client: usize,
@@ -57,43 +64,55 @@ pub enum Event {
     Tick,
 }
 
-pub struct World {
+pub struct World<W: Workload> {
+    pub workload: W,
     pub rng: Rng,
     pub now: Duration,
     pub trace: Trace,
     pub checks: Checks,
     /// The authenticator of epoch 0. All others derive from it, to share its signature cache.
     pub authenticator: Authenticator,
-    pub machines: Vec<Machine>,
+    pub machines: Vec<Machine<W::Service>>,
+    /// The first client also submits the changes.
     pub clients: Vec<Client>,
     /// The next unused id of keys.
     pub next_key: u32,
     pub changes_left: u64,
     pub healed: bool,
+    /// The greatest difference between two correct clocks.
+    pub max_skew: Duration,
     loss_percent: u64,
     max_delay_micros: u64,
     queue: BTreeMap<(Duration, u64), Event>,
     serial: u64,
 }
 
-impl World {
-    pub fn new(seed: u64, verbose: bool) -> Self {
-        let mut rng = Rng::new(seed);
-        let (replicas, checkpoint_interval) = (rng.pick(&[4, 4, 4, 5, 6]), rng.pick(&[1, 2, 4, 8]));
-        let genesis = Genesis {
-            name: "membership".to_owned(),
-            test_network: true,
-            parameters: Parameters { checkpoint_interval, log_window: 16, requests_in_flight: 4, ..Parameters::default() },
-            service: ServiceParameters::default(),
-            replicas: (0..replicas).map(replica_entry).collect(),
-            operators: (FIRST_OPERATOR..FIRST_OPERATOR + OPERATORS).map(client_entry).collect(),
-            clients: (0..CLIENTS).map(client_entry).collect(),
-        };
+/// The genesis of a cluster with this many replicas and clients.
+pub fn genesis(name: &str, replicas: u32, clients: u32, parameters: Parameters) -> Genesis {
+    Genesis {
+        name: name.to_owned(),
+        test_network: true,
+        parameters,
+        service: ServiceParameters::default(),
+        replicas: (0..replicas).map(replica_entry).collect(),
+        operators: (FIRST_OPERATOR..FIRST_OPERATOR + OPERATORS).map(client_entry).collect(),
+        clients: (0..clients).map(client_entry).collect(),
+    }
+}
+
+impl<W: Workload> World<W> {
+    pub fn new(workload: W, genesis: Genesis, liars: &[u32], mut rng: Rng, verbose: bool) -> Self {
+        let (replicas, clients) = (genesis.replicas.len() as u32, genesis.clients.len() as u32);
         let authenticator = Authenticator::with_memory(Arc::new(genesis), 1 << 14);
-        let liar = rng.percent(70).then(|| rng.below(replicas.into()) as u32);
+        let machine = |key| {
+            let lie = liars.contains(&key).then(|| W::draw_lie(&mut rng));
+            Machine::new(key, lie, authenticator.chain(), &mut rng)
+        };
         Self {
-            machines: (0..replicas).map(|key| Machine::new(key, liar == Some(key), authenticator.chain(), &mut rng)).collect(),
-            clients: (0..CLIENTS).map(|id| Client::new(id, &authenticator)).collect(),
+            workload,
+            machines: (0..replicas).map(machine).collect(),
+            clients: (0..clients).map(|id| Client::new(id, &authenticator)).collect(),
+            max_skew: Duration::ZERO,
             checks: Checks::new(authenticator.chain().clone()),
             next_key: FIRST_NEW_KEY,
             changes_left: rng.between(2, 5),
@@ -109,14 +128,38 @@ impl World {
         }
     }
 
-    pub fn run(&mut self) {
+    /// Runs `phases` and collects the outcome. A panic is reported as a violation.
+    pub fn into_outcome(mut self, seed: u64, phases: impl FnOnce(&mut Self)) -> Outcome {
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| phases(&mut self))) {
+            let detail = panic.downcast_ref::<String>().cloned().unwrap_or_else(|| "panic without a message".to_owned());
+            self.checks.violation.get_or_insert(Violation { invariant: Invariant::NoPanic, detail });
+        }
+        let (hash, events) = (self.trace.hash(), self.trace.events());
+        Outcome { seed, hash, events, violation: self.checks.violation, lines: self.trace.into_lines() }
+    }
+
+    /// Sets the clocks of machines and clients apart by up to `max_skew`. Many are at the extremes.
+    pub fn skew_clocks(&mut self, max_skew: Duration) {
+        self.max_skew = max_skew;
+        let machines = self.machines.iter_mut().map(|machine| &mut machine.clock_offset);
+        for offset in machines.chain(self.clients.iter_mut().map(|client| &mut client.clock_offset)) {
+            let between = self.rng.micros(0, max_skew.as_micros() as u64);
+            *offset = self.rng.pick(&[Duration::ZERO, between, max_skew]);
+        }
+    }
+
+    pub fn start_all(&mut self) {
+        let Self { max_skew, changes_left, loss_percent, .. } = self;
+        let lies: Vec<_> = self.machines.iter().map(|machine| machine.lie).collect();
+        self.trace.note(self.now, || {
+            format!("Plan {{ lies: {lies:?}, max_skew: {max_skew:?}, changes: {changes_left}, loss_percent: {loss_percent} }}")
+        });
         (0..self.machines.len()).for_each(|machine| self.start(machine));
         self.schedule(TICK, Event::Tick);
-        let end = self.rng.micros(4_000_000, 12_000_000);
-        while self.changes_left > 0 && self.step(end) {}
-        let end = self.now + self.rng.micros(0, 1_000_000);
-        while self.step(end) {}
+    }
 
+    /// Stops the faults, and runs until the cluster has settled and the workload is finished.
+    pub fn heal(&mut self) {
         self.trace.note(self.now, || "the faults stop".to_owned());
         self.healed = true;
         let (end, mut checked_at) = (self.now + LIVENESS_TIMEOUT, self.now);
@@ -132,13 +175,15 @@ impl World {
             self.checks.expect(false, invariant, || detail);
         }
         self.checks.expect_no_void_execution();
-        self.expect_exact_counts();
     }
 
     /// The first thing that a healed cluster has yet to achieve.
     fn unfinished(&self) -> Option<(Invariant, String)> {
-        if let Some(client) = self.clients.iter().position(|client| !client.is_done()) {
+        if let Some(client) = self.clients.iter().position(|client| !client.in_flight.is_empty()) {
             return Some((Invariant::RequestsAreAnswered, format!("client {client} still waits")));
+        }
+        if let Some(unfinished) = W::unfinished(self) {
+            return Some(unfinished);
         }
         let chain = &self.checks.chain;
         let members = self.machines.iter().filter(|machine| machine.lie.is_none() && machine.is_member_of(chain));
@@ -177,12 +222,12 @@ impl World {
         self.machines.iter().position(|machine| machine.key == key && machine.running.is_some() && !self.is_isolated(machine))
     }
 
-    pub fn is_isolated(&self, machine: &Machine) -> bool {
+    pub fn is_isolated(&self, machine: &Machine<W::Service>) -> bool {
         !self.healed && machine.isolated_until > self.now
     }
 
     /// Handles the next timer or event that is due by `end`. Returns false if there is none or an invariant was violated.
-    fn step(&mut self, end: Duration) -> bool {
+    pub fn step(&mut self, end: Duration) -> bool {
         let machine = self.machines.iter().enumerate().filter_map(|(index, machine)| Some((machine.next_timeout()?, index))).min();
         let client =
             self.clients.iter().enumerate().filter_map(|(index, client)| Some((client.session.poll_timeout()?, index))).min();
@@ -204,6 +249,7 @@ impl World {
         match event {
             Event::Frame { from, to, bytes } => self.on_frame(from, to, &bytes),
             Event::Request { to, request } => self.on_request(to, request),
+            Event::Query { to, client, query, question } => self.on_query(to, client, query, question),
             Event::Reply { from, client, message } => self.on_reply(from, client, *message),
             Event::Journal { machine, incarnation } if self.machines[machine].incarnation == incarnation => {
                 self.on_journal(machine)

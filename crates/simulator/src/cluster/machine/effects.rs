@@ -2,8 +2,9 @@
 
 use super::Command;
 use crate::checks::Invariant;
-use crate::membership::checks::Situation;
-use crate::membership::world::{Event, World};
+use crate::cluster::checks::Situation;
+use crate::cluster::workload::Workload;
+use crate::cluster::world::{Event, World};
 use pbft_crypto::Digest;
 use pbft_message::{Chain, Envelope, Message, NULL_DIGEST, ReplicaId, ReplicaMessage, StableCertificate};
 use pbft_protocol::agreement::{self, Action};
@@ -14,7 +15,7 @@ use pbft_replica::{
     save_snapshot_with,
 };
 
-impl World {
+impl<W: Workload> World<W> {
     /// Polls the core until it has nothing more to do.
     pub fn drain_effects(&mut self, index: usize) {
         while let Some(running) = &mut self.machines[index].running {
@@ -66,7 +67,7 @@ impl World {
     }
 
     pub fn on_journal(&mut self, index: usize) {
-        let now = self.clocks();
+        let now = self.clocks(index);
         let Some(running) = self.step_of(index) else { return };
         running.is_syncing = false;
         let Some(group) = running.writer.next_group() else { return };
@@ -156,7 +157,7 @@ impl World {
         if self.is_isolated(&self.machines[index]) {
             return;
         }
-        let (now, from) = (self.clocks(), self.machines[index].key);
+        let (now, from) = (self.clocks(index), self.machines[index].key);
         let outgoing = match self.machines[index].running.as_mut().and_then(|running| running.outbound.as_mut()) {
             Some(outbound) => outbound(now, traffic),
             None => traffic.unchanged(),
@@ -188,7 +189,7 @@ impl World {
     }
 
     pub fn on_execute(&mut self, index: usize) {
-        let (now, key, is_correct) = (self.clocks(), self.machines[index].key, self.machines[index].lie.is_none());
+        let (now, key, is_correct) = (self.clocks(index), self.machines[index].key, self.machines[index].lie.is_none());
         let Some(running) = self.step_of(index) else { return };
         let (epoch, mut batch) = (running.executor_chain.epoch(), None);
         let effects = match running.commands.pop_front() {
@@ -208,18 +209,25 @@ impl World {
         if !running.commands.is_empty() {
             self.schedule_execution(index);
         }
+        let mut completed = None;
         if let (Some((sequence, digest)), Ok(effects), true) = (batch, &effects, is_correct) {
             match effects.iter().find_map(executed) {
-                Some(checkpoint) => self.checks.executed(epoch, sequence, digest, checkpoint),
+                Some(checkpoint) => {
+                    self.checks.executed(epoch, sequence, digest, checkpoint);
+                    completed = Some(sequence);
+                }
                 None => _ = self.checks.reached.insert(Situation::VoidBatch),
             }
         }
+        W::on_executor_step(self, completed);
         self.execution_effects(index, effects);
+        self.answer_queries(index);
+        self.report_clock(index);
         self.drain_effects(index);
     }
 
     pub(super) fn execution_effects(&mut self, index: usize, effects: Result<Vec<ExecutionEffect>, ExecutionError>) {
-        let (now, is_liar) = (self.clocks(), self.machines[index].lie.is_some());
+        let (now, is_liar) = (self.clocks(index), self.machines[index].lie.is_some());
         let effects = match effects {
             Ok(effects) => effects,
             Err(error) => return self.checks.expect(false, Invariant::ExecutedOnceInOrder, || format!("machine {index}: {error}")),
@@ -232,7 +240,10 @@ impl World {
                     self.intercept(index, &chain, Traffic::Answering { message: Box::new(ReplicaMessage::Replies(vec![reply])) });
                 }),
                 ExecutionEffect::Send(to, message) => self.send(index, &chain, to, message),
-                ExecutionEffect::Tell(notice) => notice.tell(&mut running.replica, now),
+                ExecutionEffect::Tell(notice) => {
+                    self.checks.transfers += u64::from(!is_liar && matches!(notice, FromExecutor::Installed { .. }));
+                    notice.tell(&mut running.replica, now);
+                }
                 ExecutionEffect::Save { state, certificate, installed } if installed || self.rng.percent(20) => {
                     self.save(index, &state, &certificate)
                 }
@@ -254,7 +265,7 @@ impl World {
     }
 
     fn save(&mut self, index: usize, state: &FrozenState, certificate: &StableCertificate) {
-        let (now, sequence) = (self.clocks(), certificate.sequence);
+        let (now, sequence) = (self.clocks(index), certificate.sequence);
         let Some(running) = &mut self.machines[index].running else { return };
         FromExecutor::SnapshotStarted(sequence).tell(&mut running.replica, now);
         self.drain_effects(index);

@@ -3,6 +3,7 @@
 //! So many keys could forge anything within their own epoch. The forgeries are therefore put only to the verifier, which must
 //! refuse each of them.
 
+use super::workload::Workload;
 use super::world::World;
 use crate::checks::Invariant;
 use crate::genesis::{client_key, replica_entry};
@@ -12,7 +13,7 @@ use pbft_message::{
     ReplicaId, SequenceNumber, SignedChange, Signer, StableCertificate, View, ViewChange,
 };
 
-impl World {
+impl<W: Workload> World<W> {
     pub fn attack(&mut self) {
         if !self.rng.percent(10) {
             return;

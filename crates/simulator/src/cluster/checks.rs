@@ -1,4 +1,4 @@
-//! The invariants of runs with changes of membership, and the record of what correct replicas have done.
+//! The invariants of agreement and of changes of membership, and the record of what correct replicas have done.
 
 use crate::checks::{Invariant, Violation};
 use pbft_crypto::{Digest, PublicKey};
@@ -40,6 +40,8 @@ type Promise = (PublicKey, Epoch, &'static str, View, SequenceNumber);
 pub struct Checks {
     pub violation: Option<Violation>,
     pub reached: BTreeSet<Situation>,
+    /// The number of states that correct replicas have fetched and installed.
+    pub transfers: u64,
     /// The longest chain that any correct replica holds.
     pub chain: Chain,
     /// The digests of the changes that enough operators signed and a quorum was ready for.
@@ -53,7 +55,7 @@ pub struct Checks {
 impl Checks {
     pub fn new(chain: Chain) -> Self {
         let (reached, legitimate, executed, checkpoints, promises) = Default::default();
-        Self { violation: None, reached, chain, legitimate, executed, checkpoints, promises }
+        Self { violation: None, reached, transfers: 0, chain, legitimate, executed, checkpoints, promises }
     }
 
     pub fn expect(&mut self, holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) {

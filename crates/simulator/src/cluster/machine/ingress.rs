@@ -2,15 +2,17 @@
 
 use super::Command;
 use crate::checks::Invariant;
-use crate::membership::world::World;
+use crate::cluster::workload::Workload;
+use crate::cluster::world::World;
 use pbft_crypto::PublicKey;
-use pbft_message::{Envelope, ReplicaMessage, Request, Signed, VerifiedMessage, WIRE_VERSIONS};
+use pbft_message::{Envelope, Message, ReplicaMessage, Request, Signed, VerifiedMessage, WIRE_VERSIONS};
 use pbft_protocol::Traffic;
 use pbft_replica::{ExecutorCommand, Route, route};
 
-impl World {
+impl<W: Workload> World<W> {
     pub fn on_frame(&mut self, from: PublicKey, to: PublicKey, bytes: &[u8]) {
-        let (now, Some(index)) = (self.clocks(), self.reachable(to)) else { return };
+        let Some(index) = self.reachable(to) else { return };
+        let now = self.clocks(index);
         let is_from_liar = self.machines.iter().any(|machine| machine.key == from && machine.lie.is_some());
         let (key, is_liar) = (self.machines[index].key, self.machines[index].lie.is_some());
         let Some(running) = &mut self.machines[index].running else { return };
@@ -22,6 +24,9 @@ impl World {
             Route::Ignore => return,
         };
         let verified = running.core.verify_message(sender, message.clone());
+        if matches!(&message, Message::Request(request) if self.censors(index, request)) {
+            return;
+        }
         if is_liar {
             self.intercept(index, &chain, Traffic::Received { from: sender, message: &message });
         }
@@ -53,7 +58,8 @@ impl World {
     }
 
     pub fn on_request(&mut self, to: PublicKey, request: Signed<Request>) {
-        let (now, Some(index)) = (self.clocks(), self.reachable(to)) else { return };
+        let Some(index) = self.reachable(to) else { return };
+        let now = self.clocks(index);
         let Some(running) = &mut self.machines[index].running else { return };
         let (client, timestamp) = (request.client, request.timestamp);
         let verified = running.core.verify_requests(vec![request]).remove(0);

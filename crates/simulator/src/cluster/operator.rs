@@ -2,6 +2,7 @@
 
 use super::checks::Situation;
 use super::clients::Sent;
+use super::workload::Workload;
 use super::world::{FIRST_NEW_KEY, FIRST_OPERATOR, OPERATORS, World};
 use crate::genesis::{client_entry, client_key, replica_entry, replica_key};
 use pbft_crypto::{PublicKey, SecretKey};
@@ -10,7 +11,7 @@ use pbft_message::{
     SignatureList, SignedChange, Signer,
 };
 
-impl World {
+impl<W: Workload> World<W> {
     /// Sometimes submits a change, two at once, or an invalid one.
     pub fn propose_change(&mut self) {
         let is_idle = self.clients[0].in_flight.is_empty() && self.clients[0].applied == self.checks.chain.epoch().0;

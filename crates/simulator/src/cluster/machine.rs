@@ -2,45 +2,40 @@
 
 mod effects;
 mod ingress;
+mod service;
 
 use super::checks::Situation;
-use super::service::Counter;
+use super::lie::Lie;
+use super::workload::Workload;
 use super::world::{Event, FIRST_NEW_KEY, World};
 use crate::checks::Invariant;
 use crate::genesis::replica_key;
 use crate::world::disk::SharedDisk;
 use crate::world::process::WALL_AT_START;
-use pbft_byzantine::{Context, Strategy};
+use pbft_byzantine::Context;
 use pbft_crypto::{PublicKey, SecretKey};
 use pbft_message::{Authenticator, Chain, Epoch, ReplicaId, SequenceNumber};
 use pbft_protocol::agreement::{Config, Limits, Replica, Retirement, Timing, verify_records};
+use pbft_protocol::service::Service;
 use pbft_protocol::{Now, Outbound};
 use pbft_random::Rng;
-use pbft_replica::{Execution, ExecutorCommand, JournalWriter, Recovered, Throttle, recover_with};
+use pbft_replica::{Execution, ExecutorCommand, JournalWriter, Recovered, ServiceQueries, Throttle, recover_with};
 use pbft_storage::{Identity, Journal, Snapshots};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 const SEGMENT_BYTES: u64 = 64 << 10;
-const STRATEGIES: [Strategy; 8] = [
-    Strategy::Equivocate,
-    Strategy::DoubleVote,
-    Strategy::Mute,
-    Strategy::MutePrimary,
-    Strategy::HoleMaker,
-    Strategy::WindowRacer,
-    Strategy::BodyWithholder,
-    Strategy::Belated,
-];
 
-pub struct Machine {
+pub struct Machine<S: Service> {
     pub key: PublicKey,
     pub secret: SecretKey,
     /// The key that a proposed rotation brings in.
     pub next_secret: Option<SecretKey>,
     /// A liar also never pads to the end of an epoch, proposes beyond it, and ignores its own removal.
-    pub lie: Option<Strategy>,
-    pub running: Option<Box<Running>>,
+    pub lie: Option<Lie>,
+    /// The lead of its wall clock over simulated time.
+    pub clock_offset: Duration,
+    pub running: Option<Box<Running<S>>>,
     pub incarnation: u64,
     pub isolated_until: Duration,
     pub steps_until_crash: Option<u64>,
@@ -56,9 +51,9 @@ pub struct Machine {
     max_execute_micros: u64,
 }
 
-pub struct Running {
+pub struct Running<S: Service> {
     pub replica: Replica,
-    pub execution: Execution<Counter, SharedDisk>,
+    pub execution: Execution<S, SharedDisk>,
     /// The epoch in which each of the daemon's threads sends. The core's is also that of ingress.
     core: Authenticator,
     journal_chain: Chain,
@@ -68,6 +63,10 @@ pub struct Running {
     commands: VecDeque<Command>,
     snapshots: Snapshots<SharedDisk>,
     throttle: Throttle,
+    /// The waiting service queries, by client.
+    queries: ServiceQueries<usize>,
+    /// The time at which its next clock report is due.
+    report_at: Option<Duration>,
     outbound: Option<Outbound>,
     /// The peers whose recovery responses have arrived in the core's epoch.
     witnesses: BTreeSet<ReplicaId>,
@@ -82,9 +81,9 @@ enum Command {
     EnterEpoch(Chain),
 }
 
-impl Machine {
+impl<S: Service> Machine<S> {
     /// A machine with new keys and an empty journal.
-    pub fn new(key: u32, is_liar: bool, chain: &Chain, rng: &mut Rng) -> Self {
+    pub fn new(key: u32, lie: Option<Lie>, chain: &Chain, rng: &mut Rng) -> Self {
         let (secret, disk) = (replica_key(key), SharedDisk::default());
         let identity = Identity { cluster: chain.cluster_id(), owner: secret.public() };
         Journal::create(disk.clone(), &identity, &[1; 32], SEGMENT_BYTES).expect("the disk has no faults");
@@ -92,7 +91,8 @@ impl Machine {
             key: secret.public(),
             secret,
             next_secret: None,
-            lie: is_liar.then(|| rng.pick(&STRATEGIES)),
+            lie,
+            clock_offset: Duration::ZERO,
             running: None,
             incarnation: 0,
             isolated_until: Duration::ZERO,
@@ -123,24 +123,30 @@ impl Machine {
 
     pub fn next_timeout(&self) -> Option<Duration> {
         let running = self.running.as_ref()?;
-        running.replica.poll_timeout().into_iter().chain(running.execution.poll_timeout()).min()
+        running.replica.poll_timeout().into_iter().chain(running.execution.poll_timeout()).chain(running.report_at).min()
+    }
+
+    fn wall_clock(&self, now: Duration) -> u64 {
+        WALL_AT_START + (now + self.clock_offset).as_micros() as u64
     }
 
     /// The liar's strategy, set up for the authenticator's epoch.
     fn outbound(&self, authenticator: &Authenticator) -> Option<Outbound> {
         let signer = authenticator.signer(authenticator.chain().head().replica_with(self.key)?, self.secret.clone());
-        Some(self.lie?.outbound(&Context { authenticator: authenticator.clone(), signer, seed: self.incarnation }))
+        Some(self.lie?.strategy?.outbound(&Context { authenticator: authenticator.clone(), signer, seed: self.incarnation }))
     }
 }
 
-impl World {
-    pub fn clocks(&self) -> Now {
-        Now { monotonic: self.now, wall: WALL_AT_START + self.now.as_micros() as u64 }
+impl<W: Workload> World<W> {
+    /// The clocks that a machine's core reads. A liar's wall clock is the time that it proposes.
+    fn clocks(&self, index: usize) -> Now {
+        let machine = &self.machines[index];
+        Now { monotonic: self.now, wall: machine.lie.unwrap_or_default().time.at(machine.wall_clock(self.now)) }
     }
 
     /// Recovers a machine's replica from its disk, unless it is running or gone.
     pub fn start(&mut self, index: usize) {
-        let (now, machine) = (self.clocks(), &mut self.machines[index]);
+        let (now, machine) = (self.clocks(index), &mut self.machines[index]);
         if machine.running.is_some() || machine.is_gone {
             return;
         }
@@ -148,7 +154,7 @@ impl World {
         let signer = authenticator.signer(ReplicaId(0), machine.secret.clone());
         let config = Config { authenticator, timing: Timing::default(), limits: Limits::default() };
         let disks = (machine.disk.clone(), machine.disk.clone(), machine.disk.clone());
-        let recovered = recover_with(disks, &machine.identity, Counter::default(), config, signer, now, verify_records);
+        let recovered = recover_with(disks, &machine.identity, self.workload.service(), config, signer, now, verify_records);
         let Recovered { journal, mut snapshots, fetched, executor, replica, .. } = match recovered {
             Ok(recovered) => recovered,
             Err(error) => return self.checks.expect(false, Invariant::Recovers, || format!("machine {index}: {error}")),
@@ -173,10 +179,13 @@ impl World {
             commands: VecDeque::new(),
             snapshots,
             throttle: Throttle::default(),
+            queries: ServiceQueries::default(),
+            report_at: None,
             witnesses: BTreeSet::new(),
             checked: None,
         }));
         self.trace.note(self.now, || format!("{index} starts in epoch {} as replica {own:?}", chain.epoch().0));
+        self.report_clock(index);
         self.drain_effects(index);
     }
 
@@ -193,7 +202,7 @@ impl World {
         self.schedule(down, Event::Start { machine: index });
     }
 
-    fn stop(&mut self, index: usize) -> Option<Box<Running>> {
+    fn stop(&mut self, index: usize) -> Option<Box<Running<W::Service>>> {
         let (machine, mut rng) = (&mut self.machines[index], self.rng.fork());
         let running = machine.running.take()?;
         (machine.steps_until_crash, machine.is_ending) = (None, false);
@@ -206,7 +215,7 @@ impl World {
     /// Does what daemons and their operators do: starts newcomers, and stops or re-keys the replicas that have left.
     pub fn tend_machines(&mut self) {
         let chain = self.checks.chain.clone();
-        let is_durable = |machine: &Machine| machine.running.as_ref().is_some_and(|running| running.journal_chain == chain);
+        let is_durable = |machine: &Machine<_>| machine.running.as_ref().is_some_and(|running| running.journal_chain == chain);
         let has_spread = self.machines.iter().any(|machine| machine.lie.is_none() && is_durable(machine));
         for index in 0..self.machines.len() {
             let machine = &self.machines[index];
@@ -223,8 +232,8 @@ impl World {
             let has_liar = self.machines.iter().any(|machine| machine.lie.is_some() && machine.is_member_of(&chain));
             // An earlier epoch that lists the key may have had a liar of its own.
             let is_new = chain.head().previous().is_some_and(|before| before.replica_with(replica_key(key).public()).is_none());
-            let is_liar = !has_liar && is_new && self.rng.percent(40);
-            self.machines.push(Machine::new(key, is_liar, &chain, &mut self.rng));
+            let lie = (!has_liar && is_new && self.rng.percent(40)).then(|| W::draw_lie(&mut self.rng));
+            self.machines.push(Machine::new(key, lie, &chain, &mut self.rng));
             let delay = self.rng.micros(0, 500_000);
             self.schedule(delay, Event::Start { machine: self.machines.len() - 1 });
         }
@@ -250,7 +259,7 @@ impl World {
 
     /// Gives a replica the hand-offs as a file, but only if it knows no correct member that could send them.
     fn give_hand_offs_if_stranded(&mut self, index: usize, chain: &Chain) {
-        let (now, own) = (self.clocks(), self.machines[index].key);
+        let (now, own) = (self.clocks(index), self.machines[index].key);
         let Some(known) = self.machines[index].running.as_ref().map(|running| running.replica.chain().clone()) else { return };
         if !self.knows_correct_member(&known, Some(own))
             && let Some(running) = &mut self.machines[index].running
@@ -262,23 +271,24 @@ impl World {
 
     /// Whether the newest epoch of `known` shares a correct replica, other than `own`, with the current one.
     pub fn knows_correct_member(&self, known: &Chain, own: Option<PublicKey>) -> bool {
-        let is_shared = |machine: &Machine| machine.is_member_of(known) && machine.is_member_of(&self.checks.chain);
+        let is_shared = |machine: &Machine<_>| machine.is_member_of(known) && machine.is_member_of(&self.checks.chain);
         self.machines.iter().any(|machine| machine.lie.is_none() && Some(machine.key) != own && is_shared(machine))
     }
 
     pub fn wake(&mut self, index: usize) {
-        let now = self.clocks();
+        let now = self.clocks(index);
         let Some(running) = &mut self.machines[index].running else { return };
         if running.replica.poll_timeout().is_some_and(|deadline| deadline <= now.monotonic) {
             running.replica.handle_timeout(now);
         }
         let effects = running.execution.handle_timeout(now.monotonic);
         self.execution_effects(index, effects);
+        self.report_clock(index);
         self.drain_effects(index);
     }
 
     /// Counts one step towards an armed crash. Returns the replica if it is still running.
-    fn step_of(&mut self, index: usize) -> Option<&mut Running> {
+    fn step_of(&mut self, index: usize) -> Option<&mut Running<W::Service>> {
         match &mut self.machines[index].steps_until_crash {
             Some(0) => self.crash(index),
             Some(left) => *left -= 1,

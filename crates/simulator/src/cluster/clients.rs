@@ -1,23 +1,22 @@
-//! The clients: they send increments and changes, follow the chain, and check their results.
+//! The clients: they follow the chain, and carry requests and queries for the workload and the operators.
 
 use super::checks::Situation;
-use super::service::INCREMENT;
+use super::workload::Workload;
 use super::world::{Event, World};
 use crate::checks::Invariant;
 use crate::genesis::client_key;
+use crate::world::process::WALL_AT_START;
 use pbft_crypto::PublicKey;
-use pbft_message::{Authenticator, Blob, ClientMessage, ClusterOperation, ReplicaMessage, SequenceNumber, Timestamp, codec};
+use pbft_message::{Authenticator, Blob, ClientMessage, ClusterOperation, ReplicaMessage, Timestamp};
 use pbft_protocol::session::{Completed, Session};
 use std::collections::BTreeMap;
-
-/// The requests that each client sends after the faults have stopped.
-const FINAL_REQUESTS: u32 = 2;
+use std::time::Duration;
 
 /// A request in flight.
 #[derive(Clone, Copy, Debug)]
 pub enum Sent {
-    /// An increment, with the highest count that any client had seen when it was sent.
-    Increment(u64),
+    /// A request of the workload.
+    Operation,
     /// A valid change. It is refused if another comes first.
     Change,
     /// A change that must be refused, with the reason.
@@ -29,35 +28,29 @@ pub struct Client {
     pub in_flight: BTreeMap<Timestamp, Sent>,
     /// The number of its changes that took effect.
     pub applied: u64,
-    /// The count, sequence number and service version in each result.
-    results: Vec<(u64, SequenceNumber, u32)>,
-    final_requests: u32,
+    /// The lead of its wall clock over simulated time.
+    pub clock_offset: Duration,
 }
 
 impl Client {
     pub fn new(id: u32, authenticator: &Authenticator) -> Self {
         let session = Session::new(authenticator.clone(), client_key(id));
-        Self { session, in_flight: BTreeMap::new(), applied: 0, results: Vec::new(), final_requests: FINAL_REQUESTS }
-    }
-
-    pub fn is_done(&self) -> bool {
-        self.in_flight.is_empty() && self.final_requests == 0
+        Self { session, in_flight: BTreeMap::new(), applied: 0, clock_offset: Duration::ZERO }
     }
 }
 
-impl World {
-    /// Lets each client ask a replica that it knows for hand-offs, and send increments.
+impl<W: Workload> World<W> {
+    /// Lets each client ask a replica that it knows for hand-offs, and act for the workload.
     pub fn tend_clients(&mut self) {
         for index in 0..self.clients.len() {
             self.follow_chain(index);
-            let seen = self.clients.iter().flat_map(|client| &client.results).map(|(count, ..)| *count).max().unwrap_or(0);
-            let client = &mut self.clients[index];
-            let is_final = self.healed && client.final_requests > 0 && client.in_flight.is_empty();
-            client.final_requests -= u32::from(is_final);
-            if is_final || (!self.healed && index > 0 && self.rng.percent(60)) {
-                self.submit(index, INCREMENT.to_vec(), Sent::Increment(seen));
-            }
+            W::tend_client(self, index);
         }
+    }
+
+    /// A client's wall clock, in microseconds since 1970.
+    pub fn client_clock(&self, index: usize) -> u64 {
+        WALL_AT_START + (self.now + self.clients[index].clock_offset).as_micros() as u64
     }
 
     fn follow_chain(&mut self, index: usize) {
@@ -79,12 +72,25 @@ impl World {
         }
     }
 
-    /// Sends a request, if the client has room for one.
-    pub fn submit(&mut self, index: usize, operation: Vec<u8>, sent: Sent) {
-        let (now, client) = (self.clocks(), &mut self.clients[index]);
-        if let Ok(timestamp) = client.session.submit(now.monotonic, now.wall, vec![Blob::from(operation)]) {
-            client.in_flight.insert(timestamp, sent);
-            self.drain_client(index);
+    /// Sends a request of the workload, if the client has room for one.
+    pub fn send_request(&mut self, index: usize, operation: Vec<u8>) -> Option<Timestamp> {
+        self.submit(index, operation, Sent::Operation)
+    }
+
+    pub(super) fn submit(&mut self, index: usize, operation: Vec<u8>, sent: Sent) -> Option<Timestamp> {
+        let (wall, client) = (self.client_clock(index), &mut self.clients[index]);
+        let timestamp = client.session.submit(self.now, wall, vec![Blob::from(operation)]).ok()?;
+        client.in_flight.insert(timestamp, sent);
+        self.drain_client(index);
+        Some(timestamp)
+    }
+
+    /// Sends a service query to every replica that the client knows (R26).
+    pub fn send_query(&mut self, client: usize, query: u32, question: &[u8]) {
+        // The id's upper half stands for the connection, on which the daemon would answer.
+        let query = (client as u64) << 32 | u64::from(query);
+        for replica in self.clients[client].session.chain().head().amended().replicas.clone() {
+            self.transmit(Event::Query { to: replica.signing_key, client, query, question: question.into() });
         }
     }
 
@@ -93,11 +99,12 @@ impl World {
         self.drain_client(index);
     }
 
-    /// Sends a replica's replies or refusal to their client.
+    /// Sends a replica's replies, refusal or answer to their client.
     pub fn answer(&mut self, from: PublicKey, message: ReplicaMessage) {
         let name = match &message {
             ReplicaMessage::Replies(replies) => replies.first().map(|reply| reply.client),
             ReplicaMessage::Refused { client, .. } => Some(*client),
+            ReplicaMessage::ServiceAnswer { query, .. } => Some(self.clients[(query >> 32) as usize].session.client()),
             _ => None,
         };
         if let Some(client) = self.clients.iter().position(|client| Some(client.session.client()) == name) {
@@ -108,6 +115,9 @@ impl World {
     pub fn on_reply(&mut self, from: PublicKey, index: usize, message: ReplicaMessage) {
         let session = &mut self.clients[index].session;
         let Some(replica) = session.chain().head().replica_with(from) else { return };
+        if let ReplicaMessage::ServiceAnswer { query, answer } = message {
+            return W::on_answer(self, index, replica, query as u32, &answer);
+        }
         session.handle_message(self.now, replica, message);
         self.drain_client(index);
     }
@@ -139,23 +149,7 @@ impl World {
                 self.checks
                     .expect(!is_done, Invariant::CertificatesAreSound, || format!("a change was accepted although {reason}"));
             }
-            Sent::Increment(seen) => {
-                let (count, version): (u64, u32) = codec::decode(&accepted.results[0]).unwrap_or_default();
-                self.checks.expect(count > seen, Invariant::Linearizable, || format!("client {index} got {count} after {seen}"));
-                self.clients[index].results.push((count, accepted.sequence, version));
-            }
-        }
-    }
-
-    /// Checks that the increments returned 1, 2, 3 and so on, each under the service version of its epoch.
-    pub fn expect_exact_counts(&mut self) {
-        let mut results: Vec<_> = self.clients.iter().flat_map(|client| client.results.clone()).collect();
-        results.sort_unstable();
-        for (expected, (count, sequence, version)) in (1..).zip(results) {
-            self.checks
-                .expect(count == expected, Invariant::ExecutedOnceInOrder, || format!("increment {expected} returned {count}"));
-            let in_effect = self.checks.chain.after(sequence.minus(1)).head().service_version();
-            self.checks.expect(version == in_effect, Invariant::AnswersAreRight, || format!("version {version} ran at {sequence}"));
+            Sent::Operation => W::on_result(self, index, accepted),
         }
     }
 }

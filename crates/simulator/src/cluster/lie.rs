@@ -1,0 +1,51 @@
+//! The behaviour of a faulty replica: a strategy for its messages, and lies about the time.
+
+use pbft_byzantine::Strategy;
+use pbft_protocol::agreement::Timing;
+
+/// A faulty replica's behaviour. The default is that of a correct one.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Lie {
+    pub strategy: Option<Strategy>,
+    pub time: BatchTime,
+    pub reports: ClockReports,
+}
+
+/// The time that a primary puts into its batches (R3).
+#[derive(Clone, Copy, Debug, Default)]
+pub enum BatchTime {
+    #[default]
+    Honest,
+    /// Ahead by the allowed drift.
+    Ahead,
+    /// Stands still for this many microseconds, then jumps ahead by the allowed drift, and so on.
+    FreezeAndJump(u64),
+    /// Always 0.
+    Zero,
+}
+
+/// A replica's handling of clock reports (R25).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ClockReports {
+    #[default]
+    Honest,
+    /// Sends none, and neither proposes nor relays those of others.
+    Censored,
+    /// Its own are ahead by this many microseconds.
+    Ahead(u64),
+    /// Its own are as close to 0 as distinct timestamps can be.
+    Zero,
+}
+
+impl BatchTime {
+    /// The proposed time when the replica's clock reads `wall`.
+    pub fn at(self, wall: u64) -> u64 {
+        let drift = Timing::default().clock_drift.as_micros() as u64;
+        match self {
+            Self::Honest => wall,
+            Self::Ahead => wall + drift,
+            Self::FreezeAndJump(period) => wall - wall % period + drift,
+            Self::Zero => 0,
+        }
+    }
+}
