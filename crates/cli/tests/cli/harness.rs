@@ -73,12 +73,18 @@ pub struct Network {
 impl Network {
     /// Creates a network and starts its replicas. If `strategy` is given, replica 0 is Byzantine.
     pub fn start(strategy: Option<&str>) -> Self {
+        Self::start_with(strategy, &[])
+    }
+
+    /// Like [`Self::start`], with further options for `pbft testnet`.
+    pub fn start_with(strategy: Option<&str>, options: &[&str]) -> Self {
         let mut network = Self { replicas: Vec::new(), folder: tempfile::tempdir().unwrap() };
         // `--base-port` needs consecutive ports.
         let mut candidates = std::iter::repeat_with(|| free_ports(4).unwrap());
         let base_port = candidates.find(|ports| ports[0].port() + 3 == ports[3].port()).unwrap()[0].port().to_string();
         let output = network.folder().join("net");
-        let made = pbft(&["testnet", "--replicas", "4", "--clients", "2", "--output", path(&output), "--base-port", &base_port]);
+        let testnet = ["testnet", "--replicas", "4", "--clients", "2", "--output", path(&output), "--base-port", &base_port];
+        let made = pbft(&[&testnet, options].concat());
         assert_eq!(made.code, 0, "{made:?}");
         if strategy.is_some() {
             (0..4).for_each(|replica| network.raise_timeouts(replica));
@@ -165,6 +171,12 @@ impl Network {
     pub fn restart(&mut self, replica: usize) {
         self.kill(replica);
         self.replicas[replica] = self.spawn(replica, None);
+    }
+
+    /// Kills a replica, and starts it again as a Byzantine one.
+    pub fn restart_as(&mut self, replica: usize, strategy: &str) {
+        self.kill(replica);
+        self.replicas[replica] = self.spawn(replica, Some(strategy));
     }
 
     /// The home of client 0.

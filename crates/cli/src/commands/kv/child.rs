@@ -1,6 +1,7 @@
 //! The command that `pbft lock` runs, and the means to stop it.
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use std::fs;
 use std::io::{self, IsTerminal, stdin};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitStatus, Stdio};
@@ -36,25 +37,33 @@ impl Child {
     pub fn forward(&self, signal: Signal) {
         // The terminal has sent Ctrl-C to the command already.
         if self.group.is_some() || signal != Signal::INT {
-            self.signal(signal);
+            self.signal(&self.ungrouped(), signal);
         }
     }
 
     /// Sends SIGTERM, and SIGKILL to whatever is left once the command has exited or `grace` has passed.
     pub async fn stop(&mut self, grace: Duration) {
-        self.signal(Signal::TERM);
+        // Children whose parent exits leave the tree, so remember them.
+        let ungrouped = self.ungrouped();
+        self.signal(&ungrouped, Signal::TERM);
         let _ = timeout(grace, self.process.wait()).await;
-        self.signal(Signal::KILL);
+        self.signal(&[ungrouped, self.ungrouped()].concat(), Signal::KILL);
         let _ = self.process.wait().await;
     }
 
-    fn signal(&self, signal: Signal) {
-        // This fails if the processes are gone, or have become another user's.
-        let _ = match (self.group, pid(&self.process)) {
-            (Some(group), _) => kill_process_group(group, signal),
-            (None, Some(process)) => kill_process(process, signal),
-            (None, None) => Ok(()),
-        };
+    /// The processes to signal one by one, if the command has no group.
+    fn ungrouped(&self) -> Vec<Pid> {
+        pid(&self.process).filter(|_| self.group.is_none()).map(process_tree).unwrap_or_default()
+    }
+
+    fn signal(&self, ungrouped: &[Pid], signal: Signal) {
+        // A call fails if its target is gone, or belongs to another user.
+        if let Some(group) = self.group {
+            let _ = kill_process_group(group, signal);
+        }
+        for process in ungrouped {
+            let _ = kill_process(*process, signal);
+        }
     }
 }
 
@@ -73,6 +82,19 @@ fn watchdog(target: &str) -> io::Result<process::Child> {
     let mut shell = Command::new("/bin/sh");
     shell.args(["-c", r#"read -r line; kill -s KILL -- "$1""#, "pbft-lock-watchdog", target]);
     shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0).spawn()
+}
+
+/// A process and its descendants, parents first. Without Linux's `/proc`, it is only the process.
+fn process_tree(root: Pid) -> Vec<Pid> {
+    let (mut tree, mut unvisited) = (Vec::new(), vec![root]);
+    while let Some(parent) = unvisited.pop() {
+        tree.push(parent);
+        for thread in fs::read_dir(format!("/proc/{}/task", parent.as_raw_nonzero())).into_iter().flatten().flatten() {
+            let children = fs::read_to_string(thread.path().join("children")).unwrap_or_default();
+            unvisited.extend(children.split_whitespace().filter_map(|child| Pid::from_raw(child.parse().ok()?)));
+        }
+    }
+    tree
 }
 
 fn pid(process: &process::Child) -> Option<Pid> {

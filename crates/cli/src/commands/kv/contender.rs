@@ -8,6 +8,11 @@ use pbft_kv::{Error, Lease, Lock, Store};
 use pbft_node::ExitCode;
 use pbft_services::kv::{Command, StoreError};
 use serde::Serialize;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// The time before a signal can cancel a revocation. The Ctrl-C that ended a command may still be pending.
+const MIN_REVOCATION_WAIT: Duration = Duration::from_secs(2);
 
 /// The lease of a lock's holder or of a leader.
 #[derive(clap::Args)]
@@ -78,12 +83,16 @@ pub async fn hold(lock: &Lock, signals: &mut Signals, subject: &str) -> Result<E
 
 /// Waits for the revocation of a lease, or for another signal. A failure is only a warning, because the lease expires anyway.
 pub async fn give_up(signals: &mut Signals, revocation: impl Future<Output = Result<(), Error>>) {
+    let interrupted = async {
+        sleep(MIN_REVOCATION_WAIT).await;
+        signals.next().await
+    };
     let cause = tokio::select! {
         revoked = revocation => match revoked {
             Ok(()) | Err(Error::Store(StoreError::LeaseNotFound)) => return,
             Err(error) => error.to_string(),
         },
-        _ = signals.next() => "interrupted".to_owned(),
+        _ = interrupted => "interrupted".to_owned(),
     };
     print_warning(&format!("the lease may not be revoked, so others may have to wait until it expires: {cause}"));
 }
