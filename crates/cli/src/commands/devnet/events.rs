@@ -20,6 +20,9 @@ pub enum Event {
         clients: Vec<PathBuf>,
         /// The replicas.
         replicas: Vec<StartedReplica>,
+        /// The gateway's URL, with `--etcd`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        etcd: Option<String>,
     },
     /// A replica's process exited unexpectedly.
     ReplicaExited {
@@ -89,7 +92,7 @@ impl Rates {
 
 impl Event {
     /// Builds the `ready` event.
-    pub fn ready(cluster: &Cluster) -> Self {
+    pub fn ready(cluster: &Cluster, etcd: Option<String>) -> Self {
         let started = |replica| StartedReplica {
             replica,
             pid: cluster.pid(replica),
@@ -100,6 +103,7 @@ impl Event {
             home: cluster.network.replicas.first().and_then(|home| home.parent()).map(absolute).unwrap_or_default(),
             clients: cluster.network.clients.iter().map(|home| absolute(home)).collect(),
             replicas: cluster.replicas().map(started).collect(),
+            etcd,
         }
     }
 }

@@ -5,6 +5,7 @@ mod events;
 mod ports;
 mod restart;
 
+use super::gateway::{self, DEFAULT_ADDRESS};
 use super::strategies::{liars, parse_liar, strategies};
 use crate::cluster::{Cluster, QUERY_TIMEOUT, free_ports, keep_logs};
 use crate::failure::Failure;
@@ -17,11 +18,13 @@ use display::StatusDisplay;
 use events::{Event, Rates};
 use pbft_byzantine::Lie;
 use pbft_client::Client;
+use pbft_gateway::{Gateway, GatewayConfig};
 use pbft_localnet::ClusterStatus;
 use pbft_message::ReplicaId;
 use pbft_node::{ExitCode, escape};
 use ports::consecutive_ports;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -59,6 +62,9 @@ pub struct Devnet {
     /// The network between the replicas, which sets the timers and the minimum bandwidth. [default: lan]
     #[arg(long, value_enum)]
     profile: Option<Profile>,
+    /// Also serve the etcd API on a loopback address, as the network's last client. [default: 127.0.0.1:2379]
+    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = DEFAULT_ADDRESS)]
+    etcd: Option<SocketAddr>,
     #[command(flatten)]
     links: LinkOptions,
     #[command(flatten)]
@@ -68,6 +74,7 @@ pub struct Devnet {
 fn after_help() -> String {
     let examples = "Examples:\n  pbft devnet\n  pbft devnet --replicas 7 --byzantine 0=equivocate --byzantine 3=mute\n  \
                     pbft devnet --home net --base-port 9000 -o json\n  \
+                    pbft devnet --etcd --byzantine 0=equivocate\n  \
                     pbft devnet --profile wan --latency 150ms --loss 0.5 --bandwidth 100Mbit\n\n\
                     Emulated links use N more UDP ports, after those of the replicas.\n\n\
                     To kill a replica and restart it from its journal: kill -9 PID; pbft replica --home DIR/replica-N\n\n\
@@ -113,9 +120,11 @@ impl Devnet {
         let runtime = tokio::runtime::Runtime::new().map_err(Failure::io)?;
         runtime.block_on(async {
             let signalled = exit_signal()?;
+            let bind = |address| gateway::bind(GatewayConfig::new(address), "--etcd", "run `pbft gateway` for such an address");
+            let gateway = self.etcd.map(bind).transpose()?;
             let mut cluster = existing.map_or_else(|| self.create(home, replicas), Ok)?;
             let ended = tokio::select! {
-                failed = start_and_watch(&mut cluster, &liars, self.format.format) => failed,
+                failed = start_and_watch(&mut cluster, &liars, gateway, self.format.format) => failed,
                 code = signalled => Ok(code),
             };
             cluster.stop_all().await;
@@ -124,12 +133,23 @@ impl Devnet {
     }
 }
 
-/// Starts the replicas and prints their status until it is cancelled. Returns only if they fail to start.
-async fn start_and_watch(cluster: &mut Cluster, liars: &BTreeMap<ReplicaId, Lie>, format: Format) -> Result<ExitCode, Failure> {
+/// Starts the replicas and the gateway, and prints the status until it is cancelled. Returns only if they fail to start.
+async fn start_and_watch(
+    cluster: &mut Cluster,
+    liars: &BTreeMap<ReplicaId, Lie>,
+    gateway: Option<Gateway>,
+    format: Format,
+) -> Result<ExitCode, Failure> {
     let client = cluster.start_all(liars, 0, START_TIMEOUT).await?;
+    let etcd = gateway.as_ref().map(Gateway::url);
+    if let Some(gateway) = gateway {
+        // The example commands use the first client, and each user of an identity takes from its window of timestamps.
+        let client = cluster.client(cluster.network.clients.len().saturating_sub(1))?;
+        tokio::spawn(gateway.serve(client, std::future::pending()));
+    }
     match format {
-        Format::Json => print_json(&Event::ready(cluster)),
-        Format::Table => print_introduction(cluster, liars),
+        Format::Json => print_json(&Event::ready(cluster, etcd)),
+        Format::Table => print_introduction(cluster, liars, etcd.as_deref()),
     }
     watch(cluster, &client, StatusDisplay::new(liars), format).await
 }
@@ -155,7 +175,7 @@ async fn watch(cluster: &mut Cluster, client: &Client, mut display: StatusDispla
     }
 }
 
-fn print_introduction(cluster: &Cluster, liars: &BTreeMap<ReplicaId, Lie>) {
+fn print_introduction(cluster: &Cluster, liars: &BTreeMap<ReplicaId, Lie>, etcd: Option<&str>) {
     let genesis = &cluster.network.genesis;
     let (n, f) = (genesis.replica_count(), genesis.max_faulty());
     print_text(&format!("A cluster of {n} replicas, of which {f} may fail in any way, is ready."));
@@ -165,6 +185,12 @@ fn print_introduction(cluster: &Cluster, liars: &BTreeMap<ReplicaId, Lie>) {
     print_text("\nIn another terminal:");
     for command in events::client_commands(cluster) {
         print_text(&format!("  {}", escape(&command)));
+    }
+    if let Some(url) = etcd {
+        print_text(&format!("\nThe etcd API is at {url}:"));
+        for command in ["put colour blue", "get colour", "watch colour"] {
+            print_text(&format!("  etcdctl --endpoints {url} {command}"));
+        }
     }
     print_text("\nPress Ctrl-C to stop.\n");
 }

@@ -24,6 +24,7 @@ mod watch;
 
 pub use cas::Cas;
 pub use compact::Compact;
+pub use connection::failure as store_failure;
 pub use delete::Delete;
 pub use elect::Elect;
 pub use get::Get;

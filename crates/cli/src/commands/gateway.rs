@@ -1,0 +1,137 @@
+//! `pbft gateway`: serves etcd's API for a cluster.
+
+use crate::client_home::{ClientOptions, connect, load_client_home};
+use crate::failure::Failure;
+use crate::output::{Format, print_json, print_text};
+use pbft_client::Client;
+use pbft_gateway::{BindError, GatewayConfig, TlsFiles};
+use pbft_message::Genesis;
+use pbft_node::{ExitCode, LogFormat, start_logging, stop_on_signals};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+use tokio::runtime::Runtime;
+
+/// etcd's usual address.
+pub const DEFAULT_ADDRESS: &str = "127.0.0.1:2379";
+/// The interval at which the connections to the cluster are checked, for the log.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Time allowed for closing the connections to the replicas.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// Serve the etcd v3 API, for etcdctl, Kubernetes and other etcd clients.
+///
+/// The gateway speaks gRPC and JSON on one port, and passes on only results and events that f + 1 replicas agree on. Everyone who
+/// can use it acts as the client in --home. Give each gateway a client of its own. SIGTERM or Ctrl-C stops it.
+#[derive(clap::Args)]
+#[command(after_help = "Examples:\n  pbft gateway --home net/client-1\n  \
+                        pbft gateway --home client --listen 0.0.0.0:2379 --cert-file gateway.crt --key-file gateway.key \\\n    \
+                        --trusted-ca-file ca.crt --client-cert-auth")]
+pub struct Gateway {
+    /// The IP address and TCP port to listen on. Port 0 picks a free port.
+    #[arg(long, value_name = "ADDRESS", default_value = DEFAULT_ADDRESS)]
+    listen: SocketAddr,
+    /// The URLs in the member list, separated by commas. The default is the URL of --listen.
+    #[arg(long, value_name = "URLS", value_delimiter = ',')]
+    advertise_client_urls: Vec<String>,
+    /// Serve TLS with this certificate (PEM).
+    #[arg(long, value_name = "FILE", requires = "key_file")]
+    cert_file: Option<PathBuf>,
+    /// The certificate's private key (PEM).
+    #[arg(long, value_name = "FILE", requires = "cert_file")]
+    key_file: Option<PathBuf>,
+    /// Accept only clients with a certificate from one of these authorities (PEM).
+    #[arg(long, value_name = "FILE", requires = "cert_file")]
+    trusted_ca_file: Option<PathBuf>,
+    /// Require client certificates. As in etcd, --trusted-ca-file implies it.
+    #[arg(long, requires = "trusted_ca_file")]
+    client_cert_auth: bool,
+    /// Listen on an address other than loopback without client certificates. Anyone who reaches it can use the store.
+    #[arg(long)]
+    allow_unauthenticated: bool,
+    /// Format of the log on standard error: text or json.
+    #[arg(long, env = "PBFT_LOG_FORMAT", default_value = "text")]
+    log_format: LogFormat,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+impl Gateway {
+    pub fn run(self) -> ExitCode {
+        start_logging(self.log_format);
+        let result = Runtime::new().map_err(Failure::io).and_then(|runtime| {
+            let result = runtime.block_on(self.serve());
+            runtime.shutdown_background(); // do not wait for pending DNS lookups
+            result
+        });
+        match result {
+            Ok(()) => ExitCode::Yes,
+            Err(failure) => self.client.format.fail(&failure),
+        }
+    }
+
+    async fn serve(&self) -> Result<(), Failure> {
+        let home = load_client_home(&self.client.home)?;
+        require_store(&home.config.genesis)?;
+        let stop = stop_on_signals().map_err(Failure::io)?;
+        let advice = "give --cert-file, --key-file and --trusted-ca-file, or --allow-unauthenticated";
+        let gateway = bind(self.config(), "--listen", advice)?;
+        let client = connect(&home, self.client.timeout)?;
+        match self.client.format {
+            Format::Json => print_json(&serde_json::json!({ "event": "ready", "url": gateway.url() })),
+            Format::Table => print_text(&format!("Serving the etcd v3 API at {}", gateway.url())),
+        }
+        let monitor = tokio::spawn(log_cluster_state(client.clone(), self.client.timeout));
+        gateway.serve(client.clone(), stop.cancelled()).await;
+        monitor.abort();
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, client.close()).await;
+        Ok(())
+    }
+
+    fn config(&self) -> GatewayConfig {
+        let mut config = GatewayConfig::new(self.listen);
+        let files = |(certificate, key)| TlsFiles { certificate, key, client_authorities: self.trusted_ca_file.clone() };
+        config.tls = self.cert_file.clone().zip(self.key_file.clone()).map(files);
+        config.advertise_client_urls.clone_from(&self.advertise_client_urls);
+        config.allow_unauthenticated = self.allow_unauthenticated;
+        config
+    }
+}
+
+/// Opens a gateway's port. `option` is the one that sets the address, and `advice` the remedy for an unprotected address.
+pub fn bind(config: GatewayConfig, option: &str, advice: &str) -> Result<pbft_gateway::Gateway, Failure> {
+    // The usual soft limit of 1024 open files is below the gateway's connection limit.
+    let limit = getrlimit(Resource::Nofile);
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
+    pbft_gateway::Gateway::bind(config).map_err(|error| match error {
+        BindError::Unauthenticated(_) => Failure::new(ExitCode::Usage, "Usage", format!("{error}: {advice}")),
+        BindError::InvalidUrl(_) => Failure::new(ExitCode::Usage, "Usage", error),
+        BindError::Listen { .. } => Failure::new(ExitCode::Io, "Port", format!("{error}; give another address with {option}")),
+        _ => Failure::configuration(error),
+    })
+}
+
+/// Fails unless the cluster runs the key-value store.
+pub fn require_store(genesis: &Genesis) -> Result<(), Failure> {
+    if genesis.service.name == "kv" {
+        return Ok(());
+    }
+    let message = format!("this cluster replicates the service {:?}, not the key-value store (kv)", genesis.service.name);
+    Err(Failure::new(ExitCode::Configuration, "WrongService", message))
+}
+
+/// Logs when the cluster becomes reachable or unreachable. etcd's errors have no room for the cause.
+async fn log_cluster_state(client: Client, timeout: Duration) {
+    let mut was_reachable = None;
+    loop {
+        let result = client.wait_for_quorum(timeout).await;
+        if was_reachable.replace(result.is_ok()) != Some(result.is_ok()) {
+            match result {
+                Ok(()) => tracing::info!(event = "cluster_reachable", "connected to a quorum of replicas"),
+                Err(error) => tracing::warn!(event = "cluster_unreachable", cause = client.explain(&error), "{error}"),
+            }
+        }
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}

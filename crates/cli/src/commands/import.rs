@@ -1,0 +1,116 @@
+//! `pbft import`: copies the keys of a running etcd into the store.
+
+use super::gateway::{DEFAULT_ADDRESS, require_store};
+use super::kv::store_failure;
+use crate::client_home::{ClientOptions, Cluster};
+use crate::failure::Failure;
+use crate::output::print_text;
+use crate::progress::Progress;
+use pbft_files::size;
+use pbft_gateway::import::{ImportError, SourceConfig, Summary, import};
+use pbft_kv::Store;
+use pbft_node::ExitCode;
+use serde::Serialize;
+use std::path::PathBuf;
+
+/// Copy the keys of a running etcd into the store.
+///
+/// All keys are read at one etcd revision, so stop etcd's writers first: later changes are not copied. The keys get new revisions
+/// and versions, and no history. Their leases are recreated with the same ids and the time that they have left.
+#[derive(clap::Args)]
+#[command(after_help = "Examples:\n  pbft import --home net/client-0 --endpoints 127.0.0.1:2379\n  \
+                        pbft import --endpoints https://etcd-1:2379 --cacert ca.crt --cert client.crt --key client.key \\\n    \
+                        --prefix /registry/")]
+pub struct Import {
+    /// etcd's client URLs, separated by commas.
+    #[arg(long, env = "ETCDCTL_ENDPOINTS", value_name = "URLS", value_delimiter = ',', default_value = DEFAULT_ADDRESS)]
+    endpoints: Vec<String>,
+    /// Copy only the keys with this prefix.
+    #[arg(long)]
+    prefix: Option<String>,
+    /// Import even if the store has keys under the prefix. Those that etcd has too are replaced; the others stay.
+    #[arg(long)]
+    overwrite: bool,
+    /// Use TLS, and verify etcd's certificate with these authorities (PEM).
+    #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE")]
+    cacert: Option<PathBuf>,
+    /// The client certificate for etcd (PEM).
+    #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", requires_all = ["key", "cacert"])]
+    cert: Option<PathBuf>,
+    /// The client certificate's private key (PEM).
+    #[arg(long, env = "ETCDCTL_KEY", value_name = "FILE", requires = "cert")]
+    key: Option<PathBuf>,
+    /// An etcd user. The environment variable keeps the password out of the process list.
+    #[arg(long, env = "ETCDCTL_USER", hide_env_values = true, value_name = "NAME:PASSWORD", value_parser = parse_user)]
+    user: Option<(String, String)>,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+#[derive(Serialize)]
+struct Output {
+    ok: bool,
+    #[serde(flatten)]
+    summary: Summary,
+}
+
+impl Import {
+    pub fn run(self) -> ExitCode {
+        let result = self.client.run(|cluster| self.copy(cluster));
+        self.client.format.end(result.map(|summary| (Output { ok: true, summary }, ExitCode::Yes)), show)
+    }
+
+    async fn copy(&self, cluster: Cluster) -> Result<Summary, Failure> {
+        require_store(&cluster.genesis)?;
+        let source = SourceConfig {
+            endpoints: self.endpoints.clone(),
+            authorities: self.cacert.clone(),
+            identity: self.cert.clone().zip(self.key.clone()),
+            user: self.user.clone(),
+            timeout: cluster.timeout,
+        };
+        let (store, progress, mut copied) = (Store::new(cluster.client), Progress::new(), 0);
+        let report = |summary: &Summary| {
+            copied = summary.keys;
+            progress.set_message(format!("copied {} of {} keys", summary.keys, summary.source_keys));
+        };
+        let result = import(&source, &store, self.prefix.as_deref().unwrap_or_default().as_bytes(), self.overwrite, report).await;
+        progress.end();
+        result.map_err(|error| {
+            let mut failure = failure(&store, error);
+            if copied > 0 {
+                failure.message.push_str(&format!("; {copied} keys were copied and stay: repeat the import with --overwrite"));
+            }
+            failure
+        })
+    }
+}
+
+fn parse_user(text: &str) -> Result<(String, String), &'static str> {
+    text.split_once(':').map(|(name, password)| (name.to_owned(), password.to_owned())).ok_or("write NAME:PASSWORD")
+}
+
+fn failure(store: &Store, error: ImportError) -> Failure {
+    match error {
+        ImportError::Store(error) => store_failure(store, error),
+        ImportError::Endpoint(_) => Failure::new(ExitCode::Usage, "Usage", error),
+        ImportError::Source(_) => Failure::new(ExitCode::Io, "Etcd", error),
+        ImportError::NotEmpty(_) => {
+            Failure::new(ExitCode::Refused, "NotEmpty", format!("{error}: give --overwrite, or choose another --prefix"))
+        }
+        _ => Failure::configuration(error),
+    }
+}
+
+fn show(Output { summary, .. }: &Output) {
+    let Summary { keys, leases, source_revision, revision, .. } = summary;
+    let bytes = size::display(summary.bytes);
+    print_text(&format!("copied from etcd's revision {source_revision}: keys {keys} ({bytes}), leases {leases}"));
+    if summary.expired_keys > 0 {
+        print_text(&format!("keys left out because their lease has expired: {}", summary.expired_keys));
+    }
+    if summary.existing_keys > 0 {
+        print_text(&format!("keys that were there before, now replaced if etcd has them too: {}", summary.existing_keys));
+    }
+    print_text(&format!("the store is at revision {revision}; etcd's revisions are not valid here, so restart its clients"));
+}

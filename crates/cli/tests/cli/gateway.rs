@@ -1,0 +1,164 @@
+//! Tests `pbft gateway`, `pbft import` and `pbft devnet --etcd`. The comparison with real etcd is in `.ci/deep`.
+
+mod http;
+
+use crate::harness::{Network, assert_error, command, eventually, path, pbft_json};
+use http::{Gateway, base64};
+use pbft_localnet::{Process, Signal};
+use serde_json::{Value, json};
+use std::fs;
+
+const CA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/gateway/tls/ca.crt");
+const CERTIFICATE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/gateway/tls/loopback.crt");
+const KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/gateway/tls/loopback.key");
+
+fn entry(key: &str, value: &str, created: u64, changed: u64, version: u64) -> Value {
+    let [created, changed, version] = [created, changed, version].map(|number| number.to_string());
+    json!({ "key": base64(key), "value": base64(value), "create_revision": created, "mod_revision": changed, "version": version })
+}
+
+#[test]
+fn the_gateway_serves_keys_watches_and_leases_while_a_replica_lies() {
+    let network = Network::start(Some("wrong-replier"));
+    let mut gateway = Gateway::start(&network, "net/client-1", &[]);
+    let (a, b) = (base64("a"), base64("b"));
+    let mut live = gateway.watch(json!({ "key": a, "prev_kv": true }));
+    assert_eq!(gateway.put("a", "1"), json!({ "header": "2" }));
+    let update = json!({ "request_txn": { "success": [{ "request_put": { "key": a, "value": base64("2") } }] } });
+    let compare = json!({ "key": a, "target": "MOD", "mod_revision": "2" });
+    let inner = json!({ "header": {}, "succeeded": true, "responses": [{ "response_put": { "header": { "revision": "3" } } }] });
+    assert_eq!(
+        gateway.call("kv/txn", json!({ "compare": [compare], "success": [update] })),
+        json!({ "header": "3", "succeeded": true, "responses": [{ "response_txn": inner }] })
+    );
+    let (first, second) = (entry("a", "1", 2, 2, 1), entry("a", "2", 2, 3, 2));
+    assert_eq!(
+        gateway.call("kv/range", json!({ "key": a, "revision": 2 })),
+        json!({ "header": "3", "kvs": [first], "count": "1" })
+    );
+    assert_eq!(network.line("get a").text().trim_end(), "2");
+
+    // Progress follows the earlier events, and covers revisions of other keys.
+    assert_eq!(live.events(2), [json!({ "kv": first }), json!({ "kv": second, "prev_kv": first })]);
+    assert_eq!(gateway.call("lease/grant", json!({ "ID": 7, "TTL": 600 })), json!({ "header": "3", "ID": "7", "TTL": "600" }));
+    gateway.call("kv/put", json!({ "key": b, "lease": 7 }));
+    assert_eq!(live.exchange(json!({ "progress_request": {} })), json!({ "header": "4", "watch_id": "-1" }));
+
+    // A compaction holds even for events that the gateway still has in memory.
+    gateway.call("kv/compaction", json!({ "revision": 3 }));
+    let compacted = gateway.watch(json!({ "key": a, "start_revision": 2 })).next();
+    assert_eq!(compacted, json!({ "header": "4", "canceled": true, "compact_revision": "3" }));
+    assert_eq!(gateway.watch(json!({ "key": a, "start_revision": 3, "prev_kv": true })).events(1), [json!({ "kv": second })]);
+    assert_eq!(live.exchange(json!({ "cancel_request": { "watch_id": 0 } })), json!({ "header": "4", "canceled": true }));
+
+    let mut renewals = gateway.stream("lease/keepalive");
+    [7, 8].into_iter().for_each(|id| renewals.send(json!({ "ID": id })));
+    assert_eq!(renewals.next(), json!({ "header": "4", "ID": "7", "TTL": "600" }));
+    assert_eq!(renewals.next(), json!({ "header": "4", "ID": "8" }));
+    assert_eq!(gateway.call("lease/timetolive", json!({ "ID": 7, "keys": true }))["keys"], json!([b]));
+    assert_eq!(gateway.call("lease/revoke", json!({ "ID": 7 })), json!({ "header": "5" }));
+    assert_eq!(gateway.call("lease/timetolive", json!({ "ID": 7 })), json!({ "header": "5", "ID": "7", "TTL": "-1" }));
+    assert_eq!(gateway.call("cluster/member/list", json!({}))["members"][0]["clientURLs"], json!([gateway.url]));
+    assert_eq!(gateway.get("/version"), (200, r#"{"etcdcluster":"3.5.0","etcdserver":"3.5.16"}"#.to_owned()));
+    assert!(gateway.get("/metrics").1.contains("pbft_gateway_requests_total{method=\"Put\",code=\"Ok\"} 2\n"));
+
+    // A watcher resumes on the next gateway, from the replicas' history.
+    gateway.process.signal(Signal::TERM).unwrap();
+    assert_eq!(live.next()["error"]["message"], "etcdserver: server stopped");
+    assert!(gateway.process.wait().unwrap().success());
+    let gateway = Gateway::start(&network, "net/client-1", &[]);
+    let mut resumed = gateway.watch(json!({ "key": b, "start_revision": 4, "filters": ["NOPUT"] }));
+    assert_eq!(resumed.events(1), [json!({ "type": "DELETE", "kv": { "key": b, "mod_revision": "5" } })]);
+    drop(resumed);
+    eventually("the watcher to be released", || gateway.get("/metrics").1.contains("pbft_gateway_watchers 0\n").then_some(()));
+}
+
+#[test]
+fn refusals_have_etcds_codes_and_texts() {
+    let mut network = Network::start_with(None, &["--quota-bytes", "4096"]);
+    let gateway = Gateway::start(&network, "net/client-1", &[]);
+    let put = |key: &str, bytes: usize| json!({ "key": base64(key), "value": base64(vec![0; bytes]) });
+    assert_eq!(gateway.error("kv/put", "{}"), "400 3 etcdserver: key is not provided");
+    assert_eq!(gateway.error("kv/put", put("a", 1_600_000)), "400 3 etcdserver: request is too large");
+    assert_eq!(gateway.error("kv/put", put("a", 2_400_000)), "429 8 pbft: a JSON request may have at most 3145728 bytes");
+    for malformed in [r#"{"key":"#, r#"{"key":"?"}"#, "[]"] {
+        assert!(gateway.error("kv/put", malformed).starts_with("400 3 pbft: malformed"), "{malformed}");
+    }
+    assert_eq!(gateway.error("lease/revoke", json!({ "ID": 1 })), "404 5 etcdserver: requested lease not found");
+    assert!(gateway.error("maintenance/snapshot", "{}").starts_with("501 12 "));
+    for header in ["Origin: http://page.test", "Host: page.test"] {
+        assert_eq!(gateway.request(&format!("POST /v3/kv/put HTTP/1.1\r\n{header}"), &put("a", 1).to_string()).0, 403);
+    }
+
+    // The alarm ends by itself once there is room.
+    assert_eq!(gateway.call("kv/put", put("a", 3000)), json!({ "header": "2" }));
+    assert_eq!(gateway.error("kv/put", put("b", 3000)), "429 8 etcdserver: mvcc: database space exceeded");
+    assert_eq!(gateway.call("maintenance/alarm", json!({}))["alarms"][0]["alarm"], "NOSPACE");
+    assert_eq!((gateway.get("/health").0, gateway.get("/health?exclude=NOSPACE").0), (503, 200));
+    gateway.call("kv/deleterange", json!({ "key": base64("a") }));
+    assert_eq!(gateway.call("maintenance/alarm", json!({})), json!({ "header": "3" }));
+    assert_eq!(gateway.get("/health"), (200, r#"{"health":"true","reason":""}"#.to_owned()));
+
+    network.redirect("keygen --output reader", "reader.toml");
+    for file in ["genesis.toml", "config.toml"] {
+        fs::copy(network.client().join(file), network.folder().join("reader").join(file)).unwrap();
+    }
+    network.succeed("client add --role read reader.toml --home net/operator");
+    let reader = Gateway::start(&network, "reader", &[]);
+    assert_eq!(reader.call("kv/range", json!({ "key": base64("a") })), json!({ "header": "3" }));
+    assert_eq!(reader.error("kv/put", put("a", 1)), "403 7 etcdserver: permission denied");
+
+    let impatient = Gateway::start(&network, "net/client-0", &["--timeout", "500ms"]);
+    eventually("the gateway to be ready", || (impatient.get("/readyz").0 == 200).then_some(()));
+    network.kill_all();
+    assert_eq!(impatient.error("kv/put", put("a", 1)), "503 14 etcdserver: request timed out");
+    assert_eq!((impatient.get("/readyz").0, impatient.get("/livez").0), (503, 200));
+}
+
+#[test]
+fn import_copies_keys_and_leases_over_grpc_with_client_certificates() {
+    let (source, target) = (Network::start(None), Network::start(None));
+    let plain = Gateway::start(&source, "net/client-0", &[]);
+    plain.call("lease/grant", json!({ "ID": 7, "TTL": 600 }));
+    let put = |number| json!({ "request_put": { "key": base64(format!("a/{number:03}")), "value": base64("v"), "lease": 7 } });
+    plain.call("kv/txn", json!({ "success": (0..100).map(put).collect::<Vec<_>>() }));
+    // These make the first page larger than one of the store's results.
+    (0..4).for_each(|number| drop(plain.put(&format!("a/-{number}"), vec![b'x'; 1_100_000])));
+    plain.put("b", "outside the prefix");
+
+    let secure = Gateway::start(&source, "net/client-1", &["--cert-file", CERTIFICATE, "--key-file", KEY, "--trusted-ca-file", CA]);
+    let anonymous = ["import", "--endpoints", &secure.url, "--prefix", "a/", "--timeout", "60s", "--cacert", CA];
+    assert_error(target.json(&anonymous), 6, "Etcd");
+    let import = [&anonymous[..], &["--cert", CERTIFICATE, "--key", KEY]].concat();
+    let (code, summary) = target.json(&import);
+    let counts = ["source_revision", "keys", "bytes", "leases"].map(|name| summary[name].as_u64());
+    assert_eq!((code, counts), (0, [7, 104, 4_400_616, 1].map(Some)), "{summary}");
+    assert_error(target.json(&import), 4, "NotEmpty");
+
+    let copy = Gateway::start(&target, "net/client-1", &[]);
+    assert_eq!(copy.call("kv/range", json!({ "key": "AA==", "range_end": "AA==", "count_only": true }))["count"], "104");
+    let last = &copy.call("kv/range", json!({ "key": base64("a/099") }))["kvs"][0];
+    assert_eq!((&last["value"], &last["lease"]), (&json!(base64("v")), &json!("7")));
+    let ttl: u64 = copy.call("lease/timetolive", json!({ "ID": 7 }))["grantedTTL"].as_str().unwrap().parse().unwrap();
+    assert!((500..=601).contains(&ttl), "{ttl}");
+    let (code, summary) = target.json(&["import", "--endpoints", &plain.url, "--prefix", "a/09", "--overwrite"]);
+    assert_eq!((code, ["keys", "existing_keys", "leases"].map(|name| summary[name].as_u64())), (0, [10, 10, 0].map(Some)));
+}
+
+#[test]
+fn devnet_starts_a_gateway_and_unsafe_settings_are_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = folder.path().join("net");
+    let devnet = ["devnet", "--home", path(&home), "--base-port", "0", "--etcd", "127.0.0.1:0"];
+    let process = Process::spawn(command().args(devnet), folder.path().join("log")).unwrap();
+    let mut gateway = Gateway::wait_for(process, "The etcd API is at ");
+    assert_eq!(gateway.put("a", "1"), json!({ "header": "2" }));
+
+    let start = |options: &[&str]| pbft_json(&[&["gateway", "--home", path(&home.join("client-0")), "--listen"], options].concat());
+    assert_error(start(&["0.0.0.0:0"]), 2, "Usage");
+    assert_error(start(&["127.0.0.1:0", "--cert-file", KEY, "--key-file", KEY]), 3, "Configuration");
+    assert_error(start(&["127.0.0.1:0", "--cert-file", CA, "--key-file", KEY]), 3, "Configuration");
+    assert_error(start(&[gateway.url.trim_start_matches("http://")]), 6, "Port");
+    gateway.process.signal(Signal::TERM).unwrap();
+    assert!(gateway.process.wait().unwrap().success());
+}

@@ -1,0 +1,135 @@
+//! Starts a gateway, and calls its JSON API over plain sockets.
+
+use crate::harness::{Network, command, eventually, path};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use pbft_localnet::Process;
+use serde_json::{Value, json};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+/// A running `pbft gateway`.
+pub struct Gateway {
+    pub process: Process,
+    pub url: String,
+}
+
+/// A streaming call.
+pub struct Stream(BufReader<TcpStream>);
+
+pub fn base64(bytes: impl AsRef<[u8]>) -> String {
+    BASE64.encode(bytes)
+}
+
+impl Gateway {
+    /// Starts a gateway on a free port. `home` is relative to the network's folder.
+    pub fn start(network: &Network, home: &str, options: &[&str]) -> Self {
+        let (mut command, home) = (command(), network.folder().join(home));
+        command.args(["gateway", "--listen", "127.0.0.1:0", "--home", path(&home)]).args(options).env("PBFT_TIMEOUT", "60s");
+        let log = tempfile::NamedTempFile::new_in(network.folder()).unwrap().keep().unwrap().1;
+        Self::wait_for(Process::spawn(&mut command, log).unwrap(), "Serving the etcd v3 API at ")
+    }
+
+    /// Waits until a process prints `announcement`, followed by a URL.
+    pub fn wait_for(mut process: Process, announcement: &str) -> Self {
+        let url = eventually("the gateway to listen", || {
+            assert_eq!(process.exit_status(), None, "{}", process.log());
+            Some(process.log().split_once(announcement)?.1.split_once('\n')?.0.trim_end_matches(':').to_owned())
+        });
+        Self { process, url }
+    }
+
+    fn connect(&self) -> TcpStream {
+        let socket = TcpStream::connect(self.url.split_once("://").unwrap().1).unwrap();
+        socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        socket.set_nodelay(true).unwrap();
+        socket
+    }
+
+    /// Sends a request that starts with `head`, and returns the status and the body.
+    pub fn request(&self, head: &str, body: &str) -> (u16, String) {
+        let (mut socket, mut response) = (self.connect(), String::new());
+        socket
+            .write_all(format!("{head}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}", body.len()).as_bytes())
+            .unwrap();
+        socket.read_to_string(&mut response).unwrap();
+        (response[9..12].parse().unwrap(), response.split_once("\r\n\r\n").unwrap().1.to_owned())
+    }
+
+    pub fn get(&self, path: &str) -> (u16, String) {
+        self.request(&format!("GET {path} HTTP/1.1"), "")
+    }
+
+    /// Makes a call that must succeed. Of the response's header, only the revision is kept.
+    #[track_caller]
+    pub fn call(&self, route: &str, request: Value) -> Value {
+        let (status, body) = self.request(&format!("POST /v3/{route} HTTP/1.1"), &request.to_string());
+        assert_eq!(status, 200, "{body}");
+        shorten_header(serde_json::from_str(&body).unwrap())
+    }
+
+    /// Makes a call that must fail, and returns the HTTP status, the gRPC code and the message.
+    #[track_caller]
+    pub fn error(&self, route: &str, request: impl ToString) -> String {
+        let (status, body) = self.request(&format!("POST /v3/{route} HTTP/1.1"), &request.to_string());
+        let body: Value = serde_json::from_str(&body).unwrap();
+        format!("{status} {} {}", body["code"], body["message"].as_str().unwrap())
+    }
+
+    #[track_caller]
+    pub fn put(&self, key: &str, value: impl AsRef<[u8]>) -> Value {
+        self.call("kv/put", json!({ "key": base64(key), "value": base64(value) }))
+    }
+
+    pub fn stream(&self, route: &str) -> Stream {
+        let mut socket = BufReader::new(self.connect());
+        socket.get_mut().write_all(format!("POST /v3/{route} HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n").as_bytes()).unwrap();
+        let head: Vec<String> = socket.by_ref().lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
+        assert_eq!(head[0], "HTTP/1.1 200 OK");
+        Stream(socket)
+    }
+
+    /// Opens a stream with one watcher.
+    pub fn watch(&self, request: Value) -> Stream {
+        let mut stream = self.stream("watch");
+        assert_eq!(stream.exchange(json!({ "create_request": request }))["created"], true);
+        stream
+    }
+}
+
+impl Stream {
+    pub fn send(&mut self, request: Value) {
+        let text = request.to_string();
+        self.0.get_mut().write_all(format!("{:x}\r\n{text}\r\n", text.len()).as_bytes()).unwrap();
+    }
+
+    /// Reads one chunk, which must be one message.
+    pub fn next(&mut self) -> Value {
+        let mut line = String::new();
+        self.0.read_line(&mut line).unwrap();
+        let mut chunk = vec![0; usize::from_str_radix(line.trim(), 16).unwrap() + 2];
+        self.0.read_exact(&mut chunk).unwrap();
+        let message: Value = serde_json::from_slice(&chunk).unwrap();
+        message.get("result").cloned().map_or(message, shorten_header)
+    }
+
+    pub fn exchange(&mut self, request: Value) -> Value {
+        self.send(request);
+        self.next()
+    }
+
+    /// The next `count` events, however they are grouped.
+    pub fn events(&mut self, count: usize) -> Vec<Value> {
+        let mut events = Vec::new();
+        while events.len() < count {
+            events.append(self.next()["events"].as_array_mut().unwrap());
+        }
+        events
+    }
+}
+
+fn shorten_header(mut response: Value) -> Value {
+    response["header"] = response["header"]["revision"].clone();
+    response
+}

@@ -1,0 +1,81 @@
+//! The calls of etcd's Lease service.
+
+use super::Api;
+use super::requests::unsigned;
+use super::responses::signed;
+use crate::errors::{EtcdError, to_status, unexpected_result};
+use crate::limits::MAX_PIPELINED_RENEWALS;
+use crate::proto::{
+    EmptyRequest, EmptyResponse, LeaseGrantRequest, LeaseLeasesResponse, LeaseReference, LeaseResponse, LeaseTimeToLiveRequest,
+    LeaseTimeToLiveResponse,
+};
+use crate::transport::{Inbound, Outbound};
+use pbft_kv::Error;
+use pbft_services::kv::{Command, LeaseInfo, ResponseBody, StoreError};
+use std::sync::Arc;
+use tokio::sync::{mpsc, oneshot};
+use tonic::Status;
+
+impl Api {
+    pub async fn grant(&self, request: LeaseGrantRequest) -> Result<LeaseResponse, Status> {
+        let (lease, revision) = self.report(self.store.grant(request.id.cast_unsigned(), unsigned(request.ttl)).await).await?;
+        Ok(LeaseResponse { header: self.header(revision), id: lease.id.cast_signed(), ttl: signed(lease.granted_ttl) })
+    }
+
+    pub async fn revoke(&self, request: LeaseReference) -> Result<EmptyResponse, Status> {
+        let response = self.execute(Command::Revoke { id: request.id.cast_unsigned() }).await?;
+        Ok(EmptyResponse { header: self.header(response.revision) })
+    }
+
+    pub async fn time_to_live(&self, request: LeaseTimeToLiveRequest) -> Result<LeaseTimeToLiveResponse, Status> {
+        let (lease, revision) = self.optional(self.store.time_to_live(request.id.cast_unsigned(), request.keys).await).await?;
+        let (ttl, granted_ttl) = lease.as_ref().map_or((-1, 0), |lease| (signed(lease.ttl), signed(lease.granted_ttl)));
+        let keys = lease.into_iter().flat_map(|lease| lease.keys).map(|key| key.0).collect();
+        Ok(LeaseTimeToLiveResponse { header: self.header(revision), id: request.id, ttl, granted_ttl, keys })
+    }
+
+    pub async fn leases(&self, _: EmptyRequest) -> Result<LeaseLeasesResponse, Status> {
+        let response = self.execute(Command::Leases).await?;
+        let ResponseBody::Leases(ids) = response.body else { return Err(unexpected_result()) };
+        let leases = ids.into_iter().map(|id| LeaseReference { id: id.cast_signed() }).collect();
+        Ok(LeaseLeasesResponse { header: self.header(response.revision), leases })
+    }
+
+    /// Serves a keep-alive stream. A client renews all its leases on one stream, so renewals overlap; the answers keep their order.
+    pub async fn keep_alive(self: Arc<Self>, mut inbound: Inbound, outbound: Outbound) -> Result<(), Status> {
+        let (queue, mut pending) = mpsc::channel(MAX_PIPELINED_RENEWALS);
+        let receive = async move {
+            while let Some(LeaseReference { id }) = inbound.next().await? {
+                let (answer, answered) = oneshot::channel();
+                queue.send(answered).await.map_err(|_| EtcdError::Stopped)?;
+                let (api, permit) = (self.clone(), self.calls.clone().acquire_owned().await);
+                tokio::spawn(async move {
+                    let _ = answer.send(api.renew(id).await);
+                    drop(permit);
+                });
+            }
+            Ok::<(), Status>(())
+        };
+        let send = async {
+            while let Some(answered) = pending.recv().await {
+                outbound.send(&answered.await.map_err(|_| EtcdError::Stopped)??).await?;
+            }
+            Ok(())
+        };
+        tokio::try_join!(receive, send).map(drop)
+    }
+
+    async fn renew(&self, id: i64) -> Result<LeaseResponse, Status> {
+        let (lease, revision) = self.optional(self.store.renew(id.cast_unsigned()).await).await?;
+        Ok(LeaseResponse { header: self.header(revision), id, ttl: lease.map_or(0, |lease| signed(lease.granted_ttl)) })
+    }
+
+    /// Turns an unknown lease into `None`, for the calls in which etcd does not treat it as an error.
+    async fn optional(&self, result: Result<(LeaseInfo, u64), Error>) -> Result<(Option<LeaseInfo>, u64), Status> {
+        match result {
+            Ok((lease, revision)) => Ok((Some(lease), revision)),
+            Err(Error::Store(StoreError::LeaseNotFound)) => Ok((None, self.store_status().await?.revision)),
+            Err(error) => Err(to_status(error)),
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! etcd's errors, which clients recognise by their exact code and text, and the mapping of the cluster's errors to them.
+
+use pbft_client::ClientError;
+use pbft_kv::Error;
+use pbft_message::RequestRefusal;
+use pbft_services::kv::StoreError;
+use tonic::{Code, Status};
+
+/// An error that etcd defines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EtcdError {
+    EmptyKey,
+    KeyNotFound,
+    ValueProvided,
+    LeaseProvided,
+    TooManyOperations,
+    DuplicateKey,
+    InvalidSortOption,
+    RequestTooLarge,
+    Compacted,
+    FutureRevision,
+    NoSpace,
+    TooManyRequests,
+    LeaseNotFound,
+    LeaseExists,
+    TtlTooLarge,
+    PermissionDenied,
+    AuthNotEnabled,
+    NoLeader,
+    Stopped,
+    /// The outcome is unknown. etcd's clients do not resend a write after this error.
+    TimedOut,
+}
+
+impl From<EtcdError> for Status {
+    fn from(error: EtcdError) -> Self {
+        let (code, text) = match error {
+            EtcdError::EmptyKey => (Code::InvalidArgument, "key is not provided"),
+            EtcdError::KeyNotFound => (Code::InvalidArgument, "key not found"),
+            EtcdError::ValueProvided => (Code::InvalidArgument, "value is provided"),
+            EtcdError::LeaseProvided => (Code::InvalidArgument, "lease is provided"),
+            EtcdError::TooManyOperations => (Code::InvalidArgument, "too many operations in txn request"),
+            EtcdError::DuplicateKey => (Code::InvalidArgument, "duplicate key given in txn request"),
+            EtcdError::InvalidSortOption => (Code::InvalidArgument, "invalid sort option"),
+            EtcdError::RequestTooLarge => (Code::InvalidArgument, "request is too large"),
+            EtcdError::Compacted => (Code::OutOfRange, "mvcc: required revision has been compacted"),
+            EtcdError::FutureRevision => (Code::OutOfRange, "mvcc: required revision is a future revision"),
+            EtcdError::NoSpace => (Code::ResourceExhausted, "mvcc: database space exceeded"),
+            EtcdError::TooManyRequests => (Code::ResourceExhausted, "too many requests"),
+            EtcdError::LeaseNotFound => (Code::NotFound, "requested lease not found"),
+            EtcdError::LeaseExists => (Code::FailedPrecondition, "lease already exists"),
+            EtcdError::TtlTooLarge => (Code::OutOfRange, "too large lease TTL"),
+            EtcdError::PermissionDenied => (Code::PermissionDenied, "permission denied"),
+            EtcdError::AuthNotEnabled => (Code::FailedPrecondition, "authentication is not enabled"),
+            EtcdError::NoLeader => (Code::Unavailable, "no leader"),
+            EtcdError::Stopped => (Code::Unavailable, "server stopped"),
+            EtcdError::TimedOut => (Code::Unavailable, "request timed out"),
+        };
+        Self::new(code, format!("etcdserver: {text}"))
+    }
+}
+
+/// An error that etcd does not have.
+pub fn gateway_error(code: Code, message: impl std::fmt::Display) -> Status {
+    Status::new(code, format!("pbft: {message}"))
+}
+
+/// The error for a result of the wrong type.
+pub fn unexpected_result() -> Status {
+    to_status(Error::UnexpectedResult)
+}
+
+/// The status that reports a failed command.
+pub fn to_status(error: Error) -> Status {
+    match error {
+        Error::Store(error) => store_status(&error),
+        Error::Client(error) => client_status(&error),
+        _ => gateway_error(Code::Internal, error),
+    }
+}
+
+fn store_status(error: &StoreError) -> Status {
+    Status::from(match error {
+        StoreError::EmptyKey => EtcdError::EmptyKey,
+        StoreError::DuplicateKey => EtcdError::DuplicateKey,
+        StoreError::KeyNotFound => EtcdError::KeyNotFound,
+        StoreError::LeaseNotFound => EtcdError::LeaseNotFound,
+        StoreError::LeaseExists => EtcdError::LeaseExists,
+        StoreError::TtlTooLarge => EtcdError::TtlTooLarge,
+        StoreError::Compacted { .. } => EtcdError::Compacted,
+        StoreError::FutureRevision { .. } => EtcdError::FutureRevision,
+        StoreError::NoSpace { .. } => EtcdError::NoSpace,
+        StoreError::Busy => EtcdError::TooManyRequests,
+        // Kubernetes recognises an oversized object by this error.
+        StoreError::TooLarge { limit, .. } if limit.contains("value") => EtcdError::RequestTooLarge,
+        StoreError::TooLarge { .. } => return gateway_error(Code::InvalidArgument, error),
+        StoreError::ResultTooLarge => return gateway_error(Code::ResourceExhausted, error),
+        _ => return gateway_error(Code::FailedPrecondition, error),
+    })
+}
+
+fn client_status(error: &ClientError) -> Status {
+    Status::from(match error {
+        ClientError::Refused(RequestRefusal::ReadOnly) => EtcdError::PermissionDenied,
+        ClientError::Refused(RequestRefusal::TooLarge { .. }) => EtcdError::RequestTooLarge,
+        ClientError::Refused(RequestRefusal::Busy { .. }) | ClientError::NotSent => EtcdError::TooManyRequests,
+        ClientError::NoQuorum { timestamp: None, .. } => EtcdError::NoLeader,
+        ClientError::Refused(RequestRefusal::UnknownClient) => return gateway_error(Code::Unavailable, error),
+        // The rest may have taken effect. Even `TooOld` may be the answer to a retransmission.
+        _ => EtcdError::TimedOut,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pbft_message::{SequenceNumber, Timestamp};
+
+    #[test]
+    fn a_request_that_may_have_taken_effect_is_reported_as_timed_out() {
+        for error in [
+            ClientError::OutcomeUnknown { timestamp: Timestamp(7) },
+            ClientError::NoQuorum { timestamp: Some(Timestamp(7)), connected: 1, quorum: 3, refused: 0 },
+            ClientError::ResultGone(SequenceNumber(7)),
+            ClientError::Refused(RequestRefusal::TooOld),
+            ClientError::Closed,
+        ] {
+            let status = to_status(error.into());
+            assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: request timed out"));
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Copies the keys of a running etcd into the store.
+
+mod source;
+mod writer;
+
+pub use source::SourceConfig;
+
+use crate::pem::PemError;
+use pbft_kv::Store;
+use pbft_services::kv::{KeyRange, Range};
+use source::Source;
+use writer::Writer;
+
+/// The result of an import, or its progress so far.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[non_exhaustive]
+pub struct Summary {
+    /// The etcd revision at which the keys were read.
+    pub source_revision: u64,
+    /// The number of keys that etcd had under the prefix.
+    pub source_keys: u64,
+    /// The number of keys copied.
+    pub keys: u64,
+    /// The size of their keys and values.
+    pub bytes: u64,
+    /// The number of leases created.
+    pub leases: u64,
+    /// The number of keys left out because their lease had expired.
+    pub expired_keys: u64,
+    /// The number of keys that the store had under the prefix before.
+    pub existing_keys: u64,
+    /// The store's revision after the last write.
+    pub revision: u64,
+}
+
+/// A failed import. The keys copied before the failure stay.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ImportError {
+    /// A TLS file cannot be used.
+    #[error(transparent)]
+    Tls(#[from] PemError),
+    /// An endpoint is invalid, or does not suit the TLS settings.
+    #[error("{0}")]
+    Endpoint(String),
+    /// etcd cannot be reached, or has refused a call.
+    #[error("cannot read from etcd: {0}")]
+    Source(String),
+    /// The store has keys under the prefix, and overwriting was not allowed.
+    #[error("the store already has keys where the import would write ({0} of them)")]
+    NotEmpty(u64),
+    /// A command to the store failed.
+    #[error(transparent)]
+    Store(#[from] pbft_kv::Error),
+}
+
+/// Copies the keys under `prefix`, all as of one etcd revision, and recreates their leases with the remaining time to live.
+///
+/// The keys get new revisions and versions. Unless `overwrite` is set, the store must have no key under the prefix. `progress` is
+/// called after every page.
+pub async fn import(
+    source: &SourceConfig,
+    store: &Store,
+    prefix: &[u8],
+    overwrite: bool,
+    mut progress: impl FnMut(&Summary),
+) -> Result<Summary, ImportError> {
+    let mut source = Source::connect(source, prefix).await?;
+    let existing = store.range(Range { count_only: true, ..Range::new(KeyRange::prefix(prefix)) }).await?;
+    if existing.count > 0 && !overwrite {
+        return Err(ImportError::NotEmpty(existing.count));
+    }
+    let mut writer =
+        Writer::new(store, Summary { existing_keys: existing.count, revision: existing.revision, ..Summary::default() });
+    while let Some(page) = source.next_page().await? {
+        (writer.summary.source_revision, writer.summary.source_keys) = source.snapshot();
+        let written = writer.write_page(page, &mut source).await;
+        progress(&writer.summary);
+        written?;
+    }
+    Ok(writer.summary)
+}

@@ -1,0 +1,41 @@
+//! The etcd v3 API, over gRPC and JSON, for a cluster that runs the key-value store.
+//!
+//! A gateway is a client of the cluster. It passes on only results and events that f + 1 replicas have stated alike, and keeps
+//! no state that matters.
+//!
+//! ```no_run
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! use pbft_gateway::{Gateway, GatewayConfig};
+//!
+//! let gateway = Gateway::bind(GatewayConfig::new("127.0.0.1:2379".parse()?))?;
+//! gateway.serve(pbft_client::Client::open("net/client-0")?, std::future::pending()).await;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! A call passes through `server` (connections and routes), `transport` (gRPC and JSON framing within memory budgets), and then
+//! `api` or `watch`, which translate it for the store. [`import`] works the other way round, as a client of etcd.
+
+mod api;
+mod errors;
+pub mod import;
+mod limits;
+mod metrics;
+mod pem;
+mod proto;
+mod server;
+mod transport;
+mod watch;
+
+pub use pem::PemError;
+pub use server::{BindError, Gateway, GatewayConfig, TlsFiles};
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// The etcd version that the gateway reports. Clients enable features by it.
+pub const ETCD_VERSION: &str = "3.5.16";
+
+/// Locks a mutex. A panic in one call must not fail all later ones.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,63 @@
+//! The gateway's limits. `docs/etcd.md` lists them.
+
+use std::time::Duration;
+
+/// Open connections. At the limit, a new one replaces the oldest that has no call in progress.
+pub const MAX_CONNECTIONS: usize = 4096;
+/// Concurrent calls and streams on one HTTP/2 connection.
+pub const MAX_CALLS_PER_CONNECTION: u32 = 2048;
+/// Unary calls and lease renewals in progress.
+pub const MAX_CALLS: usize = 8192;
+/// Open watch and keep-alive streams.
+pub const MAX_STREAMS: usize = 8192;
+/// Watchers. One counts once more for each KiB of its key and range end.
+pub const MAX_WATCHERS: usize = 65_536;
+/// Unanswered renewals on one keep-alive stream.
+pub const MAX_PIPELINED_RENEWALS: usize = 128;
+
+/// The size of a request as protobuf. This is etcd's default.
+pub const MAX_REQUEST_BYTES: usize = 1536 << 10;
+/// The size of a gRPC message that is still read, so that a request slightly too large gets etcd's error.
+pub const MAX_GRPC_MESSAGE_BYTES: usize = 2 << 20;
+/// The same for JSON, whose base64 is a third larger.
+pub const MAX_JSON_MESSAGE_BYTES: usize = 3 << 20;
+/// The size of a request's headers.
+pub const MAX_HEADER_BYTES: u32 = 16 << 10;
+/// Operations in a transaction, counted as etcd does.
+pub const MAX_TXN_OPERATIONS: usize = 128;
+/// Comparisons and operations in a transaction and all that are nested in it.
+pub const MAX_TXN_TOTAL_OPERATIONS: usize = 4096;
+/// Levels of nested transactions, the outermost included.
+pub const MAX_TXN_DEPTH: usize = 32;
+/// The size of the entries in the response to a range, each counted with [`ENTRY_OVERHEAD_BYTES`].
+pub const MAX_RANGE_BYTES: usize = 256 << 20;
+/// The memory that an entry or event needs besides its keys and values.
+pub const ENTRY_OVERHEAD_BYTES: usize = 128;
+/// Ranges of several keys that are read at once.
+pub const MAX_CONCURRENT_RANGES: usize = 32;
+/// Ranges of more than one page that are read at once.
+pub const MAX_CONCURRENT_LARGE_RANGES: usize = 2;
+
+/// Messages up to this size are exempt from the memory budgets, so that large ones cannot starve them.
+pub const SMALL_MESSAGE_BYTES: usize = 16 << 10;
+/// Memory for the large requests in progress.
+pub const REQUEST_BUDGET_BYTES: usize = 256 << 20;
+/// Memory for the large responses that clients have yet to read.
+pub const RESPONSE_BUDGET_BYTES: usize = 512 << 20;
+/// Memory for the large watch responses that clients have yet to read.
+pub const STREAM_BUDGET_BYTES: usize = 64 << 20;
+/// Memory for the most recent events.
+pub const EVENT_RING_BYTES: usize = 32 << 20;
+/// Memory for older events that were fetched for watchers that are catching up.
+pub const EVENT_CACHE_BYTES: usize = 32 << 20;
+/// Pages of older events that are fetched at once.
+pub const MAX_CONCURRENT_CATCH_UPS: usize = 4;
+/// The size at which a watch response is ended after the current revision, or split if the watcher allows fragments.
+pub const WATCH_RESPONSE_BYTES: usize = 1 << 20;
+
+/// Time allowed for a TLS handshake.
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time allowed for receiving a request.
+pub const RECEIVE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time after which an unread watch response costs its client the connection, if others are waiting for the memory.
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,0 +1,131 @@
+//! Runs one unary call or stream: admission, decoding, encoding and metrics.
+
+use super::config::GatewayConfig;
+use crate::api::Api;
+use crate::errors::EtcdError;
+use crate::metrics::{GaugeGuard, Metrics};
+use crate::transport::{
+    Body, Encoding, Inbound, Outbound, RequestMessage, ResponseMessage, SendBudget, error_response, unary_response,
+};
+use crate::watch::Hub;
+use hyper::body::Incoming;
+use hyper::{Request, Response};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+use tonic::{Code, Status};
+
+/// The interval at which a stream that requires a leader checks for a quorum. Two failed checks in a row end it.
+const QUORUM_CHECK_INTERVAL: Duration = Duration::from_secs(3);
+
+/// The state that all connections share.
+pub struct Shared {
+    pub config: GatewayConfig,
+    pub api: Arc<Api>,
+    pub hub: Arc<Hub>,
+    pub metrics: Arc<Metrics>,
+    /// A permit for each open stream.
+    pub streams: Arc<Semaphore>,
+    pub request_budget: Arc<Semaphore>,
+    pub response_budget: Arc<SendBudget>,
+    pub stream_budget: Arc<SendBudget>,
+    pub stopping: CancellationToken,
+}
+
+/// A client's connection.
+#[derive(Default)]
+pub struct Connection {
+    /// Closes the connection when cancelled.
+    pub close: CancellationToken,
+}
+
+/// A call whose headers have arrived.
+pub struct Call {
+    encoding: Encoding,
+    inbound: Inbound,
+    /// Whether the client asked for its stream to end when the cluster cannot be reached.
+    requires_leader: bool,
+    connection: Arc<Connection>,
+    shared: Arc<Shared>,
+}
+
+impl Call {
+    pub fn new(request: Request<Incoming>, connection: Arc<Connection>, shared: Arc<Shared>) -> Self {
+        let encoding = Encoding::of(request.headers());
+        let is_set = |name: &str| request.headers().get(name).is_some_and(|value| value == "true");
+        let requires_leader = is_set("hasleader") || is_set("grpc-metadata-hasleader");
+        let inbound = Inbound::new(request.into_body(), encoding, shared.request_budget.clone());
+        Self { encoding, inbound, requires_leader, connection, shared }
+    }
+
+    /// Answers one request with `handler`. `method` labels the metrics.
+    pub async fn unary<T, U, F>(mut self, method: &'static str, handler: impl FnOnce(T) -> F) -> Response<Body>
+    where
+        T: RequestMessage,
+        U: ResponseMessage,
+        F: Future<Output = Result<U, Status>>,
+    {
+        let started = Instant::now();
+        let result = async {
+            let _permit = self.shared.api.calls.try_acquire().map_err(|_| EtcdError::TooManyRequests)?;
+            let request = self.inbound.only().await?;
+            self.encoding.encode(&handler(request).await?)
+        };
+        let result = result.await;
+        self.shared.metrics.time(method, started.elapsed());
+        match result {
+            Ok(bytes) => {
+                self.shared.metrics.count(method, Code::Ok);
+                unary_response(self.encoding, self.shared.response_budget.charge(bytes, &self.connection.close))
+            }
+            Err(status) => self.fail(method, &status).await,
+        }
+    }
+
+    /// Starts `handler` in a task that ends when the client goes or the gateway stops.
+    pub async fn stream<F>(self, method: &'static str, handler: impl FnOnce(Inbound, Outbound) -> F) -> Response<Body>
+    where
+        F: Future<Output = Result<(), Status>> + Send + 'static,
+    {
+        let Ok(permit) = self.shared.streams.clone().try_acquire_owned() else {
+            return self.fail(method, &EtcdError::TooManyRequests.into()).await;
+        };
+        let Self { encoding, inbound, requires_leader, connection, shared } = self;
+        let (outbound, response) = Outbound::open(encoding, shared.stream_budget.clone(), connection.close.clone());
+        let serving = handler(inbound, outbound.clone());
+        tokio::spawn(async move {
+            let _held = (permit, connection, GaugeGuard::new(&shared.metrics.streams));
+            let result = tokio::select! {
+                result = serving => result,
+                status = outbound.closed() => Err(status),
+                () = shared.stopping.cancelled() => Err(EtcdError::Stopped.into()),
+                () = quorum_lost(&shared.api), if requires_leader => Err(EtcdError::NoLeader.into()),
+            };
+            shared.metrics.count(method, result.as_ref().map_or_else(Status::code, |()| Code::Ok));
+            outbound.finish(result).await;
+        });
+        response
+    }
+
+    /// Answers with an error.
+    pub async fn fail(self, method: &'static str, status: &Status) -> Response<Body> {
+        self.shared.metrics.count(method, status.code());
+        if self.encoding == Encoding::Json && status.code() != Code::DeadlineExceeded {
+            self.inbound.discard().await;
+        }
+        error_response(self.encoding, status)
+    }
+}
+
+async fn quorum_lost(api: &Api) {
+    let mut had_quorum = true;
+    loop {
+        tokio::time::sleep(QUORUM_CHECK_INTERVAL).await;
+        let has_quorum = api.has_quorum();
+        if !had_quorum && !has_quorum {
+            return;
+        }
+        had_quorum = has_quorum;
+    }
+}

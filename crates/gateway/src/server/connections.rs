@@ -1,0 +1,141 @@
+//! Accepts connections up to a limit, and serves HTTP/1 and HTTP/2 on each.
+
+use super::call::{Connection, Shared};
+use super::routes;
+use crate::limits::{HANDSHAKE_TIMEOUT, MAX_CALLS_PER_CONNECTION, MAX_CONNECTIONS, MAX_HEADER_BYTES};
+use crate::metrics::GaugeGuard;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use std::convert::Infallible;
+use std::pin::pin;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
+
+/// Time that calls in progress have to finish when the gateway stops.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
+/// The pause after a failed `accept`, which usually means that file descriptors have run out.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The interval of HTTP/2 pings, and the time allowed for an answer. They find clients that have vanished.
+const PING_INTERVAL: Duration = Duration::from_secs(60);
+/// The size of HTTP/1's buffers for a connection, and of HTTP/2's send buffer for a stream.
+const BUFFER_BYTES: usize = 32 << 10;
+/// The bytes that a client may send on one HTTP/2 stream before the gateway reads them. A connection may have four times as many.
+const STREAM_WINDOW_BYTES: u32 = 128 << 10;
+
+/// Serves connections until `stop` completes.
+pub async fn serve(listener: TcpListener, tls: Option<TlsAcceptor>, shared: Arc<Shared>, stop: impl Future<Output = ()>) {
+    let (mut tasks, mut open, mut stop) = (JoinSet::new(), OpenConnections::default(), pin!(stop));
+    loop {
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            Some(_) = tasks.join_next() => continue,
+            () = &mut stop => break,
+        };
+        match accepted {
+            Ok((socket, _)) => match open.admit(MAX_CONNECTIONS) {
+                Some(connection) => drop(tasks.spawn(serve_socket(socket, tls.clone(), connection, shared.clone()))),
+                None => tracing::warn!(event = "connection_refused", limit = MAX_CONNECTIONS, "too many busy connections"),
+            },
+            Err(error) => {
+                tracing::warn!(event = "accept_failed", %error, "cannot accept a connection: check the limit on open files");
+                open.close_oldest_idle();
+                sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+    drop(listener);
+    shared.stopping.cancel();
+    let _ = timeout(DRAIN_TIMEOUT, tasks.join_all()).await;
+}
+
+/// The open connections, oldest first. A connection's task holds one reference to it, and each call in progress another.
+#[derive(Default)]
+struct OpenConnections(Vec<Weak<Connection>>);
+
+impl OpenConnections {
+    /// Registers a new connection, unless `limit` others are busy.
+    fn admit(&mut self, limit: usize) -> Option<Arc<Connection>> {
+        if self.0.len() >= limit {
+            self.0.retain(|connection| connection.strong_count() > 0);
+        }
+        if self.0.len() >= limit {
+            self.close_oldest_idle()?;
+        }
+        let connection = Arc::default();
+        self.0.push(Arc::downgrade(&connection));
+        Some(connection)
+    }
+
+    fn close_oldest_idle(&mut self) -> Option<()> {
+        let idle = self.0.iter().position(|connection| connection.strong_count() == 1)?;
+        if let Some(connection) = self.0.remove(idle).upgrade() {
+            connection.close.cancel();
+        }
+        Some(())
+    }
+}
+
+async fn serve_socket(socket: TcpStream, tls: Option<TlsAcceptor>, connection: Arc<Connection>, shared: Arc<Shared>) {
+    let _counted = GaugeGuard::new(&shared.metrics.connections);
+    let _ = socket.set_nodelay(true);
+    let serve = async {
+        let Some(tls) = tls else { return serve_http(socket, &connection, &shared).await };
+        let peer = socket.peer_addr().map(|peer| peer.to_string()).unwrap_or_default();
+        match timeout(HANDSHAKE_TIMEOUT, tls.accept(socket)).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            Ok(stream) => serve_http(stream, &connection, &shared).await,
+            Err(error) => tracing::warn!(event = "tls_failed", peer, %error, "a client's TLS handshake failed"),
+        }
+    };
+    connection.close.run_until_cancelled(serve).await;
+}
+
+async fn serve_http(io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, connection: &Arc<Connection>, shared: &Arc<Shared>) {
+    let mut builder = Builder::new(TokioExecutor::new());
+    // A header timeout would also close idle connections, which some clients do not expect. The connection limit bounds them.
+    builder.http1().header_read_timeout(None).max_buf_size(BUFFER_BYTES);
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .keep_alive_interval(PING_INTERVAL)
+        .keep_alive_timeout(PING_INTERVAL)
+        .max_concurrent_streams(MAX_CALLS_PER_CONNECTION)
+        .max_pending_accept_reset_streams(MAX_CALLS_PER_CONNECTION as usize)
+        .max_header_list_size(MAX_HEADER_BYTES)
+        .max_send_buf_size(BUFFER_BYTES)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(STREAM_WINDOW_BYTES * 4);
+    let service = service_fn(|request| {
+        let response = routes::respond(request, connection.clone(), shared.clone());
+        async { Ok::<_, Infallible>(response.await) }
+    });
+    let mut serving = pin!(builder.serve_connection(TokioIo::new(io), service));
+    // An error concerns only this client, which sees it too.
+    if shared.stopping.run_until_cancelled(serving.as_mut()).await.is_none() {
+        serving.as_mut().graceful_shutdown();
+        let _ = serving.await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn at_the_limit_a_connection_replaces_the_oldest_idle_one() {
+        let mut open = OpenConnections::default();
+        let [busy, idle, newer] = [(); 3].map(|()| open.admit(3).unwrap());
+        let _call = busy.clone();
+        let newest = open.admit(3).unwrap();
+        assert_eq!([&busy, &idle, &newer].map(|connection| connection.close.is_cancelled()), [false, true, false]);
+        let calls = [newer.clone(), newest.clone()];
+        assert!(open.admit(3).is_none());
+        drop((calls, newest));
+        assert!(open.admit(3).is_some() && !newer.close.is_cancelled());
+    }
+}

@@ -1,0 +1,77 @@
+//! The listening socket, its connections, and the routing of their requests.
+
+mod browser;
+mod call;
+mod config;
+mod connections;
+mod pages;
+mod routes;
+
+pub use config::{BindError, GatewayConfig, TlsFiles};
+
+use crate::api::Api;
+use crate::limits::{MAX_STREAMS, REQUEST_BUDGET_BYTES, RESPONSE_BUDGET_BYTES, STREAM_BUDGET_BYTES};
+use crate::metrics::Metrics;
+use crate::transport::SendBudget;
+use crate::watch::Hub;
+use call::Shared;
+use pbft_client::Client;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::sync::Semaphore;
+use tokio_rustls::TlsAcceptor;
+use tokio_util::sync::CancellationToken;
+
+/// The number of connections that may wait to be accepted.
+const BACKLOG: u32 = 4096;
+
+/// A gateway whose port is open.
+pub struct Gateway {
+    listener: TcpListener,
+    tls: Option<TlsAcceptor>,
+    config: GatewayConfig,
+}
+
+impl Gateway {
+    /// Checks the configuration, reads the TLS files and opens the port. Must be called within a tokio runtime.
+    pub fn bind(mut config: GatewayConfig) -> Result<Self, BindError> {
+        config.check()?;
+        let tls = config.tls.as_ref().map(TlsFiles::acceptor).transpose()?;
+        let failed = |source| BindError::Listen { address: config.listen, source };
+        let listener = listen(config.listen).map_err(failed)?;
+        config.listen = listener.local_addr().map_err(failed)?;
+        Ok(Self { listener, tls, config })
+    }
+
+    /// The URL of the open port.
+    pub fn url(&self) -> String {
+        self.config.url(self.config.listen)
+    }
+
+    /// Serves calls through `client` until `stop` completes. Calls in progress then get a few seconds to finish.
+    pub async fn serve(self, client: Client, stop: impl Future<Output = ()>) {
+        let (api, metrics) = (Arc::new(Api::new(client)), Arc::new(Metrics::new()));
+        let shared = Arc::new(Shared {
+            hub: Hub::new(api.store().clone(), metrics.clone()),
+            streams: Arc::new(Semaphore::new(MAX_STREAMS)),
+            request_budget: Arc::new(Semaphore::new(REQUEST_BUDGET_BYTES)),
+            response_budget: SendBudget::new(RESPONSE_BUDGET_BYTES, metrics.slow_clients.clone()),
+            stream_budget: SendBudget::new(STREAM_BUDGET_BYTES, metrics.slow_clients.clone()),
+            stopping: CancellationToken::new(),
+            config: self.config,
+            api,
+            metrics,
+        });
+        connections::serve(self.listener, self.tls, shared, stop).await;
+    }
+}
+
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
+    // After a restart, connections of the previous process may still be in TIME_WAIT.
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}

@@ -1,0 +1,67 @@
+//! Maps gRPC methods and JSON paths to their handlers.
+
+use super::call::{Call, Connection, Shared};
+use super::{browser, pages};
+use crate::errors::gateway_error;
+use crate::proto::EmptyRequest;
+use crate::transport::{Body, Encoding};
+use crate::watch;
+use hyper::body::Incoming;
+use hyper::{Method, Request, Response};
+use std::sync::Arc;
+use tonic::Code;
+
+/// The prefixes of the JSON paths. Older clients use the last two.
+const JSON_PREFIXES: [&str; 3] = ["/v3/", "/v3beta/", "/v3alpha/"];
+const GRPC_PREFIX: &str = "/etcdserverpb.";
+/// The metrics label of requests that reach no handler.
+const OTHER: &str = "Other";
+
+/// Answers an HTTP request.
+pub async fn respond(request: Request<Incoming>, connection: Arc<Connection>, shared: Arc<Shared>) -> Response<Body> {
+    if let Err(status) = browser::check(&request, &shared.config) {
+        return Call::new(request, connection, shared).fail(OTHER, &status).await;
+    }
+    let uri = request.uri().clone();
+    let route = match Encoding::of(request.headers()) {
+        Encoding::Grpc => Some(uri.path().strip_prefix(GRPC_PREFIX).unwrap_or_default()),
+        Encoding::Json => JSON_PREFIXES.iter().find_map(|prefix| uri.path().strip_prefix(prefix)),
+    };
+    let Some(route) = route else { return pages::respond(request.method(), &uri, &shared).await };
+    if request.method() != Method::POST {
+        return pages::method_not_allowed("POST");
+    }
+    let (api, authority) = (&shared.api, browser::authority(&request));
+    let call = Call::new(request, connection, shared.clone());
+    match route {
+        "KV/Range" | "kv/range" => call.unary("Range", |request| api.range(request)).await,
+        "KV/Put" | "kv/put" => call.unary("Put", |request| api.put(request)).await,
+        "KV/DeleteRange" | "kv/deleterange" => call.unary("DeleteRange", |request| api.delete_range(request)).await,
+        "KV/Txn" | "kv/txn" => call.unary("Txn", |request| api.txn(request)).await,
+        "KV/Compact" | "kv/compaction" => call.unary("Compact", |request| api.compact(request)).await,
+        "Watch/Watch" | "watch" => {
+            call.stream("Watch", |inbound, outbound| watch::serve(api.clone(), shared.hub.clone(), inbound, outbound)).await
+        }
+        "Lease/LeaseGrant" | "lease/grant" => call.unary("LeaseGrant", |request| api.grant(request)).await,
+        "Lease/LeaseRevoke" | "lease/revoke" | "kv/lease/revoke" => call.unary("LeaseRevoke", |request| api.revoke(request)).await,
+        "Lease/LeaseKeepAlive" | "lease/keepalive" => {
+            call.stream("LeaseKeepAlive", |inbound, outbound| api.clone().keep_alive(inbound, outbound)).await
+        }
+        "Lease/LeaseTimeToLive" | "lease/timetolive" | "kv/lease/timetolive" => {
+            call.unary("LeaseTimeToLive", |request| api.time_to_live(request)).await
+        }
+        "Lease/LeaseLeases" | "lease/leases" | "kv/lease/leases" => call.unary("LeaseLeases", |request| api.leases(request)).await,
+        "Maintenance/Status" | "maintenance/status" => call.unary("Status", |request| api.status(request)).await,
+        "Maintenance/Alarm" | "maintenance/alarm" => call.unary("Alarm", |request| api.alarm(request)).await,
+        "Cluster/MemberList" | "cluster/member/list" => {
+            let members = api.member_list(shared.config.client_urls(authority));
+            call.unary("MemberList", |_: EmptyRequest| async { Ok(members) }).await
+        }
+        "Auth/AuthStatus" | "auth/status" => call.unary("AuthStatus", |request| api.auth_status(request)).await,
+        "Auth/Authenticate" | "auth/authenticate" => call.unary("Authenticate", |request| api.authenticate(request)).await,
+        _ => {
+            call.fail(OTHER, &gateway_error(Code::Unimplemented, "the gateway does not implement this call: see docs/etcd.md"))
+                .await
+        }
+    }
+}

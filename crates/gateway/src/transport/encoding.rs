@@ -1,0 +1,172 @@
+//! The gRPC and JSON forms of messages and errors.
+
+use crate::errors::{EtcdError, gateway_error};
+use crate::limits::MAX_REQUEST_BYTES;
+use bytes::Bytes;
+use hyper::{HeaderMap, StatusCode};
+use prost::Message;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tonic::{Code, Status};
+
+/// The size of a gRPC message's prefix: a compression flag and a length.
+pub const GRPC_PREFIX_BYTES: usize = 5;
+/// The number of characters of a parser's message that are returned. It may quote the request.
+const MAX_PARSE_ERROR_CHARS: usize = 300;
+
+/// A message from a client.
+pub trait RequestMessage: Message + Default + DeserializeOwned + 'static {}
+impl<T: Message + Default + DeserializeOwned + 'static> RequestMessage for T {}
+
+/// A message to a client.
+pub trait ResponseMessage: Message + Serialize + 'static {}
+impl<T: Message + Serialize + 'static> ResponseMessage for T {}
+
+/// The encoding of a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Encoding {
+    Grpc,
+    Json,
+}
+
+#[derive(Serialize)]
+struct StreamItem<'a, T> {
+    result: &'a T,
+}
+
+impl Encoding {
+    /// The encoding that a request's headers announce.
+    pub fn of(headers: &HeaderMap) -> Self {
+        let is_grpc = headers.get("content-type").is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"));
+        if is_grpc { Self::Grpc } else { Self::Json }
+    }
+
+    pub const fn content_type(self) -> &'static str {
+        match self {
+            Self::Grpc => "application/grpc",
+            Self::Json => "application/json",
+        }
+    }
+
+    /// Decodes one message. Both parsers limit their recursion.
+    pub fn decode<T: RequestMessage>(self, bytes: Bytes) -> Result<T, Status> {
+        let message = match self {
+            Self::Grpc => T::decode(bytes).map_err(|error| malformed("protobuf", &error))?,
+            Self::Json => decode_json(&bytes).map_err(|error| malformed("JSON", &error))?,
+        };
+        if message.encoded_len() > MAX_REQUEST_BYTES { Err(EtcdError::RequestTooLarge.into()) } else { Ok(message) }
+    }
+
+    /// Encodes the response to a unary call.
+    pub fn encode(self, message: &impl ResponseMessage) -> Result<Vec<u8>, Status> {
+        match self {
+            Self::Grpc => {
+                let length = message.encoded_len();
+                let mut bytes = Vec::with_capacity(length.saturating_add(GRPC_PREFIX_BYTES));
+                bytes.push(0);
+                bytes.extend(u32::try_from(length).map_err(unencodable)?.to_be_bytes());
+                message.encode(&mut bytes).map_err(unencodable)?;
+                Ok(bytes)
+            }
+            Self::Json => serde_json::to_vec(message).map_err(unencodable),
+        }
+    }
+
+    /// Encodes one message of a stream.
+    pub fn encode_item(self, message: &impl ResponseMessage) -> Result<Vec<u8>, Status> {
+        if self == Self::Grpc {
+            return self.encode(message);
+        }
+        let mut line = serde_json::to_vec(&StreamItem { result: message }).map_err(unencodable)?;
+        line.push(b'\n');
+        Ok(line)
+    }
+}
+
+fn decode_json<T: DeserializeOwned>(bytes: &[u8]) -> serde_json::Result<T> {
+    serde_json::from_slice(bytes).or_else(|_| {
+        // Protobuf's JSON mapping reads null as the default. The generated code does not.
+        let mut value = serde_json::from_slice(bytes)?;
+        remove_nulls(&mut value);
+        serde_json::from_value(value)
+    })
+}
+
+fn remove_nulls(value: &mut Value) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
+        Value::Object(fields) => {
+            fields.retain(|_, field| !field.is_null());
+            fields.values_mut().for_each(remove_nulls);
+        }
+        _ => {}
+    }
+}
+
+/// The error for a request that is not valid in its `format`.
+pub fn malformed(format: &str, problem: &dyn std::fmt::Display) -> Status {
+    let problem: String = problem.to_string().chars().take(MAX_PARSE_ERROR_CHARS).collect();
+    gateway_error(Code::InvalidArgument, format!("malformed {format} request: {problem}"))
+}
+
+fn unencodable(error: impl std::fmt::Display) -> Status {
+    gateway_error(Code::ResourceExhausted, format!("the response cannot be encoded: {error}"))
+}
+
+/// The JSON body of a failed unary call.
+pub fn json_error(status: &Status) -> String {
+    json!({ "error": status.message(), "code": status.code() as i32, "message": status.message() }).to_string()
+}
+
+/// The last line of a failed JSON stream.
+pub fn json_stream_error(status: &Status) -> String {
+    let (code, http) = (status.code() as i32, http_status(status.code()));
+    let error = json!({ "grpc_code": code, "http_code": http.as_u16(), "message": status.message(), "http_status": http.canonical_reason() });
+    format!("{}\n", json!({ "error": error }))
+}
+
+/// The HTTP status with which a JSON call reports a gRPC code.
+pub const fn http_status(code: Code) -> StatusCode {
+    match code {
+        Code::InvalidArgument | Code::OutOfRange | Code::FailedPrecondition => StatusCode::BAD_REQUEST,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::Cancelled => StatusCode::REQUEST_TIMEOUT,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
+        _ => StatusCode::INTERNAL_SERVER_ERROR,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::{LeaseResponse, PutRequest, RequestOp, TxnRequest, request_op};
+
+    #[test]
+    fn json_has_etcds_field_names_and_numbers_as_strings() {
+        let line = Encoding::Json.encode_item(&LeaseResponse { header: None, id: 7, ttl: 0 }).unwrap();
+        assert_eq!(line, b"{\"result\":{\"ID\":\"7\"}}\n");
+    }
+
+    #[test]
+    fn json_may_have_nulls_and_unknown_fields() {
+        let put: PutRequest = Encoding::Json.decode(r#"{"key":"YQ==","lease":null,"prevKv":true,"other":[1]}"#.into()).unwrap();
+        assert_eq!(put, PutRequest { key: "a".into(), prev_kv: true, ..PutRequest::default() });
+    }
+
+    #[test]
+    fn deep_nesting_is_refused_by_both_parsers() {
+        let json = format!("{}{{}}{}", r#"{"success":[{"request_txn":"#.repeat(10_000), "}]}".repeat(10_000));
+        assert_eq!(Encoding::Json.decode::<TxnRequest>(json.into()).unwrap_err().code(), Code::InvalidArgument);
+        let nest = |inner, _| TxnRequest {
+            success: vec![RequestOp { request: Some(request_op::Request::RequestTxn(inner)) }],
+            ..TxnRequest::default()
+        };
+        let protobuf = (0..60).fold(TxnRequest::default(), nest).encode_to_vec();
+        assert_eq!(Encoding::Grpc.decode::<TxnRequest>(protobuf.into()).unwrap_err().code(), Code::InvalidArgument);
+    }
+}

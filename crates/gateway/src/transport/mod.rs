@@ -1,0 +1,15 @@
+//! Carries messages in HTTP bodies, as gRPC or as JSON.
+//!
+//! The gateway frames gRPC itself instead of using tonic's server, whose buffers grow with the number of streams. Here every
+//! large message is charged to a budget from its first byte until the socket has taken its last.
+
+mod encoding;
+mod inbound;
+mod outbound;
+mod send_budget;
+mod splitter;
+
+pub use encoding::{Encoding, RequestMessage, ResponseMessage};
+pub use inbound::Inbound;
+pub use outbound::{Body, Outbound, error_response, page_response, unary_response};
+pub use send_budget::SendBudget;

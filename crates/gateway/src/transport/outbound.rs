@@ -1,0 +1,117 @@
+//! Builds HTTP responses: pages, unary results, errors and streams.
+
+use super::encoding::{Encoding, ResponseMessage, http_status, json_error, json_stream_error};
+use super::send_budget::SendBudget;
+use crate::limits::SMALL_MESSAGE_BYTES;
+use bytes::Bytes;
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt, Empty, Full, StreamBody};
+use hyper::body::Frame;
+use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::{HeaderMap, Response, StatusCode};
+use std::convert::Infallible;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+
+/// The body of every response.
+pub type Body = UnsyncBoxBody<Bytes, Infallible>;
+
+/// A response with a complete body.
+pub fn page_response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response<Body> {
+    let mut response = response(content_type, Full::new(body.into()).boxed_unsync());
+    *response.status_mut() = status;
+    response
+}
+
+/// The response to a unary call that succeeded.
+pub fn unary_response(encoding: Encoding, message: Bytes) -> Response<Body> {
+    let body = match encoding {
+        Encoding::Grpc => {
+            let frames = [Frame::data(message), Frame::trailers(grpc_trailers(&Status::ok("")))];
+            StreamBody::new(tokio_stream::iter(frames.map(Ok))).boxed_unsync()
+        }
+        Encoding::Json => Full::new(message).boxed_unsync(),
+    };
+    response(encoding.content_type(), body)
+}
+
+/// The response to a call that failed before its first message.
+pub fn error_response(encoding: Encoding, status: &Status) -> Response<Body> {
+    if encoding == Encoding::Json {
+        return page_response(http_status(status.code()), encoding.content_type(), json_error(status));
+    }
+    let mut response = response(encoding.content_type(), Empty::new().boxed_unsync());
+    response.headers_mut().extend(grpc_trailers(status));
+    response
+}
+
+fn response(content_type: &'static str, body: Body) -> Response<Body> {
+    let mut response = Response::new(body);
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+fn grpc_trailers(status: &Status) -> HeaderMap {
+    let mut trailers = HeaderMap::new();
+    // The message is percent-encoded, so it is always a valid header value.
+    let _ = status.add_header(&mut trailers);
+    trailers
+}
+
+/// The sending half of a stream. It queues one message, which becomes one HTTP chunk.
+#[derive(Clone)]
+pub struct Outbound {
+    frames: mpsc::Sender<Result<Frame<Bytes>, Infallible>>,
+    encoding: Encoding,
+    budget: Arc<SendBudget>,
+    close: CancellationToken,
+}
+
+impl Outbound {
+    /// Opens a stream on the connection that `close` closes. Returns it with the response that carries it.
+    pub fn open(encoding: Encoding, budget: Arc<SendBudget>, close: CancellationToken) -> (Self, Response<Body>) {
+        let (frames, receiver) = mpsc::channel(1);
+        let body = StreamBody::new(ReceiverStream::new(receiver)).boxed_unsync();
+        (Self { frames, encoding, budget, close }, response(encoding.content_type(), body))
+    }
+
+    /// Waits until the queue is empty. Call it before gathering a large message, so that a stalled stream holds none.
+    pub async fn ready(&self) -> Result<(), Status> {
+        self.frames.reserve().await.map(drop).map_err(|_| client_gone())
+    }
+
+    pub async fn send(&self, message: &impl ResponseMessage) -> Result<(), Status> {
+        let slot = self.frames.reserve().await.map_err(|_| client_gone())?;
+        let bytes = if message.encoded_len() > SMALL_MESSAGE_BYTES {
+            let _turn = self.budget.wait_for_memory().await;
+            self.budget.charge(self.encoding.encode_item(message)?, &self.close)
+        } else {
+            self.encoding.encode_item(message)?.into()
+        };
+        slot.send(Ok(Frame::data(bytes)));
+        Ok(())
+    }
+
+    /// Waits until the client has gone, and returns the status that says so.
+    pub async fn closed(&self) -> Status {
+        self.frames.closed().await;
+        client_gone()
+    }
+
+    /// Ends the stream.
+    pub async fn finish(self, result: Result<(), Status>) {
+        let frame = match (self.encoding, result) {
+            (Encoding::Grpc, result) => Frame::trailers(grpc_trailers(&result.err().unwrap_or_else(|| Status::ok("")))),
+            (Encoding::Json, Err(status)) => Frame::data(json_stream_error(&status).into()),
+            (Encoding::Json, Ok(())) => return,
+        };
+        let _ = self.frames.send(Ok(frame)).await;
+    }
+}
+
+fn client_gone() -> Status {
+    Status::cancelled("the client has closed the stream")
+}

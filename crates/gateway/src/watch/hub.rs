@@ -1,0 +1,202 @@
+//! The events that all watch streams share, and the feeds that supply them.
+
+use super::positions::{Changes, Positions};
+use super::segment::{Batch, Segment};
+use crate::limits::{EVENT_CACHE_BYTES, EVENT_RING_BYTES, MAX_CONCURRENT_CATCH_UPS, MAX_WATCHERS};
+use crate::lock;
+use crate::metrics::Metrics;
+use pbft_kv::{Error, Store};
+use pbft_services::kv::{KeyRange, Revision, StoreError};
+use std::collections::{HashMap, VecDeque};
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::{Notify, Semaphore};
+use tokio::task::{self, AbortHandle};
+
+/// The pause after the shared feed has failed.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The gateway's source of events.
+pub struct Hub {
+    store: Store,
+    state: Mutex<State>,
+    catch_ups: Semaphore,
+    /// The permits for [`MAX_WATCHERS`].
+    pub capacity: Arc<Semaphore>,
+    pub metrics: Arc<Metrics>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The task that follows the cluster, while there are watchers.
+    follower: Option<AbortHandle>,
+    /// The latest revisions.
+    ring: Segment,
+    /// Pages of older revisions, in the order of fetching.
+    cache: VecDeque<Segment>,
+    /// The streams that have watchers.
+    streams: HashMap<u64, StreamState>,
+    next_stream: u64,
+}
+
+#[derive(Default)]
+struct StreamState {
+    positions: Positions,
+    wake: Arc<Notify>,
+    /// Whether to wake the stream for every revision, because it owes its client a progress response.
+    awaits_progress: bool,
+}
+
+impl Hub {
+    pub fn new(store: Store, metrics: Arc<Metrics>) -> Arc<Self> {
+        let (catch_ups, capacity) = (Semaphore::new(MAX_CONCURRENT_CATCH_UPS), Arc::new(Semaphore::new(MAX_WATCHERS)));
+        Arc::new(Self { store, state: Mutex::default(), catch_ups, capacity, metrics })
+    }
+
+    pub(super) fn subscribe(self: &Arc<Self>) -> Subscription {
+        let mut state = lock(&self.state);
+        state.next_stream = state.next_stream.wrapping_add(1);
+        Subscription { hub: self.clone(), stream: state.next_stream, wake: Arc::default() }
+    }
+
+    /// The first revisions of `wanted`, which must exist. Fetches them if they are not in memory.
+    pub(super) async fn read(&self, wanted: Range<u64>) -> Result<Batch, Error> {
+        if let Some(batch) = lock(&self.state).read(&wanted) {
+            return Ok(batch);
+        }
+        let _permit = self.catch_ups.acquire().await;
+        // Another stream may have fetched them in the meantime.
+        if let Some(batch) = lock(&self.state).read(&wanted) {
+            return Ok(batch);
+        }
+        let mut page = Segment::new(wanted.start);
+        page.extend(self.store.feed(wanted.start).next().await?);
+        self.metrics.catch_up_pages.inc();
+        let batch = page.read(&wanted).ok_or(Error::UnexpectedResult)?;
+        lock(&self.state).cache_page(page);
+        Ok(batch)
+    }
+
+    /// Fills the ring from `start` on.
+    async fn follow(self: Arc<Self>, start: u64) {
+        let mut feed = self.store.feed(start);
+        loop {
+            match feed.next().await {
+                Ok(revisions) => self.update(|state| state.append(revisions)),
+                Err(Error::Store(StoreError::Compacted { oldest })) if oldest > feed.position() => {
+                    feed = self.store.feed(oldest);
+                    self.update(|state| state.skip_to(oldest));
+                }
+                Err(error) => {
+                    tracing::warn!(event = "feed_failed", %error, "cannot follow the cluster's events; retrying");
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    /// Applies a follower's change, unless it has been replaced: an aborted task runs on until its next `await`.
+    fn update(&self, change: impl FnOnce(&mut State)) {
+        let mut state = lock(&self.state);
+        if state.follower.as_ref().is_some_and(|follower| follower.id() == task::id()) {
+            change(&mut state);
+        }
+    }
+}
+
+impl State {
+    fn read(&self, wanted: &Range<u64>) -> Option<Batch> {
+        self.ring.read(wanted).or_else(|| self.cache.iter().find_map(|page| page.read(wanted)))
+    }
+
+    fn append(&mut self, revisions: Vec<Revision>) {
+        let changes = Changes::new(self.ring.end(), &revisions);
+        for stream in self.streams.values_mut() {
+            if stream.positions.skip_unrelated(&changes) || stream.awaits_progress {
+                stream.wake.notify_one();
+            }
+        }
+        self.ring.extend(revisions);
+        self.ring.trim(EVENT_RING_BYTES);
+    }
+
+    /// Continues after a gap. Watchers before it learn of the compaction when they try to catch up.
+    fn skip_to(&mut self, revision: u64) {
+        self.ring = Segment::new(revision);
+        self.streams.values().for_each(|stream| stream.wake.notify_one());
+    }
+
+    fn cache_page(&mut self, page: Segment) {
+        self.cache.push_back(page);
+        while self.cache.len() > 1 && self.cache.iter().map(Segment::bytes).sum::<usize>() > EVENT_CACHE_BYTES {
+            self.cache.pop_front();
+        }
+    }
+
+    /// Removes a stream. Without any, the gateway stops following the cluster.
+    fn remove_stream(&mut self, stream: u64) {
+        self.streams.remove(&stream);
+        if let Some(follower) = self.follower.take_if(|_| self.streams.is_empty()) {
+            follower.abort();
+            (self.ring, self.cache) = Default::default();
+        }
+    }
+}
+
+/// One stream's access to the hub.
+pub(super) struct Subscription {
+    hub: Arc<Hub>,
+    stream: u64,
+    wake: Arc<Notify>,
+}
+
+impl Subscription {
+    /// Adds a watcher at `position`. `current` is a revision that the store has reached.
+    pub fn add(&self, id: i64, keys: KeyRange, position: u64, current: u64) {
+        let mut state = lock(&self.hub.state);
+        if state.follower.is_none() {
+            let start = current.saturating_add(1);
+            state.ring = Segment::new(start);
+            state.follower = Some(tokio::spawn(self.hub.clone().follow(start)).abort_handle());
+        }
+        let new_stream = || StreamState { wake: self.wake.clone(), ..StreamState::default() };
+        state.streams.entry(self.stream).or_insert_with(new_stream).positions.insert(id, keys, position);
+    }
+
+    pub fn remove(&self, id: i64) {
+        let mut state = lock(&self.hub.state);
+        let Some(stream) = state.streams.get_mut(&self.stream) else { return };
+        stream.positions.remove(id);
+        if stream.positions.is_empty() {
+            state.remove_stream(self.stream);
+        }
+    }
+
+    /// Records that a watcher has seen everything before `position`.
+    pub fn advance(&self, id: i64, position: u64) {
+        if let Some(stream) = lock(&self.hub.state).streams.get_mut(&self.stream) {
+            stream.positions.set(id, position);
+        }
+    }
+
+    /// The end of the verified revisions, and the watchers that have not reached it with their positions.
+    pub fn backlog(&self, awaits_progress: bool) -> (u64, Vec<(i64, u64)>) {
+        let mut state = lock(&self.hub.state);
+        let end = state.ring.end();
+        let Some(stream) = state.streams.get_mut(&self.stream) else { return (end, Vec::new()) };
+        stream.awaits_progress = awaits_progress;
+        (end, stream.positions.before(end))
+    }
+
+    /// Waits until the backlog may have grown.
+    pub async fn changed(&self) {
+        self.wake.notified().await;
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        lock(&self.hub.state).remove_stream(self.stream);
+    }
+}

@@ -1,0 +1,200 @@
+//! Serves one watch stream: creates and cancels its watchers, and sends their events and progress.
+
+use super::hub::{Hub, Subscription};
+use super::watcher::Watcher;
+use crate::api::{Api, key_range, signed};
+use crate::errors::to_status;
+use crate::limits::MAX_WATCHERS;
+use crate::metrics::GaugeGuard;
+use crate::proto::watch_request::RequestUnion;
+use crate::proto::{WatchCreateRequest, WatchRequest, WatchResponse};
+use crate::transport::{Inbound, Outbound};
+use pbft_kv::Error;
+use pbft_services::kv::{RangeEnd, StoreError};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{MissedTickBehavior, interval};
+use tonic::Status;
+
+/// The interval of the notifications for quiet watchers that set `progress_notify`.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// The watch id of a response that concerns the whole stream, or no watcher.
+const NO_WATCHER: i64 = -1;
+/// The first revision that has events. An empty store is at revision 1.
+const FIRST_CHANGE: u64 = 2;
+
+struct WatchStream {
+    api: Arc<Api>,
+    hub: Arc<Hub>,
+    subscription: Subscription,
+    outbound: Outbound,
+    watchers: BTreeMap<i64, Registered>,
+    next_id: i64,
+    /// The lowest revision with which the pending progress request may be answered.
+    requested_progress: Option<u64>,
+    is_notification_due: bool,
+}
+
+struct Registered {
+    watcher: Watcher,
+    /// Whether it has had no events since the last periodic notification.
+    is_quiet: bool,
+    _accounting: (OwnedSemaphorePermit, GaugeGuard),
+}
+
+/// Serves a stream until it fails or is dropped. As in etcd, watchers outlive the end of the client's requests.
+pub async fn serve(api: Arc<Api>, hub: Arc<Hub>, mut inbound: Inbound, outbound: Outbound) -> Result<(), Status> {
+    let mut stream = WatchStream {
+        subscription: hub.subscribe(),
+        api,
+        hub,
+        outbound,
+        watchers: BTreeMap::new(),
+        next_id: 0,
+        requested_progress: None,
+        is_notification_due: false,
+    };
+    let mut notifications = interval(PROGRESS_INTERVAL);
+    notifications.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    notifications.reset();
+    let mut is_receiving = true;
+    loop {
+        let is_current = stream.send_round().await?;
+        tokio::select! {
+            request = inbound.next::<WatchRequest>(), if is_receiving => match request? {
+                Some(request) => stream.handle(request).await?,
+                None => is_receiving = false,
+            },
+            _ = notifications.tick() => stream.is_notification_due = true,
+            () = stream.subscription.changed() => {}
+            () = tokio::task::yield_now(), if !is_current => {}
+        }
+    }
+}
+
+impl WatchStream {
+    async fn handle(&mut self, request: WatchRequest) -> Result<(), Status> {
+        match request.request_union {
+            Some(RequestUnion::CreateRequest(request)) => self.create(request).await,
+            Some(RequestUnion::CancelRequest(request)) if self.watchers.contains_key(&request.watch_id) => {
+                self.cancel(request.watch_id, 0).await
+            }
+            // An earlier request keeps its revision, so that frequent requests cannot postpone the answer.
+            Some(RequestUnion::ProgressRequest(_)) if !self.watchers.is_empty() => {
+                self.requested_progress.get_or_insert(self.api.latest_revision());
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn create(&mut self, request: WatchCreateRequest) -> Result<(), Status> {
+        let keys = key_range(if request.key.is_empty() { &[0] } else { &request.key }, &request.range_end)?;
+        if matches!(&keys.end, RangeEnd::Before(end) if **end <= *keys.start) {
+            return self.refuse("mvcc: watcher range is empty".to_owned()).await;
+        }
+        if request.watch_id != 0 && (request.watch_id == NO_WATCHER || self.watchers.contains_key(&request.watch_id)) {
+            return self.refuse("mvcc: duplicate watch ID provided on the WatchStream".to_owned()).await;
+        }
+        let weight = (request.key.len().saturating_add(request.range_end.len()) / 1024).saturating_add(1);
+        let Ok(permit) = self.hub.capacity.clone().try_acquire_many_owned(weight as u32) else {
+            return self.refuse(format!("pbft: a gateway serves at most {MAX_WATCHERS} watchers")).await;
+        };
+        let status = self.api.store_status().await?;
+        let id = if request.watch_id == 0 { self.unused_id() } else { request.watch_id };
+        self.outbound.send(&WatchResponse { created: true, ..self.response(id, status.revision) }).await?;
+        let start = match u64::try_from(request.start_revision) {
+            Ok(0) => status.revision.saturating_add(1),
+            Ok(start) if start >= status.compacted => start.max(FIRST_CHANGE),
+            _ => return self.cancel(id, status.compacted.max(1)).await,
+        };
+        self.subscription.add(id, keys.clone(), start, status.revision);
+        let watcher = Watcher::new(&request, keys, start, status.compacted);
+        let accounting = (permit, GaugeGuard::new(&self.hub.metrics.watchers));
+        self.watchers.insert(id, Registered { watcher, is_quiet: true, _accounting: accounting });
+        Ok(())
+    }
+
+    fn unused_id(&mut self) -> i64 {
+        let id = (self.next_id..).find(|id| !self.watchers.contains_key(id)).unwrap_or_default();
+        self.next_id = id.wrapping_add(1);
+        id
+    }
+
+    async fn refuse(&self, cancel_reason: String) -> Result<(), Status> {
+        let response = self.response(NO_WATCHER, self.api.latest_revision());
+        self.outbound.send(&WatchResponse { created: true, canceled: true, cancel_reason, ..response }).await
+    }
+
+    /// Ends a watcher. `compacted` is 0 unless a compaction is the reason.
+    async fn cancel(&mut self, id: i64, compacted: u64) -> Result<(), Status> {
+        self.watchers.remove(&id);
+        self.subscription.remove(id);
+        let response = self.response(id, self.api.latest_revision());
+        self.outbound.send(&WatchResponse { canceled: true, compact_revision: signed(compacted), ..response }).await
+    }
+
+    /// Sends one batch to each watcher that is behind, then any progress that is due. Returns whether all have caught up.
+    ///
+    /// No watcher passes the round's `end`. Progress to the revision before it therefore neither overtakes an event nor falls
+    /// behind one.
+    async fn send_round(&mut self) -> Result<bool, Status> {
+        let (end, backlog) = self.subscription.backlog(self.requested_progress.is_some());
+        let mut is_current = true;
+        for (id, position) in backlog {
+            is_current &= self.send_events(id, position..end).await?;
+        }
+        if is_current {
+            self.send_progress(end).await?;
+        }
+        Ok(is_current)
+    }
+
+    /// Sends a watcher the first of the `missing` revisions. Returns whether none remain.
+    async fn send_events(&mut self, id: i64, missing: Range<u64>) -> Result<bool, Status> {
+        self.outbound.ready().await?;
+        let batch = match self.hub.read(missing.clone()).await {
+            Ok(batch) => batch,
+            Err(Error::Store(StoreError::Compacted { oldest })) => return self.cancel(id, oldest).await.map(|()| true),
+            Err(error) => return Err(to_status(error)),
+        };
+        let Some(registered) = self.watchers.get_mut(&id) else { return Ok(true) };
+        let mut lists = registered.watcher.select(&batch.revisions).into_iter();
+        drop(batch.revisions);
+        registered.is_quiet &= lists.len() == 0;
+        while let Some(events) = lists.next() {
+            self.hub.metrics.events.inc_by(events.len() as u64);
+            let response = self.response(id, batch.end.saturating_sub(1));
+            self.outbound.send(&WatchResponse { events, fragment: lists.len() > 0, ..response }).await?;
+        }
+        self.subscription.advance(id, batch.end);
+        Ok(batch.end == missing.end)
+    }
+
+    /// Sends the progress that is due, given that every watcher has had all events before `end`.
+    async fn send_progress(&mut self, end: u64) -> Result<(), Status> {
+        let revision = end.saturating_sub(1);
+        // A client resumes after the reported revision, which must not move a watcher back before its start.
+        let has_started = |registered: &Registered| registered.watcher.start <= end;
+        let is_answerable = |lowest: &mut u64| revision >= *lowest && self.watchers.values().all(has_started);
+        if self.requested_progress.take_if(is_answerable).is_some() && !self.watchers.is_empty() {
+            self.outbound.send(&self.response(NO_WATCHER, revision)).await?;
+        }
+        if std::mem::take(&mut self.is_notification_due) {
+            for (id, registered) in &self.watchers {
+                if registered.watcher.wants_progress && registered.is_quiet && has_started(registered) {
+                    self.outbound.send(&self.response(*id, revision)).await?;
+                }
+            }
+            self.watchers.values_mut().for_each(|registered| registered.is_quiet = true);
+        }
+        Ok(())
+    }
+
+    fn response(&self, watch_id: i64, revision: u64) -> WatchResponse {
+        WatchResponse { header: self.api.header(revision), watch_id, ..WatchResponse::default() }
+    }
+}

@@ -1,0 +1,87 @@
+//! One watcher's options, and the selection of its events.
+
+use crate::api::{key_value, signed};
+use crate::limits::WATCH_RESPONSE_BYTES;
+use crate::proto::event::EventType;
+use crate::proto::watch_create_request::FilterType;
+use crate::proto::{self, KeyValue, WatchCreateRequest};
+use pbft_services::kv::{Event, KeyRange, Revision};
+use prost::Message;
+use std::sync::Arc;
+
+/// The options of a watcher.
+pub struct Watcher {
+    keys: KeyRange,
+    wants_puts: bool,
+    wants_deletes: bool,
+    /// The revision after which events carry the previous entry. `None` if the client did not ask for it.
+    previous_after: Option<u64>,
+    allows_fragments: bool,
+    pub wants_progress: bool,
+    /// The first revision of interest.
+    pub start: u64,
+}
+
+impl Watcher {
+    /// `compacted` is the store's compacted revision. The gateway may still hold entries from before it, but etcd would not.
+    pub fn new(request: &WatchCreateRequest, keys: KeyRange, start: u64, compacted: u64) -> Self {
+        Self {
+            keys,
+            wants_puts: !request.filters.contains(&FilterType::Noput.into()),
+            wants_deletes: !request.filters.contains(&FilterType::Nodelete.into()),
+            previous_after: request.prev_kv.then_some(compacted),
+            allows_fragments: request.fragment,
+            wants_progress: request.progress_notify,
+            start,
+        }
+    }
+
+    /// The watcher's events in `revisions`, as one list per response. There are several only if it allows fragments.
+    pub fn select(&self, revisions: &[Arc<Revision>]) -> Vec<Vec<proto::Event>> {
+        let (mut lists, mut bytes) = (Vec::<Vec<proto::Event>>::new(), 0_usize);
+        for event in revisions.iter().flat_map(|revision| &revision.events).filter(|event| self.wants(event)) {
+            let event = self.convert(event);
+            bytes = bytes.saturating_add(event.encoded_len());
+            match lists.last_mut() {
+                Some(list) if !self.allows_fragments || bytes <= WATCH_RESPONSE_BYTES => list.push(event),
+                _ => {
+                    bytes = event.encoded_len();
+                    lists.push(vec![event]);
+                }
+            }
+        }
+        lists
+    }
+
+    fn wants(&self, event: &Event) -> bool {
+        self.keys.contains(&event.key) && if event.entry.is_some() { self.wants_puts } else { self.wants_deletes }
+    }
+
+    fn convert(&self, event: &Event) -> proto::Event {
+        let (kind, kv) = match &event.entry {
+            Some(entry) => (EventType::Put, key_value(entry.clone())),
+            None => (
+                EventType::Delete,
+                KeyValue { key: event.key.0.clone(), mod_revision: signed(event.revision), ..KeyValue::default() },
+            ),
+        };
+        let previous = event.previous.as_ref().filter(|_| self.previous_after.is_some_and(|revision| event.revision > revision));
+        proto::Event { r#type: kind.into(), kv: Some(kv), prev_kv: previous.cloned().map(key_value) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::watch::segment::tests::deletion;
+
+    #[test]
+    fn a_revision_is_split_only_for_a_watcher_that_allows_fragments() {
+        let events = deletion(5, &vec![b'a'; 400_000]).events.into_iter().cycle().take(5).collect();
+        let revisions = [Arc::new(Revision { revision: 5, events })];
+        for (fragment, lengths) in [(false, &[5][..]), (true, &[2, 2, 1])] {
+            let watcher = Watcher::new(&WatchCreateRequest { fragment, ..Default::default() }, KeyRange::prefix("a"), 5, 0);
+            assert_eq!(watcher.select(&revisions).iter().map(Vec::len).collect::<Vec<_>>(), lengths);
+        }
+    }
+}
