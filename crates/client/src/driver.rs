@@ -28,6 +28,7 @@ pub(crate) enum Command {
     Request(QueuedRequest),
     Operation(Operation),
     Query { query: u64, message: ClientMessage, answers: mpsc::Sender<(ReplicaId, ReplicaMessage)> },
+    Repeat(u64),
     Close(oneshot::Sender<()>),
 }
 
@@ -156,6 +157,7 @@ impl Driver {
             Command::Request(waiting) => self.queued.push_back(waiting),
             Command::Operation(operation) => self.coalescer.push(operation),
             Command::Query { query, message, answers } => self.on_query(query, message, answers),
+            Command::Repeat(query) => self.ask_all(query),
             Command::Close(closed) => return Some(closed),
         }
         None
@@ -319,6 +321,10 @@ impl Driver {
     fn on_query(&mut self, query: u64, message: ClientMessage, answers: mpsc::Sender<(ReplicaId, ReplicaMessage)>) {
         self.queries.retain(|_, pending_query| !pending_query.answers.is_closed());
         self.queries.insert(query, PendingQuery { message, answered: BTreeSet::new(), answers });
+        self.ask_all(query);
+    }
+
+    fn ask_all(&mut self, query: u64) {
         for peer in self.connections.keys().copied().collect::<Vec<_>>() {
             self.ask(&peer, query);
         }

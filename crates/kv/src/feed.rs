@@ -5,10 +5,12 @@ use pbft_client::Client;
 use pbft_message::codec;
 use pbft_services::kv::{EventPage, Query, Revision, RevisionAssembler, StoreError, agreed_page};
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{sleep, timeout};
 
-/// The interval at which an unanswered query is repeated. Replicas may drop queries.
-const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
+/// The first and the longest interval at which an unanswered query is repeated. Replicas may drop queries, but on a slow link a
+/// repetition only sends a large page again.
+const FIRST_REPEAT: Duration = Duration::from_secs(2);
+const LONGEST_REPEAT: Duration = Duration::from_secs(16);
 /// The time to wait for more answers while they disagree, or would extend the agreed page. Without it, a faulty replica that
 /// answers first with one event would slow the feed to one event per round trip.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(20);
@@ -34,49 +36,45 @@ impl Feed {
     ///
     /// Fails with [`StoreError::Compacted`] if the history does not reach back to the position.
     pub async fn next(&mut self) -> Result<Vec<Revision>, Error> {
-        // The limit doubles while answers arrive that do not suffice, because large pages take long on slow links.
-        let mut limit = REPEAT_INTERVAL;
         loop {
-            let mut pages = Vec::new();
-            match timeout(limit, self.poll_replicas(&mut pages)).await {
-                Ok(Ok(Some(EventPage::Events(events)))) => match self.assembler.extend(events) {
+            match self.poll_replicas().await? {
+                Some(EventPage::Events(events)) => match self.assembler.extend(events) {
                     revisions if revisions.is_empty() => {}
                     revisions => return Ok(revisions),
                 },
-                Ok(Ok(Some(EventPage::Compacted { oldest }))) => return Err(StoreError::Compacted { oldest }.into()),
-                Ok(Ok(None)) => sleep(STRAGGLER_WAIT).await,
-                Ok(Err(error)) => return Err(error),
-                Err(_) if pages.is_empty() => {}
-                Err(_) => limit = limit.saturating_mul(2).min(REPEAT_INTERVAL.saturating_mul(16)),
+                Some(EventPage::Compacted { oldest }) => return Err(StoreError::Compacted { oldest }.into()),
+                None => sleep(STRAGGLER_WAIT).await,
             }
         }
     }
 
-    /// Asks all replicas once. Returns `None` if the answers do not agree, as when a compaction has reached only some of them.
-    async fn poll_replicas(&self, pages: &mut Vec<EventPage>) -> Result<Option<EventPage>, Error> {
-        let members = self.client.chain().head().amended().clone();
-        let mut answers = self.client.query_service(Query::Events(self.assembler.cursor()).encode()).await?;
-        let (mut agreed, mut deadline, mut empty_answers) = (None, None, 0_usize);
-        loop {
-            let answer = match deadline {
-                Some(deadline) => timeout_at(deadline, answers.next()).await.ok().flatten(),
-                None => answers.next().await,
+    /// Asks all replicas once. Returns `None` if a quorum's answers do not agree, as when a compaction has reached only some.
+    async fn poll_replicas(&self) -> Result<Option<EventPage>, Error> {
+        let (configuration, cursor) = (self.client.chain().head().clone(), self.assembler.cursor());
+        let members = configuration.amended();
+        let mut answers = self.client.query_service(Query::Events(cursor).encode()).await?;
+        let (mut pages, mut agreed, mut answered, mut empty) = (Vec::new(), None, 0_usize, 0_usize);
+        let mut repeat = FIRST_REPEAT;
+        while answered < members.quorum() {
+            let answer = match timeout(if agreed.is_some() { STRAGGLER_WAIT } else { repeat }, answers.next()).await {
+                // The thresholds belong to the epoch in which the query began.
+                Ok(Some((_, answer))) if self.client.chain().epoch() == configuration.epoch() => answer,
+                Err(_) if agreed.is_none() => {
+                    repeat = repeat.saturating_mul(2).min(LONGEST_REPEAT);
+                    answers.repeat().await;
+                    continue;
+                }
+                _ => break,
             };
-            // The thresholds belong to the epoch in which the query began.
-            let Some((_, answer)) = answer.filter(|_| self.client.chain().head().amended() == &members) else { return Ok(agreed) };
-            empty_answers = empty_answers.saturating_add(answer.is_empty().into());
-            if empty_answers >= members.quorum() {
-                return Err(StoreError::Unsupported.into());
-            }
-            pages.extend(codec::decode::<EventPage>(&answer).ok().filter(|page| page.can_answer(self.assembler.cursor())));
-            agreed = agreed_page(pages, members.weak_quorum());
-            let has_quorum = pages.len() >= members.quorum();
-            if agreed.is_some() && (has_quorum || pages.iter().all(|page| Some(page) == agreed.as_ref())) {
-                return Ok(agreed);
-            }
-            if agreed.is_some() {
-                deadline = deadline.or_else(|| Instant::now().checked_add(STRAGGLER_WAIT));
+            (answered, empty) = (answered.saturating_add(1), empty.saturating_add(answer.is_empty().into()));
+            pages.extend(codec::decode::<EventPage>(&answer).ok().filter(|page| page.can_answer(cursor)));
+            agreed = agreed_page(&pages, members.weak_quorum());
+            if agreed.is_some() && pages.iter().all(|page| Some(page) == agreed.as_ref()) {
+                break;
             }
         }
+        // A replica without events answers with no bytes. Just after the switch, lagging replicas still do.
+        let has_no_events = empty >= members.weak_quorum() && configuration.service_version() < 2;
+        if agreed.is_none() && has_no_events { Err(StoreError::Unsupported.into()) } else { Ok(agreed) }
     }
 }

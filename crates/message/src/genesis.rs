@@ -92,9 +92,9 @@ pub struct ServiceParameters {
     /// Maximum size of one request's results; at least `max_key_bytes` plus `max_value_bytes` plus 4 KiB, at most 16 MiB.
     #[serde(deserialize_with = "size::deserialize")]
     pub max_result_bytes: usize,
-    /// Number of hash buckets, each one chunk of the state; 1 to 131072. More buckets make checkpoints cheaper for a large state
-    /// with few changes, and costlier for a small state. A bucket holds 4 GiB divided by this number, but at least 16 MiB and at
-    /// most 256 MiB.
+    /// Number of buckets, each one chunk of the state; 1 to 131072. More buckets make checkpoints cheaper for a large state
+    /// with few changes, and costlier for a small state. In store version 1, a bucket holds 4 GiB divided by this number, but
+    /// at least 16 MiB and at most 256 MiB. In version 2, buckets hold at most 246 MiB on average.
     pub buckets: u32,
 }
 

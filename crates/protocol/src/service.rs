@@ -84,6 +84,12 @@ pub trait Service: Send + 'static {
     /// each later change and after each [`restore`](Self::restore), so repeating it must have no effect.
     fn set_version(&mut self, _version: u32) {}
 
+    /// Whether the [version in the genesis](pbft_message::Genesis::service_settings) is this service's. The tools write it for the
+    /// key-value store, so another service that runs on such a genesis must ignore it.
+    fn starts_at_genesis_version(&self) -> bool {
+        false
+    }
+
     /// Sets the quota of the epoch's configuration, in bytes. It is called after each [`set_version`](Self::set_version).
     fn set_quota(&mut self, _bytes: u64) {}
 

@@ -9,7 +9,7 @@ pub use epochs::EpochNotice;
 
 use crate::reply_limiter::ReplyLimiter;
 use crate::state_server::StateServer;
-use clock::SentReport;
+use clock::Reporter;
 use epochs::Announced;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
@@ -195,7 +195,7 @@ pub struct Execution<S, D> {
     reply_limiter: ReplyLimiter,
     bandwidth: Bandwidth,
     announced: Announced,
-    clock_report: Option<SentReport>,
+    reporter: Option<Reporter>,
 }
 
 impl<S: Service, D: Disk> Execution<S, D> {
@@ -216,7 +216,7 @@ impl<S: Service, D: Disk> Execution<S, D> {
             reply_limiter,
             bandwidth: Bandwidth::LAN,
             announced: Announced { ending: None, ended: None },
-            clock_report: None,
+            reporter: None,
         }
     }
 

@@ -46,9 +46,10 @@ impl<A> Default for ServiceQueries<A> {
 }
 
 impl<A: Copy + PartialEq> ServiceQueries<A> {
-    /// Adds a question at monotonic time `now`.
+    /// Adds a question at monotonic time `now`. A repetition replaces the original.
     pub fn push(&mut self, now: Duration, query: ServiceQuery<A>) {
         let is_own = |waiting: &Waiting<A>| waiting.query.asker == query.asker;
+        self.waiting.retain(|waiting| !is_own(waiting) || waiting.query.query != query.query);
         if self.waiting.iter().filter(|waiting| is_own(waiting)).count() >= MAX_PER_ASKER {
             self.waiting.iter().position(is_own).and_then(|oldest| self.waiting.remove(oldest));
         } else if self.waiting.len() >= MAX_WAITING_QUERIES {

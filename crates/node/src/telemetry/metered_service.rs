@@ -53,6 +53,10 @@ impl<S: Service> Service for Metered<S> {
         self.service.set_version(version);
     }
 
+    fn starts_at_genesis_version(&self) -> bool {
+        self.service.starts_at_genesis_version()
+    }
+
     fn set_quota(&mut self, bytes: u64) {
         self.service.set_quota(bytes);
     }

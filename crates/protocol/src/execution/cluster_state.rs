@@ -5,7 +5,7 @@
 
 use super::client_table::{CLIENT_CHUNKS, ClientTable};
 use super::membership::{client_status, is_in_table};
-use crate::service::Snapshot;
+use crate::service::{Service, Snapshot};
 use pbft_crypto::Digest;
 use pbft_message::{
     Chain, Change, ChangeError, CheckpointState, ClientId, ClusterAction, Configuration, HandOff, PROTOCOL_VERSION, SequenceNumber,
@@ -169,13 +169,18 @@ impl ClusterState {
     }
 }
 
-/// Checks that this build, with a service that implements versions up to `max_service_version`, can run a configuration.
-pub(super) fn check_versions(configuration: &Configuration, max_service_version: u32) -> Result<(), ChangeError> {
-    // A program with a service of its own may use a genesis that the tools wrote for the store. Its version is not meant.
-    let is_meant = max_service_version > 1 || configuration.service_version() > configuration.genesis().service_settings().version;
+/// The version at which a configuration makes the service run.
+pub(super) fn service_version(configuration: &Configuration, service: &impl Service) -> u32 {
+    let version = configuration.service_version();
+    let is_raised = version > configuration.genesis().service_settings().version;
+    if is_raised || service.starts_at_genesis_version() { version } else { 1 }
+}
+
+/// Checks that this build and its service can run a configuration.
+pub(super) fn check_versions(configuration: &Configuration, service: &impl Service) -> Result<(), ChangeError> {
     let versions = [
         ("protocol", u32::from(configuration.protocol_version()), u32::from(PROTOCOL_VERSION)),
-        ("service", if is_meant { configuration.service_version() } else { 1 }, max_service_version),
+        ("service", service_version(configuration, service), service.max_version()),
     ];
     match versions.into_iter().find(|(_, wanted, max)| wanted > max) {
         Some((kind, wanted, max)) => {

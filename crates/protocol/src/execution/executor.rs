@@ -228,7 +228,7 @@ impl<S: Service> Executor<S> {
                 let outcome = executed.outcome();
                 self.clients.remember(request.client, request.timestamp, executed);
                 if is_report {
-                    self.certify_clock();
+                    self.advance_clock();
                 }
                 (ordered.sequence, outcome)
             }

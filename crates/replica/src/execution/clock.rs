@@ -12,39 +12,59 @@ use std::time::Duration;
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 /// The time after which a report that was not executed is followed by another.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// A report that is further ahead of the clock, in microseconds, came from a wrong clock and is replaced.
+const MAX_LEAD: u64 = 1_000_000;
 
-/// This replica's last report.
+/// This replica's part in the reports.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct SentReport {
+pub(super) struct Reporter {
     replica: ClientId,
-    timestamp: Timestamp,
-    at: Duration,
+    /// The timestamp of the last report sent, and the monotonic time of sending it.
+    sent: Option<(Timestamp, Duration)>,
 }
 
 impl<S: Service, D: Disk> Execution<S, D> {
     /// The time until [`poll_clock_report`](Self::poll_clock_report) has a report, unless a batch is executed first.
     pub fn clock_report_timeout(&self, now: Now) -> Option<Duration> {
         // The deadlines of a state that is about to be replaced mean nothing.
-        let deadline = self.executor.next_deadline().filter(|_| self.transfer.is_none())?;
-        let pause = self.clock_report.map_or(Duration::ZERO, |SentReport { replica, timestamp, at }| {
-            let is_executed = self.executor.last_clock_report(replica) == Some(timestamp);
-            at.saturating_add(if is_executed { MIN_INTERVAL } else { RETRY_INTERVAL }).saturating_sub(now.monotonic)
+        if self.transfer.is_some() {
+            return None;
+        }
+        let executed = self.reporter.and_then(|reporter| self.executor.last_clock_report(reporter.replica));
+        let due = self.report_due(now, executed.map_or(0, |timestamp| timestamp.0))?;
+        let pause = self.reporter.and_then(|reporter| reporter.sent).map_or(Duration::ZERO, |(timestamp, at)| {
+            at.saturating_add(if executed == Some(timestamp) { MIN_INTERVAL } else { RETRY_INTERVAL }).saturating_sub(now.monotonic)
         });
-        Some(Duration::from_micros(deadline.saturating_sub(now.wall)).max(pause))
+        Some(Duration::from_micros(due.saturating_sub(now.wall)).max(pause))
     }
 
-    /// A report for [`Replica::handle_request`](pbft_protocol::agreement::Replica::handle_request), if a deadline of the service
-    /// has passed. `key` is this replica's signing key.
+    /// The wall time from which a report would help, given the last executed one.
+    fn report_due(&self, now: Now, reported: u64) -> Option<u64> {
+        if reported > now.wall.saturating_add(MAX_LEAD) {
+            return Some(now.wall);
+        }
+        // A replica that has passed the deadline waits for the others. Repeating the reports of a clock that is far ahead would
+        // fill its window of timestamps, and no later correction could be ordered (R8).
+        self.executor.next_deadline().filter(|deadline| reported < *deadline || self.executor.certified_clock() >= *deadline)
+    }
+
+    /// A report for [`Replica::handle_request`](pbft_protocol::agreement::Replica::handle_request), if one is due. `key` is this
+    /// replica's signing key.
     pub fn poll_clock_report(
         &mut self,
         now: Now,
         authenticator: &Authenticator,
         key: &SecretKey,
     ) -> Option<Verified<Signed<Request>>> {
+        let replica = self.reporter.get_or_insert_with(|| Reporter { replica: ClientId(key.public()), sent: None }).replica;
         self.clock_report_timeout(now).filter(Duration::is_zero)?;
-        let (replica, timestamp) = (ClientId(key.public()), Timestamp(now.wall));
-        self.clock_report = Some(SentReport { replica, timestamp, at: now.monotonic });
+        let timestamp = Timestamp(now.wall);
+        self.reporter = Some(Reporter { replica, sent: Some((timestamp, now.monotonic)) });
         let request = Request { client: replica, timestamp, operations: Blobs::new(&[b"clock"]) };
         authenticator.verify_requests(vec![authenticator.sign_request(request, key)]).pop()?.ok()
     }
 }
+
+#[cfg(test)]
+#[allow(clippy::arithmetic_side_effects)]
+mod tests;

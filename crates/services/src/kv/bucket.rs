@@ -1,11 +1,11 @@
-//! Hash buckets. Each holds a share of the store's entries and is encoded as one snapshot chunk.
+//! Buckets. Each holds a share of the store's entries and is encoded as one snapshot chunk.
 
 use super::Entry;
 use super::entries::{Entries, StoredEntry};
 use pbft_crypto::Digest;
 use pbft_message::{Blob, codec};
 
-/// The number of the bucket that holds `key`, in `0..count`.
+/// The number of the bucket that holds `key` in version 1, in `0..count`.
 pub(super) fn bucket_of(key: &[u8], count: u32) -> u32 {
     let [first, second, third, fourth, ..] = *Digest::of("pbft kv bucket", &[key]).as_bytes();
     u32::from_le_bytes([first, second, third, fourth]).checked_rem(count).unwrap_or(0)
@@ -60,14 +60,14 @@ impl Bucket {
         bytes
     }
 
-    /// Decodes and validates bucket `number` of `count`, for a store at `revision`.
-    pub(super) fn decode(mut bytes: &[u8], (number, count): (u32, u32), revision: u64) -> Result<Self, String> {
+    /// Decodes and validates a bucket of a store at `revision`. In version 1, `place` is its number and the count of buckets.
+    pub(super) fn decode(mut bytes: &[u8], place: Option<(u32, u32)>, revision: u64) -> Result<Self, String> {
         let mut bucket = Self::default();
         let mut last = Blob::default();
         while !bytes.is_empty() {
             let (entry, rest) = decode_entry(bytes)?;
             bytes = rest;
-            check_entry(&entry, (number, count), revision)?;
+            check_entry(&entry, place, revision)?;
             if entry.key <= last {
                 return Err("the keys are not in ascending order".to_owned());
             }
@@ -93,9 +93,10 @@ fn decode_entry(bytes: &[u8]) -> Result<(Entry, &[u8]), String> {
     Ok((entry, rest))
 }
 
-fn check_entry(entry: &Entry, (number, count): (u32, u32), revision: u64) -> Result<(), String> {
-    let expected = bucket_of(&entry.key, count);
-    if expected != number {
+fn check_entry(entry: &Entry, place: Option<(u32, u32)>, revision: u64) -> Result<(), String> {
+    if let Some((number, expected)) = place.map(|(number, count)| (number, bucket_of(&entry.key, count)))
+        && expected != number
+    {
         return Err(format!("a key belongs in bucket {expected}, not {number}"));
     }
     let ordered = 0 < entry.create_revision && entry.create_revision <= entry.mod_revision && entry.mod_revision <= revision;

@@ -28,7 +28,7 @@ pub(super) struct Limits {
     pub(super) command_value_bytes: usize,
     range_entries: usize,
     result_bytes: usize,
-    /// The size limit of a bucket. A bucket is hashed whole after a change and fetched whole in a state transfer (R14), and a
+    /// The size limit of a bucket in version 1. A bucket is hashed whole after a change and fetched whole in a state transfer (R14), and a
     /// client can choose keys that all fall into one.
     pub(super) bucket_bytes: u64,
 }
@@ -58,11 +58,6 @@ impl Limits {
                 .unwrap_or_default()
                 .clamp(MIN_BUCKET_LIMIT, MAX_CHUNK_BYTES),
         }
-    }
-
-    /// The error for a put into a full bucket.
-    pub(super) fn bucket_too_large(&self) -> KvError {
-        too_large(BUCKET_LIMIT, usize::try_from(self.bucket_bytes).unwrap_or(usize::MAX))
     }
 
     /// Whether a client whose refused operations have cost `bytes` of results may still get large results in this batch.

@@ -32,11 +32,19 @@ pub(super) struct Header {
     pub(super) keys: u64,
 }
 
+/// The rest of chunk 0 in version 2.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Extension {
+    open_bucket: u32,
+    history: Extent,
+    clock: LeaseClock,
+}
+
 /// A snapshot of the store. It shares each chunk's contents with the live store until they change.
 pub(super) struct FrozenStore {
     header: Header,
     buckets: CowBuckets,
-    version_2: Option<(LeaseClock, LeaseBuckets, Log)>,
+    version_2: Option<(Extension, LeaseBuckets, Log)>,
 }
 
 impl FrozenStore {
@@ -44,7 +52,10 @@ impl FrozenStore {
         Self {
             header: Header { revision: state.revision, keys: state.entries.len() as u64 },
             buckets: state.entries.buckets().clone(),
-            version_2: state.is_version_2.then(|| (state.clock, state.leases.buckets().clone(), state.history.log().clone())),
+            version_2: state.entries.open.map(|open_bucket| {
+                let extension = Extension { open_bucket, history: state.history.extent(), clock: state.clock };
+                (extension, state.leases.buckets().clone(), state.history.log().clone())
+            }),
         }
     }
 }
@@ -57,7 +68,7 @@ impl Snapshot for FrozenStore {
     fn chunk(&self, index: u32) -> Vec<u8> {
         match (index.checked_sub(1), index.checked_sub(chunk_of(self.buckets.count())), &self.version_2) {
             (None, _, None) => codec::encode(&self.header),
-            (None, _, Some((clock, _, log))) => codec::encode(&(self.header, log.extent, clock)),
+            (None, _, Some((extension, ..))) => codec::encode(&(self.header, extension)),
             (_, Some(added @ ..LEASE_CHUNKS), Some((_, leases, _))) => leases.chunk(added),
             (_, Some(added @ ..ADDED_CHUNKS), Some((_, _, log))) => log.chunk(added.saturating_sub(LEASE_CHUNKS)),
             (Some(bucket), ..) => self.buckets.get(bucket).map(Bucket::encode).unwrap_or_default(),
@@ -67,15 +78,16 @@ impl Snapshot for FrozenStore {
 
 /// The chunks that may have changed since the last call, in ascending order.
 pub(super) fn take_changed_chunks(state: &mut State) -> Vec<u32> {
-    let mut changed = std::mem::take(&mut state.changed);
-    if state.is_version_2 {
+    // The header of version 2 is changed by many commands that make no revision.
+    let header = (std::mem::take(&mut state.is_revised) || state.is_version_2()).then_some(0);
+    let mut changed: Vec<u32> =
+        header.into_iter().chain(std::mem::take(&mut state.entries.changed).into_iter().map(chunk_of)).collect();
+    if state.is_version_2() {
         let first = chunk_of(state.entries.buckets().count());
         let slots = state.history.changed_slots().into_iter().map(|slot| slot.saturating_add(LEASE_CHUNKS));
         changed.extend(state.leases.changed_buckets().into_iter().chain(slots).map(|added| added.saturating_add(first)));
-        // The header is small, and many commands change it.
-        changed.insert(0);
     }
-    changed.into_iter().collect()
+    changed
 }
 
 /// Decodes a snapshot of either version. Each chunk is dropped once decoded, so that the whole state is never in memory twice.
@@ -89,17 +101,17 @@ pub(super) fn restore(mut chunks: Vec<Vec<u8>>, count: u32) -> Result<State, Res
     let mut leases = chunks.split_off(first_added as usize);
     let mut chunks = chunks.into_iter();
     let header = chunks.next().ok_or_else(|| refuse(0, "it is missing".to_owned()))?;
-    let decoded = if is_version_2 {
-        codec::decode(&header)
+    let decoded: Result<(Header, Option<Extension>), _> = if is_version_2 {
+        codec::decode(&header).map(|(header, extension)| (header, Some(extension)))
     } else {
-        codec::decode(&header).map(|header: Header| (header, Extent::default(), LeaseClock::default()))
+        codec::decode(&header).map(|header| (header, None))
     };
-    let (header, extent, clock) = decoded.map_err(|error| refuse(0, format!("the header has a {error}")))?;
+    let (header, extension) = decoded.map_err(|error| refuse(0, format!("the header has a {error}")))?;
     if header.revision < FIRST_REVISION {
         return Err(refuse(0, format!("the revision is below {FIRST_REVISION}")));
     }
     let buckets = (0..count).zip(chunks).map(|(number, bytes)| {
-        let bucket = Bucket::decode(&bytes, (number, count), header.revision);
+        let bucket = Bucket::decode(&bytes, (!is_version_2).then_some((number, count)), header.revision);
         bucket.map(Arc::new).map_err(|reason| refuse(chunk_of(number), reason))
     });
     let entries = Table::new(CowBuckets::of(&buckets.collect::<Result<Vec<_>, _>>()?));
@@ -107,12 +119,12 @@ pub(super) fn restore(mut chunks: Vec<Vec<u8>>, count: u32) -> Result<State, Res
         return Err(refuse(0, format!("the header counts {} keys, but the buckets hold {}", header.keys, entries.len())));
     }
     let mut state = State::new(header.revision, entries);
-    if is_version_2 {
-        let history = History::restore(extent, leases.split_off(LEASE_CHUNKS as usize));
+    if let Some(Extension { open_bucket, history, clock }) = extension {
+        let history = History::restore(history, leases.split_off(LEASE_CHUNKS as usize));
         state.history = history.map_err(|reason| refuse(first_added.saturating_add(LEASE_CHUNKS), reason))?;
         state.leases = Leases::restore(leases).map_err(|reason| refuse(first_added, reason))?;
         state.entries.iter().for_each(|entry| state.leases.move_key(entry.key(), 0, entry.view().lease));
-        (state.is_version_2, state.clock) = (true, clock);
+        (state.entries.open, state.clock) = (Some(open_bucket), clock);
     }
     Ok(state)
 }

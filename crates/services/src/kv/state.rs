@@ -4,12 +4,10 @@ use super::changes::Change;
 use super::entries::StoredEntry;
 use super::history::{self, History, Record};
 use super::leases::{LeaseClock, Leases};
-use super::snapshot::chunk_of;
 use super::table::Table;
 use super::{Cursor, Event, EventPage, StoreError};
 use pbft_message::{Blob, DEFAULT_QUOTA_BYTES, codec};
 use pbft_protocol::service::Usage;
-use std::collections::BTreeSet;
 
 /// The memory of an entry beyond its value and two copies of its key.
 const ENTRY_OVERHEAD: u64 = 128;
@@ -23,7 +21,6 @@ const EVENT_PAGE_BYTES: usize = 256 << 10;
 pub(super) struct State {
     pub revision: u64,
     pub entries: Table,
-    pub is_version_2: bool,
     pub history: History,
     pub leases: Leases,
     pub clock: LeaseClock,
@@ -31,8 +28,8 @@ pub(super) struct State {
     pub quota: u64,
     /// The bytes that the entries count towards the quota.
     entry_bytes: u64,
-    /// The header and bucket chunks modified since the last call of `changed_chunks`.
-    pub changed: BTreeSet<u32>,
+    /// Whether the revision has changed since the last call of `changed_chunks`.
+    pub is_revised: bool,
 }
 
 /// The bytes that an entry counts towards the quota.
@@ -47,13 +44,16 @@ impl State {
             revision,
             entry_bytes: entries.iter().map(quota_bytes).sum(),
             entries,
-            is_version_2: false,
             history: History::default(),
             leases: Leases::default(),
             clock: LeaseClock::default(),
             quota: DEFAULT_QUOTA_BYTES,
-            changed: BTreeSet::new(),
+            is_revised: false,
         }
+    }
+
+    pub const fn is_version_2(&self) -> bool {
+        self.entries.open.is_some()
     }
 
     pub fn usage(&self) -> Usage {
@@ -63,7 +63,7 @@ impl State {
 
     /// Refuses growth beyond the quota. Anything that does not grow the store passes, even above the quota.
     pub fn check_quota(&self, growth: u64) -> Result<(), StoreError> {
-        let fits = growth == 0 || !self.is_version_2 || self.usage().bytes.saturating_add(growth) <= self.quota;
+        let fits = growth == 0 || !self.is_version_2() || self.usage().bytes.saturating_add(growth) <= self.quota;
         if fits { Ok(()) } else { Err(StoreError::NoSpace { quota: self.quota }) }
     }
 
@@ -83,22 +83,21 @@ impl State {
             return;
         }
         self.revision = self.revision.saturating_add(1);
-        self.changed.insert(0);
+        self.is_revised = true;
         for Change { key, entry } in changes {
-            let (bucket, previous) = match &entry {
+            let previous = match &entry {
                 Some(entry) => self.entries.put(entry),
                 None => self.entries.remove(&key),
             };
-            self.changed.insert(chunk_of(bucket));
             let [removed, added] = [&previous, &entry].map(|entry| entry.as_ref().map_or(0, quota_bytes));
             self.entry_bytes = self.entry_bytes.saturating_add(added).saturating_sub(removed);
-            if self.is_version_2 {
+            if self.is_version_2() {
                 let [from, to] = [&previous, &entry].map(|entry| entry.as_ref().map_or(0, |entry| entry.view().lease));
                 self.leases.move_key(&key, from, to);
                 self.history.push(Record { revision: self.revision, key, previous });
             }
         }
-        self.history.shrink(history::budget(self.quota), self.revision);
+        self.history.shrink(history::budget(self.quota));
     }
 
     /// Checks that `revision` can be read; 0 stands for the current one.

@@ -1,20 +1,22 @@
 //! [`KeyValueStore`] and its implementation of the [`Service`] trait.
 
 mod commands;
+mod work_budget;
 
 use super::bucket::framed_size;
 use super::changes::Change;
 use super::cow_buckets::CowBuckets;
 use super::draft::Draft;
 use super::entries::StoredEntry;
-use super::limits::Limits;
+use super::limits::{BUCKET_LIMIT, Limits};
 use super::snapshot::{self, FrozenStore};
 use super::state::State;
-use super::table::Table;
+use super::table::{MAX_FILL_BYTES, Table};
 use super::{Command, KvError, KvResult, Operation, Query};
 use pbft_message::{ClientId, SequenceNumber, ServiceParameters, codec};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot, Usage};
 use std::sync::Arc;
+use work_budget::WorkBudget;
 
 /// The revision of a new store, as in etcd. In comparisons, 0 means "absent".
 pub(super) const FIRST_REVISION: u64 = 1;
@@ -31,16 +33,16 @@ pub struct KeyValueStore {
     running: Option<(ClientId, SequenceNumber)>,
     /// The result bytes computed for refused operations since `running` last changed (R19).
     wasted: usize,
-    /// The work of the commands since `running` last changed (R19).
-    work: u64,
+    work: WorkBudget,
 }
 
 impl KeyValueStore {
     /// An empty store of version 1, at revision 1. All its chunks count as changed.
     pub fn new(limits: &ServiceParameters) -> Self {
         let mut state = State::new(FIRST_REVISION, Table::new(CowBuckets::empty(limits.buckets)));
-        state.changed.extend(0..=limits.buckets);
-        Self { limits: Limits::new(limits), state, running: None, wasted: 0, work: 0 }
+        state.entries.changed.extend(0..limits.buckets);
+        state.is_revised = true;
+        Self { limits: Limits::new(limits), state, running: None, wasted: 0, work: WorkBudget::default() }
     }
 
     /// The current revision.
@@ -52,8 +54,8 @@ impl KeyValueStore {
     /// starts, so that it never issues the revision of a lost write again.
     pub fn skip_revisions(&mut self, margin: u64) {
         self.state.revision = self.state.revision.saturating_add(margin);
-        self.state.history.clear(self.state.revision);
-        self.state.changed.insert(0);
+        self.state.history.discard_through(self.state.revision);
+        self.state.is_revised = true;
     }
 
     /// Runs one operation. Its encoded result has at most `max_result_bytes` bytes, except for
@@ -74,8 +76,8 @@ impl KeyValueStore {
             let limit = "the store is full: its size in bytes".to_owned();
             return Err(KvError::TooLarge { limit, maximum: self.state.quota });
         }
-        if !self.fits_buckets(&changes) {
-            return Err(self.limits.bucket_too_large());
+        if let Some((limit, maximum)) = self.exceeded_bucket_limit(&changes) {
+            return Err(KvError::TooLarge { limit: limit.to_owned(), maximum });
         }
         self.state.commit(changes);
         // The operation succeeded, so its work was not wasted.
@@ -83,18 +85,25 @@ impl KeyValueStore {
         Ok(result)
     }
 
-    /// Whether the puts keep every bucket within its size limit. Each affected bucket is charged the growth of all the puts.
-    fn fits_buckets(&self, changes: &[Change]) -> bool {
+    /// The description and value of the limit on buckets that the puts could exceed. In version 1, each affected bucket is charged
+    /// the growth of all the puts.
+    fn exceeded_bucket_limit(&self, changes: &[Change]) -> Option<(&'static str, u64)> {
         let (entries, put) = (&self.state.entries, || changes.iter().filter_map(|change| change.entry.as_ref()));
+        if self.state.is_version_2() {
+            let added = put().map(framed_size).sum();
+            let fits = added == 0 || entries.average_bytes(added) < MAX_FILL_BYTES;
+            return (!fits).then_some(("the average size in bytes of a bucket", MAX_FILL_BYTES));
+        }
         let growth = |entry: &StoredEntry| framed_size(entry).saturating_sub(entries.get(entry.key()).map_or(0, framed_size));
         let bytes = put().map(growth).fold(0, u64::saturating_add);
         let mut buckets = put().filter_map(|entry| entries.bucket(entry.key()));
-        bytes == 0 || buckets.all(|bucket| bucket.bytes().saturating_add(bytes) <= self.limits.bucket_bytes)
+        let fits = bytes == 0 || buckets.all(|bucket| bucket.bytes().saturating_add(bytes) <= self.limits.bucket_bytes);
+        (!fits).then_some((BUCKET_LIMIT, self.limits.bucket_bytes))
     }
 
     /// Decodes a command, if the store's version has commands.
     fn command(&self, bytes: &[u8]) -> Option<Command> {
-        self.state.is_version_2.then(|| Command::decode(bytes)).flatten()
+        self.state.is_version_2().then(|| Command::decode(bytes)).flatten()
     }
 
     fn run_operation(&mut self, context: &Context, operation: &[u8]) -> KvResult {
@@ -119,7 +128,7 @@ impl Service for KeyValueStore {
     fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
         let running = Some((context.client, context.sequence));
         if self.running != running {
-            (self.running, self.wasted, self.work) = (running, 0, 0);
+            (self.running, self.wasted) = (running, 0);
         }
         let bytes = match self.command(operation) {
             Some(command) => codec::encode(&self.run_command(context, &command)),
@@ -150,9 +159,17 @@ impl Service for KeyValueStore {
 
     /// Version 2 keeps the entries and revisions. Its history starts at the switch.
     fn set_version(&mut self, version: u32) {
-        if version >= 2 && !std::mem::replace(&mut self.state.is_version_2, true) && self.state.revision > FIRST_REVISION {
-            self.state.history.clear(self.state.revision);
+        if version < 2 || self.state.is_version_2() {
+            return;
         }
+        self.state.entries.open = Some(0);
+        if self.state.revision > FIRST_REVISION {
+            self.state.history.discard_through(self.state.revision);
+        }
+    }
+
+    fn starts_at_genesis_version(&self) -> bool {
+        true
     }
 
     fn set_quota(&mut self, bytes: u64) {
@@ -160,11 +177,11 @@ impl Service for KeyValueStore {
     }
 
     fn usage(&self) -> Option<Usage> {
-        self.state.is_version_2.then(|| self.state.usage())
+        self.state.is_version_2().then(|| self.state.usage())
     }
 
     fn uses_clock(&self) -> bool {
-        self.state.is_version_2
+        self.state.is_version_2()
     }
 
     fn next_deadline(&self) -> Option<u64> {
@@ -177,7 +194,7 @@ impl Service for KeyValueStore {
 
     fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
         match codec::decode(question) {
-            Ok(Query::Events(cursor)) if self.state.is_version_2 => self.state.events(cursor).map(|page| codec::encode(&page)),
+            Ok(Query::Events(cursor)) if self.state.is_version_2() => self.state.events(cursor).map(|page| codec::encode(&page)),
             Ok(Query::Usage) => Some(codec::encode(&self.usage())),
             _ => Some(Vec::new()),
         }

@@ -1,24 +1,40 @@
-//! The store's entries, in hash buckets for lookups and with an ordered key index for ranges.
+//! The store's entries, in buckets that are chunks of the state, with an ordered key index.
+//!
+//! Version 1 puts a key into the bucket of its hash. In a large store, a burst of new keys then changes every bucket, and the next
+//! checkpoint rehashes the whole state. Version 2 fills one *open* bucket after another instead, and leaves existing keys in place.
 
-use super::bucket::{Bucket, bucket_of};
+use super::bucket::{Bucket, bucket_of, framed_size};
 use super::cow_buckets::CowBuckets;
 use super::entries::StoredEntry;
-use std::collections::BTreeSet;
+use pbft_protocol::execution::MAX_CHUNK_BYTES;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// All entries of a store. Lookups go through the small hash buckets, because a search in one large tree misses the CPU cache at
-/// every level.
+/// The open bucket takes new keys until it has twice the average size, and at least this many bytes.
+const MIN_FILL_BYTES: u64 = 4 << 10;
+/// The size up to which a bucket can take the largest entry that any genesis allows, and still be a chunk.
+pub(super) const MAX_FILL_BYTES: u64 = MAX_CHUNK_BYTES - (10 << 20);
+
+/// All entries of a store.
 #[derive(Debug)]
 pub(super) struct Table {
     buckets: CowBuckets,
-    /// All keys in order, for range reads.
-    keys: BTreeSet<Box<[u8]>>,
+    /// All keys in order, each with the number of its bucket.
+    keys: BTreeMap<Box<[u8]>, u32>,
+    /// The bucket that takes new keys; `None` in version 1.
+    pub(super) open: Option<u32>,
+    /// The size of all buckets.
+    bytes: u64,
+    /// The buckets that changed since this was last taken.
+    pub(super) changed: BTreeSet<u32>,
 }
 
 impl Table {
     pub(super) fn new(buckets: CowBuckets) -> Self {
-        let keys = buckets.iter().flat_map(Bucket::entries).map(|entry| entry.key().into()).collect();
-        Self { buckets, keys }
+        let numbered = (0..).zip(buckets.iter());
+        let keys = numbered.flat_map(|(number, bucket)| bucket.entries().map(move |entry| (entry.key().into(), number))).collect();
+        let bytes = buckets.iter().map(Bucket::bytes).sum();
+        Self { buckets, keys, open: None, bytes, changed: BTreeSet::new() }
     }
 
     pub(super) const fn buckets(&self) -> &CowBuckets {
@@ -29,9 +45,18 @@ impl Table {
         self.keys.len()
     }
 
-    /// The bucket that holds, or would hold, `key`.
+    /// The average size of a bucket after `added` more bytes.
+    pub(super) fn average_bytes(&self, added: u64) -> u64 {
+        self.bytes.saturating_add(added).checked_div(self.buckets.count().into()).unwrap_or(u64::MAX)
+    }
+
+    /// The bucket that holds `key`; in version 1 also the one that would hold it.
     pub(super) fn bucket(&self, key: &[u8]) -> Option<&Bucket> {
-        self.buckets.get(bucket_of(key, self.buckets.count()))
+        self.buckets.get(self.number_of(key)?)
+    }
+
+    fn number_of(&self, key: &[u8]) -> Option<u32> {
+        if self.open.is_some() { self.keys.get(key).copied() } else { Some(bucket_of(key, self.buckets.count())) }
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&StoredEntry> {
@@ -40,7 +65,7 @@ impl Table {
 
     /// The keys at or above `key`, in order.
     pub(super) fn keys_from<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        self.keys.range::<[u8], _>((Bound::Included(key), Bound::Unbounded)).map(|key| &**key)
+        self.keys.range::<[u8], _>((Bound::Included(key), Bound::Unbounded)).map(|(key, _)| &**key)
     }
 
     /// All entries, bucket by bucket.
@@ -48,20 +73,47 @@ impl Table {
         self.buckets.iter().flat_map(Bucket::entries)
     }
 
-    /// Returns the number of the bucket that changed, and the entry that was replaced.
-    pub(super) fn put(&mut self, entry: &StoredEntry) -> (u32, Option<StoredEntry>) {
-        let number = bucket_of(entry.key(), self.buckets.count());
+    /// Inserts an entry, and returns the one that it replaces.
+    pub(super) fn put(&mut self, entry: &StoredEntry) -> Option<StoredEntry> {
+        let (number, moved) = match self.number_of(entry.key()) {
+            Some(number) if self.open.is_none() || self.may_stay(number, entry) => (number, None),
+            Some(_) => (self.open_bucket(), self.remove(entry.key())),
+            None => (self.open_bucket(), None),
+        };
         let replaced = self.buckets.get_mut(number).and_then(|bucket| bucket.put(entry.clone()));
         if replaced.is_none() {
-            self.keys.insert(entry.key().into());
+            self.keys.insert(entry.key().into(), number);
         }
-        (number, replaced)
+        self.bytes = self.bytes.saturating_add(framed_size(entry)).saturating_sub(replaced.as_ref().map_or(0, framed_size));
+        self.changed.insert(number);
+        replaced.or(moved)
     }
 
-    /// Returns the number of the bucket that changed, and the entry that was removed.
-    pub(super) fn remove(&mut self, key: &[u8]) -> (u32, Option<StoredEntry>) {
-        let number = bucket_of(key, self.buckets.count());
-        self.keys.remove(key);
-        (number, self.buckets.get_mut(number).and_then(|bucket| bucket.remove(key)))
+    /// Removes an entry and returns it.
+    pub(super) fn remove(&mut self, key: &[u8]) -> Option<StoredEntry> {
+        let number = self.keys.remove(key)?;
+        let removed = self.buckets.get_mut(number)?.remove(key)?;
+        self.bytes = self.bytes.saturating_sub(framed_size(&removed));
+        self.changed.insert(number);
+        Some(removed)
+    }
+
+    /// The size from which a bucket takes no new key. It is above the average, so some bucket is always below it.
+    fn fill_bytes(&self) -> u64 {
+        self.average_bytes(0).saturating_mul(2).clamp(MIN_FILL_BYTES, MAX_FILL_BYTES)
+    }
+
+    /// Whether a new value stays in its key's bucket. One that grows leaves a full bucket.
+    fn may_stay(&self, number: u32, entry: &StoredEntry) -> bool {
+        let grows = |bucket: &Bucket| bucket.get(entry.key()).is_none_or(|old| framed_size(old) < framed_size(entry));
+        self.buckets.get(number).is_some_and(|bucket| bucket.bytes() < self.fill_bytes() || !grows(bucket))
+    }
+
+    /// Advances to the next bucket that is not full, and returns it.
+    fn open_bucket(&mut self) -> u32 {
+        let (open, fill_bytes) = (self.open.unwrap_or(0), self.fill_bytes());
+        let is_free = |number: &u32| self.buckets.get(*number).is_some_and(|bucket| bucket.bytes() < fill_bytes);
+        let next = (open..self.buckets.count()).chain(0..open).find(is_free).unwrap_or(open);
+        *self.open.insert(next)
     }
 }

@@ -40,12 +40,17 @@ impl<S: Service> Executor<S> {
         }
     }
 
-    /// Passes the (f+1)-th highest of the replicas' last reports to the service. A correct replica's clock has reached it.
-    pub(super) fn certify_clock(&mut self) {
+    /// The (f+1)-th highest of the replicas' last reports, or 0. A correct replica's clock has reached it.
+    pub fn certified_clock(&self) -> u64 {
         let mut clocks: Vec<Timestamp> = self.reporters().filter_map(|reporter| self.last_clock_report(reporter)).collect();
         clocks.sort_unstable();
-        if let Some(clock) = clocks.into_iter().rev().nth(self.genesis.max_faulty()) {
-            self.service.advance_clock(clock.0, self.time);
+        clocks.into_iter().rev().nth(self.genesis.max_faulty()).map_or(0, |clock| clock.0)
+    }
+
+    pub(super) fn advance_clock(&mut self) {
+        let clock = self.certified_clock();
+        if clock > 0 {
+            self.service.advance_clock(clock, self.time);
         }
     }
 }

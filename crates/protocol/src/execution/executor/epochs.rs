@@ -1,11 +1,11 @@
 //! The executor's part in a change of epoch: it runs cluster operations, and enforces the end of an epoch (R22).
 
 use super::Executor;
-use crate::execution::cluster_state::check_versions;
+use crate::execution::cluster_state::{check_versions, service_version};
 use crate::service::Service;
 use pbft_message::{
     Amendment, ChangeError, ClientStatus, ClusterAction, ClusterOperation, Configuration, Epoch, HandOff, Ready, Request,
-    SequenceNumber, ServiceSettings, SignatureList, codec,
+    SequenceNumber, SignatureList, codec,
 };
 use std::sync::Arc;
 
@@ -45,13 +45,13 @@ impl<S: Service> Executor<S> {
 
     /// Whether this build can run the configuration that is in effect.
     pub fn check_versions(&self) -> Result<(), ChangeError> {
-        check_versions(self.configuration(), self.service.max_version())
+        check_versions(self.configuration(), &self.service)
     }
 
     /// Decides whether this replica should sign [`Ready`] for an action. Returns the next configuration, if it is a change.
     pub fn check_action(&self, action: &ClusterAction) -> Result<Option<Configuration>, ChangeError> {
         let next = self.cluster.check(action, &self.clients)?;
-        next.iter().try_for_each(|next| check_versions(next, self.service.max_version()))?;
+        next.iter().try_for_each(|next| check_versions(next, &self.service))?;
         Ok(next)
     }
 
@@ -108,9 +108,9 @@ impl<S: Service> Executor<S> {
 
 /// Passes a configuration's version and quota to a service that implements that version.
 pub(super) fn configure(service: &mut impl Service, configuration: &Configuration) {
-    let ServiceSettings { version, quota_bytes } = configuration.service_settings();
+    let version = service_version(configuration, service);
     if (2..=service.max_version()).contains(&version) {
         service.set_version(version);
-        service.set_quota(quota_bytes);
+        service.set_quota(configuration.service_settings().quota_bytes);
     }
 }

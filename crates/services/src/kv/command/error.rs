@@ -54,8 +54,8 @@ pub enum StoreError {
     /// The result does not fit into the remainder of the request's `max_result_bytes`.
     #[error("the result is too large: ask for fewer entries, or read the range outside a transaction")]
     ResultTooLarge,
-    /// The client's earlier commands have used up its work budget for the batch. A retry may succeed.
-    #[error("this client's other commands have used up its share of work: try again")]
+    /// Earlier commands have used up the work budget of the batch. A retry may succeed.
+    #[error("other large commands keep the store busy: try again")]
     Busy,
     /// A limit of the store was exceeded.
     #[error("{limit} may be at most {maximum}")]

@@ -169,20 +169,17 @@ impl History {
         }
     }
 
-    /// Discards all events, and all revisions before `current`.
-    pub fn clear(&mut self, current: u64) {
-        self.drop_below(current.saturating_add(1));
-        self.log.extent.compacted = current;
+    /// Makes `revision` the oldest readable one, and discards its events too.
+    pub fn discard_through(&mut self, revision: u64) {
+        self.drop_below(revision.saturating_add(1));
+        self.log.extent.compacted = revision;
     }
 
-    /// Compacts as little as makes the history fit.
-    pub fn shrink(&mut self, budget: u64, current: u64) {
+    /// Discards the oldest revisions until the history fits. A watcher gets a revision's events whole, or learns that they are gone.
+    pub fn shrink(&mut self, budget: u64) {
         while self.bytes > budget || self.log.segments.len() > HISTORY_CHUNKS as usize {
-            let oldest = self.records_from(0, 0).next().map_or(current, |record| record.revision);
-            match self.log.extent.compacted {
-                compacted if compacted >= current => self.clear(current),
-                compacted => self.compact(oldest.max(compacted.saturating_add(1))),
-            }
+            let Some(oldest) = self.records_from(0, 0).next().map(|record| record.revision) else { return };
+            self.discard_through(oldest);
         }
     }
 

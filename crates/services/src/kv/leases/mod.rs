@@ -35,8 +35,9 @@ const MAX_EXPIRED_PER_REPORT: usize = 5000;
 pub(super) struct LeaseClock {
     /// The last time that the clock of a correct replica is known to have passed.
     certified: u64,
-    /// Whether a sender's clock seemed ahead. The agreed time may be the one that lags, so clock reports are wanted.
-    is_doubted: bool,
+    /// The value of `certified` when a sender's clock seemed ahead. The agreed time may be the one that lags, so clock reports are
+    /// wanted until `certified` has moved.
+    doubted: Option<u64>,
     /// The number of ids that the store has chosen.
     chosen_ids: u64,
 }
@@ -69,7 +70,7 @@ impl State {
     fn start_of_ttl(&mut self, sent: u64, time: u64) -> Result<u64, StoreError> {
         let now = time.max(self.clock.certified);
         if sent > now.saturating_add(MAX_CLOCK_LEAD) {
-            self.clock.is_doubted = true;
+            self.clock.doubted.get_or_insert(self.clock.certified);
             return Err(StoreError::ClockAhead);
         }
         Ok(now.max(sent))
@@ -114,13 +115,13 @@ impl State {
     }
 
     pub(super) fn next_deadline(&self) -> Option<u64> {
-        if self.clock.is_doubted { Some(0) } else { self.leases.earliest().map(|(_, lease)| lease.deadline) }
+        if self.clock.doubted.is_some() { Some(0) } else { self.leases.earliest().map(|(_, lease)| lease.deadline) }
     }
 
     /// Expires the leases that are due at the certified `clock`, each in its own revision.
     pub(super) fn advance_clock(&mut self, clock: u64, time: u64) {
-        // Until f + 1 replicas have reported anew, the clock stands still and the doubt remains.
-        self.clock.is_doubted &= clock == self.clock.certified;
+        // A smaller step could be a faulty replica's doing alone.
+        self.clock.doubted.take_if(|doubted| doubted.abs_diff(clock) > SECOND);
         self.clock.certified = clock;
         let (now, mut work) = (clock.max(time), 0_usize);
         while work < MAX_EXPIRED_PER_REPORT

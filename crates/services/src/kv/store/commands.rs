@@ -1,16 +1,12 @@
 //! Runs the commands of version 2.
 
 use super::KeyValueStore;
+use super::work_budget::MAX_WORK;
 use crate::kv::evaluate::{DELETE_WORK, Evaluated, Evaluation, Work};
-use crate::kv::limits::BUCKET_LIMIT;
 use crate::kv::{Command, LeaseId, LeaseInfo, Response, ResponseBody, StoreError};
 use pbft_message::Blob;
 use pbft_protocol::service::Context;
 
-/// The work that one client's consecutive commands may cost in a batch (R19): about a second.
-const MAX_WORK: u64 = 64_000_000;
-/// The work that a command may cost even after that, which is enough for one on a few keys.
-const MIN_WORK: u64 = 1024;
 /// An upper bound on the encoded size of a response without its lists.
 const RESPONSE_BYTES: usize = 80;
 
@@ -19,12 +15,12 @@ impl KeyValueStore {
     pub(super) fn run_command(&mut self, context: &Context, command: &Command) -> Result<Response, StoreError> {
         command.check(&self.limits)?;
         let remaining = context.max_result_bytes.checked_sub(RESPONSE_BYTES).ok_or(StoreError::ResultTooLarge)?;
-        let work = Work::new(MAX_WORK.saturating_sub(self.work).max(MIN_WORK));
+        let limit = self.work.limit(context);
+        let work = Work::new(limit);
         let body = self.dispatch(command, context.time, &work, remaining);
-        let is_first = self.work == 0;
-        self.work = self.work.saturating_add(work.done());
+        self.work.charge(context.client, work.done());
         match body {
-            Err(StoreError::Busy) if is_first => Err(StoreError::TooLarge {
+            Err(StoreError::Busy) if limit == MAX_WORK => Err(StoreError::TooLarge {
                 limit: "the work of one command (1 per key counted, 33 per key read, 129 per key deleted)".to_owned(),
                 maximum: MAX_WORK,
             }),
@@ -58,7 +54,9 @@ impl KeyValueStore {
                 Ok(ResponseBody::Lease(LeaseInfo { keys: self.keys_of(id, remaining)?, ..lease }))
             }
             Command::Leases if state.leases.len().saturating_mul(8) > remaining => Err(StoreError::ResultTooLarge),
-            Command::Leases => Ok(ResponseBody::Leases(state.leases.ids())),
+            Command::Leases => {
+                afford(8_u64.saturating_mul(state.leases.len() as u64)).map(|()| ResponseBody::Leases(state.leases.ids()))
+            }
             Command::Status => Ok(ResponseBody::Status {
                 compacted: state.history.extent().compacted,
                 keys: state.entries.len() as u64,
@@ -71,8 +69,8 @@ impl KeyValueStore {
     fn finish(&mut self, evaluated: Evaluated) -> Result<ResponseBody, StoreError> {
         let (results, changes) = evaluated?;
         self.state.check_quota(self.state.growth(&changes))?;
-        if !self.fits_buckets(&changes) {
-            return Err(StoreError::TooLarge { limit: BUCKET_LIMIT.to_owned(), maximum: self.limits.bucket_bytes });
+        if let Some((limit, maximum)) = self.exceeded_bucket_limit(&changes) {
+            return Err(StoreError::TooLarge { limit: limit.to_owned(), maximum });
         }
         self.state.commit(changes);
         Ok(ResponseBody::Actions(results))

@@ -3,7 +3,9 @@
 use super::version_2::{Fixture, delete, parameters, text, transaction};
 use super::{context, run};
 use crate::kv::*;
-use pbft_protocol::service::Service;
+use pbft_crypto::SecretKey;
+use pbft_message::ClientId;
+use pbft_protocol::service::{Context, Service};
 
 fn filled() -> Fixture {
     let mut fixture = Fixture::new();
@@ -136,6 +138,11 @@ fn r19_a_clients_large_commands_share_a_budget_of_work_per_batch() {
     assert!(matches!(fixture.run(sorts(2000)), Err(StoreError::TooLarge { maximum: 64_000_000, .. })));
     let mut in_same_batch = |command: Command| Response::decode(&fixture.store.execute(&fixture.context, &command.encode())).err();
     assert_eq!([in_same_batch(sorts(1)), in_same_batch(Put::new("a", "").into())], [Some(StoreError::Busy), None]);
+    let outcomes = [2, 1, 3, 4].map(|seed| {
+        let context = Context { client: ClientId(SecretKey::from_seed(&[seed; 32]).public()), ..fixture.context };
+        Response::decode(&fixture.store.execute(&context, &sorts(1000).encode())).is_ok()
+    });
+    assert_eq!(outcomes, [true, false, false, false], "neither another client's turn nor more clients renew the budget");
     assert!(fixture.run(sorts(1000)).is_ok());
 }
 

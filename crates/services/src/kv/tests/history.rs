@@ -58,8 +58,10 @@ proptest! {
         for (revision, state) in states.range(compacted..) {
             prop_assert!(entries(&mut fixture, *revision) == *state, "revision {}", revision);
         }
-        let revisions = fixture.revisions(compacted).unwrap();
-        prop_assert!(revisions.iter().map(|revision| revision.revision).eq(compacted.max(2)..=fixture.store.revision()));
+        let first = fixture.revisions(compacted).err().unwrap_or(compacted);
+        prop_assert!(first <= compacted + 1);
+        let revisions = fixture.revisions(first).unwrap();
+        prop_assert!(revisions.iter().map(|revision| revision.revision).eq(first.max(2)..=fixture.store.revision()));
         for Revision { revision, events } in revisions {
             let mut state = states[&(revision - 1)].clone();
             for Event { key, entry, previous, .. } in events {
@@ -92,12 +94,12 @@ fn the_history_keeps_to_its_budget_while_its_segments_wrap_around() {
     let value = "x".repeat(400_000);
     (0..800).for_each(|_| _ = fixture.put("a", &value));
     let copy = fixture.restored();
-    assert_eq!((copy.revisions(790), copy.revisions(791).unwrap().len()), (Err(791), 11));
-    assert!(copy.revisions(791) == fixture.revisions(791));
+    assert_eq!((copy.revisions(791), copy.revisions(792).unwrap().len()), (Err(792), 10));
+    assert!(copy.revisions(792) == fixture.revisions(792));
 }
 
 #[test]
-fn a_revision_whose_keys_alone_exceed_the_budget_leaves_no_events() {
+fn a_revision_that_alone_exceeds_the_budget_leaves_no_events() {
     let mut fixture = Fixture::new();
     fixture.store.set_quota(64 << 20);
     (0..1100).for_each(|number| _ = fixture.put(&format!("{number:04000}"), ""));

@@ -46,6 +46,8 @@ fn r25_a_stamp_far_ahead_is_refused_until_the_replicas_clocks_confirm_it() {
     let mut fixture = Fixture::new();
     let grant = Command::Grant { id: 1, ttl: 10, sent: 50 * SECOND };
     assert_eq!((fixture.run(grant.clone()), fixture.store.next_deadline()), (Err(StoreError::ClockAhead), Some(0)));
+    fixture.store.advance_clock(1, 1);
+    assert_eq!(fixture.store.next_deadline(), Some(0));
     fixture.store.advance_clock(49 * SECOND, 1);
     assert_eq!(fixture.store.next_deadline(), None);
     fixture.run(grant).unwrap();

@@ -1,4 +1,4 @@
-//! Tests of the quota.
+//! Tests of the quota and the sizes of buckets.
 
 use super::run;
 use super::version_2::{Fixture, delete, transaction};
@@ -19,4 +19,15 @@ fn the_quota_refuses_growth_only_and_a_deletion_frees_it_at_once() {
     assert_eq!(fixture.put("a", &"y".repeat(1000)), 3);
     fixture.run(transaction(vec![Action::Put(Put::new("b", "")), delete(KeyRange::key("a"))])).unwrap();
     assert_eq!((fixture.put("c", ""), fixture.store.usage().unwrap().bytes), (5, 260));
+}
+
+#[test]
+fn new_keys_change_few_buckets_and_growing_values_spread_out() {
+    let mut fixture = Fixture::new();
+    let sizes = |fixture: &Fixture| (1..=8).map(|index| fixture.store.snapshot().chunk(index).len()).collect::<Vec<_>>();
+    (0..60).for_each(|key| _ = fixture.put(&format!("{key:02}"), ""));
+    assert_eq!(sizes(&fixture), [60 * 58, 0, 0, 0, 0, 0, 0, 0]);
+    (0..60).for_each(|key| _ = fixture.put(&format!("{key:02}"), &"x".repeat(10_000)));
+    assert!(sizes(&fixture).into_iter().all(|size| size < 2 * 60 * 10_058 / 8 + 10_058), "{:?}", sizes(&fixture));
+    assert_eq!((fixture.at(0).len(), fixture.restored().at(0) == fixture.at(0)), (60, true));
 }
