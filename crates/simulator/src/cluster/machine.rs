@@ -185,6 +185,8 @@ impl<W: Workload> World<W> {
             checked: None,
         }));
         self.trace.note(self.now, || format!("{index} starts in epoch {} as replica {own:?}", chain.epoch().0));
+        // Recovery executes the journaled batches of earlier epochs again.
+        W::on_executor_step(self, None);
         self.report_clock(index);
         self.drain_effects(index);
     }

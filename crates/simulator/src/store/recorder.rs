@@ -70,6 +70,10 @@ impl Service for Recorder {
         self.store.set_version(version);
     }
 
+    fn starts_at_genesis_version(&self) -> bool {
+        true
+    }
+
     fn set_quota(&mut self, bytes: u64) {
         self.store.set_quota(bytes);
     }
