@@ -8,7 +8,7 @@ pub const MAX_CONNECTIONS: usize = 4096;
 pub const MAX_CALLS_PER_CONNECTION: u32 = 2048;
 /// Unary calls and lease renewals in progress.
 pub const MAX_CALLS: usize = 8192;
-/// Open watch and keep-alive streams.
+/// Open watch streams, and separately keep-alive streams: watches must not keep leases from being renewed.
 pub const MAX_STREAMS: usize = 8192;
 /// Watchers. One counts once more for each KiB of its key and range end.
 pub const MAX_WATCHERS: usize = 65_536;
@@ -52,7 +52,7 @@ pub const EVENT_RING_BYTES: usize = 32 << 20;
 pub const EVENT_CACHE_BYTES: usize = 32 << 20;
 /// Pages of older events that are fetched at once.
 pub const MAX_CONCURRENT_CATCH_UPS: usize = 4;
-/// The size at which a watch response is ended after the current revision, or split if the watcher allows fragments.
+/// The size of a watch response. A larger revision is sent alone, in fragments if the watcher allows them.
 pub const WATCH_RESPONSE_BYTES: usize = 1 << 20;
 
 /// Time allowed for a TLS handshake.

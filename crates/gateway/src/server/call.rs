@@ -25,8 +25,9 @@ pub struct Shared {
     pub api: Arc<Api>,
     pub hub: Arc<Hub>,
     pub metrics: Arc<Metrics>,
-    /// A permit for each open stream.
-    pub streams: Arc<Semaphore>,
+    /// A permit for each open stream of the kind.
+    pub watch_streams: Arc<Semaphore>,
+    pub keep_alive_streams: Arc<Semaphore>,
     pub request_budget: Arc<Semaphore>,
     pub response_budget: Arc<SendBudget>,
     pub stream_budget: Arc<SendBudget>,
@@ -83,12 +84,17 @@ impl Call {
         }
     }
 
-    /// Starts `handler` in a task that ends when the client goes or the gateway stops.
-    pub async fn stream<F>(self, method: &'static str, handler: impl FnOnce(Inbound, Outbound) -> F) -> Response<Body>
+    /// Starts `handler` in a task that ends when the client goes or the gateway stops. It takes one of the `permits`.
+    pub async fn stream<F>(
+        self,
+        method: &'static str,
+        permits: &Arc<Semaphore>,
+        handler: impl FnOnce(Inbound, Outbound) -> F,
+    ) -> Response<Body>
     where
         F: Future<Output = Result<(), Status>> + Send + 'static,
     {
-        let Ok(permit) = self.shared.streams.clone().try_acquire_owned() else {
+        let Ok(permit) = permits.clone().try_acquire_owned() else {
             return self.fail(method, &EtcdError::TooManyRequests.into()).await;
         };
         let Self { encoding, inbound, requires_leader, connection, shared } = self;

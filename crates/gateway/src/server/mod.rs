@@ -55,7 +55,8 @@ impl Gateway {
         let (api, metrics) = (Arc::new(Api::new(client)), Arc::new(Metrics::new()));
         let shared = Arc::new(Shared {
             hub: Hub::new(api.store().clone(), metrics.clone()),
-            streams: Arc::new(Semaphore::new(MAX_STREAMS)),
+            watch_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
+            keep_alive_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
             request_budget: Arc::new(Semaphore::new(REQUEST_BUDGET_BYTES)),
             response_budget: SendBudget::new(RESPONSE_BUDGET_BYTES, metrics.slow_clients.clone()),
             stream_budget: SendBudget::new(STREAM_BUDGET_BYTES, metrics.slow_clients.clone()),

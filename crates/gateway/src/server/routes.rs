@@ -40,12 +40,14 @@ pub async fn respond(request: Request<Incoming>, connection: Arc<Connection>, sh
         "KV/Txn" | "kv/txn" => call.unary("Txn", |request| api.txn(request)).await,
         "KV/Compact" | "kv/compaction" => call.unary("Compact", |request| api.compact(request)).await,
         "Watch/Watch" | "watch" => {
-            call.stream("Watch", |inbound, outbound| watch::serve(api.clone(), shared.hub.clone(), inbound, outbound)).await
+            let serve = |inbound, outbound| watch::serve(api.clone(), shared.hub.clone(), inbound, outbound);
+            call.stream("Watch", &shared.watch_streams, serve).await
         }
         "Lease/LeaseGrant" | "lease/grant" => call.unary("LeaseGrant", |request| api.grant(request)).await,
         "Lease/LeaseRevoke" | "lease/revoke" | "kv/lease/revoke" => call.unary("LeaseRevoke", |request| api.revoke(request)).await,
         "Lease/LeaseKeepAlive" | "lease/keepalive" => {
-            call.stream("LeaseKeepAlive", |inbound, outbound| api.clone().keep_alive(inbound, outbound)).await
+            let serve = |inbound, outbound| api.clone().keep_alive(inbound, outbound);
+            call.stream("LeaseKeepAlive", &shared.keep_alive_streams, serve).await
         }
         "Lease/LeaseTimeToLive" | "lease/timetolive" | "kv/lease/timetolive" => {
             call.unary("LeaseTimeToLive", |request| api.time_to_live(request)).await
