@@ -122,6 +122,7 @@ mod tests {
         };
         let links = LinkReport { base_timeout: 500, min_bandwidth: 1, round_trips: Vec::new() };
         let found = reports(LocalReport {
+            usage: None,
             hand_offs: Vec::new(),
             cluster: Digest::ZERO,
             report,

@@ -9,13 +9,15 @@ use crate::commands::evidence::Proof;
 use crate::failure::Failure;
 use local_replica::LocalReplica;
 use pbft_client::{Client, ClientHome, HomeError};
-use pbft_message::{Address, Chain, Genesis, Lie, LinkReport, ReplicaId, ReplicaReport};
+use pbft_message::{Address, Chain, Genesis, Lie, LinkReport, ReplicaId, ReplicaReport, codec};
 use pbft_network::DialProblem;
+use pbft_protocol::service::Usage;
+use pbft_services::kv::Query;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// Minimum time that the replicas get to answer a query.
 pub const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -176,6 +178,32 @@ impl Observer {
                 replica.fetch().await.into_iter().map(|local| (local.report.replica, local.links)).collect()
             }
         }
+    }
+
+    /// Collects the replicas' claims of the key-value store's size, until a quorum has answered.
+    pub async fn used_bytes(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
+        let client = match &self.source {
+            Source::Client(client) => client,
+            Source::Replica(replica) => {
+                return replica
+                    .fetch()
+                    .await
+                    .into_iter()
+                    .filter_map(|local| Some((local.report.replica, local.usage?.bytes)))
+                    .collect();
+            }
+        };
+        let mut claims = BTreeMap::new();
+        let collect = async {
+            let Ok(mut answers) = client.query_service(Query::Usage.encode()).await else { return };
+            while claims.len() < self.members().quorum()
+                && let Some((replica, answer)) = answers.next().await
+            {
+                claims.extend(codec::decode::<Option<Usage>>(&answer).ok().flatten().map(|usage| (replica, usage.bytes)));
+            }
+        };
+        let _ = timeout(time, collect).await;
+        claims
     }
 
     /// Fetches the evidence that `reports` mention, and returns the faults that it proves.

@@ -28,6 +28,8 @@ pub fn healthy() -> Observation {
         addresses,
         reports,
         links: BTreeMap::new(),
+        quota: None,
+        used_bytes: BTreeMap::new(),
         problems: BTreeMap::new(),
         lies: BTreeSet::new(),
         seen_by: None,

@@ -12,15 +12,18 @@ mod links;
 pub mod observation;
 mod operators;
 mod progress;
+mod quota;
 mod round_trips;
 mod voting;
 
 use crate::failure::Failure;
 use crate::observer::{Observer, ObserverOptions, QUERY_TIMEOUT, seen_by_note};
 use crate::output::{by_ok, print_stderr, print_text};
+use crate::service_options::enforced_quota;
 use finding::{Diagnosis, Finding, Severity};
 use observation::Observation;
 use pbft_node::ExitCode;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
@@ -29,8 +32,8 @@ const RECHECK_DELAY: Duration = Duration::from_secs(1);
 
 /// Diagnose a cluster and suggest fixes.
 ///
-/// Checks for missing or lagging replicas, loss of quorum, stalled ordering, clock skew, mixed versions, low disk space,
-/// evidence of misbehaviour, timers that are too short for the round trips, and wrong keys or addresses.
+/// Checks for missing or lagging replicas, loss of quorum, stalled ordering, clock skew, mixed versions, low disk space, a
+/// store near its quota, evidence of misbehaviour, timers that are too short for the round trips, and wrong keys or addresses.
 ///
 /// A problem is reported only if it is still present a second later. Findings rely on the replicas' own reports, which a
 /// faulty replica can falsify. With a replica's home, only that replica is examined in full; for the others, only whether it
@@ -72,6 +75,9 @@ async fn examine(observer: Observer) -> Result<(Diagnosis, ExitCode), Failure> {
 
 async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
     let (reports, links) = tokio::join!(observer.reports(), observer.link_reports(link_timeout));
+    // Collecting the reports has brought the epoch up to date.
+    let quota = enforced_quota(&observer.members(), observer.chain().head().service_settings());
+    let used_bytes = if quota.is_some() { observer.used_bytes(link_timeout).await } else { BTreeMap::new() };
     let reports = match reports {
         Ok(reports) => reports,
         Err(failure) => {
@@ -87,6 +93,8 @@ async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
         seen_by: observer.seen_by(),
         reports,
         links,
+        quota,
+        used_bytes,
     })
 }
 
@@ -101,6 +109,7 @@ fn findings(observed: &Observation) -> Vec<Finding> {
         round_trips::find,
         clocks::find,
         hosts::find,
+        quota::find,
         operators::find,
     ];
     groups.iter().flat_map(|find| find(observed)).collect()

@@ -16,6 +16,10 @@ pub struct Observation {
     pub reports: BTreeMap<ReplicaId, ReplicaReport>,
     /// Link reports of the replicas that gave one.
     pub links: BTreeMap<ReplicaId, LinkReport>,
+    /// The quota of the current epoch, if the service has one.
+    pub quota: Option<u64>,
+    /// The bytes that count towards it, according to each replica that answered.
+    pub used_bytes: BTreeMap<ReplicaId, u64>,
     /// The reason for each failed connection from this client.
     pub problems: BTreeMap<ReplicaId, DialProblem>,
     /// The faults that verified evidence proves.
