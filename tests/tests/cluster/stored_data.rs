@@ -131,3 +131,22 @@ async fn r22_the_released_cluster_evicts_its_liar_and_keeps_its_id_and_data() {
     assert_eq!(stored.pbft("put new value")["revision"], 43);
     assert_eq!(stored.pbft("member list")["cluster_id"], stored.expected("genesis")["cluster_id"]);
 }
+
+#[test]
+fn the_released_cluster_switches_to_service_version_2_and_keeps_its_values_and_revisions() {
+    let stored = Stored::unpack();
+    let mut replicas = stored.start();
+    stored.pbft("status --wait-stable");
+    assert_eq!(stored.pbft("change version --service 2 --home net/operator")["epoch"], 1);
+    assert!(includes(&stored.pbft("range  --all")["kvs"], &stored.expected("range")["kvs"]));
+    assert_eq!(stored.pbft("put new first")["revision"], 43);
+    stored.pbft("put new second");
+
+    replicas.iter_mut().for_each(Process::kill);
+    let _replicas = stored.start();
+    assert_eq!(stored.pbft("get new --rev 43")["value"], "first");
+    assert_eq!(stored.pbft("del new --prefix")["revision"], 45);
+    assert!(includes(&stored.pbft("range  --all")["kvs"], &stored.expected("range")["kvs"]));
+    let members = stored.pbft("member list");
+    assert_eq!((&members["cluster_id"], &members["service_version"]), (&stored.expected("genesis")["cluster_id"], &2.into()));
+}

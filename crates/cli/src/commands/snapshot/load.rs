@@ -34,7 +34,12 @@ struct Output {
     loaded: u64,
     already_there: u64,
     /// Keys that were attached to a lease. Without it they would never expire, and a lock would be held for ever.
+    #[serde(skip_serializing_if = "is_zero")]
     leased: u64,
+}
+
+const fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 impl Load {
