@@ -2,6 +2,7 @@
 
 import base64
 import json
+import re
 import signal
 import sys
 import time
@@ -12,6 +13,8 @@ from harness import ENVIRONMENT, TIMEOUT, Failure, Process, expect, free_ports, 
 from scenarios import Scenario
 
 SEED_TIMEOUT = 600
+# etcd starts a watcher before it records the watcher's options. On a busy machine, the first events can then lack their prev_kv.
+REFERENCE_RACE = re.compile(r"\(watch\) differs at answer\[\d+\]\.prev_kv: A None")
 
 
 def etcd_diff(scenario: Scenario, program: Path, seeds: range) -> str:
@@ -19,17 +22,26 @@ def etcd_diff(scenario: Scenario, program: Path, seeds: range) -> str:
     reference = start_etcd(scenario.space, 1, "--unsafe-no-fsync")[0]
     operations = 0
     for seed in seeds:
-        # etcd-diff cannot reconnect.
-        if scenario.disconnects:
-            scenario.inject()
-        start = revision(scenario.endpoint.port)
-        command = [sys.executable, program, reference.url, scenario.endpoint.url, f"--seed={seed}"]
-        diff = scenario.space.spawn(f"etcd-diff-{seed}", *command)
-        if not scenario.disconnects:
-            _wait_for_revision(scenario, diff, start + 20)
-            scenario.inject()
+        diff = _run_seed(scenario, [sys.executable, program, reference.url, scenario.endpoint.url, f"--seed={seed}"], seed)
+        # A fault of the gateway would show again.
+        if REFERENCE_RACE.search(diff.output()):
+            print(f"  repeating seed {seed}: etcd itself omitted a prev_kv", flush=True)
+            diff.start()
         operations += int(_verdict(diff, SEED_TIMEOUT).split()[0])
     return f"seeds {seeds[0]} to {seeds[-1]}, {operations} operations alike"
+
+
+def _run_seed(scenario: Scenario, command: list[object], seed: int) -> Process:
+    # etcd-diff cannot reconnect.
+    if scenario.disconnects:
+        scenario.inject()
+    start = revision(scenario.endpoint.port)
+    diff = scenario.space.spawn(f"etcd-diff-{seed}", *command)
+    if not scenario.disconnects:
+        wait_until("etcd-diff writes", lambda: not diff.is_running() or revision(scenario.endpoint.port) >= start + 20)
+        scenario.inject()
+    diff.wait(SEED_TIMEOUT)
+    return diff
 
 
 def kube_smoke(scenario: Scenario, program: Path) -> str:
@@ -52,10 +64,6 @@ def _verdict(process: Process, timeout: float) -> str:
     code = process.wait(timeout)
     expect(code == 0, f"{process.name} exited with {code}:\n{process.output()}{process.log()}")
     return process.output().splitlines()[-1]
-
-
-def _wait_for_revision(scenario: Scenario, writer: Process, target: int) -> None:
-    wait_until(f"{writer.name} writes", lambda: not writer.is_running() or revision(scenario.endpoint.port) >= target)
 
 
 def _wait_for_key(scenario: Scenario, smoke: Process, suffix: str, after: int) -> int:
