@@ -187,12 +187,13 @@ fn compacted_data_leaves_the_disk_without_further_writes() {
     }
     network.kill_all();
     (0..4).for_each(|replica| network.restart(replica));
-    for number in 0..6 {
+    for number in 0..8 {
         let key = format!("large/{number}");
         assert_eq!(network.json_with_input(&["put", &key, "-", "--timeout", "60s"], &[b'x'; 500_000]).0, 0);
     }
     let snapshot_bytes = |network: &Network, replica| file_sizes(network, replica, "bin").iter().sum::<u64>();
-    eventually("large snapshots", || (0..4).all(|replica| snapshot_bytes(&network, replica) > 2_000_000).then_some(()));
+    // Depending on when checkpoints fall, the last 2 MiB may be only in the journal.
+    eventually("large snapshots", || (0..4).all(|replica| snapshot_bytes(&network, replica) > 1_000_000).then_some(()));
 
     // This replica learns of the deletion only after a restart.
     network.kill(3);

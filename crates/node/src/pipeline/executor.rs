@@ -100,7 +100,7 @@ impl<S: Service> ExecutorThread<S> {
             } else if now.monotonic.saturating_sub(idle_since) >= RECLAIM_AFTER {
                 idle_since = now.monotonic;
                 self.execution.release_older_states(now.monotonic);
-                self.snapshots.consider_when_idle();
+                self.snapshots.consider_when_idle(executed);
             }
         }
     }

@@ -111,7 +111,11 @@ impl SnapshotWriter {
 
     /// Reconsiders the newest stable state while no later checkpoint is coming. A snapshot now delays no request, so it is also
     /// written just to shorten the journal.
-    pub fn consider_when_idle(&mut self) {
+    pub fn consider_when_idle(&mut self, executed: SequenceNumber) {
+        // The batches after the state would only be copied within the journal. The primary is about to pad them to a checkpoint.
+        if self.unsaved.as_ref().is_none_or(|(_, certificate)| certificate.sequence < executed) {
+            return;
+        }
         if self.is_due() || self.reclaim.is_excessive(self.shared.journal_bytes.load(Ordering::Relaxed)) {
             self.offer();
         }
