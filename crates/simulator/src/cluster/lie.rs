@@ -18,7 +18,7 @@ pub enum BatchTime {
     Honest,
     /// Ahead by the allowed drift.
     Ahead,
-    /// Stands still for this many microseconds, then jumps ahead by the allowed drift, and so on.
+    /// Stands still for this many microseconds, then jumps to half that ahead of the clock, within the allowed drift.
     FreezeAndJump(u64),
     /// Always 0.
     Zero,
@@ -44,7 +44,7 @@ impl BatchTime {
         match self {
             Self::Honest => wall,
             Self::Ahead => wall + drift,
-            Self::FreezeAndJump(period) => wall - wall % period + drift,
+            Self::FreezeAndJump(period) => wall - wall % period + drift.min(period / 2),
             Self::Zero => 0,
         }
     }

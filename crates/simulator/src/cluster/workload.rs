@@ -26,7 +26,7 @@ pub trait Workload: Sized {
     /// Handles a replica's answer to [`World::send_query`].
     fn on_answer(_world: &mut World<Self>, _client: usize, _from: ReplicaId, _query: u32, _answer: &[u8]) {}
 
-    /// Follows each step of an executor. `batch` is set if a correct replica has executed one.
+    /// Follows each step of an executor. `batch` is set if it has executed one. Liars too execute only committed batches.
     fn on_executor_step(_world: &mut World<Self>, _batch: Option<SequenceNumber>) {}
 
     /// The first thing that the clients of a healed cluster have yet to achieve.

@@ -1,4 +1,4 @@
-//! Follows the first correct execution of each batch with the model, and checks results and the timing of expiries.
+//! Follows the first execution of each batch with the model, and checks results and the timing of expiries.
 //!
 //! Each command takes effect in the model once, after its gateway sent it and before the gateway accepts a result, and that result
 //! must be the model's. The order of execution is therefore a linearization of the gateways' concurrent histories.

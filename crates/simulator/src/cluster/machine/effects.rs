@@ -209,17 +209,14 @@ impl<W: Workload> World<W> {
         if !running.commands.is_empty() {
             self.schedule_execution(index);
         }
-        let mut completed = None;
-        if let (Some((sequence, digest)), Ok(effects), true) = (batch, &effects, is_correct) {
-            match effects.iter().find_map(executed) {
-                Some(checkpoint) => {
-                    self.checks.executed(epoch, sequence, digest, checkpoint);
-                    completed = Some(sequence);
-                }
+        let checkpoint = effects.as_ref().ok().and_then(|effects| effects.iter().find_map(executed));
+        if let (Some((sequence, digest)), Ok(_), true) = (batch, &effects, is_correct) {
+            match checkpoint {
+                Some(checkpoint) => self.checks.executed(epoch, sequence, digest, checkpoint),
                 None => _ = self.checks.reached.insert(Situation::VoidBatch),
             }
         }
-        W::on_executor_step(self, completed);
+        W::on_executor_step(self, checkpoint.and(batch).map(|(sequence, _)| sequence));
         self.execution_effects(index, effects);
         self.answer_queries(index);
         self.report_clock(index);
