@@ -53,7 +53,7 @@ services:
       replicas: { aliases: [replica-3.replicas] }
       clients: { aliases: [replica-3.clients] }
   # The etcd API, without authentication. It is published on the host's loopback only, but the containers on the network `clients`
-  # reach it too.
+  # reach it too. It needs the home of a second client, `client-1`.
   gateway:
     image: pbft
     restart: unless-stopped

@@ -103,10 +103,10 @@ fn client_status(error: &ClientError) -> Status {
     Status::from(match error {
         ClientError::Refused(RequestRefusal::ReadOnly) => EtcdError::PermissionDenied,
         ClientError::Refused(RequestRefusal::TooLarge { .. }) => EtcdError::RequestTooLarge,
-        ClientError::Refused(RequestRefusal::Busy { .. }) | ClientError::NotSent => EtcdError::TooManyRequests,
         ClientError::NoQuorum { timestamp: None, .. } => EtcdError::NoLeader,
         ClientError::Refused(RequestRefusal::UnknownClient) => return gateway_error(Code::Unavailable, error),
-        // The rest may have taken effect. Even `TooOld` may be the answer to a retransmission.
+        // Most of the rest may have taken effect: even `TooOld` may be the answer to a retransmission. For those that have not, any
+        // other code than `Unavailable` would end the watches of etcd's Go client for good.
         _ => EtcdError::TimedOut,
     })
 }
@@ -117,13 +117,14 @@ mod tests {
     use pbft_message::{SequenceNumber, Timestamp};
 
     #[test]
-    fn a_request_that_may_have_taken_effect_is_reported_as_timed_out() {
+    fn a_request_without_a_result_is_reported_as_timed_out() {
         for error in [
             ClientError::OutcomeUnknown { timestamp: Timestamp(7) },
             ClientError::NoQuorum { timestamp: Some(Timestamp(7)), connected: 1, quorum: 3, refused: 0 },
             ClientError::ResultGone(SequenceNumber(7)),
             ClientError::Refused(RequestRefusal::TooOld),
             ClientError::Closed,
+            ClientError::NotSent,
         ] {
             let status = to_status(error.into());
             assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: request timed out"));

@@ -6,7 +6,7 @@ use std::time::Duration;
 pub const MAX_CONNECTIONS: usize = 4096;
 /// Concurrent calls and streams on one HTTP/2 connection.
 pub const MAX_CALLS_PER_CONNECTION: u32 = 2048;
-/// Unary calls and lease renewals in progress.
+/// Unary calls in progress, and separately lease renewals: slow calls must not make leases expire.
 pub const MAX_CALLS: usize = 8192;
 /// Open watch streams, and separately keep-alive streams: watches must not keep leases from being renewed.
 pub const MAX_STREAMS: usize = 8192;
@@ -38,12 +38,14 @@ pub const MAX_CONCURRENT_RANGES: usize = 32;
 /// Ranges of more than one page that are read at once.
 pub const MAX_CONCURRENT_LARGE_RANGES: usize = 2;
 
-/// Messages up to this size are exempt from the memory budgets, so that large ones cannot starve them.
+/// Messages up to this size are exempt from the budgets of large ones, which could otherwise starve them.
 pub const SMALL_MESSAGE_BYTES: usize = 16 << 10;
 /// Memory for the large requests in progress.
 pub const REQUEST_BUDGET_BYTES: usize = 256 << 20;
 /// Memory for the large responses that clients have yet to read.
 pub const RESPONSE_BUDGET_BYTES: usize = 512 << 20;
+/// Memory for the small responses to unary calls that clients have yet to read.
+pub const SMALL_RESPONSE_BUDGET_BYTES: usize = 128 << 20;
 /// Memory for the large watch responses that clients have yet to read.
 pub const STREAM_BUDGET_BYTES: usize = 64 << 20;
 /// Memory for the most recent events.
@@ -59,5 +61,7 @@ pub const WATCH_RESPONSE_BYTES: usize = 1 << 20;
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time allowed for receiving a request.
 pub const RECEIVE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The longest wait of a range for its turn.
+pub const RANGE_QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time after which an unread watch response costs its client the connection, if others are waiting for the memory.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(2);

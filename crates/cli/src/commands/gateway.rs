@@ -45,8 +45,9 @@ pub struct Gateway {
     #[arg(long, value_name = "FILE", requires = "cert_file")]
     trusted_ca_file: Option<PathBuf>,
     /// Require client certificates. As in etcd, --trusted-ca-file implies it.
-    #[arg(long, requires = "trusted_ca_file")]
-    client_cert_auth: bool,
+    #[arg(long, requires_if("true", "trusted_ca_file"), value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true")]
+    client_cert_auth: Option<bool>,
     /// Listen on an address other than loopback without client certificates. Anyone who reaches it can use the store.
     #[arg(long)]
     allow_unauthenticated: bool,
@@ -121,7 +122,7 @@ pub fn require_store(genesis: &Genesis) -> Result<(), Failure> {
     Err(Failure::new(ExitCode::Configuration, "WrongService", message))
 }
 
-/// Logs when the cluster becomes reachable or unreachable. etcd's errors have no room for the cause.
+/// Logs when the cluster becomes reachable or unreachable. etcd's fixed error texts cannot carry the cause.
 async fn log_cluster_state(client: Client, timeout: Duration) {
     let mut was_reachable = None;
     loop {

@@ -3,7 +3,7 @@
 use super::responses::{key_value, next_response, signed};
 use super::{Api, requests};
 use crate::errors::{EtcdError, gateway_error, to_status, unexpected_result};
-use crate::limits::{ENTRY_OVERHEAD_BYTES, MAX_RANGE_BYTES};
+use crate::limits::{ENTRY_OVERHEAD_BYTES, MAX_RANGE_BYTES, RANGE_QUEUE_TIMEOUT};
 use crate::proto::response_op::Response;
 use crate::proto::{
     CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, EmptyResponse, PutRequest, PutResponse, RangeRequest,
@@ -11,13 +11,15 @@ use crate::proto::{
 };
 use pbft_kv::Pages;
 use pbft_services::kv::{Command, RangeEnd, RangeResult, ResponseBody};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::timeout;
 use tonic::{Code, Status};
 
 impl Api {
     pub async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Status> {
         let range = requests::range(&request)?;
         let may_fill_a_page = range.keys.end != RangeEnd::Start && !range.count_only;
-        let permit = if may_fill_a_page { self.ranges.acquire().await.ok() } else { None };
+        let permit = if may_fill_a_page { Some(turn(&self.ranges).await?) } else { None };
         let mut pages = self.store.pages(range.clone());
         let first = pages.next().await.map_err(to_status)?;
         drop(permit);
@@ -29,7 +31,7 @@ impl Api {
         }
         // Wait without holding a page, then start again.
         drop(first);
-        let _permit = self.large_ranges.acquire().await;
+        let _permit = turn(&self.large_ranges).await?;
         let mut pages = self.store.pages(range);
         self.collect(pages.next().await.map_err(to_status)?, pages).await
     }
@@ -82,4 +84,9 @@ impl Api {
         let ResponseBody::Actions(results) = response.body else { return Err(unexpected_result()) };
         Ok((self.header(response.revision), next_response(&mut results.into_iter())?))
     }
+}
+
+async fn turn(permits: &Semaphore) -> Result<SemaphorePermit<'_>, Status> {
+    let permit = timeout(RANGE_QUEUE_TIMEOUT, permits.acquire()).await.ok().and_then(Result::ok);
+    permit.ok_or_else(|| EtcdError::TooManyRequests.into())
 }

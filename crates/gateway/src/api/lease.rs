@@ -48,7 +48,7 @@ impl Api {
             while let Some(LeaseReference { id }) = inbound.next().await? {
                 let (answer, answered) = oneshot::channel();
                 queue.send(answered).await.map_err(|_| EtcdError::Stopped)?;
-                let (api, permit) = (self.clone(), self.calls.clone().acquire_owned().await);
+                let (api, permit) = (self.clone(), self.renewals.clone().acquire_owned().await);
                 tokio::spawn(async move {
                     let _ = answer.send(api.renew(id).await);
                     drop(permit);

@@ -34,8 +34,9 @@ pub struct Api {
     latest_revision: AtomicU64,
     /// The store's status after it last refused a command for lack of space.
     last_refusal: Mutex<Option<StoreStatus>>,
-    /// A permit for each unary call or renewal in progress.
-    pub calls: Arc<Semaphore>,
+    /// A permit for each unary call in progress.
+    pub calls: Semaphore,
+    renewals: Arc<Semaphore>,
     ranges: Semaphore,
     large_ranges: Semaphore,
 }
@@ -59,7 +60,8 @@ impl Api {
             store: Store::new(client),
             latest_revision: AtomicU64::new(0),
             last_refusal: Mutex::new(None),
-            calls: Arc::new(Semaphore::new(MAX_CALLS)),
+            calls: Semaphore::new(MAX_CALLS),
+            renewals: Arc::new(Semaphore::new(MAX_CALLS)),
             ranges: Semaphore::new(MAX_CONCURRENT_RANGES),
             large_ranges: Semaphore::new(MAX_CONCURRENT_LARGE_RANGES),
         }

@@ -3,6 +3,7 @@
 use super::config::GatewayConfig;
 use crate::api::Api;
 use crate::errors::EtcdError;
+use crate::limits::SMALL_MESSAGE_BYTES;
 use crate::metrics::{GaugeGuard, Metrics};
 use crate::transport::{
     Body, Encoding, Inbound, Outbound, RequestMessage, ResponseMessage, SendBudget, error_response, unary_response,
@@ -30,6 +31,7 @@ pub struct Shared {
     pub keep_alive_streams: Arc<Semaphore>,
     pub request_budget: Arc<Semaphore>,
     pub response_budget: Arc<SendBudget>,
+    pub small_response_budget: Arc<SendBudget>,
     pub stream_budget: Arc<SendBudget>,
     pub stopping: CancellationToken,
 }
@@ -78,7 +80,9 @@ impl Call {
         match result {
             Ok(bytes) => {
                 self.shared.metrics.count(method, Code::Ok);
-                unary_response(self.encoding, self.shared.response_budget.charge(bytes, &self.connection.close))
+                let Shared { response_budget, small_response_budget, .. } = &*self.shared;
+                let budget = if bytes.len() > SMALL_MESSAGE_BYTES { response_budget } else { small_response_budget };
+                unary_response(self.encoding, budget.charge(bytes, &self.connection.close))
             }
             Err(status) => self.fail(method, &status).await,
         }

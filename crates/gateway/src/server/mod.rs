@@ -10,7 +10,7 @@ mod routes;
 pub use config::{BindError, GatewayConfig, TlsFiles};
 
 use crate::api::Api;
-use crate::limits::{MAX_STREAMS, REQUEST_BUDGET_BYTES, RESPONSE_BUDGET_BYTES, STREAM_BUDGET_BYTES};
+use crate::limits::{MAX_STREAMS, REQUEST_BUDGET_BYTES, RESPONSE_BUDGET_BYTES, SMALL_RESPONSE_BUDGET_BYTES, STREAM_BUDGET_BYTES};
 use crate::metrics::Metrics;
 use crate::transport::SendBudget;
 use crate::watch::Hub;
@@ -59,6 +59,7 @@ impl Gateway {
             keep_alive_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
             request_budget: Arc::new(Semaphore::new(REQUEST_BUDGET_BYTES)),
             response_budget: SendBudget::new(RESPONSE_BUDGET_BYTES, metrics.slow_clients.clone()),
+            small_response_budget: SendBudget::new(SMALL_RESPONSE_BUDGET_BYTES, metrics.slow_clients.clone()),
             stream_budget: SendBudget::new(STREAM_BUDGET_BYTES, metrics.slow_clients.clone()),
             stopping: CancellationToken::new(),
             config: self.config,

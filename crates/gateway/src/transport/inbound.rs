@@ -67,8 +67,9 @@ impl Inbound {
         let _ = timeout(RECEIVE_TIMEOUT, async { while let Some(Ok(_)) = body.frame().await {} }).await;
     }
 
-    /// Charges the buffered bytes. It refuses rather than waits, because a waiting stream would block its connection's window.
-    fn update_charge(&mut self) -> Result<(), Status> {
+    /// Charges the buffered bytes, and releases the last message. It refuses rather than waits, because a waiting stream would block
+    /// its connection's window.
+    pub fn update_charge(&mut self) -> Result<(), Status> {
         self.charge = None;
         if self.splitter.buffered() > SMALL_MESSAGE_BYTES {
             let bytes = u32::try_from(self.splitter.buffered()).unwrap_or(u32::MAX);

@@ -84,12 +84,21 @@ impl Outbound {
     }
 
     pub async fn send(&self, message: &impl ResponseMessage) -> Result<(), Status> {
+        self.queue(message.encoded_len(), || self.encoding.encode_item(message)).await
+    }
+
+    /// Sends a message of about `size` bytes, which is built only once there is memory for it.
+    pub async fn send_with<T: ResponseMessage>(&self, size: usize, build: impl FnOnce() -> T) -> Result<(), Status> {
+        self.queue(size, || self.encoding.encode_item(&build())).await
+    }
+
+    async fn queue(&self, size: usize, encode: impl FnOnce() -> Result<Vec<u8>, Status>) -> Result<(), Status> {
         let slot = self.frames.reserve().await.map_err(|_| client_gone())?;
-        let bytes = if message.encoded_len() > SMALL_MESSAGE_BYTES {
+        let bytes = if size > SMALL_MESSAGE_BYTES {
             let _turn = self.budget.wait_for_memory().await;
-            self.budget.charge(self.encoding.encode_item(message)?, &self.close)
+            self.budget.charge(encode()?, &self.close)
         } else {
-            self.encoding.encode_item(message)?.into()
+            encode()?.into()
         };
         slot.send(Ok(Frame::data(bytes)));
         Ok(())

@@ -1,6 +1,6 @@
 //! Bounds the memory of responses that clients have yet to read, by disconnecting the slowest clients.
 
-use crate::limits::{SMALL_MESSAGE_BYTES, STALL_TIMEOUT};
+use crate::limits::STALL_TIMEOUT;
 use crate::lock;
 use bytes::Bytes;
 use prometheus_client::metrics::counter::Counter;
@@ -49,9 +49,6 @@ impl SendBudget {
 
     /// Charges a response. If the budget is used up, it first closes the connections with the oldest unread responses.
     pub fn charge(self: &Arc<Self>, mut bytes: Vec<u8>, close: &CancellationToken) -> Bytes {
-        if bytes.len() <= SMALL_MESSAGE_BYTES {
-            return bytes.into();
-        }
         bytes.shrink_to_fit();
         let mut ledger = lock(&self.ledger);
         while ledger.used >= self.limit {
@@ -121,7 +118,6 @@ mod tests {
         let clients = [(); 4].map(|()| CancellationToken::new());
         drop(budget.charge(vec![0; LARGE], &clients[0]));
         let _unread: Vec<Bytes> = clients[1..].iter().map(|client| budget.charge(vec![0; LARGE], client)).collect();
-        let _small = budget.charge(vec![0; SMALL_MESSAGE_BYTES], &clients[0]);
         assert_eq!(clients.map(|client| client.is_cancelled()), [false, true, false, false]);
     }
 

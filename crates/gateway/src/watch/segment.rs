@@ -76,7 +76,8 @@ impl Segment {
     }
 }
 
-fn event_bytes(event: &Event) -> usize {
+/// The memory that an event takes.
+pub fn event_bytes(event: &Event) -> usize {
     let entries = event.entry.iter().chain(&event.previous).flat_map(|entry| [entry.key.len(), entry.value.len()]);
     entries.chain([event.key.len()]).map(|bytes| bytes.saturating_add(ENTRY_OVERHEAD_BYTES / 2)).sum()
 }

@@ -1,6 +1,7 @@
 //! Serves one watch stream: creates and cancels its watchers, and sends their events and progress.
 
 use super::hub::{Hub, Subscription};
+use super::segment::Batch;
 use super::watcher::Watcher;
 use crate::api::{Api, key_range, signed};
 use crate::errors::to_status;
@@ -65,7 +66,10 @@ pub async fn serve(api: Arc<Api>, hub: Arc<Hub>, mut inbound: Inbound, outbound:
         let is_current = stream.send_round().await?;
         tokio::select! {
             request = inbound.next::<WatchRequest>(), if is_receiving => match request? {
-                Some(request) => stream.handle(request).await?,
+                Some(request) => {
+                    inbound.update_charge()?;
+                    stream.handle(request).await?;
+                }
                 None => is_receiving = false,
             },
             _ = notifications.tick() => stream.is_notification_due = true,
@@ -161,17 +165,28 @@ impl WatchStream {
             Err(Error::Store(StoreError::Compacted { oldest })) => return self.cancel(id, oldest).await.map(|()| true),
             Err(error) => return Err(to_status(error)),
         };
-        let Some(registered) = self.watchers.get_mut(&id) else { return Ok(true) };
-        let mut lists = registered.watcher.select(&batch.revisions).into_iter();
-        drop(batch.revisions);
-        registered.is_quiet &= lists.len() == 0;
-        while let Some(events) = lists.next() {
-            self.hub.metrics.events.inc_by(events.len() as u64);
-            let response = self.response(id, batch.end.saturating_sub(1));
-            self.outbound.send(&WatchResponse { events, fragment: lists.len() > 0, ..response }).await?;
-        }
+        let Some(Registered { watcher, .. }) = self.watchers.get(&id) else { return Ok(true) };
+        let has_sent = self.send_batch(id, watcher, &batch).await?;
+        self.watchers.entry(id).and_modify(|registered| registered.is_quiet &= !has_sent);
         self.subscription.advance(id, batch.end);
         Ok(batch.end == missing.end)
+    }
+
+    /// Sends a watcher its events in a batch. Returns whether there were any.
+    async fn send_batch(&self, id: i64, watcher: &Watcher, batch: &Batch) -> Result<bool, Status> {
+        let selected = || watcher.select(&batch.revisions);
+        let mut sent = 0_usize;
+        while let (count @ 1.., bytes) = watcher.next_response(selected().skip(sent)) {
+            let response = || {
+                let mut rest = selected().skip(sent);
+                let events = rest.by_ref().take(count).map(|event| watcher.convert(event)).collect();
+                WatchResponse { events, fragment: rest.next().is_some(), ..self.response(id, batch.end.saturating_sub(1)) }
+            };
+            self.outbound.send_with(bytes, response).await?;
+            self.hub.metrics.events.inc_by(count as u64);
+            sent = sent.saturating_add(count);
+        }
+        Ok(sent > 0)
     }
 
     /// Sends the progress that is due, given that every watcher has had all events before `end`.

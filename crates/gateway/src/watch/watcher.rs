@@ -1,12 +1,12 @@
 //! One watcher's options, and the selection of its events.
 
+use super::segment::event_bytes;
 use crate::api::{key_value, signed};
 use crate::limits::WATCH_RESPONSE_BYTES;
 use crate::proto::event::EventType;
 use crate::proto::watch_create_request::FilterType;
 use crate::proto::{self, KeyValue, WatchCreateRequest};
 use pbft_services::kv::{Event, KeyRange, Revision};
-use prost::Message;
 use std::sync::Arc;
 
 /// The options of a watcher.
@@ -36,28 +36,28 @@ impl Watcher {
         }
     }
 
-    /// The watcher's events in `revisions`, as one list per response. There are several only if it allows fragments.
-    pub fn select(&self, revisions: &[Arc<Revision>]) -> Vec<Vec<proto::Event>> {
-        let (mut lists, mut bytes) = (Vec::<Vec<proto::Event>>::new(), 0_usize);
-        for event in revisions.iter().flat_map(|revision| &revision.events).filter(|event| self.wants(event)) {
-            let event = self.convert(event);
-            bytes = bytes.saturating_add(event.encoded_len());
-            match lists.last_mut() {
-                Some(list) if !self.allows_fragments || bytes <= WATCH_RESPONSE_BYTES => list.push(event),
-                _ => {
-                    bytes = event.encoded_len();
-                    lists.push(vec![event]);
-                }
+    /// The watcher's events in `revisions`.
+    pub fn select<'a>(&'a self, revisions: &'a [Arc<Revision>]) -> impl Iterator<Item = &'a Event> + Clone {
+        revisions.iter().flat_map(|revision| &revision.events).filter(|event| self.wants(event))
+    }
+
+    /// The number of `events` for the next response, and their size. It takes all, unless the watcher allows fragments.
+    pub fn next_response<'a>(&self, events: impl Iterator<Item = &'a Event>) -> (usize, usize) {
+        let (mut count, mut bytes) = (0_usize, 0_usize);
+        for size in events.map(event_bytes) {
+            if self.allows_fragments && count > 0 && bytes.saturating_add(size) > WATCH_RESPONSE_BYTES {
+                break;
             }
+            (count, bytes) = (count.saturating_add(1), bytes.saturating_add(size));
         }
-        lists
+        (count, bytes)
     }
 
     fn wants(&self, event: &Event) -> bool {
         self.keys.contains(&event.key) && if event.entry.is_some() { self.wants_puts } else { self.wants_deletes }
     }
 
-    fn convert(&self, event: &Event) -> proto::Event {
+    pub fn convert(&self, event: &Event) -> proto::Event {
         let (kind, kv) = match &event.entry {
             Some(entry) => (EventType::Put, key_value(entry.clone())),
             None => (
@@ -71,6 +71,7 @@ impl Watcher {
 }
 
 #[cfg(test)]
+#[allow(clippy::arithmetic_side_effects)]
 mod tests {
     use super::*;
     use crate::watch::segment::tests::deletion;
@@ -79,9 +80,9 @@ mod tests {
     fn a_revision_is_split_only_for_a_watcher_that_allows_fragments() {
         let events = deletion(5, &vec![b'a'; 400_000]).events.into_iter().cycle().take(5).collect();
         let revisions = [Arc::new(Revision { revision: 5, events })];
-        for (fragment, lengths) in [(false, &[5][..]), (true, &[2, 2, 1])] {
+        for (fragment, count) in [(false, 5), (true, 2)] {
             let watcher = Watcher::new(&WatchCreateRequest { fragment, ..Default::default() }, KeyRange::prefix("a"), 5, 0);
-            assert_eq!(watcher.select(&revisions).iter().map(Vec::len).collect::<Vec<_>>(), lengths);
+            assert_eq!(watcher.next_response(watcher.select(&revisions)), (count, count * 400_064));
         }
     }
 }

@@ -97,7 +97,7 @@ impl State {
                 self.history.push(Record { revision: self.revision, key, previous });
             }
         }
-        self.history.shrink(history::budget(self.quota));
+        self.history.shrink(history::budget(self.quota), self.revision);
     }
 
     /// Checks that `revision` can be read; 0 stands for the current one.

@@ -114,7 +114,7 @@ fn print(format: Format, result: Result<Report, Failure>) -> ExitCode {
     }
 }
 
-/// To a question, a missing lease is a negative answer and not a refusal.
+/// Reports a missing lease with exit code 1, as `get` does for a missing key.
 fn missing_lease_as_answer(failure: Failure) -> Failure {
     if failure.code == StoreError::LeaseNotFound.name() { Failure { exit: ExitCode::No, ..failure } } else { failure }
 }

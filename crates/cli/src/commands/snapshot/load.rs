@@ -8,7 +8,10 @@ use pbft_message::{Authenticator, Genesis, ServiceParameters};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
 use pbft_replica::replay_backup;
-use pbft_services::kv::{Compare, Entry, KeyValueStore, KvResult, Operation, RangeEnd, Relation, Step, StepResult, Target};
+use pbft_services::kv::{
+    Action, ActionResult, Command, Compare, Condition, Entry, KeyRange, KeyValueStore, KvError, KvResult, Operand, Operation, Put,
+    RangeEnd, Relation, Response, ResponseBody, Step, StepResult, Target, Transaction,
+};
 use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -116,7 +119,7 @@ fn pack_requests(entries: Vec<Entry>, genesis: &Genesis) -> Vec<Vec<Vec<u8>>> {
         (genesis.parameters.max_operations, genesis.parameters.max_request_bytes.saturating_sub(REQUEST_OVERHEAD));
     let (mut requests, mut bytes) = (vec![Vec::new()], 0_usize);
     for Entry { key, value, .. } in entries {
-        let operation = put_if_absent(&key, &value).encode();
+        let operation = put_if_absent(&key, &value, &genesis.service);
         let size = operation.len().saturating_add(8);
         bytes = bytes.saturating_add(size);
         match requests.last_mut().filter(|last| last.is_empty() || (bytes <= max_bytes && last.len() < max_operations)) {
@@ -132,28 +135,41 @@ fn pack_requests(entries: Vec<Entry>, genesis: &Genesis) -> Vec<Vec<Vec<u8>>> {
 }
 
 /// Uses a transaction because compare-and-swap returns the existing value, and many of those could exceed the reply limit.
-fn put_if_absent(key: &[u8], value: &[u8]) -> Operation {
-    let compare = vec![Compare::new(key, Relation::Equal, Target::Version(0))];
-    Operation::Transaction { compare, success: vec![Step::put(key, value)], failure: vec![] }
+fn put_if_absent(key: &[u8], value: &[u8], limits: &ServiceParameters) -> Vec<u8> {
+    if value.len() <= limits.max_value_bytes {
+        let compare = vec![Compare::new(key, Relation::Equal, Target::Version(0))];
+        return Operation::Transaction { compare, success: vec![Step::put(key, value)], failure: vec![] }.encode();
+    }
+    // Only the commands of version 2 may take a larger value.
+    let conditions = vec![Condition { keys: KeyRange::key(key), relation: Relation::Equal, operand: Operand::Version(0) }];
+    Command::Transaction(vec![Transaction { conditions, success: vec![Action::Put(Put::new(key, value))], failure: vec![] }])
+        .encode()
 }
 
 async fn put(cluster: &Cluster, operations: Vec<Vec<u8>>, output: &mut Output) -> Result<(), Failure> {
     let accepted = cluster.client.request(operations).await.map_err(|error| cluster.failure(&error))?;
     for result in &accepted.results {
-        match KvResult::decode(result) {
-            Ok(KvResult::Transaction { succeeded: true, .. }) => output.loaded = output.loaded.saturating_add(1),
-            Ok(KvResult::Transaction { .. }) => output.already_there = output.already_there.saturating_add(1),
-            Ok(KvResult::Error(error)) => return Err(Failure::new(ExitCode::Refused, "Refused", error)),
-            _ => {
-                return Err(Failure::new(
-                    ExitCode::Refused,
-                    "UnexpectedResult",
-                    "the cluster's result does not match the operation",
-                ));
-            }
-        }
+        let count = if was_written(result)? { &mut output.loaded } else { &mut output.already_there };
+        *count = count.saturating_add(1);
     }
     Ok(())
+}
+
+/// Reads the result of either form of [`put_if_absent`].
+fn was_written(result: &[u8]) -> Result<bool, Failure> {
+    let refused = |reason: String| Err(Failure::new(ExitCode::Refused, "Refused", reason));
+    match (KvResult::decode(result), Response::decode(result)) {
+        (Ok(KvResult::Transaction { succeeded, .. }), _) => Ok(succeeded),
+        (Ok(KvResult::Error(KvError::Malformed)), _) => {
+            refused("a value is larger than this cluster's service.max_value_bytes".to_owned())
+        }
+        (Ok(KvResult::Error(error)), _) => refused(error.to_string()),
+        (_, Ok(Response { body: ResponseBody::Actions(results), .. })) => {
+            Ok(matches!(results.first(), Some(ActionResult::Transaction { succeeded: true, .. })))
+        }
+        (_, Err(error)) => refused(error.to_string()),
+        _ => Err(Failure::new(ExitCode::Refused, "UnexpectedResult", "the cluster's result does not match the operation")),
+    }
 }
 
 fn show(output: &Output) {
@@ -167,7 +183,9 @@ fn show(output: &Output) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_message::{Blob, Parameters};
+    use pbft_crypto::SecretKey;
+    use pbft_message::{Blob, ClientId, Parameters, SequenceNumber};
+    use pbft_protocol::service::{Context, Service};
 
     #[test]
     fn keys_of_maximum_length_are_read_page_by_page() {
@@ -183,6 +201,17 @@ mod tests {
             next = following;
         }
         assert_eq!(keys, ["aa", "bb", "cc"].map(|key| Blob::from(key.as_bytes())));
+    }
+
+    #[test]
+    fn a_value_that_only_the_gateway_could_write_is_loaded_once() {
+        let limits = ServiceParameters::default();
+        let client = ClientId(SecretKey::from_seed(&[1; 32]).public());
+        let context = Context { client, time: 0, sequence: SequenceNumber(1), max_result_bytes: 1000 };
+        let (mut store, put) = (KeyValueStore::new(&limits), put_if_absent(b"key", &vec![0; 1_500_000], &limits));
+        assert_eq!(was_written(&store.execute(&context, &put)).map_err(|failure| failure.code), Err("Refused"));
+        store.set_version(2);
+        assert_eq!([(); 2].map(|()| was_written(&store.execute(&context, &put))), [Ok(true), Ok(false)]);
     }
 
     #[test]

@@ -175,11 +175,16 @@ impl History {
         self.log.extent.compacted = revision;
     }
 
-    /// Discards the oldest revisions until the history fits. A watcher gets a revision's events whole, or learns that they are gone.
-    pub fn shrink(&mut self, budget: u64) {
+    /// Discards the oldest revisions until the history fits. The `current` one first gives up only the entries that it replaced, so
+    /// that a large deletion does not end the watches of all other keys.
+    pub fn shrink(&mut self, budget: u64, current: u64) {
         while self.bytes > budget || self.log.segments.len() > HISTORY_CHUNKS as usize {
             let Some(oldest) = self.records_from(0, 0).next().map(|record| record.revision) else { return };
-            self.discard_through(oldest);
+            if oldest == current && self.log.extent.compacted < current {
+                self.compact(current);
+            } else {
+                self.discard_through(oldest);
+            }
         }
     }
 

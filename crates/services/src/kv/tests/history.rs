@@ -99,11 +99,21 @@ fn the_history_keeps_to_its_budget_while_its_segments_wrap_around() {
 }
 
 #[test]
-fn a_revision_that_alone_exceeds_the_budget_leaves_no_events() {
+fn a_revision_whose_keys_alone_exceed_the_budget_leaves_no_events() {
     let mut fixture = Fixture::new();
     fixture.store.set_quota(64 << 20);
     (0..1100).for_each(|number| _ = fixture.put(&format!("{number:04000}"), ""));
     fixture.run(Command::Action(delete(KeyRange::prefix("")))).unwrap();
     assert_eq!((fixture.revisions(1102), fixture.store.usage().unwrap().history_bytes), (Err(1103), 0));
     assert_eq!((fixture.put("a", ""), fixture.revisions(1103).unwrap().len(), fixture.at(1102).len()), (1103, 1, 0));
+}
+
+#[test]
+fn a_deletion_whose_values_exceed_the_budget_keeps_its_events() {
+    let mut fixture = Fixture::new();
+    fixture.store.set_quota(64 << 20);
+    (0..5).for_each(|number| _ = fixture.put(&number.to_string(), &"x".repeat(1 << 20)));
+    fixture.run(Command::Action(delete(KeyRange::prefix("")))).unwrap();
+    let events = fixture.revisions(7).unwrap().remove(0).events;
+    assert_eq!((events.len(), events.iter().all(|event| event.previous.is_none()), fixture.revisions(6)), (5, true, Err(7)));
 }
