@@ -60,8 +60,6 @@ services:
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    ulimits:
-      nofile: 65536
     logging:
       options: { max-size: "50m", max-file: "4" }
     volumes: ["${PBFT_NET:-./net}/client-1:/home"]

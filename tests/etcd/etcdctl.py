@@ -207,8 +207,10 @@ def check_perf(scenario: Scenario) -> str:
         return summary
     # A fault may exceed etcdctl's limits of 0.5 s for the slowest request and 0.1 s for the standard deviation.
     expect("PASS: Throughput" in summary, summary)
-    expect(float(re.findall(r"Slowest request took[a-z: ]*([\d.]+)s", summary)[0]) < MAX_STALL, summary)
+    slowest = float(re.findall(r"Slowest request took[a-z: ]*([\d.]+)s", summary)[0])
+    expect(slowest < MAX_STALL, summary)
     # Only the requests in flight on a broken connection may fail.
-    errors = re.findall(r"FAIL: ERROR\((.*)\) -> \d+", output)
-    expect(all(scenario.disconnects and "code = Unavailable" in error for error in errors), summary)
-    return summary
+    errors = re.findall(r"FAIL: ERROR\((.*)\) -> (\d+)", output)
+    expect(all(scenario.disconnects and "code = Unavailable" in error for error, _ in errors), summary)
+    unknown = sum(int(count) for _, count in errors)
+    return f"full throughput, slowest request {slowest:.2f} s, {unknown} unknown outcomes; etcdctl's verdict: {report[-1]}"
