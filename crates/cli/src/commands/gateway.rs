@@ -73,6 +73,10 @@ impl Gateway {
     }
 
     async fn serve(&self) -> Result<(), Failure> {
+        if self.client_cert_auth == Some(false) && self.trusted_ca_file.is_some() {
+            let message = "--trusted-ca-file always requires client certificates: omit it, or omit --client-cert-auth=false";
+            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+        }
         let home = load_client_home(&self.client.home)?;
         require_store(&home.config.genesis)?;
         let stop = stop_on_signals().map_err(Failure::io)?;

@@ -95,6 +95,7 @@ fn failure(store: &Store, error: ImportError) -> Failure {
         ImportError::Store(error) => store_failure(store, error),
         ImportError::Endpoint(_) => Failure::new(ExitCode::Usage, "Usage", error),
         ImportError::Source(_) => Failure::new(ExitCode::Io, "Etcd", error),
+        ImportError::KeyTooLong { .. } => Failure::new(ExitCode::Refused, "TooLarge", error),
         ImportError::NotEmpty(_) => {
             Failure::new(ExitCode::Refused, "NotEmpty", format!("{error}: give --overwrite, or choose another --prefix"))
         }
@@ -104,6 +105,9 @@ fn failure(store: &Store, error: ImportError) -> Failure {
 
 fn show(Output { summary, .. }: &Output) {
     let Summary { keys, leases, source_revision, revision, .. } = summary;
+    if summary.source_keys == 0 {
+        return print_text("nothing was copied: etcd has no keys under the prefix");
+    }
     let bytes = size::display(summary.bytes);
     print_text(&format!("copied from etcd's revision {source_revision}: keys {keys} ({bytes}), leases {leases}"));
     if summary.expired_keys > 0 {

@@ -73,8 +73,8 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
     if before.replica_count() != after.replica_count() {
         effects.push(format!("The cluster goes from {} to {}.", size(before), size(after)));
     }
-    let first =
-        (current.epoch().0 == 0).then(|| "after this first change, no replica can go back to a build without epochs".to_owned());
+    let first = (current.epoch().0 == 0)
+        .then(|| "after this first change, no replica can go back to a build that lacks membership changes".to_owned());
     let lone = matches!(amendment, Amendment::Operators { threshold: 1, .. } if after.operators.len() > 1)
         .then(|| "any single operator can then take over the cluster".to_owned());
     let outgrown = (after.max_faulty() > before.max_faulty()).then(|| {

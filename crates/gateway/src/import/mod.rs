@@ -49,6 +49,16 @@ pub enum ImportError {
     /// The store has keys under the prefix, and overwriting was not allowed.
     #[error("the store already has keys where the import would write ({0} of them)")]
     NotEmpty(u64),
+    /// etcd has a key that is longer than the store allows.
+    #[error("etcd's key \"{start}...\" has {bytes} bytes, and the store allows {maximum}: remove it from etcd, or use --prefix")]
+    KeyTooLong {
+        /// The key's first bytes, escaped.
+        start: String,
+        /// The key's length.
+        bytes: usize,
+        /// The store's limit.
+        maximum: usize,
+    },
     /// A command to the store failed.
     #[error(transparent)]
     Store(#[from] pbft_kv::Error),

@@ -9,11 +9,15 @@ use pbft_message::Blob;
 use pbft_services::kv::{Action, Command, Put, StoreError, Transaction};
 use std::collections::{BTreeSet, HashMap};
 
+/// The number of a key's bytes that an error shows.
+const SHOWN_KEY_BYTES: usize = 60;
+
 /// The store's side of an import.
 pub struct Writer<'a> {
     store: &'a Store,
     /// The size at which a transaction is sent.
     batch_bytes: usize,
+    max_key_bytes: usize,
     /// For each lease seen so far, whether it exists in the store.
     leases: HashMap<i64, bool>,
     pub summary: Summary,
@@ -21,13 +25,18 @@ pub struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     pub fn new(store: &'a Store, summary: Summary) -> Self {
-        let batch_bytes = store.client().chain().head().amended().parameters.max_request_bytes / 2;
-        Self { store, batch_bytes, leases: HashMap::new(), summary }
+        let genesis = store.client().chain().head().amended().clone();
+        let (batch_bytes, max_key_bytes) = (genesis.parameters.max_request_bytes / 2, genesis.service.max_key_bytes);
+        Self { store, batch_bytes, max_key_bytes, leases: HashMap::new(), summary }
     }
 
     pub async fn write_page(&mut self, page: Vec<KeyValue>, source: &mut Source) -> Result<(), ImportError> {
         let (mut batch, mut bytes) = (Vec::new(), 0_usize);
         for entry in page {
+            if entry.key.len() > self.max_key_bytes {
+                let start = entry.key.iter().take(SHOWN_KEY_BYTES).flat_map(|byte| byte.escape_ascii()).map(char::from).collect();
+                return Err(ImportError::KeyTooLong { start, bytes: entry.key.len(), maximum: self.max_key_bytes });
+            }
             let entry_bytes = size(&entry).saturating_add(ENTRY_OVERHEAD_BYTES);
             if batch.len() >= MAX_TXN_OPERATIONS || bytes.saturating_add(entry_bytes) > self.batch_bytes {
                 self.write_batch(std::mem::take(&mut batch)).await?;

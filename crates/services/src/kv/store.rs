@@ -73,7 +73,8 @@ impl KeyValueStore {
         let changes = draft.finish();
         let result = result?;
         if self.state.check_quota(self.state.growth(&changes)).is_err() {
-            let limit = "the store is full; delete keys, or have the operators raise the quota: its size in bytes".to_owned();
+            let limit = "the store is full; delete keys, or have the operators run `pbft change quota`. The store's size in bytes"
+                .to_owned();
             return Err(KvError::TooLarge { limit, maximum: self.state.quota });
         }
         if let Some((limit, maximum)) = self.exceeded_bucket_limit(&changes) {

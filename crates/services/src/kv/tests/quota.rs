@@ -13,7 +13,8 @@ fn the_quota_refuses_growth_only_and_a_deletion_frees_it_at_once() {
     let full = Err(StoreError::NoSpace { quota: 1130 });
     assert_eq!([fixture.run(Put::new("b", "")), fixture.run(Command::Grant { id: 0, ttl: 9, sent: 0 })], [full.clone(), full]);
     let too_large = KvError::TooLarge {
-        limit: "the store is full; delete keys, or have the operators raise the quota: its size in bytes".to_owned(),
+        limit: "the store is full; delete keys, or have the operators run `pbft change quota`. The store's size in bytes"
+            .to_owned(),
         maximum: 1130,
     };
     assert_eq!(run(&mut fixture.store, &Operation::put("b", "")), KvResult::Error(too_large));
