@@ -13,6 +13,7 @@ use pbft_tests::{Load, Network, Plan, eventually};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio_util::sync::CancellationToken;
 
 /// All records in a stopped replica's journal.
@@ -23,15 +24,15 @@ fn records(network: &Network, id: ReplicaId) -> Vec<Record> {
     records
 }
 
-/// The number of messages in a stopped replica's journal that it signed itself.
-fn signed_count(network: &Network, id: ReplicaId) -> usize {
-    let is_signed = |record: &&Record| match record {
+/// The messages in a stopped replica's journal that it signed itself.
+fn signed_records(network: &Network, id: ReplicaId) -> Vec<Record> {
+    let is_signed = |record: &Record| match record {
         Record::Prepare(_) | Record::Commit(_) | Record::Checkpoint(_) | Record::ViewChange(_) | Record::Opened(_) => true,
         Record::PrePrepare(header) => header.replica == id,
         Record::NewView(new_view) => new_view.replica == id,
         _ => false,
     };
-    records(network, id).iter().filter(is_signed).count()
+    records(network, id).into_iter().filter(is_signed).collect()
 }
 
 /// Appends a record to a stopped replica's journal.
@@ -69,16 +70,16 @@ fn diverged_state_file(home: &Path) -> Option<String> {
     names.into_iter().find(|name| name.starts_with("diverged-") && name.ends_with(".bin"))
 }
 
-/// A store that makes one extra write after it starts, and again after each restore. The repeat is needed because a replica that
-/// diverges during journal replay may be so far behind that a state transfer overwrites the divergence.
+/// A store that makes one extra write once it is armed, and again after each restore, which would undo the divergence.
 struct DivergingStore {
+    is_armed: Arc<AtomicBool>,
     inner: KeyValueStore,
     has_diverged: bool,
 }
 
 impl Service for DivergingStore {
     fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
-        if !std::mem::replace(&mut self.has_diverged, true) {
+        if self.is_armed.load(Ordering::Relaxed) && !std::mem::replace(&mut self.has_diverged, true) {
             self.inner.execute(context, &Operation::put("nobody", "asked for this").encode());
         }
         self.inner.execute(context, operation)
@@ -126,7 +127,7 @@ async fn r16_a_replica_that_lost_its_disk_is_refused_and_rejoins_as_a_learner() 
     network.wait_for_readiness(replica(0), 503, "no quorum: 2 of 3 required").await;
     network.wait_for_readiness(id, 503, "no quorum: 2 of 3 required").await;
     network.kill(id);
-    assert_eq!(signed_count(&network, id), 0);
+    assert_eq!(signed_records(&network, id), []);
     assert!(records(&network, id).contains(&Record::Learner));
 }
 
@@ -137,11 +138,11 @@ async fn r16_an_old_copy_of_the_disk_halts_the_replica_before_it_votes() {
     let (data, copy) = (network.home(id).join("data"), network.home(id).join("copy"));
     network.kill(id);
     copy_folder(&data, &copy);
-    let before = signed_count(&network, id);
+    let before = signed_records(&network, id);
     network.start(id);
     serve_without(&mut network, &mut load, replica(3)).await;
     network.kill(id);
-    assert!(signed_count(&network, id) > before, "the replica must have voted since the copy was made");
+    assert!(signed_records(&network, id).len() > before.len(), "the replica must have voted since the copy was made");
     fs::remove_dir_all(&data).unwrap();
     fs::rename(&copy, &data).unwrap();
 
@@ -155,7 +156,7 @@ async fn r16_an_old_copy_of_the_disk_halts_the_replica_before_it_votes() {
     load.wait_for_answers(60).await;
     // The alarm survives a restart.
     network.kill(id);
-    assert_eq!(signed_count(&network, id), before, "a halted replica must sign nothing");
+    assert_eq!(signed_records(&network, id), before, "a halted replica must sign nothing");
     network.start(id);
     assert_eq!(network.wait_for_report(&observer, id, "is halted", alarm).await, alarm_text);
     network.kill(id);
@@ -177,8 +178,13 @@ async fn r09_a_diverged_replica_votes_again_after_the_operator_repairs_it() {
 
     // Run the same replica in this process, with a service that diverges.
     let stop = CancellationToken::new();
-    let service = DivergingStore { inner: KeyValueStore::new(&network.genesis.service), has_diverged: false };
+    let is_armed = Arc::new(AtomicBool::new(false));
+    let service =
+        DivergingStore { is_armed: is_armed.clone(), inner: KeyValueStore::new(&network.genesis.service), has_diverged: false };
     let running = tokio::spawn(run(Home::load(&home).unwrap(), service, None, stop.clone()));
+    // Diverging in the replay of a checkpoint that it had signed would raise another alarm.
+    wait_until_caught_up(&network, &observer, id, replica(0)).await;
+    is_armed.store(true, Ordering::Relaxed);
     let halted = |report: &ReplicaReport| report.alarm.clone();
     let alarm_text = network.wait_for_report(&observer, id, "is halted", halted).await;
     assert!(alarm_text.contains("differs from the certified one"), "{alarm_text}");
@@ -186,14 +192,15 @@ async fn r09_a_diverged_replica_votes_again_after_the_operator_repairs_it() {
     load.wait_for_answers(60).await;
     stop.cancel();
     running.await.unwrap().unwrap();
-    let before = signed_count(&network, id);
+    let before = signed_records(&network, id);
 
     // A restart with the correct service does not clear the alarm.
     network.start(id);
     assert_eq!(network.wait_for_report(&observer, id, "is still halted", halted).await, alarm_text);
     load.wait_for_answers(60).await;
     network.kill(id);
-    assert_eq!(signed_count(&network, id), before, "a halted replica must sign nothing");
+    // Compaction copies and drops records, so their number may change.
+    assert!(signed_records(&network, id).iter().all(|record| before.contains(record)), "a halted replica must sign nothing");
     assert!(diverged_state_file(&home).is_some());
     assert_eq!(run_pbftd(&home, &repair).await.0, 0);
     assert_eq!(run_pbftd(&home, &repair).await.0, NO, "a second repair has nothing to do");
