@@ -142,7 +142,7 @@ impl Strategy {
             Self::BadSigner => votes::bad_signer::outbound(context),
             Self::StatusLiar => sync::status_liar::outbound(context),
             Self::Flooder => sync::flooder::outbound(context),
-            Self::WrongReplier => traffic::wrong_replier::outbound(),
+            Self::WrongReplier => traffic::wrong_replier::outbound(context),
             Self::SmallScopeMutator => votes::small_scope_mutator::outbound(context),
             Self::SelectiveSender => traffic::selective_sender::outbound(context),
             Self::StateTransferPoisoner => sync::state_transfer_poisoner::outbound(context),

@@ -1,14 +1,16 @@
 //! [`Client`], the public handle. It sends commands to the driver task and applies timeouts to the results.
 
 mod membership;
+mod receipt;
 mod service_query;
 
+pub use receipt::ReceiptError;
 pub use service_query::ServiceAnswers;
 
 use crate::clock::Clock;
 use crate::coalesce::Operation;
 use crate::dial_problems::{self, is_permanent, is_refusal};
-use crate::driver::{Command, Driver, QueuedRequest, Submission};
+use crate::driver::{AnswerSender, Command, Driver, QueuedRequest, ReceiptOrder, Submission};
 use crate::handshake::ClientHandshake;
 use crate::members::Members;
 use crate::query_wait::QueryWait;
@@ -214,14 +216,7 @@ impl Client {
     /// it is sent. The operations must be unchanged, or it is refused with `TimestampReused`.
     pub async fn retry(&self, timestamp: Timestamp, operations: Vec<Vec<u8>>) -> Result<Accepted, ClientError> {
         let answer = self.submit(Submission::Retry(timestamp, blobs(operations)), self.timeout).await;
-        // Even if this attempt was not sent, an earlier one may have been.
-        answer.map_err(|error| match error {
-            ClientError::NotSent => ClientError::OutcomeUnknown { timestamp },
-            ClientError::NoQuorum { connected, quorum, refused, .. } => {
-                ClientError::NoQuorum { timestamp: Some(timestamp), connected, quorum, refused }
-            }
-            error => error,
-        })
+        answer.map_err(|error| retry_error(timestamp, error))
     }
 
     /// Sends an already signed request of any client to all replicas, unchanged. Useful for testing replays and refusals.
@@ -324,9 +319,18 @@ impl Client {
     }
 
     async fn submit(&self, submission: Submission, time: Duration) -> Result<Accepted, ClientError> {
+        self.enqueue(submission, None, time).await
+    }
+
+    async fn enqueue(
+        &self,
+        submission: Submission,
+        receipt: Option<ReceiptOrder>,
+        time: Duration,
+    ) -> Result<Accepted, ClientError> {
         let (submitted, timestamp) = oneshot::channel();
         let (done, result) = oneshot::channel();
-        let command = Command::Request(QueuedRequest { submission, submitted, done });
+        let command = Command::Request(QueuedRequest { submission, receipt, submitted, done });
         self.commands.send(command).await.map_err(|_| ClientError::Closed)?;
         self.await_result(timestamp, result, time).await
     }
@@ -415,11 +419,16 @@ impl Client {
 
     /// Sends a query to all replicas. The channel yields at most one answer per replica and closes when all have answered.
     async fn query_all(&self, message: impl FnOnce(u64) -> ClientMessage) -> mpsc::Receiver<(ReplicaId, ReplicaMessage)> {
-        let query = self.last_query.fetch_add(1, Ordering::Relaxed);
-        let (sender, answers) = mpsc::channel(MAX_REPLICAS);
+        let (query, sender, answers) = self.new_query();
         // If the client is closed, the sender is dropped and the channel closes immediately.
         let _ = self.commands.send(Command::Query { query, message: message(query), answers: sender }).await;
         answers
+    }
+
+    /// A query id, and a channel for the answers.
+    fn new_query(&self) -> (u64, AnswerSender, mpsc::Receiver<(ReplicaId, ReplicaMessage)>) {
+        let (sender, answers) = mpsc::channel(MAX_REPLICAS);
+        (self.last_query.fetch_add(1, Ordering::Relaxed), sender, answers)
     }
 
     /// Sends a query to all replicas and collects the answers that arrive in time. A change of epoch starts it again.
@@ -471,6 +480,17 @@ impl Client {
         // The value first changes when a connection comes up. Requests cancelled before that are never sent (`Driver::on_up`).
         let timestamp = timestamp.filter(|_| connected.has_changed());
         ClientError::NoQuorum { timestamp, connected: connected.len(), quorum: self.members().quorum(), refused }
+    }
+}
+
+/// Even if a retry was not sent, an earlier attempt may have been.
+fn retry_error(timestamp: Timestamp, error: ClientError) -> ClientError {
+    match error {
+        ClientError::NotSent => ClientError::OutcomeUnknown { timestamp },
+        ClientError::NoQuorum { connected, quorum, refused, .. } => {
+            ClientError::NoQuorum { timestamp: Some(timestamp), connected, quorum, refused }
+        }
+        error => error,
     }
 }
 

@@ -23,11 +23,14 @@ use tokio::time::{Instant, sleep_until};
 /// Maximum number of commands or inbound events received before the driver transmits.
 const MAX_BURST: usize = 256;
 
+/// Receives the first answer of each replica to a query.
+pub(crate) type AnswerSender = mpsc::Sender<(ReplicaId, ReplicaMessage)>;
+
 /// A command from a [`Client`](crate::Client) handle to the driver.
 pub(crate) enum Command {
     Request(QueuedRequest),
     Operation(Operation),
-    Query { query: u64, message: ClientMessage, answers: mpsc::Sender<(ReplicaId, ReplicaMessage)> },
+    Query { query: u64, message: ClientMessage, answers: AnswerSender },
     Repeat(u64),
     Close(oneshot::Sender<()>),
 }
@@ -35,9 +38,18 @@ pub(crate) enum Command {
 /// A request that has not been passed to the session yet.
 pub(crate) struct QueuedRequest {
     pub submission: Submission,
+    pub receipt: Option<ReceiptOrder>,
     /// Receives the timestamp before the request is sent. If the receiver is gone, the request is not sent.
     pub submitted: oneshot::Sender<Timestamp>,
     pub done: oneshot::Sender<Result<Accepted, ClientError>>,
+}
+
+/// The query for attestations that is sent together with a request (R27).
+pub(crate) struct ReceiptOrder {
+    pub query: u64,
+    pub answers: AnswerSender,
+    /// Receives the signed request.
+    pub signed: oneshot::Sender<Signed<Request>>,
 }
 
 /// The content of a request: new operations, a retry, or an already signed request.
@@ -51,7 +63,7 @@ pub(crate) enum Submission {
 struct PendingQuery {
     message: ClientMessage,
     answered: BTreeSet<ReplicaId>,
-    answers: mpsc::Sender<(ReplicaId, ReplicaMessage)>,
+    answers: AnswerSender,
 }
 
 /// A connection to a replica.
@@ -185,7 +197,7 @@ impl Driver {
         }
     }
 
-    fn submit(&mut self, QueuedRequest { submission, submitted, done }: QueuedRequest) {
+    fn submit(&mut self, QueuedRequest { submission, receipt, submitted, done }: QueuedRequest) {
         if done.is_closed() {
             return;
         }
@@ -201,6 +213,10 @@ impl Driver {
             return;
         }
         self.in_flight.insert((client, timestamp), done);
+        if let (Some(ReceiptOrder { query, answers, signed }), Some(request)) = (receipt, self.session.request(client, timestamp)) {
+            let _ = signed.send(request.clone());
+            self.on_query(query, ClientMessage::Attest { query, client, timestamp }, answers);
+        }
     }
 
     /// The operations of the next coalesced request, if one is due. None is formed while disconnected: a timeout then
@@ -318,7 +334,7 @@ impl Driver {
         }
     }
 
-    fn on_query(&mut self, query: u64, message: ClientMessage, answers: mpsc::Sender<(ReplicaId, ReplicaMessage)>) {
+    fn on_query(&mut self, query: u64, message: ClientMessage, answers: AnswerSender) {
         self.queries.retain(|_, pending_query| !pending_query.answers.is_closed());
         self.queries.insert(query, PendingQuery { message, answered: BTreeSet::new(), answers });
         self.ask_all(query);
@@ -387,6 +403,7 @@ impl Driver {
             | ReplicaMessage::Ready { query, .. }
             | ReplicaMessage::PastEvidence { query, .. }
             | ReplicaMessage::ServiceAnswer { query, .. }
+            | ReplicaMessage::Attestation { query, .. }
             | ReplicaMessage::TimestampFloor { query, .. } => self.on_answer(*query, replica, message),
         }
     }

@@ -37,9 +37,10 @@ mod query_wait;
 #[cfg(test)]
 mod tests;
 
-pub use client::{Client, Executed, ServiceAnswers};
+pub use client::{Client, Executed, ReceiptError, ServiceAnswers};
 pub use config::ClientConfig;
 pub use error::ClientError;
 pub use home::{ClientHome, HomeError};
+pub use pbft_message::Receipt;
 pub use pbft_network::NetworkConfig;
 pub use pbft_protocol::session::Accepted;

@@ -8,6 +8,7 @@
 //! inference in the programs that use those libraries.
 
 mod address;
+pub mod armor;
 mod directory;
 mod document;
 pub mod duration;

@@ -1,7 +1,7 @@
 //! The error type of the store's client.
 
 use crate::Loss;
-use pbft_client::ClientError;
+use pbft_client::{ClientError, ReceiptError};
 use pbft_services::kv::StoreError;
 
 /// A failed call.
@@ -20,4 +20,16 @@ pub enum Error {
     /// The replicas agree on a result of another type than the command has.
     #[error("the cluster's result does not match the command: compare `pbft version` with the replicas' version")]
     UnexpectedResult,
+    /// The command took effect, but its receipt is missing.
+    #[error(transparent)]
+    Receipt(ReceiptError),
+}
+
+impl From<ReceiptError> for Error {
+    fn from(error: ReceiptError) -> Self {
+        match error {
+            ReceiptError::Request(error) => Self::Client(error),
+            error => Self::Receipt(error),
+        }
+    }
 }

@@ -1,10 +1,11 @@
 //! [`Store`], which sends commands, and [`Pages`], which reads a range of any size.
 
 use crate::{Error, Feed};
-use pbft_client::{Client, ClientError};
+use pbft_client::{Client, ClientError, Receipt};
 use pbft_services::kv::{
     Action, ActionResult, Command, LeaseId, LeaseInfo, Range, RangeEnd, RangeResult, Response, ResponseBody, StoreError,
 };
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::sleep;
 
@@ -16,12 +17,20 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Clone)]
 pub struct Store {
     client: Client,
+    receipts: Option<Arc<dyn Fn(Receipt) + Send + Sync>>,
 }
 
 impl Store {
     /// Uses a connected client.
     pub const fn new(client: Client) -> Self {
-        Self { client }
+        Self { client, receipts: None }
+    }
+
+    /// A store on the same connections that passes a [`Receipt`] of every executed command to `keep`. Each command then has a
+    /// request of its own.
+    #[must_use]
+    pub fn with_receipts(&self, keep: impl Fn(Receipt) + Send + Sync + 'static) -> Self {
+        Self { client: self.client.clone(), receipts: Some(Arc::new(keep)) }
     }
 
     /// The underlying client.
@@ -49,7 +58,12 @@ impl Store {
     }
 
     async fn send(&self, command: &Command, alone: bool) -> Result<Response, Error> {
-        let result = if alone {
+        let result = if let Some(keep) = &self.receipts {
+            let receipt = self.client.request_with_receipt(vec![command.encode()]).await?;
+            let result = receipt.results.parts().into_iter().next().unwrap_or_default();
+            keep(receipt);
+            result
+        } else if alone {
             self.client.request(vec![command.encode()]).await?.results.into_iter().next().unwrap_or_default()
         } else {
             self.client.operation(command.encode()).await?.result

@@ -1,8 +1,8 @@
 //! Messages between clients and replicas.
 
 use crate::{
-    Blob, Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence, HandOff, LinkReport, QUERY_VERSION,
-    ReplicaReport, Request, SequenceNumber, Signed, Timestamp, View,
+    Attestation, Blob, Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence, HandOff, LinkReport,
+    QUERY_VERSION, RECEIPT_VERSION, ReplicaReport, Request, SequenceNumber, Signed, Timestamp, View,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -73,6 +73,15 @@ pub enum ClientMessage {
         /// The question, in the service's encoding.
         question: Blob,
     },
+    /// Asks the replica to sign an [`Attestation`] as soon as it has executed a request (R27).
+    Attest {
+        /// A query id, echoed in the answer.
+        query: u64,
+        /// The request's client.
+        client: ClientId,
+        /// The request's timestamp.
+        timestamp: Timestamp,
+    },
 }
 
 impl ClientMessage {
@@ -82,6 +91,7 @@ impl ClientMessage {
             Self::TimestampFloor { .. } | Self::Links { .. } => 2,
             Self::HandOffs { .. } | Self::Ready { .. } | Self::PastEvidence { .. } => EPOCH_VERSION,
             Self::ServiceQuery { .. } => QUERY_VERSION,
+            Self::Attest { .. } => RECEIPT_VERSION,
             _ => 1,
         }
     }
@@ -167,6 +177,13 @@ pub enum ReplicaMessage {
         query: u64,
         /// The answer, in the service's encoding.
         answer: Blob,
+    },
+    /// Answer to [`ClientMessage::Attest`].
+    Attestation {
+        /// The query id.
+        query: u64,
+        /// The replica's statement, signed in its current epoch.
+        attestation: Signed<Attestation>,
     },
 }
 

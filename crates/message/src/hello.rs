@@ -7,10 +7,13 @@ use std::ops::RangeInclusive;
 
 /// The wire versions that this build supports. Two peers use their highest common version, which allows rolling upgrades.
 /// Signatures always use the epoch's protocol version.
-pub const WIRE_VERSIONS: RangeInclusive<u16> = 1..=if cfg!(pbft_next_wire) { 5 } else { 4 };
+pub const WIRE_VERSIONS: RangeInclusive<u16> = 1..=if cfg!(pbft_next_wire) { 6 } else { 5 };
 
 /// The wire version that adds service queries, quotas and clock reports (R25, R26).
 pub const QUERY_VERSION: u16 = 4;
+
+/// The wire version that adds attestations (R27).
+pub const RECEIPT_VERSION: u16 = 5;
 
 /// The ALPN protocol names with which the TLS handshake negotiates the wire version, highest first.
 pub fn alpn() -> Vec<Vec<u8>> {

@@ -7,6 +7,7 @@ use crate::ingress::queries::Queries;
 use crate::ingress::rate_limit::ClientRateLimiter;
 use crate::ingress::verify::{Ingress, QUERIES_PER_SECOND};
 use crate::ingress::verify_budget::VerifyBudget;
+use crate::pipeline::attestations::AttestationServer;
 use crate::pipeline::backlog::Backlog;
 use crate::pipeline::channels::{ExecutorMessage, JournalWaker, QUERY_QUEUE_CAPACITY};
 use crate::pipeline::consensus::{CoreThread, HANDOVER_TIMEOUT, LastExecution};
@@ -176,6 +177,7 @@ pub fn start<S: Service>(
     let mut execution = Execution::new(executor, others, fetched, home.config.limits.transfer_bytes_per_second);
     execution.set_min_bandwidth(bandwidth);
     let (service_queries, query_server) = QueryServer::new();
+    let (attestation_queries, attestations) = AttestationServer::new(home.signing_key.clone(), shared.clone());
     let execution = ExecutorThread {
         execution,
         inbox: Inbox::new(executor_inbox, query_inbox),
@@ -183,6 +185,7 @@ pub fn start<S: Service>(
         ready: ReadySigner { key: home.signing_key.clone(), limits: home.config.limits.clone() },
         authenticator: Authenticator::new(home.genesis.clone()),
         queries: query_server,
+        attestations,
         sender: sender.clone(),
         snapshots,
         forensics,
@@ -199,6 +202,7 @@ pub fn start<S: Service>(
     let caching = || Authenticator::with_memory(home.genesis.clone(), signatures).with_chain(roster.chain.clone());
     let ingress = Ingress {
         service_queries,
+        attestation_queries,
         authenticator,
         relays: caching(),
         views: caching(),

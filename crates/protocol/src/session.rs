@@ -12,8 +12,11 @@
 //! - A large request is not broadcast while it may be in transit, and rarely repeated on the same connection (R24).
 
 mod epochs;
+mod receipt;
 #[cfg(test)]
 mod tests;
+
+pub use receipt::PendingReceipt;
 
 use crate::Bandwidth;
 use pbft_crypto::{Digest, SecretKey};
@@ -324,6 +327,11 @@ impl Session {
     /// The cluster's parameters, which include the limits on requests.
     pub fn parameters(&self) -> &Parameters {
         &self.genesis.parameters
+    }
+
+    /// A request that is in flight.
+    pub fn request(&self, client: ClientId, timestamp: Timestamp) -> Option<&Signed<Request>> {
+        self.outstanding.get(&(client, timestamp)).map(|outstanding| &outstanding.request)
     }
 
     /// The number of requests without an accepted answer.

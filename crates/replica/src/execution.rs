@@ -314,6 +314,11 @@ impl<S: Service, D: Disk> Execution<S, D> {
         self.executor.request_state(client, timestamp)
     }
 
+    /// The reply to an executed request, with `view` in it.
+    pub(crate) fn cached_reply(&self, client: ClientId, timestamp: Timestamp, view: View) -> Option<Reply> {
+        self.executor.answer(client, timestamp, view)
+    }
+
     /// The timestamp above which a client should continue after `TooOld` (R8).
     pub fn timestamp_floor(&self, client: ClientId) -> Timestamp {
         self.executor.timestamp_floor(client)

@@ -13,6 +13,7 @@
 //!                                         SnapshotPolicy, save_snapshot
 //! ```
 
+mod attester;
 mod audit;
 mod backup;
 mod commit_log;
@@ -34,6 +35,7 @@ mod successor;
 mod throttle;
 mod token_bucket;
 
+pub use attester::{AttestationQuery, Attester, MAX_WAITING_ATTESTATIONS};
 pub use audit::Audit;
 pub use backup::{
     Backup, BackupContents, BackupError, InvalidBackup, RestoredInto, import_restored_batches, newest_stable_state,

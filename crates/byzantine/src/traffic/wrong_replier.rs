@@ -1,22 +1,29 @@
-//! The `wrong-replier` strategy: sends clients false replies and false events.
+//! The `wrong-replier` strategy: sends clients false replies, attestations and events.
 //!
 //! A reply has a wrong result, sequence number, view or request digest, or is a refusal from before or after ordering. The
 //! request's digest selects the fault, so all replicas with this strategy agree and a client sees up to f matching lies.
+//! An attestation is validly signed, for a wrong result or sequence number.
 //!
 //! A page of events has a changed, missing, repeated or invented event, or claims a compaction. Its first revision selects the fault.
 
+use crate::Context;
 use pbft_crypto::Digest;
-use pbft_message::{Blobs, Outcome, ReplicaMessage, Reply, RequestRefusal, View, codec};
+use pbft_message::{Attestation, Blobs, Outcome, ReplicaMessage, Reply, RequestRefusal, View, codec};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use pbft_services::kv::{Event, EventPage};
 
-pub fn outbound() -> Outbound {
-    Box::new(|_, traffic| match traffic {
+pub fn outbound(context: &Context) -> Outbound {
+    let signer = context.signer.clone();
+    Box::new(move |_, traffic| match traffic {
         Traffic::Answering { message } => match *message {
             ReplicaMessage::Replies(replies) => replies.into_iter().map(|reply| Outgoing::Client(answer(reply))).collect(),
             ReplicaMessage::ServiceAnswer { query, answer } => {
                 let answer = codec::decode(&answer).map_or(answer, |page| codec::encode(&false_page(page)).into());
                 vec![Outgoing::Client(ReplicaMessage::ServiceAnswer { query, answer })]
+            }
+            ReplicaMessage::Attestation { query, attestation } => {
+                let attestation = signer.sign(false_attestation(*attestation)).into_inner();
+                vec![Outgoing::Client(ReplicaMessage::Attestation { query, attestation })]
             }
             other => vec![Outgoing::Client(other)],
         },
@@ -46,6 +53,14 @@ fn wrong(mut reply: Reply) -> Reply {
         _ => reply.request = Digest::of("another request", &[reply.request.as_bytes()]),
     }
     reply
+}
+
+fn false_attestation(honest: Attestation) -> Attestation {
+    let [first, ..] = honest.request.as_bytes();
+    match first % 2 {
+        0 => Attestation { results: Attestation::results_digest(&Blobs::new(&[b"a lie"])), ..honest },
+        _ => Attestation { sequence: honest.sequence.next(), ..honest },
+    }
 }
 
 /// The same number of results, all wrong.

@@ -22,6 +22,7 @@ pub mod manual;
 pub mod member;
 pub mod operator;
 pub mod proposal;
+pub mod receipt;
 pub mod recover;
 pub mod replica;
 pub mod request;

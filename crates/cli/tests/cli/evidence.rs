@@ -33,6 +33,10 @@ fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
     let (code, valid) = verify(path(&exported));
     assert_eq!((code, &valid["ok"], &valid["cluster_id"]), (0, &json!(true), &export["cluster_id"]));
     assert_eq!(network.json(&["evidence", "export", id, path(&exported)]).0, 0, "earlier evidence is replaced");
+    assert_eq!(network.json(&["evidence", "export", id, path(&exported), "--text"]).0, 0);
+    let (mail, text) = (network.folder().join("mail.txt"), std::fs::read_to_string(&exported).unwrap());
+    std::fs::write(&mail, format!("See this:\r\n> {}", text.replace('\n', "\r\n> "))).unwrap();
+    assert_eq!(verify(path(&mail)), (0, valid));
     assert_error(network.json(&["evidence", "export", id, path(&network.client().join("keys/signing.key"))]), 6, "Exists");
     assert_error(network.json(&["evidence", "export", "no-such-id", path(&exported)]), 1, "NoSuchEvidence");
 

@@ -18,5 +18,6 @@ mod journal;
 mod membership;
 mod offline;
 mod quota;
+mod receipts;
 mod sim;
 mod store;

@@ -20,7 +20,7 @@ use pbft_message::{
     ReplicaId, ReplicaMessage, Request, RequestRefusal, Role, Signed, Timestamp, Verified, VerifiedMessage, codec,
 };
 use pbft_network::{ConnectionId, Inbound};
-use pbft_replica::{ExecutorCommand, MAX_QUESTION_BYTES, Route, ServiceQuery, Throttle, route};
+use pbft_replica::{AttestationQuery, ExecutorCommand, MAX_QUESTION_BYTES, Route, ServiceQuery, Throttle, route};
 use rayon::ThreadPool;
 use rayon::prelude::*;
 use std::collections::BTreeMap;
@@ -55,6 +55,7 @@ pub struct Ingress {
     pub core_clients: Sender<CoreMessage>,
     pub executor: Sender<ExecutorMessage>,
     pub service_queries: Sender<ServiceQuery<ConnectionId>>,
+    pub attestation_queries: Sender<AttestationQuery<ConnectionId>>,
     pub queries: Queries,
     pub throttle: Throttle,
     pub request_limiter: ClientRateLimiter,
@@ -343,7 +344,14 @@ impl Ingress {
                     if admitted.is_ok()
                         && self.service_queries.try_send(ServiceQuery { asker: connection, query, question }).is_ok()
                     {
-                        let _ = self.executor.is_empty().then(|| self.executor.try_send(ExecutorMessage::Wake));
+                        self.wake_executor();
+                    }
+                }
+                // One may come with every request.
+                Ok(ClientMessage::Attest { query, client, timestamp }) => {
+                    let query = AttestationQuery { asker: connection, query, request: (client, timestamp) };
+                    if admitted.is_ok() && self.attestation_queries.try_send(query).is_ok() {
+                        self.wake_executor();
                     }
                 }
                 // Drop queries beyond the rate limit; the client retries.
@@ -383,6 +391,10 @@ impl Ingress {
         }
         self.meters().add_cpu_time(Stage::Codec, cpu.lap());
         self.verify_requests(requests, &mut cpu)
+    }
+
+    fn wake_executor(&self) {
+        let _ = self.executor.is_empty().then(|| self.executor.try_send(ExecutorMessage::Wake));
     }
 
     /// Charges at 16 MB/s: low enough that a second query a moment later, as `pbft doctor` sends, is answered.

@@ -1,6 +1,7 @@
 //! The executor thread: runs the service, replies to clients and handles state transfer.
 
 use crate::clock::Clock;
+use crate::pipeline::attestations::AttestationServer;
 use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
 use crate::pipeline::inbox::Inbox;
 use crate::pipeline::ready::ReadySigner;
@@ -35,6 +36,7 @@ pub struct ExecutorThread<S> {
     /// Verifies this replica's own clock reports.
     pub authenticator: Authenticator,
     pub queries: QueryServer,
+    pub attestations: AttestationServer,
     pub sender: MessageSender,
     pub snapshots: SnapshotWriter,
     /// The disk on which a diverged state is saved for investigation.
@@ -57,6 +59,7 @@ impl<S: Service> ExecutorThread<S> {
             let timeout = || if has_queries { Duration::ZERO } else { next_timeout(&self.execution, self.clock) };
             let message = self.inbox.next(timeout);
             let _watch = shared.watchdog.watch(Worker::Executor);
+            self.attestations.receive(self.clock.now().monotonic, &self.execution, &self.sender);
             match message {
                 Ok(ExecutorMessage::Stop) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
                 Ok(ExecutorMessage::Command(command)) => self.handle_command(command, &mut cpu)?,
@@ -178,7 +181,10 @@ impl<S: Service> ExecutorThread<S> {
 
     fn apply(&mut self, effect: ExecutionEffect) {
         match effect {
-            ExecutionEffect::Reply(replies) => self.sender.reply(replies),
+            ExecutionEffect::Reply(replies) => {
+                self.attestations.attest(self.clock.now().monotonic, &replies, &self.execution, &self.sender);
+                self.sender.reply(replies);
+            }
             ExecutionEffect::Authorise(clients) => self.sender.authorise(clients),
             ExecutionEffect::Send(to, message) => self.sender.send(to, message),
             ExecutionEffect::Tell(message) => {

@@ -1,5 +1,6 @@
 //! The threads behind ingress (core, journal, executor, snapshots), their channels and the outbound path.
 
+pub mod attestations;
 pub mod backlog;
 pub mod channels;
 pub mod consensus;

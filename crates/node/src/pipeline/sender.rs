@@ -246,15 +246,15 @@ impl MessageSender {
         frames
     }
 
-    /// Responds on the connection that a query or request came from. Refusals and the service's answers go through the `Outbound`
-    /// hook, if there is one.
+    /// Responds on the connection that a query or request came from. Refusals, the service's answers and attestations go
+    /// through the `Outbound` hook, if there is one.
     pub fn answer(&self, connection: ConnectionId, message: &ReplicaMessage) {
         let send =
             |message: &ReplicaMessage| _ = self.inner.endpoint.send_to(connection, Lane::Votes, codec::encode(message).into());
         let traffic = || Traffic::Answering { message: Box::new(message.clone()) };
         match (&self.inner.outbound, message) {
             (Some(_), ReplicaMessage::Refused { .. }) => self.route(traffic()),
-            (Some(_), ReplicaMessage::ServiceAnswer { .. }) => {
+            (Some(_), ReplicaMessage::ServiceAnswer { .. } | ReplicaMessage::Attestation { .. }) => {
                 for outgoing in self.intercept(traffic()) {
                     match outgoing {
                         Outgoing::Replica(to, message) => self.transmit(to, &message, self.frame(&message)),

@@ -35,6 +35,11 @@ pub(super) struct Announced {
 }
 
 impl<S: Service, D: Disk> Execution<S, D> {
+    /// The configuration under which the next batch runs.
+    pub fn configuration(&self) -> &Configuration {
+        self.executor.configuration()
+    }
+
     /// The next notice for the core. Drain it after the effects of each [`handle`](Self::handle).
     pub fn poll_epoch(&mut self) -> Option<EpochNotice> {
         let end = self.executor.end_of_epoch()?;

@@ -17,11 +17,13 @@ pub enum Situation {
     KeysRotated,
     BadChangeRefused,
     RestartFromSnapshotOfLaterEpoch,
+    FalseAttestation,
+    ReceiptOfLaterEpoch,
 }
 
 #[cfg(test)]
 impl Situation {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 11] = [
         Self::VoidBatch,
         Self::SleptThroughTwoEpochs,
         Self::CrashBeforeHandOffIsDurable,
@@ -31,6 +33,8 @@ impl Situation {
         Self::KeysRotated,
         Self::BadChangeRefused,
         Self::RestartFromSnapshotOfLaterEpoch,
+        Self::FalseAttestation,
+        Self::ReceiptOfLaterEpoch,
     ];
 }
 

@@ -1,6 +1,7 @@
 //! The clients: they follow the chain, and carry requests and queries for the workload and the operators.
 
 use super::checks::Situation;
+use super::receipts::AwaitedReceipt;
 use super::workload::Workload;
 use super::world::{Event, World};
 use crate::checks::Invariant;
@@ -26,6 +27,7 @@ pub enum Sent {
 pub struct Client {
     pub session: Session,
     pub in_flight: BTreeMap<Timestamp, Sent>,
+    pub receipt: Option<AwaitedReceipt>,
     /// The number of its changes that took effect.
     pub applied: u64,
     /// The lead of its wall clock over simulated time.
@@ -35,7 +37,7 @@ pub struct Client {
 impl Client {
     pub fn new(id: u32, authenticator: &Authenticator) -> Self {
         let session = Session::new(authenticator.clone(), client_key(id));
-        Self { session, in_flight: BTreeMap::new(), applied: 0, clock_offset: Duration::ZERO }
+        Self { session, in_flight: BTreeMap::new(), receipt: None, applied: 0, clock_offset: Duration::ZERO }
     }
 }
 
@@ -44,6 +46,7 @@ impl<W: Workload> World<W> {
     pub fn tend_clients(&mut self) {
         for index in 0..self.clients.len() {
             self.follow_chain(index);
+            self.ask_for_attestations(index);
             W::tend_client(self, index);
         }
     }
@@ -74,10 +77,15 @@ impl<W: Workload> World<W> {
 
     /// Sends a request of the workload, if the client has room for one.
     pub fn send_request(&mut self, index: usize, operation: Vec<u8>) -> Option<Timestamp> {
-        self.submit(index, operation, Sent::Operation)
+        let timestamp = self.submit(index, operation, Sent::Operation)?;
+        self.order_receipt(index, timestamp);
+        Some(timestamp)
     }
 
     pub(super) fn submit(&mut self, index: usize, operation: Vec<u8>, sent: Sent) -> Option<Timestamp> {
+        if self.awaits_late_receipt(index) {
+            return None;
+        }
         let (wall, client) = (self.client_clock(index), &mut self.clients[index]);
         let timestamp = client.session.submit(self.now, wall, vec![Blob::from(operation)]).ok()?;
         client.in_flight.insert(timestamp, sent);
@@ -104,6 +112,7 @@ impl<W: Workload> World<W> {
         let name = match &message {
             ReplicaMessage::Replies(replies) => replies.first().map(|reply| reply.client),
             ReplicaMessage::Refused { client, .. } => Some(*client),
+            ReplicaMessage::Attestation { attestation, .. } => Some(attestation.client),
             ReplicaMessage::ServiceAnswer { query, .. } => Some(self.clients[(query >> 32) as usize].session.client()),
             _ => None,
         };
@@ -115,11 +124,14 @@ impl<W: Workload> World<W> {
     pub fn on_reply(&mut self, from: PublicKey, index: usize, message: ReplicaMessage) {
         let session = &mut self.clients[index].session;
         let Some(replica) = session.chain().head().replica_with(from) else { return };
-        if let ReplicaMessage::ServiceAnswer { query, answer } = message {
-            return W::on_answer(self, index, replica, query as u32, &answer);
+        match message {
+            ReplicaMessage::ServiceAnswer { query, answer } => W::on_answer(self, index, replica, query as u32, &answer),
+            ReplicaMessage::Attestation { attestation, .. } => self.on_attestation(index, attestation),
+            message => {
+                session.handle_message(self.now, replica, message);
+                self.drain_client(index);
+            }
         }
-        session.handle_message(self.now, replica, message);
-        self.drain_client(index);
     }
 
     fn drain_client(&mut self, index: usize) {
@@ -149,7 +161,10 @@ impl<W: Workload> World<W> {
                 self.checks
                     .expect(!is_done, Invariant::CertificatesAreSound, || format!("a change was accepted although {reason}"));
             }
-            Sent::Operation => W::on_result(self, index, accepted),
+            Sent::Operation => {
+                self.on_accepted(index, &accepted);
+                W::on_result(self, index, accepted);
+            }
         }
     }
 }

@@ -9,7 +9,9 @@ use crate::genesis::{client_entry, replica_entry};
 use crate::run::Outcome;
 use crate::world::trace::Trace;
 use pbft_crypto::PublicKey;
-use pbft_message::{Authenticator, Blob, Genesis, Parameters, ReplicaMessage, Request, ServiceParameters, Signed};
+use pbft_message::{
+    Authenticator, Blob, ClientId, Genesis, Parameters, ReplicaMessage, Request, ServiceParameters, Signed, Timestamp,
+};
 use pbft_random::Rng;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -44,6 +46,11 @@ pub enum Event {
         client: usize,
         query: u64,
         question: Blob,
+    },
+    Attest {
+        to: PublicKey,
+        client: usize,
+        request: (ClientId, Timestamp),
     },
     Reply {
         from: PublicKey,
@@ -179,7 +186,7 @@ impl<W: Workload> World<W> {
 
     /// The first thing that a healed cluster has yet to achieve.
     fn unfinished(&self) -> Option<(Invariant, String)> {
-        if let Some(client) = self.clients.iter().position(|client| !client.in_flight.is_empty()) {
+        if let Some(client) = self.clients.iter().position(|client| !client.in_flight.is_empty() || client.receipt.is_some()) {
             return Some((Invariant::RequestsAreAnswered, format!("client {client} still waits")));
         }
         if let Some(unfinished) = W::unfinished(self) {
@@ -250,6 +257,7 @@ impl<W: Workload> World<W> {
             Event::Frame { from, to, bytes } => self.on_frame(from, to, &bytes),
             Event::Request { to, request } => self.on_request(to, request),
             Event::Query { to, client, query, question } => self.on_query(to, client, query, question),
+            Event::Attest { to, client, request } => self.on_attest(to, client, request),
             Event::Reply { from, client, message } => self.on_reply(from, client, *message),
             Event::Journal { machine, incarnation } if self.machines[machine].incarnation == incarnation => {
                 self.on_journal(machine)

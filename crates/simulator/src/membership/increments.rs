@@ -55,7 +55,8 @@ impl Workload for Increments {
     }
 
     fn draw_lie(rng: &mut Rng) -> Lie {
-        Lie { strategy: Some(rng.pick(&STRATEGIES)), ..Lie::default() }
+        let strategy = if rng.percent(35) { Strategy::WrongReplier } else { rng.pick(&STRATEGIES) };
+        Lie { strategy: Some(strategy), ..Lie::default() }
     }
 
     fn tend_client(world: &mut World<Self>, client: usize) {

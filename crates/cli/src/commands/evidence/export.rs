@@ -17,6 +17,9 @@ pub struct Export {
     id: String,
     /// The file to write. An earlier evidence file is replaced; any other file is not.
     file: PathBuf,
+    /// Write text that survives mail and copy-paste, instead of binary data.
+    #[arg(long)]
+    text: bool,
     #[command(flatten)]
     options: ClientOptions,
 }
@@ -46,7 +49,8 @@ impl Export {
         let found = collect(&cluster).await?;
         let proof = find_by_id(&found, &self.id)?;
         let evidence = &proof.evidence;
-        file::write(&self.file, proof)?;
+        let write = if self.text { file::write_text } else { file::write };
+        write(&self.file, proof)?;
         Ok(Output {
             ok: true,
             id: evidence.id().to_string(),

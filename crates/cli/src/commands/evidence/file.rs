@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use crate::files::write_failure;
 use crate::testnet::make_folder;
 use pbft_crypto::Digest;
-use pbft_files::{Kind, Limit, ReadError, read_bytes};
+use pbft_files::{Kind, Limit, ReadError, armor, decode_text, read_bytes};
 use pbft_message::{Evidence, HandOff, codec};
 use std::path::{Path, PathBuf};
 
@@ -18,9 +18,16 @@ const MAGIC: &[u8] = b"pbft evidence 1\n";
 /// The first bytes of every version of the format.
 const SIGNATURE: &[u8] = b"pbft evidence ";
 
-const EVIDENCE: Kind = Kind { name: "an evidence file", private: false, replaces: Some(|start| start.starts_with(SIGNATURE)) };
-/// The largest encoding, with room for the header.
-const LIMIT: Limit = Limit { name: EVIDENCE.name, bytes: codec::MAX_ENCODED_BYTES as u64 + (1 << 20) };
+/// The label of the text form, which wraps the binary one.
+const LABEL: &str = "PBFT EVIDENCE";
+
+const EVIDENCE: Kind = Kind {
+    name: "an evidence file",
+    private: false,
+    replaces: Some(|start| start.starts_with(SIGNATURE) || start.starts_with(b"-----BEGIN PBFT EVIDENCE")),
+};
+/// The largest encoding, as text.
+const LIMIT: Limit = Limit { name: EVIDENCE.name, bytes: codec::MAX_ENCODED_BYTES as u64 / 2 * 3 };
 
 /// Writes a proof to `ID.evidence` in `folder`, creating the folder if needed.
 pub fn write_into(folder: &Path, proof: &Proof) -> Result<PathBuf, Failure> {
@@ -32,9 +39,21 @@ pub fn write_into(folder: &Path, proof: &Proof) -> Result<PathBuf, Failure> {
 
 /// Writes a proof to `path`, unless that holds another kind of file.
 pub fn write(path: &Path, proof: &Proof) -> Result<(), Failure> {
-    EVIDENCE
-        .write(path, &encode(proof.chain.cluster_id(), &proof.evidence, proof.chain.hand_offs()))
-        .map_err(|error| write_failure(path, &error))
+    EVIDENCE.write(path, &encode_proof(proof)).map_err(|error| write_failure(path, &error))
+}
+
+/// Like [`write`], in the text form.
+pub fn write_text(path: &Path, proof: &Proof) -> Result<(), Failure> {
+    EVIDENCE.write(path, to_text(proof).as_bytes()).map_err(|error| write_failure(path, &error))
+}
+
+/// A proof as text that survives mail.
+pub fn to_text(proof: &Proof) -> String {
+    armor::encode(LABEL, &encode_proof(proof))
+}
+
+fn encode_proof(proof: &Proof) -> Vec<u8> {
+    encode(proof.chain.cluster_id(), &proof.evidence, proof.chain.hand_offs())
 }
 
 /// Encodes the contents of an evidence file.
@@ -66,7 +85,13 @@ fn is_converted(bytes: &[u8]) -> bool {
     [MAGIC, MAGIC_WITH_HAND_OFFS].into_iter().any(|magic| start.clone().take(magic.len()).eq(magic))
 }
 
-/// Reads an evidence file.
+/// Reads an evidence file in either form, and returns the binary one.
 pub fn read(path: &Path) -> Result<Vec<u8>, ReadError> {
-    read_bytes(path, LIMIT)
+    let bytes = read_bytes(path, LIMIT)?;
+    let Ok(text) = decode_text(&bytes) else { return Ok(bytes) };
+    let mut blocks = armor::decode(LABEL, &text)?;
+    if blocks.len() > 1 {
+        return Err(ReadError::Invalid(format!("it holds {} proofs: save each in a file of its own", blocks.len())));
+    }
+    Ok(blocks.pop().unwrap_or(bytes))
 }

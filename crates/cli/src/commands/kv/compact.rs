@@ -1,7 +1,6 @@
 //! `pbft compact`: discards the history before a revision.
 
-use super::connection::with_store;
-use crate::client_home::ClientOptions;
+use super::connection::{StoreOptions, with_store};
 use crate::output::print_text;
 use pbft_node::ExitCode;
 use pbft_services::kv::Command;
@@ -18,7 +17,7 @@ pub struct Compact {
     #[arg(value_name = "REV")]
     revision: u64,
     #[command(flatten)]
-    options: ClientOptions,
+    options: StoreOptions,
 }
 
 impl Compact {
@@ -26,6 +25,6 @@ impl Compact {
         let Self { revision, options } = self;
         let done = with_store(&options, async |store| store.execute(&Command::Compact { revision }).await);
         let output = done.map(|done| (json!({ "ok": true, "compacted": revision, "revision": done.revision }), ExitCode::Yes));
-        options.format.end(output, |_| print_text(&format!("compacted revision {revision}")))
+        options.client.format.end(output, |_| print_text(&format!("compacted revision {revision}")))
     }
 }

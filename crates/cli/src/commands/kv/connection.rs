@@ -2,6 +2,7 @@
 
 use super::{check_service, unexpected};
 use crate::client_home::{ClientOptions, client_failure, connect, load_client_home};
+use crate::commands::receipt::{ReceiptOption, receipt_failure};
 use crate::failure::Failure;
 use crate::signals::may_ignore_hangup;
 use pbft_kv::{Error, Loss, Store};
@@ -15,12 +16,24 @@ use tokio::time::timeout;
 /// Time allowed for closing the connections cleanly.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// The options of a short command of store version 2.
+#[derive(Clone, Debug, clap::Args)]
+pub struct StoreOptions {
+    #[command(flatten)]
+    pub client: ClientOptions,
+    #[command(flatten)]
+    pub receipt: ReceiptOption,
+}
+
 /// Runs a short command. Ctrl-C cancels it.
-pub fn with_store<T>(options: &ClientOptions, work: impl AsyncFnOnce(&Store) -> Result<T, Error>) -> Result<T, Failure> {
-    options.run(|cluster| async move {
-        check_service(&cluster.genesis)?;
-        let store = Store::new(cluster.client);
-        work(&store).await.map_err(|error| failure(&store, error))
+pub fn with_store<T>(options: &StoreOptions, work: impl AsyncFnOnce(&Store) -> Result<T, Error>) -> Result<T, Failure> {
+    options.receipt.collect(|receipts| {
+        options.client.run(|cluster| async move {
+            check_service(&cluster.genesis)?;
+            let store = Store::new(cluster.client);
+            let store = receipts.map_or_else(|| store.clone(), |file| file.record(&store));
+            work(&store).await.map_err(|error| failure(&store, error))
+        })
     })
 }
 
@@ -89,6 +102,7 @@ pub fn failure(store: &Store, error: Error) -> Failure {
         Error::Store(error) => refusal(&error),
         Error::Client(error) => client_failure(store.client(), &error),
         Error::Lost(loss) => lost("the place in the queue", loss),
+        Error::Receipt(error) => receipt_failure(store.client(), &error),
         _ => unexpected(),
     }
 }

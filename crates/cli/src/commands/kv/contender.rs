@@ -2,11 +2,12 @@
 
 use super::connection::{Signals, exit_code, failure, lost};
 use super::text::{KeyJson, lease_hex};
+use crate::commands::receipt::{ReceiptFile, ReceiptOption};
 use crate::failure::Failure;
 use crate::output::print_warning;
 use pbft_kv::{Error, Lease, Lock, Store};
 use pbft_node::ExitCode;
-use pbft_services::kv::{Command, StoreError};
+use pbft_services::kv::{Command, KeyRange, Range, Sort, SortField, StoreError};
 use serde::Serialize;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -20,6 +21,8 @@ pub struct LeaseOptions {
     /// The lease's time to live in seconds. If this process dies, the next contender waits that long.
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     ttl: u64,
+    #[command(flatten)]
+    receipt: ReceiptOption,
 }
 
 /// A held lock in JSON.
@@ -47,7 +50,7 @@ impl LeaseOptions {
         name: &str,
         contend: impl AsyncFnOnce(Lease) -> Result<T, Error>,
     ) -> Result<T, Failure> {
-        let mut granted = None;
+        let (receipts, mut granted) = (self.receipt.create()?, None);
         let turn = async {
             // An unset shell variable would otherwise queue behind every key that begins with a slash.
             if name.is_empty() {
@@ -55,13 +58,20 @@ impl LeaseOptions {
             }
             let lease = Lease::grant(store, self.ttl).await?;
             granted = Some(lease.id());
-            contend(lease).await
+            let turn = contend(lease).await?;
+            if let Some(file) = &receipts {
+                file.record(store).range(first_in_queue(name)).await?;
+            }
+            Ok(turn)
         };
         let failure = tokio::select! {
             biased;
             _ = signals.next() => Failure::new(ExitCode::Interrupted, "Interrupted", "interrupted while waiting in the queue"),
             turn = turn => match turn {
-                Ok(turn) => return Ok(turn),
+                Ok(turn) => match receipts.map_or(Ok(()), ReceiptFile::commit) {
+                    Ok(()) => return Ok(turn),
+                    Err(failure) => failure,
+                },
                 Err(error) => failure(store, error),
             },
         };
@@ -70,6 +80,12 @@ impl LeaseOptions {
         }
         Err(failure)
     }
+}
+
+/// The read whose receipt proves who holds a lock or leads an election.
+fn first_in_queue(name: &str) -> Range {
+    let sort = Some(Sort { field: SortField::CreateRevision, descending: false });
+    Range { limit: 1, sort, ..Range::new(KeyRange::prefix(format!("{name}/"))) }
 }
 
 /// Holds a lock until a signal arrives. `subject` names it in the failure if it is lost.

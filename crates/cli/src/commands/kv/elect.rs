@@ -28,7 +28,7 @@ pub struct Elect {
     #[arg(required_unless_present = "listen")]
     proposal: Option<String>,
     /// Do not campaign: print the key and proposal of each leader, until Ctrl-C.
-    #[arg(short, long, conflicts_with_all = ["proposal", "ttl"])]
+    #[arg(short, long, conflicts_with_all = ["proposal", "ttl", "receipt"])]
     listen: bool,
     #[command(flatten)]
     lease: LeaseOptions,

@@ -1,5 +1,6 @@
 //! `pbft get`: reads one key, or lists a range.
 
+use super::connection::StoreOptions;
 use super::keys::Keys;
 use super::list::Listing;
 use super::text::{EntryJson, KeyJson, line};
@@ -74,7 +75,8 @@ impl Get {
         if self.options.timestamp.is_some() {
             return Err(usage("a listing may take several requests and changes nothing: repeat it without --timestamp"));
         }
-        self.listing.print(&self.options.client, self.keys.range()?, self.rev)
+        let RequestOptions { client, receipt, .. } = self.options.clone();
+        self.listing.print(&StoreOptions { client, receipt }, self.keys.range()?, self.rev)
     }
 
     /// The key's entry, and the store's revision.

@@ -1,9 +1,8 @@
 //! `pbft lease`: grants, renews, describes and revokes leases.
 
-use super::connection::{until_signal, with_store};
+use super::connection::{StoreOptions, until_signal, with_store};
 use super::stream::Lines;
 use super::text::{KeyJson, lease_hex, line, parse_lease};
-use crate::client_home::ClientOptions;
 use crate::failure::Failure;
 use crate::output::{Format, print_text, print_warning};
 use pbft_kv::{Error, Lease, Loss, Store};
@@ -31,13 +30,14 @@ enum LeaseSubcommand {
         /// The time to live in seconds; less than 2 becomes 2.
         ttl: u64,
         #[command(flatten)]
-        options: ClientOptions,
+        options: StoreOptions,
     },
     /// End a lease and delete its keys.
     #[command(after_help = "Examples:\n  pbft lease revoke --home net/client-0 ID\n  pbft lease revoke -o json ID")]
     Revoke(Target),
     /// Renew a lease until Ctrl-C, through outages too.
     #[command(after_help = "Examples:\n  pbft lease keep-alive --home net/client-0 ID\n  pbft lease keep-alive -o json ID --once")]
+    #[command(mut_arg("receipt", |receipt| receipt.requires("once")))]
     KeepAlive {
         #[command(flatten)]
         target: Target,
@@ -63,7 +63,7 @@ enum LeaseSubcommand {
     #[command(after_help = "Examples:\n  pbft lease list --home net/client-0\n  pbft lease list -o json")]
     List {
         #[command(flatten)]
-        options: ClientOptions,
+        options: StoreOptions,
     },
 }
 
@@ -73,7 +73,7 @@ struct Target {
     #[arg(value_parser = parse_lease)]
     id: LeaseId,
     #[command(flatten)]
-    options: ClientOptions,
+    options: StoreOptions,
 }
 
 /// A result in both output formats.
@@ -91,20 +91,20 @@ impl LeaseCommand {
                 report(&options, async |store| Ok(renewal(id, store.renew(id).await?.0.granted_ttl)))
             }
             LeaseSubcommand::KeepAlive { target: Target { id, options }, once: false } => {
-                until_signal(&options, async |store| keep_alive(store, id, options.format).await)
+                until_signal(&options.client, async |store| keep_alive(store, id, options.client.format).await)
             }
             LeaseSubcommand::Ttl { target: Target { id, options }, keys } => {
                 let found = with_store(&options, async |store| store.time_to_live(id, keys).await);
                 let found = found.map(|(lease, revision)| description(&lease, revision, keys));
-                print(options.format, found.map_err(missing_lease_as_answer))
+                print(options.client.format, found.map_err(missing_lease_as_answer))
             }
             LeaseSubcommand::List { options } => report(&options, list),
         }
     }
 }
 
-fn report(options: &ClientOptions, work: impl AsyncFnOnce(&Store) -> Result<Report, Error>) -> ExitCode {
-    print(options.format, with_store(options, work))
+fn report(options: &StoreOptions, work: impl AsyncFnOnce(&Store) -> Result<Report, Error>) -> ExitCode {
+    print(options.client.format, with_store(options, work))
 }
 
 fn print(format: Format, result: Result<Report, Failure>) -> ExitCode {

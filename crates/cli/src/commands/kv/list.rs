@@ -1,9 +1,8 @@
 //! The forms of `pbft get` that list entries, as etcdctl does.
 
-use super::connection::with_store;
+use super::connection::{StoreOptions, with_store};
 use super::stream::Lines;
 use super::text::EntryJson;
-use crate::client_home::ClientOptions;
 use crate::failure::Failure;
 use crate::output::Format;
 use clap::ValueEnum;
@@ -56,11 +55,11 @@ impl Listing {
     }
 
     /// Reads `keys` at `revision` and prints them.
-    pub fn print(&self, options: &ClientOptions, keys: KeyRange, revision: u64) -> Result<(), Failure> {
+    pub fn print(&self, options: &StoreOptions, keys: KeyRange, revision: u64) -> Result<(), Failure> {
         let Self { keys_only, count_only, .. } = *self;
         let range =
             Range { revision, limit: self.limit.unwrap_or(0), sort: self.sort(), keys_only, count_only, ..Range::new(keys) };
-        with_store(options, async |store| match options.format {
+        with_store(options, async |store| match options.client.format {
             Format::Table => self.print_pages(store, range).await,
             Format::Json => {
                 self.document(&store.range(range).await?).send().await;

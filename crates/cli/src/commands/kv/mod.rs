@@ -32,15 +32,17 @@ pub use lease::LeaseCommand;
 pub use lock::Lock;
 pub use put::Put;
 pub use range::Range;
-pub use text::result_json;
+pub use text::{lease_hex, result_json};
 pub use txn::Txn;
 pub use watch::Watch;
 
 use crate::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
+use crate::commands::receipt::{ReceiptFile, ReceiptOption, receipt_failure};
 use crate::failure::Failure;
 use crate::files::{input_name, read_input};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use pbft_client::{Accepted, ReceiptError};
 use pbft_files::{Limit, ReadError, decode_text};
 use pbft_message::{Blob, Genesis, Timestamp};
 use pbft_node::ExitCode;
@@ -65,6 +67,8 @@ pub struct RequestOptions {
     /// Retry the request with this timestamp; it takes effect at most once. Pass the same arguments as before.
     #[arg(long, value_name = "T")]
     timestamp: Option<u64>,
+    #[command(flatten)]
+    receipt: ReceiptOption,
 }
 
 /// The sequence number at which a request was ordered, and the request's timestamp.
@@ -103,16 +107,21 @@ pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
 impl RequestOptions {
     /// Submits an operation and waits for its result.
     fn execute(&self, operation: &Operation) -> Result<(KvResult, Position), Failure> {
-        self.client.run(|cluster| async move { Self::request(&cluster, operation, self.timestamp).await })
+        self.run(async |cluster, receipts| Self::request(cluster, receipts, operation, self.timestamp).await)
+    }
+
+    /// Connects and runs `work`, which adds its receipts to the file if there is one.
+    fn run<T>(&self, work: impl AsyncFnOnce(&Cluster, Option<&ReceiptFile>) -> Result<T, Failure>) -> Result<T, Failure> {
+        self.receipt.collect(|receipts| self.client.run(|cluster| async move { work(&cluster, receipts).await }))
     }
 
     /// Submits an action of store version 2 and waits for its result.
     fn execute_action(&self, action: Action) -> Result<(ActionResult, Position), Failure> {
         let command = Command::Action(action);
-        self.client.run(|cluster| async move {
+        self.run(async |cluster, receipts| {
             let began = Instant::now();
             loop {
-                let (result, position) = Self::send(&cluster, command.encode(), self.timestamp, command.is_read()).await?;
+                let (result, position) = Self::send(cluster, receipts, command.encode(), self.timestamp, command.is_read()).await?;
                 match Response::decode(&result).map(|response| response.body) {
                     Ok(ResponseBody::Actions(mut results)) => return Ok((results.pop().ok_or_else(unexpected)?, position)),
                     Ok(_) => return Err(unexpected()),
@@ -126,9 +135,14 @@ impl RequestOptions {
     }
 
     /// Sends an operation, and decodes its result.
-    async fn request(cluster: &Cluster, operation: &Operation, timestamp: Option<u64>) -> Result<(KvResult, Position), Failure> {
+    async fn request(
+        cluster: &Cluster,
+        receipts: Option<&ReceiptFile>,
+        operation: &Operation,
+        timestamp: Option<u64>,
+    ) -> Result<(KvResult, Position), Failure> {
         let is_range = matches!(operation, Operation::Step(Step::Range { .. }));
-        let (result, position) = Self::send(cluster, operation.encode(), timestamp, is_range).await?;
+        let (result, position) = Self::send(cluster, receipts, operation.encode(), timestamp, is_range).await?;
         match KvResult::decode(&result).map_err(|_| unexpected())? {
             KvResult::Error(error) => Err(Failure::new(ExitCode::Refused, error_name(&error), error)),
             result => Ok((result, position)),
@@ -138,20 +152,21 @@ impl RequestOptions {
     /// Sends an encoded operation as a new request, or retries the request with `timestamp`.
     async fn send(
         cluster: &Cluster,
+        receipts: Option<&ReceiptFile>,
         operation: Vec<u8>,
         timestamp: Option<u64>,
         is_range: bool,
     ) -> Result<(Blob, Position), Failure> {
         check_service(&cluster.genesis)?;
-        let operations = vec![operation];
-        let accepted = match timestamp {
-            Some(timestamp) => cluster.client.retry(Timestamp(timestamp), operations).await,
-            None => cluster.client.request(operations).await,
-        };
-        let accepted = accepted.map_err(|error| {
-            let mut failure = cluster.failure(&error);
+        let accepted = submit(cluster, receipts, operation, timestamp.map(Timestamp)).await.map_err(|error| {
+            let mut failure = receipt_failure(&cluster.client, &error);
+            let sent = match &error {
+                ReceiptError::Request(error) => timestamp_if_possibly_sent(error),
+                ReceiptError::Unsigned { timestamp, .. } => Some(*timestamp),
+                _ => None,
+            };
             // A range may take several requests, and can simply be repeated.
-            if let Some(timestamp) = timestamp_if_possibly_sent(&error).filter(|_| !is_range) {
+            if let Some(timestamp) = sent.filter(|_| !is_range) {
                 failure.message.push_str(&format!("; to retry safely, repeat the command with `--timestamp {timestamp}`"));
             }
             failure
@@ -159,6 +174,23 @@ impl RequestOptions {
         let position = Position { sequence: accepted.sequence.0, timestamp: accepted.timestamp.0 };
         Ok((accepted.results.into_iter().next().ok_or_else(unexpected)?, position))
     }
+}
+
+async fn submit(
+    Cluster { client, .. }: &Cluster,
+    receipts: Option<&ReceiptFile>,
+    operation: Vec<u8>,
+    timestamp: Option<Timestamp>,
+) -> Result<Accepted, ReceiptError> {
+    let operations = vec![operation];
+    let (file, receipt) = match (receipts, timestamp) {
+        (None, None) => return Ok(client.request(operations).await?),
+        (None, Some(timestamp)) => return Ok(client.retry(timestamp, operations).await?),
+        (Some(file), None) => (file, client.request_with_receipt(operations).await?),
+        (Some(file), Some(timestamp)) => (file, client.retry_with_receipt(timestamp, operations).await?),
+    };
+    file.add(&receipt);
+    Ok(Accepted { timestamp: receipt.request.timestamp, sequence: receipt.sequence, results: receipt.results.parts() })
 }
 
 fn check_service(genesis: &Genesis) -> Result<(), Failure> {

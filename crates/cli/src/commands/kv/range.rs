@@ -3,6 +3,7 @@
 use super::text::{EntryJson, cells};
 use super::{Position, RequestOptions, bytes, unexpected, usage};
 use crate::client_home::Cluster;
+use crate::commands::receipt::ReceiptFile;
 use crate::failure::Failure;
 use crate::output::{print_stderr, print_table, print_text};
 use pbft_node::ExitCode;
@@ -69,7 +70,7 @@ impl Range {
         }
         let start = bytes("START", self.start.as_deref().unwrap_or_default(), self.key_base64)?;
         let end = self.end()?;
-        let output = self.options.client.run(|cluster| self.read_pages(cluster, start, end))?;
+        let output = self.options.run(async |cluster, receipts| self.read_pages(cluster, receipts, start, end).await)?;
         if let Some(first) = output.first_revision {
             print_stderr(&format!(
                 "pbft: warning: the revision changed from {first} to {} between pages, so the result may mix states; stop the \
@@ -80,9 +81,15 @@ impl Range {
         Ok(output)
     }
 
-    async fn read_pages(&self, cluster: Cluster, start: Vec<u8>, end: RangeEnd) -> Result<Output, Failure> {
+    async fn read_pages(
+        &self,
+        cluster: &Cluster,
+        receipts: Option<&ReceiptFile>,
+        start: Vec<u8>,
+        end: RangeEnd,
+    ) -> Result<Output, Failure> {
         let mut timestamp = self.options.timestamp;
-        let page = async |operation: Operation| RequestOptions::request(&cluster, &operation, timestamp.take()).await;
+        let page = async |operation: Operation| RequestOptions::request(cluster, receipts, &operation, timestamp.take()).await;
         read_pages(start, end, self.limit, cluster.genesis.service.max_key_bytes, page).await
     }
 

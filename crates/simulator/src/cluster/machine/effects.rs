@@ -233,9 +233,13 @@ impl<W: Workload> World<W> {
             let Some(running) = &mut self.machines[index].running else { return };
             let chain = running.executor_chain.clone();
             match effect {
-                ExecutionEffect::Reply(replies) => replies.into_iter().for_each(|reply| {
-                    self.intercept(index, &chain, Traffic::Answering { message: Box::new(ReplicaMessage::Replies(vec![reply])) });
-                }),
+                ExecutionEffect::Reply(replies) => {
+                    let attestations = running.attester.handle_replies(self.now, &replies, running.execution.configuration());
+                    let replies = replies.into_iter().map(|reply| ReplicaMessage::Replies(vec![reply]));
+                    for message in attestations.into_iter().map(|(_, answer)| answer).chain(replies) {
+                        self.intercept(index, &chain, Traffic::Answering { message: Box::new(message) });
+                    }
+                }
                 ExecutionEffect::Send(to, message) => self.send(index, &chain, to, message),
                 ExecutionEffect::Tell(notice) => {
                     self.checks.transfers += u64::from(!is_liar && matches!(notice, FromExecutor::Installed { .. }));

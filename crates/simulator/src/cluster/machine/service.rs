@@ -1,12 +1,12 @@
-//! Reports the clock (R25) and answers service queries (R26), as the daemon's executor thread does after each of its steps.
+//! Reports the clock (R25) and answers the clients' queries (R26, R27), as the daemon's executor thread does.
 
 use crate::cluster::lie::ClockReports;
 use crate::cluster::workload::Workload;
 use crate::cluster::world::World;
 use pbft_crypto::PublicKey;
-use pbft_message::{Blob, Request, Signed, Timestamp};
+use pbft_message::{Blob, ClientId, Request, Signed, Timestamp};
 use pbft_protocol::{Now, Traffic};
-use pbft_replica::ServiceQuery;
+use pbft_replica::{AttestationQuery, ServiceQuery};
 use std::time::Duration;
 
 impl<W: Workload> World<W> {
@@ -15,6 +15,17 @@ impl<W: Workload> World<W> {
         let Some(running) = &mut self.machines[index].running else { return };
         running.queries.push(self.now, ServiceQuery { asker, query, question });
         self.answer_queries(index);
+    }
+
+    pub fn on_attest(&mut self, to: PublicKey, asker: usize, request: (ClientId, Timestamp)) {
+        let Some(index) = self.reachable(to) else { return };
+        let Some(running) = &mut self.machines[index].running else { return };
+        let chain = running.executor_chain.clone();
+        if let Some(answer) =
+            running.attester.handle_query(self.now, AttestationQuery { asker, query: 0, request }, &running.execution)
+        {
+            self.intercept(index, &chain, Traffic::Answering { message: Box::new(answer) });
+        }
     }
 
     pub(super) fn answer_queries(&mut self, index: usize) {

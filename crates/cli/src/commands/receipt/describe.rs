@@ -1,0 +1,182 @@
+//! Describes an operation and its result in plain words. Keys and values are quoted, so they cannot pose as our text.
+
+use crate::commands::kv::lease_hex;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use pbft_services::kv::{
+    Action, ActionResult, Command, Compare, Entry, Expected, KvResult, Operation, Range, RangeEnd, Relation, Response,
+    ResponseBody, Step, StepResult, Target,
+};
+
+/// Describes an operation and its result, in one line each.
+pub fn describe(operation: &[u8], result: &[u8], is_store: bool) -> (String, String) {
+    let as_operation = || Some((operation_text(&Operation::decode(operation).ok()?), result_text(&KvResult::decode(result).ok()?)));
+    let as_command = || {
+        let outcome = Response::decode(result).map_or_else(refusal, |response| response_text(&response));
+        Some((command_text(&Command::decode(operation)?), outcome))
+    };
+    let described = is_store.then(|| as_operation().or_else(as_command)).flatten();
+    described.unwrap_or_else(|| (format!("the bytes {}", quote(operation)), format!("the bytes {}", quote(result))))
+}
+
+fn quote(bytes: &[u8]) -> String {
+    str::from_utf8(bytes).map_or_else(|_| format!("base64:{}", BASE64.encode(bytes)), |text| format!("{text:?}"))
+}
+
+fn list<T>(items: &[T], text: impl Fn(&T) -> String) -> String {
+    format!("[{}]", items.iter().map(text).collect::<Vec<_>>().join("; "))
+}
+
+fn refusal(error: impl ToString) -> String {
+    format!("refused, with no effect: {}", error.to_string())
+}
+
+fn keys_text(start: &[u8], end: &RangeEnd) -> String {
+    match end {
+        RangeEnd::Start => quote(start),
+        RangeEnd::Prefix => format!("the keys that begin with {}", quote(start)),
+        RangeEnd::Before(end) => format!("the keys from {} to before {}", quote(start), quote(end)),
+        RangeEnd::Last => format!("the keys from {} on", quote(start)),
+    }
+}
+
+fn operation_text(operation: &Operation) -> String {
+    match operation {
+        Operation::Step(step) => step_text(step),
+        Operation::CompareAndSwap { key, expected, value } => {
+            let condition = match expected {
+                Expected::Absent => "it does not exist".to_owned(),
+                Expected::Value(value) => format!("its value is {}", quote(value)),
+                Expected::ModRevision(revision) => format!("it last changed at revision {revision}"),
+            };
+            format!("put {} = {} if {condition}", quote(key), quote(value))
+        }
+        Operation::Transaction { compare, success, failure } => {
+            format!("if {} then {} else {}", list(compare, compare_text), list(success, step_text), list(failure, step_text))
+        }
+    }
+}
+
+fn step_text(step: &Step) -> String {
+    match step {
+        Step::Put { key, value } => format!("put {} = {}", quote(key), quote(value)),
+        Step::Get { key } => format!("get {}", quote(key)),
+        Step::Delete { key } => format!("delete {}", quote(key)),
+        Step::Range { start, end, .. } => format!("get {}", keys_text(start, end)),
+    }
+}
+
+fn compare_text(Compare { key, relation, target }: &Compare) -> String {
+    let relation = match relation {
+        Relation::Equal => "=",
+        Relation::NotEqual => "!=",
+        Relation::Greater => ">",
+        Relation::Less => "<",
+    };
+    let (field, operand) = match target {
+        Target::Version(number) => ("version", number.to_string()),
+        Target::CreateRevision(number) => ("create_revision", number.to_string()),
+        Target::ModRevision(number) => ("mod_revision", number.to_string()),
+        Target::Value(value) => ("value", quote(value)),
+    };
+    format!("{field} of {} {relation} {operand}", quote(key))
+}
+
+fn entry_text(entry: &Entry) -> String {
+    format!("{} = {}", quote(&entry.key), quote(&entry.value))
+}
+
+fn entries_text(revision: u64, entries: &[Entry], more: bool) -> String {
+    format!("{}{}; the store was at revision {revision}", list(entries, entry_text), if more { " and more" } else { "" })
+}
+
+fn deletion_text(revision: u64, deleted: u64) -> String {
+    format!("{deleted} deleted; the store was then at revision {revision}")
+}
+
+fn result_text(result: &KvResult) -> String {
+    match result {
+        KvResult::Step(step) => step_result_text(step),
+        KvResult::CompareAndSwap { revision, swapped: true, .. } => format!("written at revision {revision}"),
+        KvResult::CompareAndSwap { revision, .. } => format!("not written: the condition did not hold at revision {revision}"),
+        KvResult::Transaction { succeeded, results, .. } => {
+            format!("the comparisons {}: {}", if *succeeded { "held" } else { "failed" }, list(results, step_result_text))
+        }
+        KvResult::Error(error) => refusal(error),
+    }
+}
+
+fn step_result_text(result: &StepResult) -> String {
+    match result {
+        StepResult::Put { revision, .. } => format!("written at revision {revision}"),
+        StepResult::Get { revision, entry: Some(entry) } => format!("{} at revision {revision}", entry_text(entry)),
+        StepResult::Get { revision, entry: None } => format!("the key did not exist at revision {revision}"),
+        StepResult::Delete { revision, deleted } => deletion_text(*revision, *deleted),
+        StepResult::Range { revision, entries, more } => entries_text(*revision, entries, *more),
+    }
+}
+
+fn command_text(command: &Command) -> String {
+    match command {
+        Command::Action(Action::Range(range)) => range_text(range),
+        Command::Action(Action::Put(put)) => {
+            let lease = put.lease.filter(|id| *id != 0).map(|id| format!(" under lease {}", lease_hex(id)));
+            let value = put.value.as_ref().map_or_else(|| "its current value".to_owned(), |value| quote(value));
+            format!("put {} = {value}{}", quote(&put.key), lease.unwrap_or_default())
+        }
+        Command::Action(Action::Delete { keys, .. }) => format!("delete {}", keys_text(&keys.start, &keys.end)),
+        Command::Compact { revision } => format!("discard the history before revision {revision}"),
+        Command::Grant { ttl, .. } => format!("grant a lease of {ttl} s"),
+        Command::Renew { id, .. } => format!("renew lease {}", lease_hex(*id)),
+        Command::Revoke { id } => format!("revoke lease {}", lease_hex(*id)),
+        Command::TimeToLive { id, .. } => format!("describe lease {}", lease_hex(*id)),
+        Command::Leases => "list the leases".to_owned(),
+        other => format!("{other:?}"),
+    }
+}
+
+/// Names every option that can hide an entry or a value, so that the result is not taken for proof of their absence.
+fn range_text(range: &Range) -> String {
+    let bounds = |name: &str, (low, high): (u64, u64)| {
+        ((low, high) != Range::ANY_REVISION).then(|| format!("{name} at revisions {low} to {high}"))
+    };
+    let options = [
+        Some(format!("get {}", keys_text(&range.keys.start, &range.keys.end))),
+        (range.revision > 0).then(|| format!("as of revision {}", range.revision)),
+        bounds("only if created", range.create_revisions),
+        bounds("only if last changed", range.mod_revisions),
+        range.sort.map(|sort| format!("by {:?} {}", sort.field, if sort.descending { "descending" } else { "ascending" })),
+        (range.offset > 0).then(|| format!("skipping {}", range.offset)),
+        (range.limit > 0).then(|| format!("at most {}", range.limit)),
+        range.keys_only.then(|| "with the values left empty".to_owned()),
+        range.count_only.then(|| "only counting them".to_owned()),
+    ];
+    options.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+fn response_text(Response { revision, body }: &Response) -> String {
+    match body {
+        ResponseBody::Actions(results) => results.iter().map(action_result_text).collect::<Vec<_>>().join("; "),
+        ResponseBody::Done => format!("done; the store was then at revision {revision}"),
+        ResponseBody::Lease(lease) => {
+            let keys =
+                if lease.keys.is_empty() { String::new() } else { format!(", with {}", list(&lease.keys, |key| quote(key))) };
+            format!("lease {} had {} of {} s left{keys}", lease_hex(lease.id), lease.ttl, lease.granted_ttl)
+        }
+        ResponseBody::Leases(ids) => list(ids, |id| lease_hex(*id)),
+        other => format!("{other:?}"),
+    }
+}
+
+fn action_result_text(result: &ActionResult) -> String {
+    match result {
+        ActionResult::Range(read) if read.count > read.entries.len() as u64 => {
+            format!("of {} keys, {}", read.count, entries_text(read.revision, &read.entries, read.more))
+        }
+        ActionResult::Range(read) => entries_text(read.revision, &read.entries, read.more),
+        ActionResult::Put { revision, .. } => format!("written at revision {revision}"),
+        ActionResult::Delete { revision, deleted, .. } => deletion_text(*revision, *deleted),
+        ActionResult::Transaction { succeeded, .. } => format!("the conditions {}", if *succeeded { "held" } else { "failed" }),
+        other => format!("{other:?}"),
+    }
+}

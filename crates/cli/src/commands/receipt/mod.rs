@@ -1,0 +1,39 @@
+//! `pbft receipt`: verifies the receipts that the key-value commands write.
+
+mod describe;
+mod option;
+mod verify;
+
+pub use option::{ReceiptFile, ReceiptOption, receipt_failure};
+
+use pbft_files::Limit;
+use pbft_node::ExitCode;
+
+/// A listing has a receipt for each of its pages.
+const LIMIT: Limit = Limit { name: "a receipt file", bytes: 256 << 20 };
+
+/// Verify proofs that a request was executed.
+#[derive(clap::Args)]
+pub struct ReceiptCommand {
+    #[command(subcommand)]
+    command: ReceiptSubcommand,
+}
+
+#[derive(clap::Subcommand)]
+enum ReceiptSubcommand {
+    /// Verify a receipt offline, using only the genesis, and say what it proves.
+    ///
+    /// Exit code 0 if every receipt in the file is valid, 1 if not.
+    #[command(after_help = "Examples:\
+            \n  pbft put --home net/client-0 colour blue --receipt colour.receipt\
+            \n  pbft receipt verify colour.receipt --genesis net/genesis.toml\
+            \n  pbft receipt verify mail.txt --genesis net/genesis.toml --min-epoch 2 -o json")]
+    Verify(verify::Verify),
+}
+
+impl ReceiptCommand {
+    pub fn run(self) -> ExitCode {
+        let ReceiptSubcommand::Verify(command) = self.command;
+        command.run()
+    }
+}

@@ -1,0 +1,85 @@
+//! The `--receipt` option of the key-value commands, and the file that it writes.
+
+use super::LIMIT;
+use crate::client_home::client_failure;
+use crate::failure::Failure;
+use crate::files::write_failure;
+use pbft_client::{Client, Receipt, ReceiptError};
+use pbft_files::{Kind, Output};
+use pbft_kv::Store;
+use pbft_node::ExitCode;
+use std::io::{self, Write};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+
+const RECEIPT: Kind =
+    Kind { name: LIMIT.name, private: false, replaces: Some(|start| start.starts_with(b"-----BEGIN PBFT RECEIPT")) };
+
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct ReceiptOption {
+    /// Write a proof of the request and its result to this file. Anyone can check it with `pbft receipt verify`.
+    #[arg(long, value_name = "FILE")]
+    receipt: Option<PathBuf>,
+}
+
+/// The receipts of one command, and the file that will hold them.
+pub struct ReceiptFile {
+    path: PathBuf,
+    output: Output,
+    text: Arc<Mutex<String>>,
+}
+
+impl ReceiptOption {
+    /// Starts the file, if one was asked for. Call it before the request, so that a bad path costs no receipt.
+    pub fn create(&self) -> Result<Option<ReceiptFile>, Failure> {
+        let Some(path) = self.receipt.clone() else { return Ok(None) };
+        let output = RECEIPT.create(&path).map_err(|error| write_failure(&path, &error))?;
+        Ok(Some(ReceiptFile { path, output, text: Arc::default() }))
+    }
+
+    /// Runs `work`, and writes the receipts that it adds, even if it then fails: a refusal by the store is a result too.
+    pub fn collect<T>(&self, work: impl FnOnce(Option<&ReceiptFile>) -> Result<T, Failure>) -> Result<T, Failure> {
+        let file = self.create()?;
+        let result = work(file.as_ref());
+        let written = file.map_or(Ok(()), ReceiptFile::commit);
+        result.and_then(|value| written.map(|()| value))
+    }
+}
+
+impl ReceiptFile {
+    pub fn add(&self, receipt: &Receipt) {
+        append(&self.text, receipt);
+    }
+
+    /// A store that adds the receipt of each command to this file.
+    pub fn record(&self, store: &Store) -> Store {
+        let text = self.text.clone();
+        store.with_receipts(move |receipt| append(&text, &receipt))
+    }
+
+    /// Writes the file, unless there is no receipt.
+    pub fn commit(self) -> Result<(), Failure> {
+        let text = self.text.lock().unwrap_or_else(PoisonError::into_inner);
+        let written = match text.len() as u64 {
+            0 => Ok(()),
+            bytes if bytes > LIMIT.bytes => Err(io::Error::other("the receipts exceed 256 MiB, so read a smaller range")),
+            _ => self.output.file().write_all(text.as_bytes()).and_then(|()| self.output.commit()),
+        };
+        written.map_err(|error| Failure::io(format!("the request was executed, but cannot write {}: {error}", self.path.display())))
+    }
+}
+
+fn append(text: &Mutex<String>, receipt: &Receipt) {
+    let mut text = text.lock().unwrap_or_else(PoisonError::into_inner);
+    if text.len() as u64 <= LIMIT.bytes {
+        text.push_str(&receipt.to_text());
+    }
+}
+
+/// Converts an error of `client` to a failure.
+pub fn receipt_failure(client: &Client, error: &ReceiptError) -> Failure {
+    match error {
+        ReceiptError::Request(error) => client_failure(client, error),
+        error => Failure::new(ExitCode::Unknown, "NoReceipt", error),
+    }
+}

@@ -1,0 +1,128 @@
+//! `pbft receipt verify`: checks a receipt file offline against a genesis.
+
+use super::LIMIT;
+use super::describe::describe;
+use crate::client_home::find_genesis;
+use crate::commands::kv::result_json;
+use crate::failure::Failure;
+use crate::files::{input_name, read_input};
+use crate::output::{FormatOption, by_ok, print_text};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use pbft_crypto::Digest;
+use pbft_files::{ReadError, decode_text};
+use pbft_message::{ClientId, Epoch, Genesis, InvalidReceipt, Receipt, Verified};
+use pbft_node::{ExitCode, escape};
+use serde::Serialize;
+use serde_json::{Value, json};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+#[derive(clap::Args)]
+pub struct Verify {
+    /// A file written by `--receipt`, or any text that quotes it; `-` reads standard input.
+    file: PathBuf,
+    /// The genesis of the cluster.
+    #[arg(long, value_name = "FILE", required_unless_present = "home")]
+    genesis: Option<PathBuf>,
+    /// A directory that contains the cluster's genesis.toml.
+    #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
+    home: Option<PathBuf>,
+    /// Refuse a receipt that was signed before this epoch. Retired keys could forge a receipt of their own epoch.
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    min_epoch: u64,
+    #[command(flatten)]
+    output: FormatOption,
+}
+
+#[derive(Serialize)]
+struct Output {
+    ok: bool,
+    /// The reason for a refusal.
+    reason: Option<String>,
+    /// Empty unless all are valid.
+    receipts: Vec<Proven>,
+}
+
+/// The facts that a valid receipt proves.
+#[derive(Serialize)]
+struct Proven {
+    cluster_id: Digest,
+    epoch: u64,
+    client: ClientId,
+    timestamp: u64,
+    sequence: u64,
+    signers: Vec<u32>,
+    operations: Vec<ProvenOperation>,
+}
+
+#[derive(Serialize)]
+struct ProvenOperation {
+    request: String,
+    request_base64: String,
+    outcome: String,
+    result: Value,
+}
+
+impl Verify {
+    pub fn run(self) -> ExitCode {
+        self.output.format.end(self.verify().map(|output| by_ok(output.ok, output)), show)
+    }
+
+    fn verify(&self) -> Result<Output, Failure> {
+        let genesis = Arc::new(find_genesis(self.genesis.as_deref(), self.home.as_deref())?);
+        let receipts = match read_input(&self.file, LIMIT).and_then(|bytes| decode_text(&bytes)) {
+            Ok(text) => Receipt::all_from_text(&text),
+            Err(ReadError::Io(error)) => return Err(Failure::io(format!("cannot read {}: {error}", input_name(&self.file)))),
+            Err(error) => Err(InvalidReceipt::Malformed(error.to_string())),
+        };
+        Ok(match receipts.map_err(|error| error.to_string()).and_then(|receipts| self.verify_all(receipts, &genesis)) {
+            Ok(receipts) => Output { ok: true, reason: None, receipts },
+            Err(reason) => Output { ok: false, reason: Some(reason), receipts: Vec::new() },
+        })
+    }
+
+    fn verify_all(&self, receipts: Vec<Receipt>, genesis: &Arc<Genesis>) -> Result<Vec<Proven>, String> {
+        let count = receipts.len();
+        let verify = |(number, receipt): (usize, Receipt)| match receipt.verify(genesis.clone(), Epoch(self.min_epoch)) {
+            Ok(receipt) => Ok(Proven::new(&receipt, genesis.service.name == "kv")),
+            Err(error) if count > 1 => Err(format!("receipt {number} of {count}: {error}")),
+            Err(error) => Err(error.to_string()),
+        };
+        (1..).zip(receipts).map(verify).collect()
+    }
+}
+
+impl Proven {
+    fn new(receipt: &Verified<Receipt>, is_store: bool) -> Self {
+        let operation = |(operation, result): (&[u8], &[u8])| {
+            let (request, outcome) = describe(operation, result, is_store);
+            let result = if is_store { result_json(result) } else { json!({ "base64": BASE64.encode(result) }) };
+            ProvenOperation { request, request_base64: BASE64.encode(operation), outcome, result }
+        };
+        Self {
+            cluster_id: receipt.cluster,
+            epoch: receipt.epoch.0,
+            client: receipt.request.client,
+            timestamp: receipt.request.timestamp.0,
+            sequence: receipt.sequence.0,
+            signers: receipt.signatures.iter().map(|(replica, _)| replica.0).collect(),
+            operations: receipt.request.operations.each().zip(receipt.results.each()).map(operation).collect(),
+        }
+    }
+}
+
+fn show(output: &Output) {
+    if let Some(reason) = &output.reason {
+        print_text(&format!("INVALID: {}", escape(reason)));
+    }
+    for Proven { cluster_id, epoch, client, timestamp, sequence, signers, operations } in &output.receipts {
+        print_text(&format!("valid: cluster {} executed this request at sequence number {sequence}", cluster_id.short()));
+        print_text(&format!("  client:  {client}, timestamp {timestamp}"));
+        for ProvenOperation { request, outcome, .. } in operations {
+            print_text(&format!("  request: {request}\n  result:  {outcome}"));
+        }
+        let signers: Vec<String> = signers.iter().map(u32::to_string).collect();
+        print_text(&format!("  signed:  in epoch {epoch} by replicas {}, more than may be faulty", signers.join(", ")));
+    }
+}

@@ -1,0 +1,109 @@
+//! Tests `--receipt` and `pbft receipt verify` against real replicas (R27).
+
+mod independent;
+
+use crate::harness::{Network, assert_error};
+use pbft_message::{Blobs, Receipt};
+use serde_json::{Value, json};
+use std::fs;
+
+fn verify(network: &Network, arguments: &str) -> (i32, Value) {
+    let outcome = network.line(&format!("receipt verify {arguments} --genesis net/genesis.toml -o json"));
+    (outcome.code, outcome.json())
+}
+
+/// Runs a command with `--receipt`, and returns its exit code and the receipt's request and outcome.
+#[track_caller]
+fn prove(network: &Network, command: &str) -> (i32, String) {
+    let (name, arguments) =
+        command.split_once(" -- ").map_or((command, String::new()), |(name, rest)| (name, format!(" -- {rest}")));
+    let _ = fs::remove_file(network.folder().join("receipt"));
+    let outcome = network.line(&format!("{name} --receipt receipt{arguments}"));
+    let (code, proven) = verify(network, "receipt");
+    assert_eq!(code, 0, "{outcome:?} {proven}");
+    let operation = &proven["receipts"][0]["operations"][0];
+    (outcome.code, format!("{} -> {}", operation["request"].as_str().unwrap(), operation["outcome"].as_str().unwrap()))
+}
+
+#[test]
+fn r27_every_key_value_command_gives_a_true_receipt_despite_a_liar() {
+    let network = Network::start(Some("wrong-replier"));
+    fs::write(network.folder().join("txn.json"), r#"{"success": [{"op": "delete", "key": "b"}]}"#).unwrap();
+    for (command, code, proven) in [
+        ("get a", 1, r#"get "a" -> the key did not exist at revision 1"#),
+        ("put a 1\n\x1b", 0, r#"put "a" = "1\n\u{1b}" -> written at revision 2"#),
+        ("put a 2 --prev-kv", 0, r#"put "a" = "2" -> written at revision 3"#),
+        ("get a", 0, r#"get "a" -> "a" = "2" at revision 3"#),
+        ("cas b 3 --expect-absent", 0, r#"put "b" = "3" if it does not exist -> written at revision 4"#),
+        ("range --all", 0, r#"get the keys from "" on -> ["a" = "2"; "b" = "3"]; the store was at revision 4"#),
+        ("get b --prefix", 0, r#"get the keys that begin with "b" -> ["b" = "3"]; the store was at revision 4"#),
+        (
+            "txn txn.json",
+            0,
+            r#"if [] then [delete "b"] else [] -> the comparisons held: [1 deleted; the store was then at revision 5]"#,
+        ),
+        ("delete a", 0, r#"delete "a" -> 1 deleted; the store was then at revision 6"#),
+        ("compact 3", 0, "discard the history before revision 3 -> done; the store was then at revision 6"),
+        ("lease list", 0, "list the leases -> []"),
+    ] {
+        assert_eq!(prove(&network, command), (code, proven.to_owned()));
+    }
+    let (code, refused) = prove(&network, "lease revoke 5");
+    assert!(code == 4 && refused.starts_with("revoke lease 0000000000000005 -> refused, with no effect"), "{refused}");
+    let (code, holder) = prove(&network, "lock job -- true");
+    assert!(code == 0 && holder.contains(r#"at most 1 -> ["job/"#), "{holder}");
+    assert_eq!(network.line("lease keep-alive 5 --receipt receipt").code, 2);
+
+    let first = network.succeed("put c 4");
+    let again = prove(&network, &format!("put c 4 --timestamp {}", first["timestamp"]));
+    assert_eq!(again.1, format!(r#"put "c" = "4" -> written at revision {}"#, first["revision"]));
+    let signers = &verify(&network, "receipt").1["receipts"][0]["signers"];
+    assert!(signers.as_array().is_some_and(|all| all.len() == 2 && !all.contains(&json!(0))), "{signers}");
+
+    assert_error(network.json(&["put", "d", "5", "--receipt", network.genesis().to_str().unwrap()]), 6, "Exists");
+    assert_eq!(network.line("get d").code, 1, "nothing is sent if the receipt cannot be saved");
+}
+
+#[test]
+fn r27_a_receipt_verifies_offline_after_mail_and_independently_and_across_epochs() {
+    let mut network = Network::start(None);
+    let put = network.succeed("put colour blue --receipt old");
+    network.succeed("change parameters max_clients=50 --home net/operator");
+    network.succeed("status --wait-stable");
+    network.succeed("get colour --receipt new");
+    network.kill_all();
+
+    let text = fs::read_to_string(network.folder().join("old")).unwrap();
+    let mail = format!("\u{feff}Hello,\r\n> {}", text.replace('\n', "\r\n> "));
+    fs::write(network.folder().join("mail"), mail.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+    let (code, valid) = verify(&network, "mail");
+    let proven = &valid["receipts"][0];
+    assert_eq!(
+        (code, &proven["sequence"], &proven["timestamp"], &proven["epoch"]),
+        (0, &put["sequence"], &put["timestamp"], &json!(0))
+    );
+    assert_eq!(verify(&network, "new --min-epoch 1").1["receipts"][0]["epoch"], 1);
+    let refused = |reason: &str| (1, json!({ "ok": false, "reason": reason, "receipts": [] }));
+    assert_eq!(
+        verify(&network, "old --min-epoch 1"),
+        refused("the receipt was signed in epoch 0, but at least epoch 1 is required")
+    );
+    assert_eq!(verify(&network, "net/genesis.toml"), refused("not a receipt: it has no line -----BEGIN PBFT RECEIPT-----"));
+
+    let receipt = Receipt::all_from_text(&text).unwrap().remove(0);
+    let forged = Receipt { results: Blobs::new(&[b"red"]), ..receipt.clone() }.to_text();
+    fs::write(network.folder().join("two"), text.clone() + &forged).unwrap();
+    let mismatch = "does not match this request, sequence number and result in epoch 0";
+    assert_eq!(
+        verify(&network, "two"),
+        refused(&format!("receipt 2 of 2: the signature of replica {} {mismatch}", proven["signers"][0]))
+    );
+
+    let genesis: toml::Value = toml::from_str(&fs::read_to_string(network.genesis()).unwrap()).unwrap();
+    let key = |replica: &toml::Value| hex::decode(replica["signing_key"].as_str().unwrap().rsplit(':').next().unwrap()).unwrap();
+    let keys: Vec<_> = genesis["replicas"].as_array().unwrap().iter().map(key).collect();
+    let cluster = hex::decode(network.succeed("genesis show net/genesis.toml")["cluster_id"].as_str().unwrap()).unwrap();
+    let results = receipt.results.each().map(<[u8]>::to_vec).collect();
+    assert_eq!(independent::verify(&text, &cluster, &keys), Some((receipt.sequence.0 as usize, results)));
+    assert_eq!(independent::verify(&forged, &cluster, &keys), None);
+}

@@ -1,0 +1,56 @@
+//! Carries the clients' queries for attestations from the ingress thread to the executor thread, which signs them (R27).
+
+use crate::pipeline::sender::MessageSender;
+use crate::shared::Shared;
+use crossbeam_channel::{Receiver, Sender, bounded};
+use pbft_crypto::SecretKey;
+use pbft_message::{ReplicaMessage, Reply};
+use pbft_network::ConnectionId;
+use pbft_protocol::service::Service;
+use pbft_replica::{AttestationQuery, Attester, Execution, MAX_WAITING_ATTESTATIONS};
+use pbft_storage::FileDisk;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The executor thread's end. The queries have a queue of their own, so that each is known before its request is executed.
+pub struct AttestationServer {
+    arrivals: Receiver<AttestationQuery<ConnectionId>>,
+    attester: Attester<ConnectionId>,
+    shared: Arc<Shared>,
+}
+
+impl AttestationServer {
+    pub fn new(key: SecretKey, shared: Arc<Shared>) -> (Sender<AttestationQuery<ConnectionId>>, Self) {
+        let (sender, arrivals) = bounded(MAX_WAITING_ATTESTATIONS);
+        (sender, Self { arrivals, attester: Attester::new(key), shared })
+    }
+
+    /// Takes the new queries, and answers those whose requests have run.
+    pub fn receive<S: Service>(&mut self, now: Duration, execution: &Execution<S, FileDisk>, sender: &MessageSender) {
+        for query in self.arrivals.try_iter().take(self.arrivals.len()) {
+            if let Some(answer) = self.attester.handle_query(now, query, execution) {
+                self.send(query.asker, &answer, sender);
+            }
+        }
+    }
+
+    /// Answers the queries that wait for these replies.
+    pub fn attest<S: Service>(
+        &mut self,
+        now: Duration,
+        replies: &[Reply],
+        execution: &Execution<S, FileDisk>,
+        sender: &MessageSender,
+    ) {
+        for (connection, answer) in self.attester.handle_replies(now, replies, execution.configuration()) {
+            self.send(connection, &answer, sender);
+        }
+    }
+
+    /// A halted replica's state may be wrong, so it vouches for nothing.
+    fn send(&self, connection: ConnectionId, answer: &ReplicaMessage, sender: &MessageSender) {
+        if self.shared.status().halted.is_none() {
+            sender.answer(connection, answer);
+        }
+    }
+}
