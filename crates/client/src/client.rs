@@ -1,6 +1,7 @@
 //! [`Client`], the public handle. It sends commands to the driver task and applies timeouts to the results.
 
 mod membership;
+mod read;
 mod receipt;
 mod service_query;
 

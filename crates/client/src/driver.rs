@@ -5,11 +5,12 @@ mod epochs;
 use crate::clock::Clock;
 use crate::coalesce::{Coalescer, Operation, ResultSender, send_results};
 use crate::members::Members;
+use crate::reads::{PendingRead, Reads};
 use crate::{Accepted, ClientError};
 use epochs::answer_of_older_build;
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    Blob, Chain, ClientId, ClientMessage, Epoch, Hello, ReplicaId, ReplicaMessage, Request, Signed, Timestamp, codec,
+    Blob, Chain, ClientId, ClientMessage, Epoch, Hello, READ_VERSION, ReplicaId, ReplicaMessage, Request, Signed, Timestamp, codec,
 };
 use pbft_network::{ConnectionId, Endpoint, Inbound, Lane};
 use pbft_protocol::session::{RequestError, Session, SubmitError};
@@ -30,6 +31,7 @@ pub(crate) type AnswerSender = mpsc::Sender<(ReplicaId, ReplicaMessage)>;
 pub(crate) enum Command {
     Request(QueuedRequest),
     Operation(Operation),
+    Read(PendingRead),
     Query { query: u64, message: ClientMessage, answers: AnswerSender },
     Repeat(u64),
     Close(oneshot::Sender<()>),
@@ -95,6 +97,7 @@ pub(crate) struct Driver {
     /// The result channels of each in-flight coalesced request, one per operation.
     coalesced: BTreeMap<(ClientId, Timestamp), Vec<ResultSender>>,
     queries: BTreeMap<u64, PendingQuery>,
+    reads: Reads,
 }
 
 impl Driver {
@@ -121,6 +124,7 @@ impl Driver {
             in_flight: BTreeMap::new(),
             coalesced: BTreeMap::new(),
             queries: BTreeMap::new(),
+            reads: Reads::default(),
         }
     }
 
@@ -130,10 +134,12 @@ impl Driver {
         let closed = loop {
             self.submit_queued();
             self.transmit();
+            self.send_reads();
             if self.report_completed() {
                 continue; // queued requests may fit now
             }
-            let timer = self.session.poll_timeout().and_then(|due| self.started.checked_add(due));
+            let due = self.session.poll_timeout().into_iter().chain(self.reads.poll_timeout()).min();
+            let timer = due.and_then(|due| self.started.checked_add(due));
             tokio::select! {
                 count = commands.recv_many(&mut new_commands, MAX_BURST) => if count == 0 { break None },
                 _ = inbound.recv_many(&mut new_inbound, MAX_BURST), if !inbound.is_closed() => {}
@@ -141,7 +147,7 @@ impl Driver {
             }
             // Callers that got their results together tend to submit together. Yield once, so that their requests share
             // packets. A request is not delayed if nothing is in flight.
-            if !new_commands.is_empty() && self.session.in_flight() > 0 {
+            if !new_commands.is_empty() && (self.session.in_flight() > 0 || self.reads.poll_timeout().is_some()) {
                 tokio::task::yield_now().await;
                 while new_commands.len() < MAX_BURST
                     && let Ok(command) = commands.try_recv()
@@ -168,6 +174,7 @@ impl Driver {
         match command {
             Command::Request(waiting) => self.queued.push_back(waiting),
             Command::Operation(operation) => self.coalescer.push(operation),
+            Command::Read(read) => self.reads.push(read),
             Command::Query { query, message, answers } => self.on_query(query, message, answers),
             Command::Repeat(query) => self.ask_all(query),
             Command::Close(closed) => return Some(closed),
@@ -277,6 +284,17 @@ impl Driver {
         }
     }
 
+    fn send_reads(&mut self) {
+        while self.reads.is_due() {
+            let asked = self.connections.values().filter(|up| up.wire_version >= READ_VERSION).count();
+            let times = (self.now(), self.session.read_timeout());
+            if let Some(read) = self.reads.next_message(self.session.client(), self.session.chain().head(), asked, times) {
+                let message = ClientMessage::Read(read);
+                self.connections.keys().for_each(|peer| _ = self.send_to_key(peer, &message));
+            }
+        }
+    }
+
     /// Sends a message if the replica is connected; otherwise it is resent on connection or by the session's next retry.
     /// Nothing is sent before `connected` has published the connection.
     fn send(&self, replica: ReplicaId, message: &ClientMessage) {
@@ -321,6 +339,7 @@ impl Driver {
     fn on_timeout(&mut self) {
         self.drop_cancelled();
         self.session.handle_timeout(self.now());
+        self.reads.handle_timeout(self.now());
         self.fetch_hand_offs();
     }
 
@@ -391,6 +410,7 @@ impl Driver {
             ReplicaMessage::Replies(_) | ReplicaMessage::Refused { .. } => {
                 self.session.handle_message(self.now(), replica, message);
             }
+            ReplicaMessage::Read(answer) => self.reads.handle_answer(self.now(), replica, answer),
             ReplicaMessage::Epoch(epoch) => self.on_epoch(peer, *epoch),
             ReplicaMessage::HandOffs { query, hand_offs } => {
                 self.on_hand_offs(hand_offs);

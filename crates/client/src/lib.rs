@@ -34,6 +34,7 @@ mod handshake;
 mod home;
 mod members;
 mod query_wait;
+mod reads;
 #[cfg(test)]
 mod tests;
 

@@ -39,8 +39,16 @@ impl Store {
     }
 
     /// Runs a command, at most once. Concurrent commands share requests. A write is repeated only after a refusal, never after an
-    /// unknown outcome. Read large ranges with [`pages`](Self::pages).
+    /// unknown outcome. Ranges and read-only transactions are ordered only if they must be (R21). Read large ranges
+    /// with [`pages`](Self::pages).
     pub async fn execute(&self, command: &Command) -> Result<Response, Error> {
+        if self.receipts.is_none()
+            && command.is_read()
+            && matches!(command, Command::Action(_) | Command::Transaction(_))
+            && let Some((result, revision)) = self.client.try_read_with_revision(command.encode()).await
+        {
+            return Ok(Response::decode(&result)?.at_revision(revision));
+        }
         let mut result = self.send(command, is_range_read(command)).await;
         if matches!(result, Err(Error::Store(StoreError::ResultTooLarge))) && !is_range_read(command) {
             // Other commands may have used up the shared request's result limit.

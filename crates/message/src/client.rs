@@ -2,7 +2,8 @@
 
 use crate::{
     Attestation, Blob, Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence, HandOff, LinkReport,
-    QUERY_VERSION, RECEIPT_VERSION, ReplicaReport, Request, SequenceNumber, Signed, Timestamp, View,
+    QUERY_VERSION, READ_VERSION, RECEIPT_VERSION, Read, ReadAnswer, ReplicaReport, Request, SequenceNumber, Signed, Timestamp,
+    View,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -82,6 +83,8 @@ pub enum ClientMessage {
         /// The request's timestamp.
         timestamp: Timestamp,
     },
+    /// Asks for the results of read-only operations, without ordering (R21).
+    Read(Read),
 }
 
 impl ClientMessage {
@@ -92,6 +95,7 @@ impl ClientMessage {
             Self::HandOffs { .. } | Self::Ready { .. } | Self::PastEvidence { .. } => EPOCH_VERSION,
             Self::ServiceQuery { .. } => QUERY_VERSION,
             Self::Attest { .. } => RECEIPT_VERSION,
+            Self::Read(_) => READ_VERSION,
             _ => 1,
         }
     }
@@ -185,6 +189,8 @@ pub enum ReplicaMessage {
         /// The replica's statement, signed in its current epoch.
         attestation: Signed<Attestation>,
     },
+    /// Answer to [`ClientMessage::Read`].
+    Read(ReadAnswer),
 }
 
 /// A replica's reply to an ordered request (R2). Two replies match if all fields but `view` are equal.

@@ -22,6 +22,7 @@ mod hello;
 mod ids;
 mod membership;
 mod plan;
+mod read;
 mod receipt;
 mod recovery;
 mod report;
@@ -51,6 +52,7 @@ pub use hello::{Hello, HelloRefused, QUERY_VERSION, RECEIPT_VERSION, Role, WIRE_
 pub use ids::{ClientId, Epoch, ReplicaId, SequenceNumber, Timestamp, View};
 pub use membership::{ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
 pub use plan::{NewViewPlan, TooManyFaults};
+pub use read::{MAX_READ_BYTES, READ_VERSION, Read, ReadAnswer};
 pub use receipt::{Attestation, InvalidReceipt, Receipt};
 pub use recovery::{RecoveryResponse, Votes};
 pub use report::{Awaited, Condition, LinkReport, PeerReport, ReplicaReport};

@@ -8,13 +8,14 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// The properties that must hold in every state.
-const SAFETY: [&str; 6] = [
+const SAFETY: [&str; 7] = [
     properties::AGREEMENT,
     properties::ONE_PROMISE,
     properties::ONE_CERTIFICATE,
     properties::NOTHING_GOES_BACK,
     properties::EVIDENCE_IS_TRUE,
     properties::NOBODY_HALTS,
+    properties::READS_ARE_FRESH,
 ];
 
 /// The result of exploring a model.

@@ -2,7 +2,9 @@
 
 use crate::model::{InternedNode, PbftModel, State, Step};
 use crate::node::Node;
-use pbft_message::View;
+use crate::world::REPLICAS;
+use pbft_message::{SequenceNumber, View};
+use pbft_protocol::agreement::Replica;
 use stateright::{Model, Property};
 use std::sync::atomic::Ordering;
 
@@ -18,6 +20,9 @@ pub const NOTHING_GOES_BACK: &str = "nothing goes back";
 pub const EVIDENCE_IS_TRUE: &str = "evidence is true";
 /// No correct replica stops voting permanently.
 pub const NOBODY_HALTS: &str = "nobody halts";
+/// Once a batch can be committed, no correct replica that voted to commit it answers a read from an earlier state (R21). Every
+/// quorum of answers includes one of them.
+pub const READS_ARE_FRESH: &str = "reads are fresh";
 
 /// Reachable: a batch is executed in view 0.
 pub const COMMITS_IN_VIEW_0: &str = "commits in view 0";
@@ -31,6 +36,8 @@ pub const LIE_PROVEN: &str = "lie proven";
 pub const TWO_VALUES_PREPARED: &str = "two values prepared";
 /// Reachable: a replica that crashed executes afterwards.
 pub const COMMITS_AFTER_CRASH: &str = "commits after a crash";
+/// Reachable: only the barrier keeps such a replica, which has since left that view, from answering a read too early.
+pub const READ_WAITS_IN_LATER_VIEW: &str = "a read waits in a later view";
 
 fn nodes(state: &State) -> impl Iterator<Item = &Node> {
     state.iter().map(InternedNode::node)
@@ -72,6 +79,32 @@ fn evidence_is_true(model: &PbftModel, state: &State) -> bool {
 
 fn nobody_halts(_: &PbftModel, state: &State) -> bool {
     nodes(state).all(|node| node.halted().is_none())
+}
+
+/// The correct replicas' commits that form a quorum together with the Byzantine replicas', with their view and sequence number.
+fn decisive_commits<'a>(model: &'a PbftModel, state: &'a State) -> impl Iterator<Item = (&'a Node, View, SequenceNumber)> {
+    let quorum = (REPLICAS - (REPLICAS - 1) / 3) as usize;
+    nodes(state).flat_map(move |node| {
+        let commits = node.promises.iter().filter(|((kind, ..), _)| *kind == "commit");
+        let is_decisive = move |(promise, digests): &(_, _)| {
+            nodes(state).filter(|other| other.promises.get(*promise) == Some(*digests)).count() + model.scenario.byzantine.len()
+                >= quorum
+        };
+        commits.filter(is_decisive).map(move |((_, view, sequence), _)| (node, *view, *sequence))
+    })
+}
+
+fn reads_are_fresh(model: &PbftModel, state: &State) -> bool {
+    decisive_commits(model, state).all(|(node, _, sequence)| {
+        node.replica.as_ref().and_then(|replica| replica.read_barrier()).is_none_or(|barrier| barrier.sequence() >= sequence)
+    })
+}
+
+fn read_waits_in_later_view(model: &PbftModel, state: &State) -> bool {
+    decisive_commits(model, state).any(|(node, view, sequence)| {
+        let waits = |replica: &Replica| replica.view() > view && replica.executed() < sequence && replica.read_barrier().is_some();
+        node.replica.as_ref().is_some_and(waits)
+    })
 }
 
 fn executed_in(node: &Node, wanted: impl Fn(View) -> bool) -> bool {
@@ -136,12 +169,14 @@ impl Model for PbftModel {
             Property::always(NOTHING_GOES_BACK, nothing_goes_back),
             Property::always(EVIDENCE_IS_TRUE, evidence_is_true),
             Property::always(NOBODY_HALTS, nobody_halts),
+            Property::always(READS_ARE_FRESH, reads_are_fresh),
             Property::sometimes(COMMITS_IN_VIEW_0, commits_in_view_0),
             Property::sometimes(COMMITS_LATER, commits_later),
             Property::sometimes(CARRIED_OVER, carried_over),
             Property::sometimes(LIE_PROVEN, lie_proven),
             Property::sometimes(TWO_VALUES_PREPARED, two_values_prepared),
             Property::sometimes(COMMITS_AFTER_CRASH, commits_after_crash),
+            Property::sometimes(READ_WAITS_IN_LATER_VIEW, read_waits_in_later_view),
         ]
     }
 }

@@ -1,7 +1,7 @@
 //! The source of monotonic and wall-clock time.
 
 use pbft_protocol::Now;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// A replica's clock. All threads use copies of one clock, so their monotonic times are comparable.
 #[derive(Clone, Copy, Debug)]
@@ -15,7 +15,11 @@ impl Clock {
     /// A clock whose monotonic time stays at zero, because its origin lies in the future.
     #[cfg(test)]
     pub fn frozen() -> Self {
-        Self(Instant::now() + std::time::Duration::from_secs(86_400))
+        Self(Instant::now() + Duration::from_secs(86_400))
+    }
+
+    pub fn monotonic(&self) -> Duration {
+        self.0.elapsed()
     }
 
     pub fn now(&self) -> Now {

@@ -14,6 +14,7 @@ use crate::pipeline::consensus::{CoreThread, HANDOVER_TIMEOUT, LastExecution};
 use crate::pipeline::executor::ExecutorThread;
 use crate::pipeline::inbox::Inbox;
 use crate::pipeline::journal;
+use crate::pipeline::reads::ReadServer;
 use crate::pipeline::ready::ReadySigner;
 use crate::pipeline::sender::MessageSender;
 use crate::pipeline::service_queries::QueryServer;
@@ -177,6 +178,7 @@ pub fn start<S: Service>(
     let mut execution = Execution::new(executor, others, fetched, home.config.limits.transfer_bytes_per_second);
     execution.set_min_bandwidth(bandwidth);
     let (service_queries, query_server) = QueryServer::new();
+    let (reads, read_server) = ReadServer::new();
     let (attestation_queries, attestations) = AttestationServer::new(home.signing_key.clone(), shared.clone());
     let execution = ExecutorThread {
         execution,
@@ -185,6 +187,7 @@ pub fn start<S: Service>(
         ready: ReadySigner { key: home.signing_key.clone(), limits: home.config.limits.clone() },
         authenticator: Authenticator::new(home.genesis.clone()),
         queries: query_server,
+        reads: read_server,
         attestations,
         sender: sender.clone(),
         snapshots,
@@ -203,6 +206,7 @@ pub fn start<S: Service>(
     let ingress = Ingress {
         service_queries,
         attestation_queries,
+        reads,
         authenticator,
         relays: caching(),
         views: caching(),

@@ -15,7 +15,7 @@ pub enum Traffic<'a> {
     },
     /// Replies or a refusal about to be sent to the client that they name.
     Answering {
-        /// [`ReplicaMessage::Replies`] or [`ReplicaMessage::Refused`]; or a service's answer or an attestation, which goes to its asker.
+        /// [`ReplicaMessage::Replies`] or [`ReplicaMessage::Refused`]; or the answer to a read, a service query or ATTEST.
         message: Box<ReplicaMessage>,
     },
     /// A message received from another replica.

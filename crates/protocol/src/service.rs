@@ -1,6 +1,6 @@
 //! The [`Service`] trait, which applications implement to be replicated.
 
-use pbft_message::{ClientId, SequenceNumber};
+use pbft_message::{Blobs, ClientId, SequenceNumber};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -119,8 +119,26 @@ pub trait Service: Send + 'static {
         Some(Vec::new())
     }
 
+    /// Evaluates read-only operations against the current state, so that they need not be ordered (R21).
+    ///
+    /// Return the results of as many of the first operations as are read-only, cheap, and within `max_result_bytes` together.
+    /// Clients order the rest, which by default is all. A result must depend only on the state and the operation.
+    fn read(&self, _operations: &Blobs, _max_result_bytes: usize) -> Readout {
+        Readout::default()
+    }
+
     /// Replaces the whole state. The chunks are authentic: a quorum signed their root.
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError>;
+}
+
+/// The answer of [`Service::read`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Readout {
+    /// A counter that grows with every write, or 0 if the service has none. Keep it out of the results: replicas are rarely at
+    /// the same write, and their results must be equal.
+    pub revision: u64,
+    /// The results of the first operations.
+    pub results: Vec<Vec<u8>>,
 }
 
 /// The size of a service's state.

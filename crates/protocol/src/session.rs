@@ -12,10 +12,12 @@
 //! - A large request is not broadcast while it may be in transit, and rarely repeated on the same connection (R24).
 
 mod epochs;
+mod read;
 mod receipt;
 #[cfg(test)]
 mod tests;
 
+pub use read::ReadTally;
 pub use receipt::PendingReceipt;
 
 use crate::Bandwidth;
@@ -48,6 +50,8 @@ const MAX_ADAPTIVE_DELAY: Duration = Duration::from_secs(2);
 /// The maximum delay before the first retransmission, and the maximum pause after `Busy`. It also limits later delays, unless
 /// the requests in flight take longer to transmit.
 pub const RETRY_MAX: Duration = Duration::from_secs(4);
+/// The minimum time that an unordered read waits for a quorum.
+const MIN_READ_TIMEOUT: Duration = Duration::from_millis(100);
 /// The minimum pause after `Busy`.
 const BUSY_MIN: Duration = Duration::from_millis(20);
 /// A large request is broadcast after this many transmission times: to the primary, on to the backups, and one to spare.
@@ -327,6 +331,11 @@ impl Session {
     /// The cluster's parameters, which include the limits on requests.
     pub fn parameters(&self) -> &Parameters {
         &self.genesis.parameters
+    }
+
+    /// The time after which an unordered read is ordered instead (R21). It may have to wait for a batch in flight.
+    pub fn read_timeout(&self) -> Duration {
+        MIN_READ_TIMEOUT.saturating_add(self.average_latency.saturating_mul(2))
     }
 
     /// A request that is in flight.

@@ -314,9 +314,8 @@ impl<S: Service, D: Disk> Execution<S, D> {
         self.executor.request_state(client, timestamp)
     }
 
-    /// The reply to an executed request, with `view` in it.
-    pub(crate) fn cached_reply(&self, client: ClientId, timestamp: Timestamp, view: View) -> Option<Reply> {
-        self.executor.answer(client, timestamp, view)
+    pub(crate) const fn executor(&self) -> &Executor<S> {
+        &self.executor
     }
 
     /// The timestamp above which a client should continue after `TooOld` (R8).

@@ -24,6 +24,7 @@ mod forensics;
 mod journal;
 mod operator;
 mod rate_limiter;
+mod reads;
 mod reclaim;
 mod recovery;
 mod reply_limiter;
@@ -34,6 +35,7 @@ mod state_server;
 mod successor;
 mod throttle;
 mod token_bucket;
+mod waiting;
 
 pub use attester::{AttestationQuery, Attester, MAX_WAITING_ATTESTATIONS};
 pub use audit::Audit;
@@ -47,6 +49,7 @@ pub use execution::{EpochNotice, Execution, ExecutionEffect, ExecutionError, Exe
 pub use forensics::keep_for_forensics;
 pub use journal::{GROUP_BYTES, JournalWriter};
 pub use operator::{RejoinError, RepairError, create_learner, repair};
+pub use reads::{ArrivedRead, MAX_WAITING_READS, Reads};
 pub use reclaim::ReclaimPolicy;
 pub use recovery::{RecordLocation, Recovered, RecoveryError, recover, recover_with};
 pub use routing::{Route, route};

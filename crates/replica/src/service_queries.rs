@@ -1,7 +1,7 @@
 //! The clients' questions that wait for the service to have an answer (R26).
 
+use crate::waiting::WaitingList;
 use pbft_message::{Blob, ReplicaMessage, SequenceNumber};
-use std::collections::VecDeque;
 use std::time::Duration;
 
 /// The size limit of a question, in bytes.
@@ -28,7 +28,6 @@ pub struct ServiceQuery<A> {
 #[derive(Debug)]
 struct Waiting<A> {
     query: ServiceQuery<A>,
-    since: Duration,
     /// The last executed sequence number when the service last had no answer.
     asked_at: Option<SequenceNumber>,
 }
@@ -36,26 +35,20 @@ struct Waiting<A> {
 /// The waiting questions, oldest first.
 #[derive(Debug)]
 pub struct ServiceQueries<A> {
-    waiting: VecDeque<Waiting<A>>,
+    waiting: WaitingList<A, Waiting<A>>,
 }
 
 impl<A> Default for ServiceQueries<A> {
     fn default() -> Self {
-        Self { waiting: VecDeque::new() }
+        Self { waiting: WaitingList::new(MAX_WAITING_QUERIES, MAX_PER_ASKER, MAX_WAIT) }
     }
 }
 
 impl<A: Copy + PartialEq> ServiceQueries<A> {
     /// Adds a question at monotonic time `now`. A repetition replaces the original.
     pub fn push(&mut self, now: Duration, query: ServiceQuery<A>) {
-        let is_own = |waiting: &Waiting<A>| waiting.query.asker == query.asker;
-        self.waiting.retain(|waiting| !is_own(waiting) || waiting.query.query != query.query);
-        if self.waiting.iter().filter(|waiting| is_own(waiting)).count() >= MAX_PER_ASKER {
-            self.waiting.iter().position(is_own).and_then(|oldest| self.waiting.remove(oldest));
-        } else if self.waiting.len() >= MAX_WAITING_QUERIES {
-            self.waiting.pop_front();
-        }
-        self.waiting.push_back(Waiting { query, since: now, asked_at: None });
+        self.waiting.retain(now, |asker, waiting| asker != query.asker || waiting.query.query != query.query);
+        self.waiting.push(now, query.asker, Waiting { query, asked_at: None });
     }
 
     /// Whether [`poll`](Self::poll) has questions left to ask in the state after `executed`.
@@ -71,16 +64,16 @@ impl<A: Copy + PartialEq> ServiceQueries<A> {
         ask: impl Fn(&[u8]) -> Option<Vec<u8>>,
     ) -> Vec<(A, ReplicaMessage)> {
         let (mut answers, mut bytes) = (Vec::new(), 0_usize);
-        self.waiting.retain_mut(|Waiting { query: ServiceQuery { asker, query, question }, since, asked_at }| {
+        self.waiting.retain(now, |asker, Waiting { query: ServiceQuery { query, question, .. }, asked_at }| {
             if bytes < MAX_BYTES_PER_POLL
                 && asked_at.replace(executed) != Some(executed)
                 && let Some(answer) = ask(question)
             {
                 bytes = bytes.saturating_add(answer.len());
-                answers.push((*asker, ReplicaMessage::ServiceAnswer { query: *query, answer: answer.into() }));
+                answers.push((asker, ReplicaMessage::ServiceAnswer { query: *query, answer: answer.into() }));
                 return false;
             }
-            now.saturating_sub(*since) < MAX_WAIT
+            true
         });
         answers
     }

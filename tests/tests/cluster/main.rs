@@ -23,6 +23,7 @@ mod logs;
 mod normal;
 mod pauses;
 mod ports;
+mod reads;
 mod requests;
 mod rolling;
 mod stalls;

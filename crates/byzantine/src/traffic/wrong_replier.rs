@@ -1,19 +1,24 @@
-//! The `wrong-replier` strategy: sends clients false replies, attestations and events.
+//! The `wrong-replier` strategy: sends clients false replies, reads, attestations and events.
 //!
 //! A reply has a wrong result, sequence number, view or request digest, or is a refusal from before or after ordering. The
 //! request's digest selects the fault, so all replicas with this strategy agree and a client sees up to f matching lies.
 //! An attestation is validly signed, for a wrong result or sequence number.
+//! A read is answered with an earlier answer, which supports a lagging replica, or with a false revision or false results.
 //!
 //! A page of events has a changed, missing, repeated or invented event, or claims a compaction. Its first revision selects the fault.
 
 use crate::Context;
 use pbft_crypto::Digest;
-use pbft_message::{Attestation, Blobs, Outcome, ReplicaMessage, Reply, RequestRefusal, View, codec};
+use pbft_message::{Attestation, Blobs, Outcome, ReadAnswer, ReplicaMessage, Reply, RequestRefusal, View, codec};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use pbft_services::kv::{Event, EventPage};
+use std::collections::VecDeque;
+
+/// The number of answers to reads that are kept for replay.
+const KEPT_READS: usize = 3;
 
 pub fn outbound(context: &Context) -> Outbound {
-    let signer = context.signer.clone();
+    let (signer, mut earlier) = (context.signer.clone(), VecDeque::new());
     Box::new(move |_, traffic| match traffic {
         Traffic::Answering { message } => match *message {
             ReplicaMessage::Replies(replies) => replies.into_iter().map(|reply| Outgoing::Client(answer(reply))).collect(),
@@ -25,6 +30,7 @@ pub fn outbound(context: &Context) -> Outbound {
                 let attestation = signer.sign(false_attestation(*attestation)).into_inner();
                 vec![Outgoing::Client(ReplicaMessage::Attestation { query, attestation })]
             }
+            ReplicaMessage::Read(answer) => vec![Outgoing::Client(ReplicaMessage::Read(false_read(answer, &mut earlier)))],
             other => vec![Outgoing::Client(other)],
         },
         other => other.unchanged(),
@@ -53,6 +59,17 @@ fn wrong(mut reply: Reply) -> Reply {
         _ => reply.request = Digest::of("another request", &[reply.request.as_bytes()]),
     }
     reply
+}
+
+fn false_read(honest: ReadAnswer, earlier: &mut VecDeque<ReadAnswer>) -> ReadAnswer {
+    earlier.push_front(honest.clone());
+    earlier.truncate(KEPT_READS);
+    match (honest.nonce % 6, earlier.back().cloned()) {
+        (0..3, Some(stale)) => ReadAnswer { nonce: honest.nonce, epoch: honest.epoch, ..stale },
+        (3, _) => ReadAnswer { revision: honest.revision.saturating_sub(1), ..honest },
+        (4, _) => ReadAnswer { revision: honest.revision.saturating_add(1), ..honest },
+        _ => ReadAnswer { results: Blobs::new(&vec![b"a lie"; honest.results.len()]), ..honest },
+    }
 }
 
 fn false_attestation(honest: Attestation) -> Attestation {

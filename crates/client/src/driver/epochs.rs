@@ -47,6 +47,7 @@ impl Driver {
         self.publish_connected();
         // The answers so far carry the ids of the old epoch. The callers ask again.
         self.queries.clear();
+        self.reads.abandon();
         self.fetch_hand_offs();
     }
 }

@@ -3,7 +3,7 @@
 #![allow(clippy::arithmetic_side_effects)]
 
 mod causes;
-mod cluster;
+pub mod cluster;
 mod operations;
 mod queries;
 mod requests;

@@ -55,3 +55,9 @@ fn two_liars_who_hide_what_prepared_break_agreement() {
     let outcome = model.explore_until(properties::AGREEMENT);
     assert_found("two liars hide P", &outcome, properties::AGREEMENT);
 }
+
+#[test]
+fn r21_forgetting_votes_breaks_fresh_reads() {
+    let model = crashing(Driver::LosesVotes).deliver_value(0, 1, "pre-prepare", 0).deliver_value(0, 2, "pre-prepare", 0);
+    assert_found("loses votes", &model.explore_until(properties::READS_ARE_FRESH), properties::READS_ARE_FRESH);
+}

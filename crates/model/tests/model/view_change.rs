@@ -126,7 +126,7 @@ fn a_committed_value_survives_an_equivocating_primary() {
         .deliver(1, 2, "new-view")
         .deliver(1, 3, "new-view")
         .lies(Lies { votes: 1..2, ..Lies::default() });
-    explore("carried over", model, Some(5), &[properties::CARRIED_OVER], 213_059);
+    explore("carried over", model, Some(5), &[properties::CARRIED_OVER, properties::READ_WAITS_IN_LATER_VIEW], 213_059);
 }
 
 /// Replicas 2 and 3 prepare d2 at sequence number 2 in view 0. Nothing is prepared at 1, so the new view proposes null there.

@@ -16,11 +16,11 @@ use bytes::Bytes;
 use crossbeam_channel::{SendTimeoutError, Sender};
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    Authenticator, CHECKPOINT_QUERY, ClientId, ClientMessage, EPOCH_VERSION, Envelope, Epoch, Evidence, Hello, Message, Notice,
-    ReplicaId, ReplicaMessage, Request, RequestRefusal, Role, Signed, Timestamp, Verified, VerifiedMessage, codec,
+    Authenticator, CHECKPOINT_QUERY, ClientId, ClientMessage, EPOCH_VERSION, Envelope, Epoch, Evidence, Hello, MAX_READ_BYTES,
+    Message, Notice, ReplicaId, ReplicaMessage, Request, RequestRefusal, Role, Signed, Timestamp, Verified, VerifiedMessage, codec,
 };
 use pbft_network::{ConnectionId, Inbound};
-use pbft_replica::{AttestationQuery, ExecutorCommand, MAX_QUESTION_BYTES, Route, ServiceQuery, Throttle, route};
+use pbft_replica::{ArrivedRead, AttestationQuery, ExecutorCommand, MAX_QUESTION_BYTES, Route, ServiceQuery, Throttle, route};
 use rayon::ThreadPool;
 use rayon::prelude::*;
 use std::collections::BTreeMap;
@@ -55,6 +55,7 @@ pub struct Ingress {
     pub core_clients: Sender<CoreMessage>,
     pub executor: Sender<ExecutorMessage>,
     pub service_queries: Sender<ServiceQuery<ConnectionId>>,
+    pub reads: Sender<(ConnectionId, ArrivedRead)>,
     pub attestation_queries: Sender<AttestationQuery<ConnectionId>>,
     pub queries: Queries,
     pub throttle: Throttle,
@@ -347,12 +348,23 @@ impl Ingress {
                         self.wake_executor();
                     }
                 }
+                Ok(ClientMessage::Read(read)) if codec::encoded_size(&read.operations) <= MAX_READ_BYTES => {
+                    let barrier = *self.queries.shared.read_barrier();
+                    if let Some(barrier) = barrier.filter(|_| admitted.is_ok())
+                        && self.reads.try_send((connection, ArrivedRead { read, peer, barrier })).is_ok()
+                    {
+                        self.wake_executor();
+                    }
+                }
                 // One may come with every request.
                 Ok(ClientMessage::Attest { query, client, timestamp }) => {
                     let query = AttestationQuery { asker: connection, query, request: (client, timestamp) };
                     if admitted.is_ok() && self.attestation_queries.try_send(query).is_ok() {
                         self.wake_executor();
                     }
+                }
+                Ok(ClientMessage::ServiceQuery { .. } | ClientMessage::Read(_)) | Err(_) => {
+                    self.drop_peer(connection, "malformed_message", Source::Key(peer))
                 }
                 // Drop queries beyond the rate limit; the client retries.
                 Ok(_) if admitted.is_err() || self.query_limiter.admit(peer, now).is_err() => {
@@ -383,9 +395,6 @@ impl Ingress {
                 }
                 Ok(ClientMessage::TimestampFloor { query, client }) => {
                     let _ = send_client_query(&self.executor, ExecutorMessage::TimestampFloor { connection, query, client });
-                }
-                Ok(ClientMessage::ServiceQuery { .. }) | Err(_) => {
-                    self.drop_peer(connection, "malformed_message", Source::Key(peer))
                 }
             }
         }

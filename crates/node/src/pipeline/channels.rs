@@ -39,7 +39,7 @@ pub enum ExecutorMessage {
     RequestStatus { connection: ConnectionId, query: u64, client: ClientId, timestamp: Timestamp },
     /// A client's query for its timestamp floor.
     TimestampFloor { connection: ConnectionId, query: u64, client: ClientId },
-    /// A service query or a query for an attestation has been queued.
+    /// A client's read or query has been put into its own queue.
     Wake,
     /// Stops the thread, even if queries are still queued.
     Stop,

@@ -81,6 +81,8 @@ impl CoreThread {
             }
             loop {
                 let effects = self.replica.poll_effects();
+                // No vote may leave before reads wait for its batch (R21).
+                *self.shared.read_barrier() = self.replica.read_barrier();
                 if effects.is_empty() {
                     break;
                 }

@@ -4,6 +4,7 @@ use crate::clock::Clock;
 use crate::pipeline::attestations::AttestationServer;
 use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
 use crate::pipeline::inbox::Inbox;
+use crate::pipeline::reads::ReadServer;
 use crate::pipeline::ready::ReadySigner;
 use crate::pipeline::sender::MessageSender;
 use crate::pipeline::service_queries::QueryServer;
@@ -36,6 +37,7 @@ pub struct ExecutorThread<S> {
     /// Verifies this replica's own clock reports.
     pub authenticator: Authenticator,
     pub queries: QueryServer,
+    pub reads: ReadServer,
     pub attestations: AttestationServer,
     pub sender: MessageSender,
     pub snapshots: SnapshotWriter,
@@ -93,6 +95,7 @@ impl<S: Service> ExecutorThread<S> {
             }
             let now = self.clock.now();
             has_queries = self.queries.serve(now.monotonic, &self.execution, &self.sender);
+            has_queries |= self.reads.serve(self.clock, &self.execution, &self.sender, &shared.meters);
             if let Some(report) = self.execution.poll_clock_report(now, &self.authenticator, &self.ready.key) {
                 let _ = self.core.send(ExecutorReport::Clock(Box::new(report)));
             }

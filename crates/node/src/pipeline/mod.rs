@@ -7,6 +7,7 @@ pub mod consensus;
 pub mod executor;
 pub mod inbox;
 pub mod journal;
+pub mod reads;
 pub mod ready;
 pub mod sender;
 pub mod service_queries;

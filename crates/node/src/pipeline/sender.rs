@@ -246,7 +246,7 @@ impl MessageSender {
         frames
     }
 
-    /// Responds on the connection that a query or request came from. Refusals, the service's answers and attestations go
+    /// Responds on the connection that a query or request came from. Refusals, attestations and the service's answers go
     /// through the `Outbound` hook, if there is one.
     pub fn answer(&self, connection: ConnectionId, message: &ReplicaMessage) {
         let send =
@@ -254,7 +254,7 @@ impl MessageSender {
         let traffic = || Traffic::Answering { message: Box::new(message.clone()) };
         match (&self.inner.outbound, message) {
             (Some(_), ReplicaMessage::Refused { .. }) => self.route(traffic()),
-            (Some(_), ReplicaMessage::ServiceAnswer { .. } | ReplicaMessage::Attestation { .. }) => {
+            (Some(_), ReplicaMessage::ServiceAnswer { .. } | ReplicaMessage::Attestation { .. } | ReplicaMessage::Read(_)) => {
                 for outgoing in self.intercept(traffic()) {
                     match outgoing {
                         Outgoing::Replica(to, message) => self.transmit(to, &message, self.frame(&message)),

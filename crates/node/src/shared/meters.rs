@@ -78,6 +78,8 @@ pub struct Meters {
     pub requests_received: Counter,
     /// Replies sent to clients.
     pub replies_sent: Counter,
+    /// Operations answered without ordering.
+    pub unordered_reads: Counter,
     /// Messages and requests with valid signatures.
     pub verified: Counters,
     /// Groups of signatures verified together.
@@ -173,6 +175,7 @@ impl Default for Meters {
             messages_sent: Counters::new("type", []),
             requests_received: Counter::default(),
             replies_sent: Counter::default(),
+            unordered_reads: Counter::default(),
             verified: Counters::new("kind", ["message", "request"]),
             verify_bursts: Counter::default(),
             ignored: Counters::new("reason", []),
@@ -233,6 +236,7 @@ impl Meters {
         let requests = self.requests_received.clone();
         registry.register("requests_received", "Requests received from clients and decoded, including refused ones", requests);
         registry.register("replies_sent", "Replies to clients", self.replies_sent.clone());
+        registry.register("unordered_reads", "Operations answered without ordering", self.unordered_reads.clone());
         registry.register("verified", "Messages and requests with valid signatures", self.verified.family.clone());
         let bursts = self.verify_bursts.clone();
         registry.register("verify_bursts", "Groups of messages or requests verified together", bursts);

@@ -15,7 +15,9 @@ use crate::shared::roster::Roster;
 use crate::shared::watchdog::Watchdog;
 use pbft_crypto::Digest;
 use pbft_message::{Epoch, Evidence, Lie, ReplicaId, SequenceNumber, Status, View};
-use pbft_protocol::agreement::{Alarm, Held, NonVotingReason, PeerProgress, Progress, RequestDelays, Retirement, Timer};
+use pbft_protocol::agreement::{
+    Alarm, Held, NonVotingReason, PeerProgress, Progress, ReadBarrier, RequestDelays, Retirement, Timer,
+};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -31,6 +33,7 @@ const MAX_REPLICAS: usize = 100;
 #[derive(Debug)]
 pub struct Shared {
     status: Mutex<ReplicaStatus>,
+    read_barrier: Mutex<Option<ReadBarrier>>,
     details: Mutex<Option<StatusDetails>>,
     evidence: Mutex<Vec<Evidence>>,
     past_evidence: Mutex<Vec<(Epoch, Evidence)>>,
@@ -107,6 +110,7 @@ impl Shared {
     pub fn new(roster: Arc<Roster>) -> Self {
         Self {
             status: Mutex::default(),
+            read_barrier: Mutex::default(),
             details: Mutex::default(),
             evidence: Mutex::default(),
             past_evidence: Mutex::default(),
@@ -128,6 +132,11 @@ impl Shared {
 
     pub fn status(&self) -> MutexGuard<'_, ReplicaStatus> {
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The core's barrier for unordered reads (R21).
+    pub fn read_barrier(&self) -> MutexGuard<'_, Option<ReadBarrier>> {
+        self.read_barrier.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn details(&self) -> MutexGuard<'_, Option<StatusDetails>> {

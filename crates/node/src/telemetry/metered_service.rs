@@ -1,7 +1,8 @@
 //! A service wrapper that separates the CPU time of hashing from that of execution.
 
 use crate::telemetry::cpu::thread_cpu;
-use pbft_protocol::service::{Context, RestoreError, Service, Snapshot, Usage};
+use pbft_message::Blobs;
+use pbft_protocol::service::{Context, Readout, RestoreError, Service, Snapshot, Usage};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -75,6 +76,10 @@ impl<S: Service> Service for Metered<S> {
 
     fn advance_clock(&mut self, clock: u64, time: u64) {
         self.service.advance_clock(clock, time);
+    }
+
+    fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout {
+        self.service.read(operations, max_result_bytes)
     }
 
     fn query(&self, question: &[u8]) -> Option<Vec<u8>> {

@@ -20,7 +20,7 @@
 //!
 //! # Terms
 //!
-//! R1 to R24 are the rules in `docs/protocol.md`. h and H are the low and high watermarks. With at most f faulty replicas, a
+//! R1 to R27 are the rules in `docs/protocol.md`. h and H are the low and high watermarks. With at most f faulty replicas, a
 //! *quorum* is 2f + 1 of 3f + 1, and a *weak quorum* is f + 1. A *body* is a batch's content, as opposed to its digest. The
 //! *frontier* is the sequence number up to which everything is committed locally.
 //!
@@ -62,6 +62,7 @@ pub use config::{Config, Limits, Timing};
 pub use effects::{Action, Durable, Effects, Event, JournalPosition, Persist, Unpersisted};
 pub use epoch::state::Retirement;
 pub use evidence::MAX_EVIDENCE_PER_KIND;
+pub use ordering::read_barrier::ReadBarrier;
 pub use reason::Reason;
 pub use record::{Record, RecoverError, VerifiedRecord, verify_records};
 pub use recovery::state::NonVotingReason;

@@ -2,6 +2,7 @@
 
 mod clock;
 mod epochs;
+mod reads;
 
 use super::checkpoints::Checkpoints;
 use super::client_chunk::ClientTableError;

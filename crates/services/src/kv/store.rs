@@ -1,6 +1,7 @@
 //! [`KeyValueStore`] and its implementation of the [`Service`] trait.
 
 mod commands;
+mod reads;
 mod work_budget;
 
 use super::bucket::framed_size;
@@ -13,8 +14,8 @@ use super::snapshot::{self, FrozenStore};
 use super::state::State;
 use super::table::{MAX_FILL_BYTES, Table};
 use super::{Command, KvError, KvResult, Operation, Query};
-use pbft_message::{ClientId, SequenceNumber, ServiceParameters, codec};
-use pbft_protocol::service::{Context, RestoreError, Service, Snapshot, Usage};
+use pbft_message::{Blobs, ClientId, SequenceNumber, ServiceParameters, codec};
+use pbft_protocol::service::{Context, Readout, RestoreError, Service, Snapshot, Usage};
 use std::sync::Arc;
 use work_budget::WorkBudget;
 
@@ -199,6 +200,10 @@ impl Service for KeyValueStore {
             Ok(Query::Usage) => Some(codec::encode(&self.usage())),
             _ => Some(Vec::new()),
         }
+    }
+
+    fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout {
+        self.read_all(operations, max_result_bytes)
     }
 
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {

@@ -8,6 +8,7 @@ mod history;
 mod leases;
 mod properties;
 mod quota;
+mod reads;
 mod version_2;
 
 use super::{KeyValueStore, KvResult, Operation};

@@ -19,11 +19,12 @@ pub enum Situation {
     RestartFromSnapshotOfLaterEpoch,
     FalseAttestation,
     ReceiptOfLaterEpoch,
+    StaleReadAnswer,
 }
 
 #[cfg(test)]
 impl Situation {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::VoidBatch,
         Self::SleptThroughTwoEpochs,
         Self::CrashBeforeHandOffIsDurable,
@@ -35,6 +36,7 @@ impl Situation {
         Self::RestartFromSnapshotOfLaterEpoch,
         Self::FalseAttestation,
         Self::ReceiptOfLaterEpoch,
+        Self::StaleReadAnswer,
     ];
 }
 

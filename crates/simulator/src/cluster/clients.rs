@@ -1,6 +1,7 @@
 //! The clients: they follow the chain, and carry requests and queries for the workload and the operators.
 
 use super::checks::Situation;
+use super::reads::OpenRead;
 use super::receipts::AwaitedReceipt;
 use super::workload::Workload;
 use super::world::{Event, World};
@@ -8,7 +9,7 @@ use crate::checks::Invariant;
 use crate::genesis::client_key;
 use crate::world::process::WALL_AT_START;
 use pbft_crypto::PublicKey;
-use pbft_message::{Authenticator, Blob, ClientMessage, ClusterOperation, ReplicaMessage, Timestamp};
+use pbft_message::{Authenticator, Blob, ClientMessage, ClusterOperation, ReadAnswer, ReplicaMessage, Timestamp};
 use pbft_protocol::session::{Completed, Session};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,6 +29,9 @@ pub struct Client {
     pub session: Session,
     pub in_flight: BTreeMap<Timestamp, Sent>,
     pub receipt: Option<AwaitedReceipt>,
+    pub read: Option<OpenRead>,
+    pub reads_sent: u64,
+    pub has_read_when_healed: bool,
     /// The number of its changes that took effect.
     pub applied: u64,
     /// The lead of its wall clock over simulated time.
@@ -37,7 +41,16 @@ pub struct Client {
 impl Client {
     pub fn new(id: u32, authenticator: &Authenticator) -> Self {
         let session = Session::new(authenticator.clone(), client_key(id));
-        Self { session, in_flight: BTreeMap::new(), receipt: None, applied: 0, clock_offset: Duration::ZERO }
+        Self {
+            session,
+            in_flight: BTreeMap::new(),
+            receipt: None,
+            read: None,
+            reads_sent: 0,
+            has_read_when_healed: false,
+            applied: 0,
+            clock_offset: Duration::ZERO,
+        }
     }
 }
 
@@ -47,6 +60,7 @@ impl<W: Workload> World<W> {
         for index in 0..self.clients.len() {
             self.follow_chain(index);
             self.ask_for_attestations(index);
+            self.tend_reads(index);
             W::tend_client(self, index);
         }
     }
@@ -113,7 +127,9 @@ impl<W: Workload> World<W> {
             ReplicaMessage::Replies(replies) => replies.first().map(|reply| reply.client),
             ReplicaMessage::Refused { client, .. } => Some(*client),
             ReplicaMessage::Attestation { attestation, .. } => Some(attestation.client),
-            ReplicaMessage::ServiceAnswer { query, .. } => Some(self.clients[(query >> 32) as usize].session.client()),
+            ReplicaMessage::ServiceAnswer { query, .. } | ReplicaMessage::Read(ReadAnswer { nonce: query, .. }) => {
+                Some(self.clients[(query >> 32) as usize].session.client())
+            }
             _ => None,
         };
         if let Some(client) = self.clients.iter().position(|client| Some(client.session.client()) == name) {
@@ -126,6 +142,7 @@ impl<W: Workload> World<W> {
         let Some(replica) = session.chain().head().replica_with(from) else { return };
         match message {
             ReplicaMessage::ServiceAnswer { query, answer } => W::on_answer(self, index, replica, query as u32, &answer),
+            ReplicaMessage::Read(answer) => self.on_read_answer(index, replica, &answer),
             ReplicaMessage::Attestation { attestation, .. } => self.on_attestation(index, attestation),
             message => {
                 session.handle_message(self.now, replica, message);

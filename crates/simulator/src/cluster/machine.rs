@@ -19,7 +19,7 @@ use pbft_protocol::agreement::{Config, Limits, Replica, Retirement, Timing, veri
 use pbft_protocol::service::Service;
 use pbft_protocol::{Now, Outbound};
 use pbft_random::Rng;
-use pbft_replica::{Attester, Execution, ExecutorCommand, JournalWriter, Recovered, ServiceQueries, Throttle, recover_with};
+use pbft_replica::{Attester, Execution, ExecutorCommand, JournalWriter, Reads, Recovered, ServiceQueries, Throttle, recover_with};
 use pbft_storage::{Identity, Journal, Snapshots};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -66,6 +66,7 @@ pub struct Running<S: Service> {
     /// The waiting service queries, by client.
     queries: ServiceQueries<usize>,
     attester: Attester<usize>,
+    reads: Reads<usize>,
     /// The time at which its next clock report is due.
     report_at: Option<Duration>,
     outbound: Option<Outbound>,
@@ -181,6 +182,7 @@ impl<W: Workload> World<W> {
             snapshots,
             throttle: Throttle::default(),
             queries: ServiceQueries::default(),
+            reads: Reads::default(),
             attester: Attester::new(machine.secret.clone()),
             report_at: None,
             witnesses: BTreeSet::new(),

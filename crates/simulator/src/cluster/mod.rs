@@ -10,6 +10,7 @@ mod clients;
 mod lie;
 mod machine;
 mod operator;
+mod reads;
 mod receipts;
 mod workload;
 mod world;

@@ -26,6 +26,15 @@ pub trait Workload: Sized {
     /// Handles a replica's answer to [`World::send_query`].
     fn on_answer(_world: &mut World<Self>, _client: usize, _from: ReplicaId, _query: u32, _answer: &[u8]) {}
 
+    /// An operation for an unordered read (R21).
+    fn draw_read(rng: &mut Rng) -> Vec<u8>;
+
+    /// The highest revision of the service that any replica has reached.
+    fn revision(&self) -> u64;
+
+    /// Whether an unordered read gives `result` at this revision.
+    fn is_result(&self, operation: &[u8], result: &[u8], revision: u64) -> bool;
+
     /// Follows each step of an executor. `batch` is set if it has executed one. Liars too execute only committed batches.
     fn on_executor_step(_world: &mut World<Self>, _batch: Option<SequenceNumber>) {}
 

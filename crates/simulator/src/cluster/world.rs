@@ -10,7 +10,7 @@ use crate::run::Outcome;
 use crate::world::trace::Trace;
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    Authenticator, Blob, ClientId, Genesis, Parameters, ReplicaMessage, Request, ServiceParameters, Signed, Timestamp,
+    Authenticator, Blob, ClientId, Genesis, Parameters, Read, ReplicaMessage, Request, ServiceParameters, Signed, Timestamp,
 };
 use pbft_random::Rng;
 use std::collections::BTreeMap;
@@ -46,6 +46,11 @@ pub enum Event {
         client: usize,
         query: u64,
         question: Blob,
+    },
+    Read {
+        to: PublicKey,
+        client: usize,
+        read: Read,
     },
     Attest {
         to: PublicKey,
@@ -189,6 +194,9 @@ impl<W: Workload> World<W> {
         if let Some(client) = self.clients.iter().position(|client| !client.in_flight.is_empty() || client.receipt.is_some()) {
             return Some((Invariant::RequestsAreAnswered, format!("client {client} still waits")));
         }
+        if let Some(client) = self.clients.iter().position(|client| !client.has_read_when_healed) {
+            return Some((Invariant::RequestsAreAnswered, format!("no unordered read of client {client} succeeds")));
+        }
         if let Some(unfinished) = W::unfinished(self) {
             return Some(unfinished);
         }
@@ -257,6 +265,7 @@ impl<W: Workload> World<W> {
             Event::Frame { from, to, bytes } => self.on_frame(from, to, &bytes),
             Event::Request { to, request } => self.on_request(to, request),
             Event::Query { to, client, query, question } => self.on_query(to, client, query, question),
+            Event::Read { to, client, read } => self.on_read(to, client, read),
             Event::Attest { to, client, request } => self.on_attest(to, client, request),
             Event::Reply { from, client, message } => self.on_reply(from, client, *message),
             Event::Journal { machine, incarnation } if self.machines[machine].incarnation == incarnation => {

@@ -1,6 +1,6 @@
 //! The workload of the membership runs: clients increment a counter and check their results.
 
-use super::service::{Counter, INCREMENT};
+use super::service::{Counter, INCREMENT, read_result};
 use crate::checks::Invariant;
 use crate::cluster::{Lie, Workload, World};
 use pbft_byzantine::Strategy;
@@ -8,6 +8,8 @@ use pbft_message::{SequenceNumber, Timestamp, codec};
 use pbft_protocol::session::Accepted;
 use pbft_random::Rng;
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The requests that each client sends after the faults have stopped.
 const FINAL_REQUESTS: u32 = 2;
@@ -23,6 +25,8 @@ const STRATEGIES: [Strategy; 8] = [
 ];
 
 pub struct Increments {
+    /// The highest count that any replica has reached.
+    highest: Arc<AtomicU64>,
     /// For each increment in flight, the highest count that any client had seen when it was sent.
     seen: BTreeMap<(usize, Timestamp), u64>,
     /// The count, sequence number and service version in each result.
@@ -33,7 +37,7 @@ pub struct Increments {
 
 impl Increments {
     pub fn new(clients: usize) -> Self {
-        Self { seen: BTreeMap::new(), results: Vec::new(), final_requests: vec![FINAL_REQUESTS; clients] }
+        Self { highest: Arc::default(), seen: BTreeMap::new(), results: Vec::new(), final_requests: vec![FINAL_REQUESTS; clients] }
     }
 
     /// Checks that the increments returned 1, 2, 3 and so on, each under the service version of its epoch.
@@ -51,7 +55,7 @@ impl Workload for Increments {
     type Service = Counter;
 
     fn service(&self) -> Counter {
-        Counter::default()
+        Counter::new(self.highest.clone())
     }
 
     fn draw_lie(rng: &mut Rng) -> Lie {
@@ -76,6 +80,18 @@ impl Workload for Increments {
         let (count, version): (u64, u32) = codec::decode(&accepted.results[0]).unwrap_or_default();
         world.checks.expect(count > seen, Invariant::Linearizable, || format!("client {client} got {count} after {seen}"));
         world.workload.results.push((count, accepted.sequence, version));
+    }
+
+    fn draw_read(_: &mut Rng) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn revision(&self) -> u64 {
+        self.highest.load(Ordering::Relaxed)
+    }
+
+    fn is_result(&self, _: &[u8], result: &[u8], revision: u64) -> bool {
+        result == read_result(revision)
     }
 
     fn unfinished(world: &World<Self>) -> Option<(Invariant, String)> {

@@ -20,6 +20,12 @@ pub fn draw(rng: &mut Rng, revision: u64, last_lease: LeaseId) -> Command {
     }
 }
 
+/// Draws a read of current entries.
+pub fn draw_read(rng: &mut Rng) -> Command {
+    let group = rng.pick(&['a', 'b', 'c']);
+    Range::new(keys(rng, group)).into()
+}
+
 /// A transaction with a nested one. No branch changes a group of keys twice.
 fn transaction(rng: &mut Rng, near: u64, lease: LeaseId) -> Command {
     let read = Action::Range(Range::new(KeyRange::prefix("data/")));

@@ -14,7 +14,7 @@ use crate::genesis::client_entry;
 use pbft_message::{Blob, ReplicaId, SequenceNumber, ServiceParameters, Timestamp, codec};
 use pbft_protocol::session::Accepted;
 use pbft_random::Rng;
-use pbft_services::kv::{Command, KeyValueStore, LeaseId, Query, Response, StoreError};
+use pbft_services::kv::{Action, ActionResult, Command, KeyValueStore, LeaseId, Query, Response, ResponseBody, StoreError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -136,6 +136,20 @@ impl Workload for Gateways {
             deleted.extend(events.filter(|event| is_for_feed && event.entry.is_none()).map(|event| event.key));
         });
         world.report(delivered);
+    }
+
+    fn draw_read(rng: &mut Rng) -> Vec<u8> {
+        commands::draw_read(rng).encode()
+    }
+
+    fn revision(&self) -> u64 {
+        self.oracle.model.revision()
+    }
+
+    fn is_result(&self, operation: &[u8], result: &[u8], revision: u64) -> bool {
+        let Some(Command::Action(Action::Range(range))) = Command::decode(operation) else { unreachable!("every read is a range") };
+        let Ok(Response { body: ResponseBody::Actions(results), .. }) = Response::decode(result) else { return false };
+        matches!(results.as_slice(), [ActionResult::Range(read)] if read.entries == self.oracle.model.entries(&range.keys, revision))
     }
 
     fn on_executor_step(world: &mut World<Self>, batch: Option<SequenceNumber>) {

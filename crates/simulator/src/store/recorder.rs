@@ -1,7 +1,7 @@
 //! The real store, wrapped so that the oracle learns of each command and each expiry in the order of execution.
 
-use pbft_message::{ClientId, SequenceNumber, codec};
-use pbft_protocol::service::{Context, RestoreError, Service, Snapshot, Usage};
+use pbft_message::{Blobs, ClientId, SequenceNumber, codec};
+use pbft_protocol::service::{Context, Readout, RestoreError, Service, Snapshot, Usage};
 use pbft_services::kv::{Command, Cursor, EventPage, KeyValueStore, LeaseId, Query, Response, ResponseBody};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -88,6 +88,10 @@ impl Service for Recorder {
 
     fn next_deadline(&self) -> Option<u64> {
         self.store.next_deadline()
+    }
+
+    fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout {
+        self.store.read(operations, max_result_bytes)
     }
 
     fn query(&self, question: &[u8]) -> Option<Vec<u8>> {

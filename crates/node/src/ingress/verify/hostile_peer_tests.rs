@@ -95,6 +95,7 @@ impl Fixture {
         let ((core_replicas, core), (core_clients, _clients), (executor, questions)) = (bounded(4096), bounded(4096), bounded(64));
         let ingress = Ingress {
             service_queries: crossbeam_channel::bounded(1).0,
+            reads: crossbeam_channel::bounded(1).0,
             attestation_queries: crossbeam_channel::bounded(1).0,
             authenticator,
             relays: Authenticator::with_memory(genesis.clone(), 1000),

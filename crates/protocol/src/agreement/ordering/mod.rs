@@ -5,4 +5,5 @@ mod idle;
 pub(super) mod log;
 mod normal_case;
 mod propose;
+pub(super) mod read_barrier;
 pub(super) mod state;

@@ -101,6 +101,19 @@ pub struct LeaseInfo {
 }
 
 impl Response {
+    /// The response to a read, with `revision` as the store's revision. An unordered read reports that separately (R21).
+    #[must_use]
+    pub fn at_revision(mut self, revision: u64) -> Self {
+        if let ResponseBody::Actions(results) = &mut self.body {
+            for result in results {
+                if let ActionResult::Range(range) = result {
+                    range.revision = revision;
+                }
+            }
+        }
+        Self { revision, ..self }
+    }
+
     /// Decodes the result of a command.
     pub fn decode(bytes: &[u8]) -> Result<Self, StoreError> {
         if bytes.is_empty() {

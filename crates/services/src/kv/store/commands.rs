@@ -8,7 +8,7 @@ use pbft_message::Blob;
 use pbft_protocol::service::Context;
 
 /// An upper bound on the encoded size of a response without its lists.
-const RESPONSE_BYTES: usize = 80;
+pub(super) const RESPONSE_BYTES: usize = 80;
 
 impl KeyValueStore {
     /// Runs a command. A response has at most `context.max_result_bytes` bytes.

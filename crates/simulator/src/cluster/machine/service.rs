@@ -1,12 +1,13 @@
-//! Reports the clock (R25) and answers the clients' queries (R26, R27), as the daemon's executor thread does.
+//! Reports the clock (R25) and answers the clients' queries (R21, R26, R27), as the daemon's executor thread does.
 
 use crate::cluster::lie::ClockReports;
 use crate::cluster::workload::Workload;
 use crate::cluster::world::World;
+use crate::genesis::client_entry;
 use pbft_crypto::PublicKey;
-use pbft_message::{Blob, ClientId, Request, Signed, Timestamp};
+use pbft_message::{Blob, ClientId, Read, ReplicaMessage, Request, Signed, Timestamp};
 use pbft_protocol::{Now, Traffic};
-use pbft_replica::{AttestationQuery, ServiceQuery};
+use pbft_replica::{ArrivedRead, AttestationQuery, ServiceQuery};
 use std::time::Duration;
 
 impl<W: Workload> World<W> {
@@ -14,6 +15,14 @@ impl<W: Workload> World<W> {
         let Some(index) = self.reachable(to) else { return };
         let Some(running) = &mut self.machines[index].running else { return };
         running.queries.push(self.now, ServiceQuery { asker, query, question });
+        self.answer_queries(index);
+    }
+
+    pub fn on_read(&mut self, to: PublicKey, client: usize, read: Read) {
+        let Some(index) = self.reachable(to) else { return };
+        let Some(running) = &mut self.machines[index].running else { return };
+        let Some(barrier) = running.replica.read_barrier() else { return };
+        running.reads.push(self.now, client, ArrivedRead { read, peer: client_entry(client as u32).transport_key, barrier });
         self.answer_queries(index);
     }
 
@@ -29,6 +38,12 @@ impl<W: Workload> World<W> {
     }
 
     pub(super) fn answer_queries(&mut self, index: usize) {
+        while let Some(running) = &mut self.machines[index].running
+            && let Some((_, answer)) = running.reads.poll(self.now, &running.execution)
+        {
+            let chain = running.executor_chain.clone();
+            self.intercept(index, &chain, Traffic::Answering { message: Box::new(ReplicaMessage::Read(answer)) });
+        }
         while let Some(running) = &mut self.machines[index].running
             && running.queries.has_unasked(running.execution.executed())
         {

@@ -1,0 +1,175 @@
+//! Joins waiting reads into READ messages, and settles each from the replicas' answers (R21).
+
+use pbft_message::{Blob, Blobs, ClientId, Configuration, MAX_READ_BYTES, Read, ReadAnswer, ReplicaId};
+use pbft_protocol::session::ReadTally;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// The most READ messages in flight. Later reads wait, and then share a message.
+const MAX_IN_FLIGHT: usize = 4;
+/// The encoding overhead of an operation, and that of their list.
+const LENGTH_BYTES: usize = 8;
+/// Once a quorum has answered, the others get as long again, but at least this time.
+const MIN_GRACE: Duration = Duration::from_millis(2);
+
+/// One operation and the channel to its caller. Dropping it tells the caller to order the operation.
+pub(crate) struct PendingRead {
+    pub operation: Blob,
+    pub needs_revision: bool,
+    /// Receives the result, and the revision or 0.
+    pub done: oneshot::Sender<(Blob, u64)>,
+}
+
+/// A READ message in flight.
+struct Flight {
+    tally: ReadTally,
+    /// The unsettled reads, with their places in the message.
+    reads: Vec<(usize, PendingRead)>,
+    /// The number of replicas that were asked, and of those that make a quorum.
+    asked: usize,
+    quorum: usize,
+    sent_at: Duration,
+    deadline: Duration,
+}
+
+#[derive(Default)]
+pub(crate) struct Reads {
+    queued: VecDeque<PendingRead>,
+    in_flight: BTreeMap<u64, Flight>,
+    last_nonce: u64,
+}
+
+impl Reads {
+    pub fn push(&mut self, read: PendingRead) {
+        if cost(&read) <= MAX_READ_BYTES - LENGTH_BYTES {
+            self.queued.push_back(read);
+        }
+    }
+
+    pub fn is_due(&self) -> bool {
+        !self.queued.is_empty() && self.in_flight.len() < MAX_IN_FLIGHT
+    }
+
+    /// The next message for the `asked` replicas that can be reached. If they are no quorum, the waiting reads are ordered.
+    pub fn next_message(
+        &mut self,
+        client: ClientId,
+        configuration: &Configuration,
+        asked: usize,
+        (now, timeout): (Duration, Duration),
+    ) -> Option<Read> {
+        let quorum = configuration.amended().quorum();
+        if asked < quorum {
+            self.queued.clear();
+            return None;
+        }
+        let (mut reads, mut bytes) = (Vec::new(), LENGTH_BYTES);
+        while let Some(read) = self.queued.pop_front_if(|read| bytes.saturating_add(cost(read)) <= MAX_READ_BYTES) {
+            bytes = bytes.saturating_add(cost(&read));
+            reads.push((reads.len(), read));
+        }
+        let operations = Blobs::new(&reads.iter().map(|(_, read)| &read.operation).collect::<Vec<_>>());
+        let (tally, deadline) = (ReadTally::new(configuration, reads.len()), now.saturating_add(timeout));
+        self.last_nonce = self.last_nonce.wrapping_add(1);
+        self.in_flight.insert(self.last_nonce, Flight { tally, reads, asked, quorum, sent_at: now, deadline });
+        Some(Read { nonce: self.last_nonce, client, operations })
+    }
+
+    pub fn handle_answer(&mut self, now: Duration, from: ReplicaId, answer: &ReadAnswer) {
+        let Some(flight) = self.in_flight.get_mut(&answer.nonce) else { return };
+        flight.tally.add(from, answer);
+        if flight.tally.answered() < flight.quorum {
+            return;
+        }
+        flight.settle();
+        // Do not wait long for a replica that may be faulty.
+        flight.deadline = flight.deadline.min(now.saturating_add(now.saturating_sub(flight.sent_at).max(MIN_GRACE)));
+        if flight.reads.is_empty() || flight.tally.answered() >= flight.asked {
+            self.in_flight.remove(&answer.nonce);
+        }
+    }
+
+    pub fn poll_timeout(&self) -> Option<Duration> {
+        self.in_flight.values().map(|flight| flight.deadline).min()
+    }
+
+    pub fn handle_timeout(&mut self, now: Duration) {
+        self.in_flight.retain(|_, flight| flight.deadline > now);
+    }
+
+    /// Gives up the reads in flight, whose answers carry the ids of an epoch that has ended.
+    pub fn abandon(&mut self) {
+        self.in_flight.clear();
+    }
+}
+
+impl Flight {
+    fn settle(&mut self) {
+        for (place, read) in std::mem::take(&mut self.reads) {
+            let accepted = match read.needs_revision {
+                true => self.tally.result_with_revision(place),
+                false => self.tally.result(place).map(|result| (result, 0)),
+            };
+            match accepted {
+                Some((result, revision)) => _ = read.done.send((result.clone(), revision)),
+                None => self.reads.push((place, read)),
+            }
+        }
+    }
+}
+
+fn cost(read: &PendingRead) -> usize {
+    read.operation.len().saturating_add(LENGTH_BYTES)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::cluster::{client_keys, genesis};
+    use pbft_message::Epoch;
+    use tokio::sync::oneshot::error::TryRecvError;
+
+    const TIMEOUT: Duration = Duration::from_millis(100);
+
+    fn push(reads: &mut Reads, bytes: usize) -> oneshot::Receiver<(Blob, u64)> {
+        let (done, result) = oneshot::channel();
+        reads.push(PendingRead { operation: vec![0; bytes].into(), needs_revision: false, done });
+        result
+    }
+
+    fn send(reads: &mut Reads, asked: usize) -> Option<usize> {
+        let (client, configuration) = (ClientId(client_keys()[0].public()), Configuration::of_genesis(genesis(4)));
+        reads.next_message(client, &configuration, asked, (Duration::ZERO, TIMEOUT)).map(|read| read.operations.len())
+    }
+
+    fn answer(reads: &mut Reads, from: u32, results: &[&str]) {
+        let answer = ReadAnswer { nonce: 1, epoch: Epoch(0), revision: 1, results: Blobs::new(results) };
+        reads.handle_answer(Duration::from_millis(5), ReplicaId(from), &answer);
+    }
+
+    #[test]
+    fn r21_a_mismatch_waits_briefly_for_the_last_replica_and_spoils_only_its_own_read() {
+        let mut reads = Reads::default();
+        let [mut first, mut second] = [1, 1].map(|bytes| push(&mut reads, bytes));
+        assert_eq!(send(&mut reads, 4), Some(2));
+        [0, 1].into_iter().for_each(|from| answer(&mut reads, from, &["a", "b"]));
+        assert_eq!((first.try_recv(), reads.poll_timeout()), (Err(TryRecvError::Empty), Some(TIMEOUT)));
+        answer(&mut reads, 2, &["a", "c"]);
+        assert_eq!((first.try_recv(), second.try_recv()), (Ok((b"a".as_slice().into(), 0)), Err(TryRecvError::Empty)));
+        assert_eq!(reads.poll_timeout(), Some(Duration::from_millis(10)));
+        reads.handle_timeout(Duration::from_millis(10));
+        assert_eq!((second.try_recv(), reads.poll_timeout()), (Err(TryRecvError::Closed), None));
+    }
+
+    #[test]
+    fn r21_reads_are_ordered_at_once_if_too_large_or_without_a_quorum_and_messages_are_bounded() {
+        let mut reads = Reads::default();
+        assert_eq!(push(&mut reads, MAX_READ_BYTES).try_recv(), Err(TryRecvError::Closed));
+        let mut result = push(&mut reads, 1);
+        assert_eq!((send(&mut reads, 2), result.try_recv()), (None, Err(TryRecvError::Closed)));
+        let _results: Vec<_> = (0..20).map(|_| push(&mut reads, 5000)).collect();
+        let sent: Vec<_> = std::iter::from_fn(|| reads.is_due().then(|| send(&mut reads, 3)).flatten()).collect();
+        assert_eq!(sent, [3; MAX_IN_FLIGHT]);
+    }
+}

@@ -1,0 +1,32 @@
+//! Answers unordered reads from the executed state (R21).
+
+use super::Executor;
+use crate::agreement::ReadBarrier;
+use crate::service::{Readout, Service};
+use pbft_crypto::PublicKey;
+use pbft_message::{Blobs, ClientStatus, Read, ReadAnswer};
+
+impl<S: Service> Executor<S> {
+    /// Whether the state is fresh enough for a read with this barrier. At the end of its epoch it never is, because the next
+    /// epoch may have gone on without this replica.
+    pub fn has_passed(&self, barrier: ReadBarrier) -> bool {
+        self.configuration().epoch() == barrier.epoch() && self.executed >= barrier.sequence() && !self.has_ended_epoch()
+    }
+
+    /// Answers a read that arrived on a connection of the transport key `peer`, or returns `None` if the barrier is not passed.
+    /// The answer has no results unless that key is an authorised client's.
+    pub fn read(&self, read: &Read, peer: PublicKey, barrier: ReadBarrier) -> Option<ReadAnswer> {
+        if !self.has_passed(barrier) {
+            return None;
+        }
+        let is_client =
+            matches!(self.clients.status(read.client), Some(ClientStatus::Client { transport_key, .. }) if transport_key == peer);
+        let limit = self.genesis.service.max_result_bytes;
+        let Readout { revision, mut results } =
+            if is_client { self.service.read(&read.operations, limit) } else { Readout::default() };
+        if results.iter().map(Vec::len).sum::<usize>() > limit {
+            results.clear();
+        }
+        Some(ReadAnswer { nonce: read.nonce, epoch: barrier.epoch(), revision, results: Blobs::new(&results) })
+    }
+}

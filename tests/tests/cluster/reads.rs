@@ -1,0 +1,65 @@
+//! Unordered reads against real replicas (R21).
+
+use crate::{NEVER, plan_with_timeout, replica};
+use pbft_client::Client;
+use pbft_message::Blob;
+use pbft_services::kv::{KvResult, Operation, StepResult};
+use pbft_tests::{Network, Plan, eventually};
+
+fn value(result: &Blob) -> u64 {
+    let Ok(KvResult::Step(StepResult::Get { entry: Some(entry), .. })) = KvResult::decode(result) else { panic!("{result:?}") };
+    u64::from_le_bytes((*entry.value).try_into().unwrap())
+}
+
+async fn put(client: &Client, number: u64) {
+    client.operation(Operation::put("key", number.to_le_bytes()).encode()).await.unwrap();
+}
+
+/// The value and the revision, once a read succeeds without ordering.
+async fn read_unordered(client: &Client) -> (u64, u64) {
+    let read = async || client.try_read_with_revision(Operation::get("key").encode()).await;
+    let (result, revision) = eventually("an unordered read succeeds", read).await;
+    (value(&result), revision)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r21_reads_are_not_ordered_and_need_a_quorum_and_a_client() {
+    let mut network = Network::started(&plan_with_timeout(NEVER)).await;
+    let (writer, reader) = (network.client(0), network.client(1));
+    put(&writer, 7).await;
+    for _ in 0..20 {
+        assert_eq!(read_unordered(&reader).await, (7, 2));
+    }
+    let has_read = |metrics: &pbft_tests::Samples| metrics.of("pbft_unordered_reads_total") > 0.0;
+    let metrics = network.wait_for_metrics(replica(0), "it has answered reads", has_read).await;
+    assert_eq!(metrics.of("pbft_requests_executed_total"), 1.0);
+
+    let write = Operation::put("key", 8_u64.to_le_bytes()).encode();
+    assert_eq!(reader.try_read_with_revision(write).await, None);
+    let operator = Client::open(network.operator_home()).unwrap();
+    eventually("the operator is connected", async || (operator.connected().len() == 4).then_some(())).await;
+    assert_eq!(operator.try_read_with_revision(Operation::get("key").encode()).await, None);
+
+    network.kill(replica(3));
+    assert_eq!(read_unordered(&reader).await, (7, 2));
+    network.kill(replica(2));
+    assert_eq!(reader.try_read_with_revision(Operation::get("key").encode()).await, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r21_a_read_sees_every_completed_write_despite_a_liar_and_a_lagging_replica() {
+    let mut network = Network::new(&Plan::of(4)).await;
+    network.others(replica(3)).into_iter().for_each(|id| network.start(id));
+    network.start_byzantine(replica(3), "wrong-replier");
+    let (writer, reader) = (network.client(0), network.client(1));
+    for number in 1..=60 {
+        match number % 20 {
+            5 => network.pause(replica(2)),
+            10 => network.resume(replica(2)),
+            _ => {}
+        }
+        put(&writer, number).await;
+        assert_eq!(value(&reader.read(Operation::get("key").encode()).await.unwrap()), number);
+    }
+    assert_eq!(read_unordered(&reader).await, (60, 61));
+}
