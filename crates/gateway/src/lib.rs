@@ -18,6 +18,7 @@
 
 mod api;
 mod errors;
+mod etcd_client;
 pub mod import;
 mod limits;
 mod metrics;
@@ -27,6 +28,7 @@ mod server;
 mod transport;
 mod watch;
 
+pub use etcd_client::EtcdClient;
 pub use pem::PemError;
 pub use server::{BindError, Gateway, GatewayConfig, TlsFiles};
 

@@ -3,11 +3,11 @@
 use super::meter::{Meter, Readings};
 use super::operations::Operations;
 use super::schedule::{self, Schedule};
+use super::submitter::Submitter;
 use super::worker::Worker;
-use super::workload::{Grouping, Workload};
+use super::workload::Workload;
 use crate::failure::Failure;
 use crate::testnet::Service;
-use pbft_client::Client;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -23,18 +23,13 @@ pub struct Load {
     operations: u64,
 }
 
-/// The client API through which a worker submits operations.
-enum Submitter {
-    /// Requests with a fixed number of operations.
-    Requests { client: Client, operations: usize },
-    /// Single operations, which the client library groups into requests.
-    Operations { client: Client },
-}
-
 impl Load {
     /// Starts enough workers to keep the workload's operations in flight for each client.
-    pub fn start(clients: &[Client], service: Service, workload: &Workload) -> Result<Self, Failure> {
-        let source = Arc::new(Operations::new(service, workload.payload, workload.keys));
+    pub async fn start(clients: Vec<Submitter>, service: Service, workload: &Workload) -> Result<Self, Failure> {
+        let source = Arc::new(Operations::new(service, workload.payload, workload.keys, workload.reads_percent));
+        if let Some(client) = clients.first().filter(|_| workload.reads_percent > 0) {
+            client.fill(&source, workload).await?;
+        }
         let (workers, operations) = workload.workers();
         let schedules = match workload.rate {
             Some(rate) => schedule::start(rate / operations as f64, clients.len())?,
@@ -47,12 +42,7 @@ impl Load {
             schedules,
             operations: operations as u64,
         };
-        for (index, client) in clients.iter().enumerate() {
-            let client = client.clone();
-            let submitter = Arc::new(match workload.grouping {
-                Grouping::Fixed(_) => Submitter::Requests { client, operations },
-                Grouping::Auto => Submitter::Operations { client },
-            });
+        for (index, submitter) in clients.into_iter().map(Arc::new).enumerate() {
             let meter = Arc::new(Meter::new()?);
             for _ in 0..workers {
                 let worker =
@@ -99,18 +89,5 @@ impl Load {
 }
 
 async fn submit(submitter: Arc<Submitter>, source: Arc<Operations>) -> Result<(), &'static str> {
-    let (count, answer) = match &*submitter {
-        Submitter::Requests { client, operations } => {
-            let request = (0..*operations).map(|_| source.next()).collect();
-            let answer = client.request(request).await;
-            (*operations, answer.map(|accepted| accepted.results).map_err(|error| error.name()))
-        }
-        Submitter::Operations { client } => {
-            let answer = client.operation(source.next()).await;
-            (1, answer.map(|executed| vec![executed.result]).map_err(|error| error.name()))
-        }
-    };
-    let results = answer?;
-    let valid = results.len() == count && results.iter().all(|result| source.is_valid_result(result));
-    if valid { Ok(()) } else { Err("UnexpectedResult") }
+    submitter.submit(source.next(), &source).await
 }

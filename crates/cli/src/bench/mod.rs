@@ -1,13 +1,14 @@
 //! The implementation of `pbft bench`: puts a cluster under load and reports throughput, latency and cost per operation.
 //!
-//! - `run` drives one measurement.
+//! - `run` drives one measurement, and `etcd` one through etcd's API.
 //! - `target`, `folder` and `timers` start a cluster or connect to one.
-//! - `workload` and `operations` define the load; `load`, `worker` and `schedule` generate it.
+//! - `workload` and `operations` define the load; `load`, `worker`, `submitter` and `schedule` generate it.
 //! - `meter`, `process` and `metrics` collect data from the clients, the operating system and the replicas.
 //! - `floor`, `machine` and `quic` measure the machine's raw speed.
 //! - `report` computes the figures and `show` prints them; `sweep` and `plot` do so for a series of load levels.
 //! - `traffic` has the figures of emulated links, and `wide_area` measures a table of them.
 
+mod etcd;
 mod floor;
 mod folder;
 mod load;
@@ -22,6 +23,7 @@ mod report;
 mod run;
 mod schedule;
 mod show;
+mod submitter;
 mod sweep;
 mod target;
 mod timers;
@@ -30,6 +32,7 @@ mod wide_area;
 mod worker;
 mod workload;
 
+pub use etcd::EtcdReport;
 pub use folder::Durability;
 pub use machine::Machine;
 pub use plot::PLOT;

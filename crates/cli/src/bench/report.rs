@@ -25,6 +25,7 @@ pub struct Report {
     pub ops_per_request: Grouping,
     pub payload_bytes: usize,
     pub keys: u64,
+    pub reads_percent: u8,
     pub service: &'static str,
     /// The storage of the replicas' homes, if known.
     pub durability: Option<Durability>,
@@ -144,6 +145,8 @@ impl Report {
         let requests = measured.progress(|report| report.requests_executed);
         let batches = measured.progress(|report| report.executed.0);
         let mean_ops_per_request = match workload.grouping {
+            // Unordered reads are not requests, and have no signature floor.
+            _ if workload.reads_percent > 0 => None,
             Grouping::Fixed(count) => Some(count.get() as f64),
             Grouping::Auto => requests.and_then(|requests| ratio(per_op.operations, requests)),
         };
@@ -162,6 +165,7 @@ impl Report {
             ops_per_request: workload.grouping,
             payload_bytes: workload.payload,
             keys: workload.keys,
+            reads_percent: workload.reads_percent,
             service: target.service.name(),
             durability: target.durability,
             rate: workload.rate,
@@ -197,7 +201,7 @@ impl Report {
 }
 
 impl Latency {
-    fn of(latency: &Histogram<u64>) -> Option<Self> {
+    pub fn of(latency: &Histogram<u64>) -> Option<Self> {
         let millis = |micros: u64| rounded(micros as f64 / 1e3);
         let at = |quantile| millis(latency.value_at_quantile(quantile));
         (!latency.is_empty()).then(|| Self {

@@ -6,6 +6,7 @@ use super::meter::Readings;
 use super::metrics::Metrics;
 use super::process::ResourceUsage;
 use super::report::Report;
+use super::submitter::Submitter;
 use super::target::Target;
 use super::workload::Workload;
 use crate::failure::Failure;
@@ -71,7 +72,8 @@ pub async fn run(target: &mut Target, workload: &Workload, times: Times, progres
         true => Some(signatures(target, workload, progress).await?),
         false => None,
     };
-    let load = Load::start(&target.clients, target.service, workload)?;
+    let clients = target.clients.iter().map(|client| Submitter::native(client.clone(), workload.grouping));
+    let load = Load::start(clients.collect(), target.service, workload).await?;
     wait(&load, "warming up", times.warmup, progress).await;
     let before = Sample::now(target).await;
     load.take()?;
@@ -113,7 +115,7 @@ async fn signatures(target: &Target, workload: &Workload, progress: &Progress) -
 }
 
 /// Waits for `time` while showing the current throughput.
-async fn wait(load: &Load, phase: &str, time: Duration, progress: &Progress) {
+pub async fn wait(load: &Load, phase: &str, time: Duration, progress: &Progress) {
     let started = Instant::now();
     progress.set_message(phase);
     while let Some(left) = time.checked_sub(started.elapsed()).filter(|left| !left.is_zero()) {

@@ -49,18 +49,17 @@ impl Report {
         };
         let rate = self.rate.map(|rate| format!(", scheduled at {rate}/s")).unwrap_or_default();
         let timeout = self.base_timeout_ms.map(|time| format!(" with a timeout of {time} ms")).unwrap_or_default();
+        let reads = if self.reads_percent > 0 { format!(", {} % reads", self.reads_percent) } else { String::new() };
         let disk = if self.durability == Some(Durability::Memory) { ", no disk" } else { "" };
         format!(
             "{replicas} replicas{timeout}{disk}, service {service}; {clients} x {in_flight} operations of {payload_bytes} bytes \
-             in flight{rate}, operations per request: {grouping}; {duration_s:.1} s"
+             in flight{rate}{reads}, operations per request: {grouping}; {duration_s:.1} s"
         )
     }
 
     fn rows(&self) -> Vec<[String; 2]> {
         let cpu = &self.cpu_us_per_op;
-        let latency = self.latency_ms.map_or("-".to_owned(), |Latency { p50, p90, p99, p999, max, .. }| {
-            named([("p50", Some(p50)), ("p90", Some(p90)), ("p99", Some(p99)), ("p99.9", Some(p999)), ("max", Some(max))])
-        });
+        let latency = percentiles(self.latency_ms);
         let signatures = self.floor.map_or("-".to_owned(), |Floor { signatures: cost, .. }| {
             let times = named([("sign", Some(cost.sign_us)), ("verify", Some(cost.verify_us))]);
             format!("{times} (batch size: {}, keys: {})", cost.batch, cost.keys)
@@ -105,6 +104,12 @@ impl ReplicaUsage {
         let threads: Vec<String> = threads.iter().map(|(name, cpu)| format!("{name} {}", number(Some(*cpu)))).collect();
         [self.replica.to_string(), self.role.clone(), number(self.cpu_us_per_op), threads.join(", "), number(Some(self.rss_mb))]
     }
+}
+
+pub fn percentiles(latency: Option<Latency>) -> String {
+    latency.map_or("-".to_owned(), |Latency { p50, p90, p99, p999, max, .. }| {
+        named([("p50", Some(p50)), ("p90", Some(p90)), ("p99", Some(p99)), ("p99.9", Some(p999)), ("max", Some(max))])
+    })
 }
 
 /// Formats a figure with at least three significant digits, or as `-` if it is absent.

@@ -21,6 +21,8 @@ pub struct Workload {
     pub keys: u64,
     /// Operations per second over all clients (open loop). `None` submits the next operation when one is answered (closed loop).
     pub rate: Option<f64>,
+    /// The percentage of the operations that are gets.
+    pub reads_percent: u8,
 }
 
 /// The grouping of operations into signed requests.
@@ -37,6 +39,9 @@ impl Workload {
     pub fn check(&self, genesis: &Genesis, service: Service) -> Result<(), Failure> {
         let reject = |message: String| Err(Failure::new(ExitCode::Usage, "Usage", message));
         let (operations, limits) = (self.workers().1, &genesis.parameters);
+        if self.reads_percent > 0 && (service != Service::Kv || operations > 1) {
+            return reject("--reads needs the service kv, and --ops-per-request 1 or auto".to_owned());
+        }
         if operations > limits.max_operations {
             return reject(format!("--ops-per-request can be {} at most in this cluster", limits.max_operations));
         }
@@ -78,7 +83,7 @@ mod tests {
 
     #[test]
     fn in_flight_counts_operations() {
-        let workload = |in_flight, grouping| Workload { in_flight, grouping, payload: 100, keys: 1, rate: None };
+        let workload = |in_flight, grouping| Workload { in_flight, grouping, payload: 100, keys: 1, rate: None, reads_percent: 0 };
         let fixed = |operations| Grouping::Fixed(NonZeroUsize::new(operations).unwrap());
         assert_eq!(workload(256, fixed(1)).workers(), (256, 1));
         assert_eq!(workload(256, fixed(100)).workers(), (3, 100));

@@ -2,7 +2,7 @@
 
 use super::strategies::{liars, parse_liar, strategies};
 use crate::bench::{
-    Durability, Grouping, Machine, PLOT, Plan, Report, Sweep, Target, Times, WideArea, Workload, cases, levels, run,
+    Durability, EtcdReport, Grouping, Machine, PLOT, Plan, Report, Sweep, Target, Times, WideArea, Workload, cases, levels, run,
 };
 use crate::client_home::parse_time;
 use crate::cluster::{keep_logs, run_until_signal};
@@ -47,6 +47,10 @@ pub struct Bench {
     /// Number of distinct keys to write.
     #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
     keys: u64,
+    /// Make this percentage of the operations linearizable gets. Every key is written once first.
+    #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=100))]
+    #[arg(conflicts_with_all = ["floor", "wide_area"])]
+    reads: u8,
     /// Operations per signed request. auto groups the operations that are submitted while a request is in flight.
     #[arg(long, value_name = "N|auto", default_value = "auto", value_parser = parse_grouping)]
     ops_per_request: Grouping,
@@ -85,6 +89,12 @@ pub struct Bench {
     #[arg(conflicts_with_all = ["replicas", "clients", "service", "durability", "byzantine", "base_timeout"])]
     #[arg(conflicts_with_all = ["profile", "latency", "loss", "bandwidth"])]
     home: Vec<PathBuf>,
+    /// Measure etcd or a gateway instead, through etcd's API without TLS. Repeat it to spread the clients over several members.
+    /// This permanently overwrites up to --keys keys there, starting at key-00000000.
+    #[arg(long, value_name = "URL", value_delimiter = ',')]
+    #[arg(conflicts_with_all = ["home", "replicas", "service", "durability", "byzantine", "base_timeout", "ops_per_request"])]
+    #[arg(conflicts_with_all = ["profile", "latency", "loss", "bandwidth", "sweep", "floor", "wide_area"])]
+    etcd: Vec<String>,
     /// Measure with 1, 2, 4 and so on operations in flight, up to --in-flight.
     #[arg(long, conflicts_with = "rate")]
     sweep: bool,
@@ -111,6 +121,7 @@ pub struct Bench {
 #[serde(untagged)]
 enum BenchResult {
     Single(Box<Report>),
+    Etcd(EtcdReport),
     Sweep(Sweep),
     Machine(Machine),
     WideArea(WideArea),
@@ -122,6 +133,8 @@ fn after_help() -> String {
   pbft bench --service null --clients 4 --in-flight 256 --ops-per-request 1
   pbft bench --clients 16 --in-flight 400 --duration 30s -o json
   pbft bench --rate 5000 --clients 8
+  pbft bench --reads 90 --keys 1000
+  pbft bench --etcd http://127.0.0.1:2379 --reads 90 --keys 1000
   pbft bench --replicas 7 --byzantine 5=mute --byzantine 6=equivocate
   pbft bench --sweep --plot curve.svg
   pbft bench --home net/client-0 --home net/client-1
@@ -167,6 +180,11 @@ impl Bench {
             let folder = self.durability.folder()?;
             return Machine::measure(folder.path(), progress).await.map(BenchResult::Machine);
         }
+        let times = Times { warmup: self.warmup, duration: self.duration };
+        if !self.etcd.is_empty() {
+            let (clients, workload) = (self.clients as usize, self.workload(self.in_flight.get()));
+            return EtcdReport::measure(&self.etcd, clients, &workload, times, progress).await.map(BenchResult::Etcd);
+        }
         if let Some(file) = &self.plot {
             // Fail now rather than after minutes of measuring.
             PLOT.create(file).map_err(|error| write_failure(file, &error))?;
@@ -189,7 +207,6 @@ impl Bench {
         };
         let mut levels = if self.sweep { levels(self.in_flight.get()) } else { vec![self.in_flight.get()] };
         levels.dedup_by_key(|in_flight| self.workload(*in_flight).workers());
-        let times = Times { warmup: self.warmup, duration: self.duration };
         let mut reports = Vec::new();
         for in_flight in levels {
             let report = run(&mut target, &self.workload(in_flight), times, progress).await?;
@@ -226,7 +243,14 @@ impl Bench {
     }
 
     fn workload(&self, in_flight: usize) -> Workload {
-        Workload { in_flight, grouping: self.ops_per_request, payload: self.payload, keys: self.keys, rate: self.rate }
+        Workload {
+            in_flight,
+            grouping: self.ops_per_request,
+            payload: self.payload,
+            keys: self.keys,
+            rate: self.rate,
+            reads_percent: self.reads,
+        }
     }
 }
 
@@ -234,6 +258,7 @@ impl BenchResult {
     fn ok(&self) -> bool {
         match self {
             Self::Single(report) => report.ok,
+            Self::Etcd(report) => report.ok,
             Self::Sweep(sweep) => sweep.ok,
             Self::Machine(_) => true,
             Self::WideArea(table) => table.ok,
@@ -243,6 +268,7 @@ impl BenchResult {
     fn show(&self) {
         match self {
             Self::Single(report) => report.show(),
+            Self::Etcd(report) => report.show(),
             Self::Sweep(sweep) => sweep.show(),
             Self::Machine(machine) => machine.show(),
             Self::WideArea(table) => table.show(),

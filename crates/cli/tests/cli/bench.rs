@@ -1,5 +1,6 @@
 //! Tests `pbft bench`: it reports all its figures and its requests are answered. The tests set no performance targets.
 
+use crate::gateway::http::Gateway;
 use crate::harness::{Network, Outcome, command, path, pbft};
 use serde_json::Value;
 
@@ -160,4 +161,19 @@ fn invalid_arguments_are_rejected() {
         "must fail before the run: {outcome:?}"
     );
     assert_eq!(bench(&["--home", "/nowhere"]).code, 3);
+}
+
+#[test]
+fn reads_are_measured_natively_and_through_etcds_api() {
+    let native = figures(&["--clients", "1", "--keys", "20", "--reads", "50"]);
+    check_answers(&native);
+    assert_eq!((&native["reads_percent"], &native["floor"]), (&Value::from(50), &Value::Null));
+
+    let network = Network::start(None);
+    let gateway = Gateway::start(&network, "net/client-1", &[]);
+    let found = measure(|duration| bench(&["--etcd", &gateway.url, "--keys", "20", "--reads", "50", "--duration", duration]));
+    check_answers(&found);
+    assert_eq!(network.line("get key- --prefix --count-only").text(), "20\n");
+    assert_eq!(bench(&["--etcd", "https://127.0.0.1:1"]).code, 6);
+    assert_eq!(bench(&["--reads", "1", "--service", "null"]).code, 2);
 }

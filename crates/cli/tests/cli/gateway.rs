@@ -1,6 +1,6 @@
 //! Tests `pbft gateway`, `pbft import` and `pbft devnet --etcd`. The comparison with real etcd is in `.ci/deep`.
 
-mod http;
+pub mod http;
 
 use crate::harness::{Network, assert_error, command, eventually, path, pbft_json};
 use http::{Gateway, base64};

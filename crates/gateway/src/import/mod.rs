@@ -4,6 +4,7 @@ mod source;
 mod writer;
 
 pub use source::SourceConfig;
+pub(crate) use source::root_cause;
 
 use crate::pem::PemError;
 use pbft_kv::Store;

@@ -176,7 +176,7 @@ fn failure(status: &Status) -> ImportError {
 }
 
 /// The innermost error. The outer ones say only "transport error".
-fn root_cause(error: &dyn Error) -> String {
+pub(crate) fn root_cause(error: &dyn Error) -> String {
     error.source().map_or_else(|| error.to_string(), root_cause)
 }
 

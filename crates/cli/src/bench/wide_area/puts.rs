@@ -60,10 +60,10 @@ impl Puts {
 
 /// Puts `count` values under distinct keys, up to the first failure. Returns the latencies in ascending order.
 pub async fn put_series(client: &Client, count: usize, bytes: usize) -> Vec<Duration> {
-    let operations = Operations::new(Service::Kv, bytes, u64::MAX);
+    let operations = Operations::new(Service::Kv, bytes, u64::MAX, 0);
     let mut latencies = Vec::new();
     for _ in 0..count {
-        let (operation, started) = (operations.next(), Instant::now());
+        let (operation, started) = (operations.encode(operations.next()), Instant::now());
         let accepted = client.request_with_timeout(vec![operation], TIMEOUT).await;
         if !accepted.is_ok_and(|accepted| accepted.results.iter().all(|result| operations.is_valid_result(result))) {
             break;
