@@ -9,8 +9,10 @@ mod key_file;
 mod keys;
 mod pem;
 mod verify;
+mod workers;
 
 pub use digest::Digest;
 pub use key_file::{KeyFileError, key_path, read_secret_key, write_secret_key};
 pub use keys::{InvalidPublicKey, PublicKey, SecretKey, Signature};
 pub use verify::{InvalidSignature, SignedDigest, verify, verify_all};
+pub use workers::{Job, Workers};

@@ -13,7 +13,7 @@ use crate::{
     Verified, VerifiedMessage, ViewChange, sign_request,
 };
 use batch_cache::BatchCache;
-use pbft_crypto::{SecretKey, SignedDigest, verify_all};
+use pbft_crypto::{Job, SecretKey, SignedDigest, Workers};
 pub(crate) use signature_cache::SignatureCache;
 use std::ops::Range;
 use std::sync::Arc;
@@ -145,9 +145,13 @@ impl Authenticator {
 
     /// Verifies the claims. On failure, returns the indices of the invalid ones.
     fn check(&self, claims: &[SignedDigest]) -> Result<(), Vec<usize>> {
+        self.check_on(claims, &Workers::NONE)
+    }
+
+    fn check_on(&self, claims: &[SignedDigest], workers: &Workers<impl Fn(&mut [Job<'_>])>) -> Result<(), Vec<usize>> {
         match &self.cache {
-            Some(cache) => cache.check(claims),
-            None => verify_all(claims),
+            Some(cache) => cache.check(claims, workers),
+            None => workers.verify_all(claims),
         }
     }
 
@@ -168,13 +172,22 @@ impl Authenticator {
 
     /// Checks messages from the given senders, verifying all signatures in one batch. Results are in input order.
     pub fn verify_messages(&self, messages: Vec<(ReplicaId, Message)>) -> Vec<Result<VerifiedMessage, Invalid>> {
+        self.verify_messages_on(messages, &Workers::NONE)
+    }
+
+    /// Like [`verify_messages`](Self::verify_messages), with many signatures spread over `workers`, also those of a single batch.
+    pub fn verify_messages_on(
+        &self,
+        messages: Vec<(ReplicaId, Message)>,
+        workers: &Workers<impl Fn(&mut [Job<'_>])>,
+    ) -> Vec<Result<VerifiedMessage, Invalid>> {
         let mut claims = Vec::new();
         let validate = |(sender, message)| {
             let start = claims.len();
             self.validate(sender, message, &mut claims).inspect_err(|_| claims.truncate(start))
         };
         let pending: Vec<_> = messages.into_iter().map(validate).collect();
-        let culprits = self.check(&claims).err().unwrap_or_default();
+        let culprits = self.check_on(&claims, workers).err().unwrap_or_default();
         let bad = |range: &Range<usize>| {
             let first = culprits.partition_point(|culprit| *culprit < range.start);
             culprits.get(first).is_some_and(|culprit| range.contains(culprit))
@@ -201,8 +214,17 @@ impl Authenticator {
 
     /// Checks client requests, verifying all signatures in one batch. Results are in input order.
     pub fn verify_requests(&self, requests: Vec<Signed<Request>>) -> Vec<Result<Verified<Signed<Request>>, RequestRefusal>> {
+        self.verify_requests_on(requests, &Workers::NONE)
+    }
+
+    /// Like [`verify_requests`](Self::verify_requests), with many signatures spread over `workers`.
+    pub fn verify_requests_on(
+        &self,
+        requests: Vec<Signed<Request>>,
+        workers: &Workers<impl Fn(&mut [Job<'_>])>,
+    ) -> Vec<Result<Verified<Signed<Request>>, RequestRefusal>> {
         let claims: Vec<_> = requests.iter().map(|request| self.claim(request, request.client.0)).collect();
-        let culprits = self.check(&claims).err().unwrap_or_default();
+        let culprits = self.check_on(&claims, workers).err().unwrap_or_default();
         let settle = |(index, request): (usize, Signed<Request>)| {
             self.genesis.parameters.check_request(&request)?;
             if culprits.binary_search(&index).is_ok() {

@@ -2,6 +2,7 @@
 
 use crate::clock::Clock;
 use crate::error::RunError;
+use crate::ingress::burst::IngressRunner;
 use crate::ingress::known_evidence::KnownEvidence;
 use crate::ingress::queries::Queries;
 use crate::ingress::rate_limit::ClientRateLimiter;
@@ -9,8 +10,9 @@ use crate::ingress::verify::{Ingress, QUERIES_PER_SECOND};
 use crate::ingress::verify_budget::VerifyBudget;
 use crate::pipeline::attestations::AttestationServer;
 use crate::pipeline::backlog::Backlog;
-use crate::pipeline::channels::{ExecutorMessage, JournalWaker, QUERY_QUEUE_CAPACITY};
-use crate::pipeline::consensus::{CoreThread, HANDOVER_TIMEOUT, LastExecution};
+use crate::pipeline::channels::{DurablePosition, ExecutorMessage, QUERY_QUEUE_CAPACITY};
+use crate::pipeline::consensus::{Core, HANDOVER_TIMEOUT, LastExecution};
+use crate::pipeline::core_runner::CoreRunner;
 use crate::pipeline::executor::ExecutorThread;
 use crate::pipeline::inbox::Inbox;
 use crate::pipeline::journal;
@@ -146,7 +148,7 @@ pub fn start<S: Service>(
     let (for_queries, query_inbox) = queue("executor_questions", QUERY_QUEUE_CAPACITY, queues);
     let (stop_core, stop) = bounded(1);
     let stop_ingress = CancellationToken::new();
-    let (waker, woken) = JournalWaker::new();
+    let ((core_runner, woken), durable) = (CoreRunner::new(), DurablePosition::default());
     let roster = shared.roster();
     let others: Vec<ReplicaId> = roster.others.keys().copied().collect();
     let policy = SnapshotPolicy::new(home.config.limits.journal_bytes, roster.own, roster.members().replica_count());
@@ -157,13 +159,13 @@ pub fn start<S: Service>(
         SnapshotWriter::start(snapshots, (policy, reclaim), shared.clone(), (for_core.clone(), for_queries.clone()), on_failure)
             .map_err(RunError::Thread)?;
 
-    let core = CoreThread {
+    let core = Core {
         replica,
         clock,
         from_replicas: core_replicas,
         from_clients: core_clients,
         from_executor,
-        waker: waker.clone(),
+        durable: durable.clone(),
         woken,
         stop,
         journal: for_journal,
@@ -174,6 +176,7 @@ pub fn start<S: Service>(
         shared: shared.clone(),
         last_execution: LastExecution::default(),
         stop_deadline: None,
+        wakes_at: Duration::ZERO,
     };
     let mut execution = Execution::new(executor, others, fetched, home.config.limits.transfer_bytes_per_second);
     execution.set_min_bandwidth(bandwidth);
@@ -211,6 +214,7 @@ pub fn start<S: Service>(
         relays: caching(),
         views: caching(),
         from_clients,
+        core: core_runner.clone(),
         core_replicas: for_core_replicas,
         core_clients: for_core_clients,
         executor: for_queries,
@@ -224,16 +228,20 @@ pub fn start<S: Service>(
         known_evidence: KnownEvidence::default(),
         pool,
         clock,
+        is_burst_small: false,
     };
-    let (network, stopped) = (tokio::runtime::Handle::current(), stop_ingress.clone());
+    let (network, ingress) =
+        (tokio::runtime::Handle::current(), IngressRunner { ingress, from_replicas, stop: stop_ingress.clone() });
     let run_ingress = move || {
-        network.block_on(stopped.run_until_cancelled(ingress.run(from_replicas)));
+        ingress.run(&network);
         Ok(())
     };
-    let write = move || journal::run(journal, &journal_inbox, sender, &waker, &shared).map_err(RunError::JournalFailed);
+    let runner = core_runner.clone();
+    let write =
+        move || journal::run(journal, &journal_inbox, sender, (&durable, &runner), &shared).map_err(RunError::JournalFailed);
     let threads = vec![
         spawn("core", &fail, move || {
-            core.run();
+            core_runner.run(core);
             Ok(())
         })?,
         spawn("intake", &fail, run_ingress)?,

@@ -1,6 +1,6 @@
 //! A bounded cache of verified signatures.
 
-use pbft_crypto::{SignedDigest, verify_all};
+use pbft_crypto::{Job, SignedDigest, Workers};
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -22,7 +22,7 @@ impl SignatureCache {
     }
 
     /// Verifies the claims that are not cached. On failure, returns the indices of the invalid ones.
-    pub fn check(&self, claims: &[SignedDigest]) -> Result<(), Vec<usize>> {
+    pub fn check(&self, claims: &[SignedDigest], workers: &Workers<impl Fn(&mut [Job<'_>])>) -> Result<(), Vec<usize>> {
         let (indices, unknown): (Vec<usize>, Vec<SignedDigest>) = {
             let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             claims.iter().copied().enumerate().filter(|(_, claim)| !known.lookup(claim)).unzip()
@@ -30,7 +30,7 @@ impl SignatureCache {
         if unknown.is_empty() {
             return Ok(());
         }
-        let culprits = verify_all(&unknown).err().unwrap_or_default();
+        let culprits = workers.verify_all(&unknown).err().unwrap_or_default();
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         for (index, claim) in unknown.into_iter().enumerate() {
             if culprits.binary_search(&index).is_err() {
@@ -96,10 +96,10 @@ mod tests {
         let mut forged = claim(1);
         forged.digest = claim(2).digest;
         for _ in 0..3 {
-            assert_eq!(cache.check(&[claim(1), forged, claim(2), forged]), Err(vec![1, 3]));
+            assert_eq!(cache.check(&[claim(1), forged, claim(2), forged], &Workers::NONE), Err(vec![1, 3]));
         }
         for text in 0..40 {
-            assert_eq!(cache.check(&[claim(text), claim(1)]), Ok(()));
+            assert_eq!(cache.check(&[claim(text), claim(1)], &Workers::NONE), Ok(()));
         }
         let known = cache.0.lock().unwrap();
         assert!(known.young.len() <= 4 && known.old.len() <= 4);

@@ -1,5 +1,6 @@
 //! The inbound path: handshakes, rate limits, signature verification and client queries.
 
+pub mod burst;
 pub mod handshake;
 pub mod known_evidence;
 pub mod queries;

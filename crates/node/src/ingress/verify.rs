@@ -1,11 +1,13 @@
-//! The ingress thread: decodes frames, applies rate limits and verifies signatures in parallel.
+//! Ingress: decodes frames, applies rate limits and verifies signatures in parallel.
 
 use crate::clock::Clock;
+use crate::ingress::burst::{Burst, fill_client_burst};
 use crate::ingress::known_evidence::KnownEvidence;
 use crate::ingress::queries::Queries;
 use crate::ingress::rate_limit::{ClientRateLimiter, bad_signature_penalty};
 use crate::ingress::verify_budget::{VerifyBudget, has_invalid_batch, has_requests, is_useful};
 use crate::pipeline::channels::{CoreMessage, ExecutorMessage, send_client_query};
+use crate::pipeline::core_runner::CoreRunner;
 use crate::pipeline::sender::is_for_executor;
 use crate::shared::meters::{Meters, Stage};
 use crate::shared::refusals::Source;
@@ -14,7 +16,7 @@ use crate::shared::watchdog::Worker;
 use crate::telemetry::cpu::CpuClock;
 use bytes::Bytes;
 use crossbeam_channel::{SendTimeoutError, Sender};
-use pbft_crypto::PublicKey;
+use pbft_crypto::{Job, PublicKey, Workers};
 use pbft_message::{
     Authenticator, CHECKPOINT_QUERY, ClientId, ClientMessage, EPOCH_VERSION, Envelope, Epoch, Evidence, Hello, MAX_READ_BYTES,
     Message, Notice, ReplicaId, ReplicaMessage, Request, RequestRefusal, Role, Signed, Timestamp, Verified, VerifiedMessage, codec,
@@ -28,12 +30,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Maximum number of frames verified together.
-pub const BURST: usize = 256;
-/// A burst of client frames ends once it reaches this size, because votes wait while it is hashed (R19).
-pub const BURST_BYTES: usize = 4 << 20;
-/// Minimum number of messages per verification worker. Smaller groups cost more per signature.
-const MIN_PER_WORKER: usize = 64;
 /// A larger message with requests is verified alone, so that votes and heartbeats never wait behind several and a duplicate costs
 /// nothing.
 const LARGE_MESSAGE_BYTES: usize = 64 << 10;
@@ -42,7 +38,7 @@ pub const QUERIES_PER_SECOND: u32 = 100;
 /// Bytes charged to a peer's [`VerifyBudget`] per connection, because a new connection is sent our status and all evidence.
 const CONNECTION_COST: usize = 1 << 20;
 
-/// Decodes and verifies incoming frames in bursts, off the core thread. The core sees only verified messages.
+/// Decodes and verifies incoming frames in bursts. The core sees only verified messages.
 pub struct Ingress {
     pub authenticator: Authenticator,
     /// Verifies VIEW-CHANGE and NEW-VIEW messages. They are retransmitted and repeat each other's certificates, thousands of
@@ -51,6 +47,7 @@ pub struct Ingress {
     /// Verifies requests that backups relay (R2). It has its own cache so that they do not evict view change signatures.
     pub relays: Authenticator,
     pub from_clients: mpsc::Receiver<Inbound>,
+    pub core: CoreRunner,
     pub core_replicas: Sender<CoreMessage>,
     pub core_clients: Sender<CoreMessage>,
     pub executor: Sender<ExecutorMessage>,
@@ -71,6 +68,7 @@ pub struct Ingress {
     pub known_evidence: KnownEvidence,
     pub pool: ThreadPool,
     pub clock: Clock,
+    pub is_burst_small: bool,
 }
 
 /// Retry delay suggested to clients while the core's queue is full, in milliseconds.
@@ -79,15 +77,27 @@ const RETRY_AFTER_MS: u64 = 100;
 const BLOCKED_CLIENT_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Ingress {
-    /// Runs until the network or the core shuts down. It blocks and is CPU-bound, so it needs its own thread.
-    pub async fn run(mut self, mut replicas: mpsc::Receiver<Inbound>) {
+    /// Handles a burst and passes the results on. Returns `false` if the core has exited.
+    pub(super) fn handle(&mut self, burst: Burst) -> bool {
         let shared = self.queries.shared.clone();
-        while let Some((from_replicas, from_clients)) = next_burst(&mut replicas, &mut self.from_clients, Inbound::size).await {
-            let _watch = shared.watchdog.watch(Worker::Ingress);
-            self.follow_epoch();
-            if !self.handle_replica_burst(from_replicas) || !self.handle_client_burst(from_clients) {
-                return;
-            }
+        let _watch = shared.watchdog.watch(Worker::Ingress);
+        self.is_burst_small = burst.is_small();
+        self.follow_epoch();
+        let is_running = self.handle_replica_burst(burst.from_replicas) && self.handle_client_burst(burst.from_clients);
+        if self.is_burst_small && !(self.core_replicas.is_empty() && self.core_clients.is_empty()) {
+            self.core.run_or_wake();
+        }
+        is_running
+    }
+
+    fn cpu_clock(&self) -> CpuClock {
+        if self.is_burst_small { CpuClock::sample() } else { CpuClock::start() }
+    }
+
+    /// Lets the core start on a part of a large burst. A small one reaches it at the end.
+    fn wake_core(&self) {
+        if !self.is_burst_small {
+            self.core.wake();
         }
     }
 
@@ -96,7 +106,7 @@ impl Ingress {
         if burst.is_empty() {
             return true;
         }
-        let mut cpu = CpuClock::start();
+        let mut cpu = self.cpu_clock();
         let now = self.clock.now().monotonic;
         let mut messages = Vec::with_capacity(burst.len());
         let mut sent: BTreeMap<ReplicaId, usize> = BTreeMap::new();
@@ -237,8 +247,12 @@ impl Ingress {
         loop {
             message = match self.core_replicas.send_timeout(message, BLOCKED_CLIENT_INTERVAL) {
                 Err(SendTimeoutError::Timeout(unsent)) => unsent,
-                sent => return sent.is_ok(),
+                sent => {
+                    self.wake_core();
+                    return sent.is_ok();
+                }
             };
+            self.core.wake();
             let mut burst = Vec::new();
             fill_client_burst(&mut burst, &mut self.from_clients, Inbound::size);
             if !self.handle_client_burst(burst) {
@@ -255,7 +269,8 @@ impl Ingress {
         let (connections, messages): (Vec<_>, Vec<_>) = messages.into_iter().unzip();
         let senders: Vec<ReplicaId> = messages.iter().map(|(from, _)| *from).collect();
         let authenticator = self.authenticator_for(&messages);
-        let verified = self.verify_parallel(messages, cpu, |part| authenticator.verify_messages(part));
+        let verified = authenticator.verify_messages_on(messages, &self.workers());
+        self.count_verification(cpu);
         self.meters().verified.add("message", verified.iter().filter(|result| result.is_ok()).count() as u64);
         for (((connection, size), from), result) in connections.into_iter().zip(senders).zip(verified) {
             match result {
@@ -312,7 +327,7 @@ impl Ingress {
         if burst.is_empty() {
             return true;
         }
-        let mut cpu = CpuClock::start();
+        let mut cpu = self.cpu_clock();
         let now = self.clock.now().monotonic;
         let mut requests = Vec::with_capacity(burst.len());
         for inbound in burst {
@@ -374,6 +389,7 @@ impl Ingress {
                     if query == CHECKPOINT_QUERY {
                         // A full queue means that the cluster is not idle.
                         let _ = self.core_clients.try_send(CoreMessage::CheckpointRequest);
+                        self.wake_core();
                     }
                     self.queries.report(connection, query);
                 }
@@ -431,7 +447,8 @@ impl Ingress {
         let (connections, requests): (Vec<_>, Vec<_>) = requests.into_iter().unzip();
         let ids: Vec<(ClientId, Timestamp)> = requests.iter().map(|request| (request.client, request.timestamp)).collect();
         let penalty = bad_signature_penalty(requests.len());
-        let verified = self.verify_parallel(requests, cpu, |part| self.authenticator.verify_requests(part));
+        let verified = self.authenticator.verify_requests_on(requests, &self.workers());
+        self.count_verification(cpu);
         self.meters().verified.add("request", verified.iter().filter(|result| result.is_ok()).count() as u64);
         for (((connection, peer), (client, timestamp)), result) in connections.into_iter().zip(ids).zip(verified) {
             let refusal = match result {
@@ -448,6 +465,7 @@ impl Ingress {
             }
             self.refuse((connection, peer), (client, timestamp), refusal);
         }
+        self.wake_core();
         true
     }
 
@@ -462,35 +480,23 @@ impl Ingress {
         &self.queries.shared.meters
     }
 
-    /// Runs `verify` on the thread pool if there is enough work to split, and inline otherwise. Results keep their order.
-    fn verify_parallel<T: Send, R: Send>(
-        &self,
-        mut work: Vec<T>,
-        cpu: &mut CpuClock,
-        verify: impl Fn(Vec<T>) -> Vec<R> + Send + Sync,
-    ) -> Vec<R> {
-        let meters = self.meters();
-        let parts = (work.len() / MIN_PER_WORKER).min(self.pool.current_num_threads());
-        if parts < 2 {
-            let verified = verify(work);
-            meters.add_cpu_time(Stage::Verify, cpu.lap());
-            meters.verify_bursts.inc();
-            return verified;
-        }
-        let size = work.len().div_ceil(parts);
-        let mut chunks = Vec::with_capacity(parts);
-        while !work.is_empty() {
-            let rest = work.split_off(size.min(work.len()));
-            chunks.push(std::mem::replace(&mut work, rest));
-        }
-        let verify = |part| {
+    /// Runs verification jobs on the pool, and meters them.
+    fn workers(&self) -> Workers<impl Fn(&mut [Job<'_>])> {
+        let (pool, meters) = (&self.pool, self.meters());
+        let run = move |job: &mut Job<'_>| {
             let mut cpu = CpuClock::start();
-            let verified = verify(part);
+            job.run();
             meters.add_cpu_time(Stage::Verify, cpu.lap());
-            meters.verify_bursts.inc();
-            verified
         };
-        self.pool.install(|| chunks.into_par_iter().flat_map_iter(verify).collect())
+        Workers {
+            count: pool.current_num_threads(),
+            run: move |jobs: &mut [Job<'_>]| pool.install(|| jobs.par_iter_mut().for_each(run)),
+        }
+    }
+
+    fn count_verification(&self, cpu: &mut CpuClock) {
+        self.meters().add_cpu_time(Stage::Verify, cpu.lap());
+        self.meters().verify_bursts.inc();
     }
 }
 
@@ -507,35 +513,6 @@ fn fits(taken: &mut usize, more: usize, max: usize) -> bool {
         *taken = all;
     }
     fits
-}
-
-/// Receives the next burst from replicas and from clients, or `None` once the network has shut down. Replicas come first, but
-/// clients get a turn after each burst so that a flooding replica cannot starve them (R19).
-async fn next_burst<T>(
-    replicas: &mut mpsc::Receiver<T>,
-    clients: &mut mpsc::Receiver<T>,
-    size: fn(&T) -> usize,
-) -> Option<(Vec<T>, Vec<T>)> {
-    let (mut from_replicas, mut from_clients) = (Vec::new(), Vec::new());
-    let count = tokio::select! {
-        biased;
-        count = replicas.recv_many(&mut from_replicas, BURST) => count,
-        count = clients.recv_many(&mut from_clients, 1) => count,
-    };
-    fill_client_burst(&mut from_clients, clients, size);
-    (count > 0).then_some((from_replicas, from_clients))
-}
-
-/// Adds waiting frames to a burst of at most one frame, up to the limits of a burst.
-fn fill_client_burst<T>(burst: &mut Vec<T>, clients: &mut mpsc::Receiver<T>, size: fn(&T) -> usize) {
-    let mut bytes = burst.first().map_or(0, size);
-    while burst.len() < BURST
-        && bytes < BURST_BYTES
-        && let Ok(frame) = clients.try_recv()
-    {
-        bytes = bytes.saturating_add(size(&frame));
-        burst.push(frame);
-    }
 }
 
 /// The reason why a request could not be queued for the core.
@@ -559,31 +536,5 @@ mod tests {
         };
         assert_eq!(taken([40, 40, 40, 20, 1]), [true, true, false, true, false]);
         assert_eq!(taken([500, 1, 0, 1, 1]), [true, false, false, false, false], "the first frame may exceed the limit");
-    }
-
-    #[tokio::test]
-    async fn r19_replicas_have_priority_but_clients_are_not_starved() {
-        let (to_replicas, mut replicas) = mpsc::channel(2 * BURST);
-        let (to_clients, mut clients) = mpsc::channel(2 * BURST);
-        (0..2 * BURST).for_each(|_| to_replicas.try_send(()).unwrap());
-        (0..BURST + 1).for_each(|_| to_clients.try_send(()).unwrap());
-        let mut counts =
-            async || next_burst(&mut replicas, &mut clients, |()| 1).await.map(|(one, other)| (one.len(), other.len()));
-        assert_eq!(counts().await, Some((BURST, BURST)), "clients are served although replicas have more queued");
-        assert_eq!(counts().await, Some((BURST, 1)));
-        to_clients.try_send(()).unwrap();
-        assert_eq!(counts().await, Some((0, 1)));
-        drop(to_replicas);
-        assert_eq!(counts().await, None);
-    }
-
-    #[tokio::test]
-    async fn r19_large_requests_end_a_burst_early() {
-        let [(_to_replicas, mut replicas), (to_clients, mut clients)] = [mpsc::channel(BURST), mpsc::channel(BURST)];
-        let bursts = [vec![BURST_BYTES + 1], vec![BURST_BYTES - 2, 1, 1], vec![1]];
-        bursts.iter().flatten().for_each(|size| to_clients.try_send(*size).unwrap());
-        for burst in bursts {
-            assert_eq!(next_burst(&mut replicas, &mut clients, |size| *size).await, Some((vec![], burst)));
-        }
     }
 }

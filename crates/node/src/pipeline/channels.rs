@@ -1,7 +1,7 @@
 //! The messages that the replica's threads send to each other.
 
 use crate::shared::byte_budget::Permit;
-use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
+use crossbeam_channel::{Sender, TrySendError};
 use pbft_crypto::PublicKey;
 use pbft_message::{Chain, ClientId, ClusterAction, Epoch, ReplicaId, Request, Signed, Timestamp, Verified, VerifiedMessage};
 use pbft_network::ConnectionId;
@@ -62,32 +62,16 @@ pub fn send_client_query(queries: &Sender<ExecutorMessage>, query: ExecutorMessa
     queries.try_send(query)
 }
 
-/// Passes the durable position from the journal thread to the core. It is an atomic plus a wake-up, so the journal never blocks.
-#[derive(Clone)]
-pub struct JournalWaker {
-    position: Arc<AtomicU64>,
-    wake: Sender<()>,
-}
+/// Passes the durable position from the journal thread to the core. It is an atomic, so the journal never blocks.
+#[derive(Clone, Default)]
+pub struct DurablePosition(Arc<AtomicU64>);
 
-impl JournalWaker {
-    pub fn new() -> (Self, Receiver<()>) {
-        let (wake, woken) = bounded(1);
-        (Self { position: Arc::new(AtomicU64::default()), wake }, woken)
+impl DurablePosition {
+    pub fn set(&self, position: JournalPosition) {
+        self.0.store(position.0, Ordering::Release);
     }
 
-    pub fn durable(&self, position: JournalPosition) {
-        self.position.store(position.0, Ordering::Release);
-        self.wake();
-    }
-
-    /// Wakes the core so that it checks the journal's state again.
-    pub fn wake(&self) {
-        match self.wake.try_send(()) {
-            Ok(()) | Err(TrySendError::Full(()) | TrySendError::Disconnected(())) => {}
-        }
-    }
-
-    pub fn position(&self) -> JournalPosition {
-        JournalPosition(self.position.load(Ordering::Acquire))
+    pub fn get(&self) -> JournalPosition {
+        JournalPosition(self.0.load(Ordering::Acquire))
     }
 }

@@ -1,8 +1,8 @@
-//! The core thread: feeds messages and timeouts to the [`Replica`] state machine and dispatches its effects.
+//! The core: feeds messages and timeouts to the [`Replica`] state machine and dispatches its effects.
 
 use crate::clock::Clock;
 use crate::pipeline::backlog::Backlog;
-use crate::pipeline::channels::{CoreMessage, ExecutorMessage, ExecutorReport, JournalWaker, send_client_query};
+use crate::pipeline::channels::{CoreMessage, DurablePosition, ExecutorMessage, ExecutorReport, send_client_query};
 use crate::pipeline::sender::MessageSender;
 use crate::shared::meters::Stage;
 use crate::shared::refusals::Source;
@@ -29,19 +29,23 @@ const RETRY_AFTER_MS: u64 = 1000;
 
 /// Maximum number of messages taken from each queue before effects are polled. Messages of one burst share batches and fsyncs.
 const BURST: usize = 256;
+/// Maximum number of queued messages for a turn on another thread.
+pub const SHORT_TURN_MESSAGES: usize = 8;
+/// The longest sleep of the core's thread.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// Minimum interval between refreshes of the [`StatusDetails`].
 const DETAILS_INTERVAL: Duration = Duration::from_millis(50);
 /// Time that a stopping primary may spend handing over to the next one.
 pub const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The replica state machine and the channel ends that the core thread owns.
-pub struct CoreThread {
+/// The replica state machine and the channel ends that it uses.
+pub struct Core {
     pub replica: Replica,
     pub clock: Clock,
     pub from_replicas: Arc<Receiver<CoreMessage>>,
     pub from_clients: Arc<Receiver<CoreMessage>>,
     pub from_executor: Arc<Receiver<ExecutorReport>>,
-    pub waker: JournalWaker,
+    pub durable: DurablePosition,
     pub woken: Receiver<()>,
     pub stop: Receiver<()>,
     pub journal: Sender<Unpersisted>,
@@ -53,6 +57,8 @@ pub struct CoreThread {
     pub last_execution: LastExecution,
     /// Monotonic deadline for the handover, set once a stop is requested.
     pub stop_deadline: Option<Duration>,
+    /// Monotonic time until which the core's thread sleeps unless it is woken.
+    pub wakes_at: Duration,
 }
 
 /// The last executed sequence number and the monotonic time at which it changed.
@@ -62,42 +68,65 @@ pub struct LastExecution {
     at: Duration,
 }
 
-impl CoreThread {
-    /// Runs until a stop is requested or another thread exits.
-    pub fn run(mut self) {
-        let mut cpu = CpuClock::start();
-        self.publish_past_evidence();
-        loop {
-            self.poll_journal();
-            if !self.wait_for_journal() || self.should_exit() {
-                return;
-            }
-            self.handle_burst();
-            let now = self.clock.now();
-            if self.replica.poll_timeout().is_some_and(|deadline| deadline <= now.monotonic) {
-                let expired = self.replica.timers().filter(|(_, deadline)| *deadline <= now.monotonic);
-                expired.for_each(|(timer, _)| self.shared.meters.timers_expired.add(timer.name(), 1));
-                self.replica.handle_timeout(now);
-            }
-            loop {
-                let effects = self.replica.poll_effects();
-                // No vote may leave before reads wait for its batch (R21).
-                *self.shared.read_barrier() = self.replica.read_barrier();
-                if effects.is_empty() {
-                    break;
-                }
-                self.shared.meters.add_cpu_time(Stage::Agreement, cpu.lap());
-                if !self.dispatch(effects) {
-                    return;
-                }
-                self.shared.meters.add_cpu_time(Stage::Codec, cpu.lap());
-            }
-            self.shared.meters.core_turns.inc();
-            self.publish(now);
-            if self.waker.position() == self.backlog.position() {
-                self.wait();
-            }
+impl Core {
+    /// A turn on the core's own thread. Returns the time until the next is due, or `None` if the thread should exit.
+    pub fn turn(&mut self) -> Option<Duration> {
+        self.poll_journal();
+        if !self.wait_for_journal() || self.should_exit() || !self.step() {
+            return None;
         }
+        let now = self.clock.monotonic();
+        self.wakes_at = self.next_turn().min(now.saturating_add(MAX_PAUSE));
+        Some(self.wakes_at.saturating_sub(now))
+    }
+
+    /// A turn on another thread, if it has little to do and cannot block. Returns `false` if the core's thread must take over.
+    pub fn try_short_turn(&mut self) -> bool {
+        self.poll_journal();
+        // Only the core fills these queues, and one turn adds less than half of their capacity.
+        let has_room = is_half_empty(&self.journal) && is_half_empty(&self.executor);
+        let may_run = has_room && self.is_turn_short() && self.stop_deadline.is_none() && !self.is_blocked();
+        may_run && self.step() && self.next_turn() >= self.wakes_at
+    }
+
+    fn is_turn_short(&self) -> bool {
+        self.from_replicas.len().saturating_add(self.from_clients.len()) <= SHORT_TURN_MESSAGES
+    }
+
+    /// The monotonic time at which the core next has work.
+    fn next_turn(&self) -> Duration {
+        if !self.from_replicas.is_empty() || !self.from_clients.is_empty() || self.durable.get() != self.backlog.position() {
+            return Duration::ZERO;
+        }
+        self.replica.poll_timeout().into_iter().chain(self.stop_deadline).min().unwrap_or(Duration::MAX)
+    }
+
+    /// Handles the queued messages and expired timers, and dispatches the effects. Returns `false` if another thread has exited.
+    fn step(&mut self) -> bool {
+        let mut cpu = if self.is_turn_short() { CpuClock::sample() } else { CpuClock::start() };
+        self.handle_burst();
+        let now = self.clock.now();
+        if self.replica.poll_timeout().is_some_and(|deadline| deadline <= now.monotonic) {
+            let expired = self.replica.timers().filter(|(_, deadline)| *deadline <= now.monotonic);
+            expired.for_each(|(timer, _)| self.shared.meters.timers_expired.add(timer.name(), 1));
+            self.replica.handle_timeout(now);
+        }
+        loop {
+            let effects = self.replica.poll_effects();
+            // No vote may leave before reads wait for its batch (R21).
+            *self.shared.read_barrier() = self.replica.read_barrier();
+            self.shared.meters.add_cpu_time(Stage::Agreement, cpu.lap());
+            if effects.is_empty() {
+                break;
+            }
+            if !self.dispatch(effects) {
+                return false;
+            }
+            self.shared.meters.add_cpu_time(Stage::Codec, cpu.lap());
+        }
+        self.shared.meters.core_turns.inc();
+        self.publish(now);
+        true
     }
 
     /// Returns `true` while the disk or the journal backlog is full, so that no vote can be persisted. The core then handles no
@@ -145,7 +174,7 @@ impl CoreThread {
 
     /// Passes the journal's latest durable position to the replica.
     fn poll_journal(&mut self) {
-        let position = self.waker.position();
+        let position = self.durable.get();
         if self.backlog.durable(position) {
             self.replica.handle_durable(self.clock.now(), position);
         }
@@ -236,6 +265,8 @@ impl CoreThread {
             return true;
         }
         self.backlog.add(&unpersisted);
+        let Err(unsent) = self.journal.try_send(unpersisted) else { return true };
+        let unpersisted = unsent.into_inner();
         crossbeam_channel::select! {
             send(self.journal, unpersisted) -> sent => return sent.is_ok(),
             recv(self.stop) -> stop => match stop {
@@ -270,7 +301,7 @@ impl CoreThread {
         self.executor.send(ExecutorMessage::EnterEpoch(chain)).is_ok()
     }
 
-    fn publish_past_evidence(&self) {
+    pub fn publish_past_evidence(&self) {
         *self.shared.past_evidence() = self.replica.past_evidence().map(|(epoch, evidence)| (epoch, evidence.clone())).collect();
     }
 
@@ -287,24 +318,6 @@ impl CoreThread {
                 !is_disconnected(&send_client_query(&self.queries, ExecutorMessage::Command(command)))
             }
             command => self.executor.send(ExecutorMessage::Command(command)).is_ok(),
-        }
-    }
-
-    /// Sleeps until something arrives or a timer expires.
-    fn wait(&self) {
-        let deadline = self.replica.poll_timeout().into_iter().chain(self.stop_deadline).min();
-        let timeout = deadline.map_or(Duration::from_secs(1), |deadline| deadline.saturating_sub(self.clock.now().monotonic));
-        if timeout.is_zero() {
-            return;
-        }
-        let mut select = crossbeam_channel::Select::new();
-        select.recv(&*self.from_replicas);
-        select.recv(&*self.from_clients);
-        select.recv(&*self.from_executor);
-        let woken = select.recv(&self.woken);
-        select.recv(&self.stop);
-        if select.ready_timeout(timeout) == Ok(woken) {
-            let _ = self.woken.try_recv();
         }
     }
 
@@ -357,6 +370,10 @@ impl CoreThread {
             delays: *self.replica.delays(),
         });
     }
+}
+
+fn is_half_empty<T>(queue: &Sender<T>) -> bool {
+    queue.capacity().is_none_or(|capacity| queue.len() <= capacity / 2)
 }
 
 fn is_evidence(message: &VerifiedMessage) -> bool {

@@ -1,6 +1,7 @@
 //! The journal thread: writes records in groups with one fsync each, then sends the messages that waited for them (R15).
 
-use crate::pipeline::channels::JournalWaker;
+use crate::pipeline::channels::DurablePosition;
+use crate::pipeline::core_runner::CoreRunner;
 use crate::pipeline::sender::MessageSender;
 use crate::shared::Shared;
 use crate::shared::meters::Stage;
@@ -21,6 +22,8 @@ const SEAL_AFTER: Duration = Duration::from_secs(1);
 const GROUP_DELAY: Duration = Duration::from_millis(20);
 /// Interval between removals of obsolete segments while writes are too few to remove them, but too many for a seal.
 const REMOVAL_INTERVAL: Duration = Duration::from_secs(1);
+/// The CPU time of smaller groups is sampled.
+const SMALL_GROUP_BYTES: usize = 16 << 10;
 /// Interval between write attempts while the disk is full.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -29,11 +32,10 @@ pub fn run(
     journal: Journal<FileDisk>,
     inbox: &Receiver<Unpersisted>,
     mut sender: MessageSender,
-    waker: &JournalWaker,
+    (durable, core): (&DurablePosition, &CoreRunner),
     shared: &Arc<Shared>,
 ) -> Result<(), JournalError> {
     let mut writer = JournalWriter::new(journal);
-    let mut cpu = CpuClock::start();
     let mut reported = writer.disk().work();
     let mut last_removal = Instant::now();
     shared.journal_bytes.store(writer.bytes(), Ordering::Relaxed);
@@ -59,13 +61,14 @@ pub fn run(
         }
         let Some(group) = writer.next_group() else { continue };
         let (records, started) = (group.records().len(), Instant::now());
+        let mut cpu = if group.size() < SMALL_GROUP_BYTES { CpuClock::sample() } else { CpuClock::start() };
         let watch = shared.watchdog.watch(Worker::Journal);
         let written = writer.write(group);
         drop(watch);
         let (actions, position) = match written {
             Err(JournalError::Full(error)) => {
                 if !shared.journal_full.swap(true, Ordering::Relaxed) {
-                    waker.wake();
+                    core.wake();
                     tracing::error!(
                         event = "disk_full",
                         %error,
@@ -103,7 +106,8 @@ pub fn run(
             }
         }
         shared.meters.add_cpu_time(Stage::Codec, cpu.lap());
-        waker.durable(position);
+        durable.set(position);
+        core.run_or_wake();
         if last_removal.elapsed() >= REMOVAL_INTERVAL {
             let _watch = shared.watchdog.watch(Worker::Journal);
             writer.remove_obsolete_segment()?;

@@ -4,6 +4,7 @@ pub mod attestations;
 pub mod backlog;
 pub mod channels;
 pub mod consensus;
+pub mod core_runner;
 pub mod executor;
 pub mod inbox;
 pub mod journal;

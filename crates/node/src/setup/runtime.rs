@@ -6,7 +6,7 @@ use tokio::runtime::Builder;
 
 /// Runs `replica` on a new runtime. Returns without waiting for blocked background tasks such as name lookups.
 ///
-/// The runtime's threads are named `pbft-net-N`. There is one per two CPUs: decoding and signature checks run elsewhere, and more
+/// The runtime's threads are named `pbft-net-N`. There is one per two CPUs: under load, decoding and signature checks run elsewhere, and more
 /// threads would only add wake-ups.
 pub fn block_on<F: Future>(replica: F) -> io::Result<F::Output> {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);

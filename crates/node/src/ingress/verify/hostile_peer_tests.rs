@@ -101,6 +101,8 @@ impl Fixture {
             relays: Authenticator::with_memory(genesis.clone(), 1000),
             views: Authenticator::with_memory(genesis.clone(), 1000),
             from_clients: arriving,
+            core: CoreRunner::new().0,
+            is_burst_small: false,
             core_replicas,
             core_clients,
             executor,

@@ -1,0 +1,56 @@
+//! Decides which thread runs the [`Core`]: its own, or the one that has just produced a little work for it.
+//!
+//! Handing a vote to a sleeping thread costs more than handling it. No thread but the core's own ever waits for the lock.
+
+use crate::pipeline::consensus::Core;
+use crossbeam_channel::{Receiver, Select, Sender, bounded};
+use std::sync::{Arc, Mutex};
+
+/// A handle with which other threads report new input for the core.
+#[derive(Clone)]
+pub struct CoreRunner {
+    /// `None` before the core's thread starts, and after it ends.
+    core: Arc<Mutex<Option<Core>>>,
+    wake: Sender<()>,
+}
+
+impl CoreRunner {
+    /// The handle, and the channel on which the core's thread is woken.
+    pub fn new() -> (Self, Receiver<()>) {
+        let (wake, woken) = bounded(1);
+        (Self { core: Arc::default(), wake }, woken)
+    }
+
+    pub fn wake(&self) {
+        let _ = self.wake.try_send(());
+    }
+
+    /// Runs a turn of the core on this thread if it is free and the turn is short. Otherwise wakes its thread.
+    pub fn run_or_wake(&self) {
+        let is_done = self.core.try_lock().is_ok_and(|mut core| core.as_mut().is_some_and(Core::try_short_turn));
+        if !is_done {
+            self.wake();
+        }
+    }
+
+    /// The core's thread. Runs until a stop is requested or another thread exits.
+    pub fn run(self, core: Core) {
+        let (woken, stop, reports) = (core.woken.clone(), core.stop.clone(), core.from_executor.clone());
+        core.publish_past_evidence();
+        if let Ok(mut slot) = self.core.lock() {
+            *slot = Some(core);
+        }
+        // The lock is poisoned if a turn on another thread has panicked.
+        while let Ok(mut slot) = self.core.lock() {
+            let Some(pause) = slot.as_mut().and_then(Core::turn) else { return *slot = None };
+            drop(slot);
+            let mut select = Select::new();
+            let wake = select.recv(&woken);
+            select.recv(&stop);
+            select.recv(&*reports);
+            if select.ready_timeout(pause) == Ok(wake) {
+                let _ = woken.try_recv();
+            }
+        }
+    }
+}
