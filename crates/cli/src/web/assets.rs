@@ -1,0 +1,33 @@
+//! The files of the page, embedded in the binary.
+
+/// Each file's name and content.
+pub const ASSETS: &[(&str, &str)] = &[
+    ("api.js", include_str!("assets/api.js")),
+    ("certificates.js", include_str!("assets/certificates.js")),
+    ("charts.js", include_str!("assets/charts.js")),
+    ("controls.js", include_str!("assets/controls.js")),
+    ("describe.js", include_str!("assets/describe.js")),
+    ("diagram.css", include_str!("assets/diagram.css")),
+    ("diagram.js", include_str!("assets/diagram.js")),
+    ("dom.js", include_str!("assets/dom.js")),
+    ("evidence.js", include_str!("assets/evidence.js")),
+    ("format.js", include_str!("assets/format.js")),
+    ("icon.svg", include_str!("assets/icon.svg")),
+    ("index.html", include_str!("assets/index.html")),
+    ("inspector.js", include_str!("assets/inspector.js")),
+    ("main.js", include_str!("assets/main.js")),
+    ("overview.js", include_str!("assets/overview.js")),
+    ("panels.css", include_str!("assets/panels.css")),
+    ("player.js", include_str!("assets/player.js")),
+    ("quorums.js", include_str!("assets/quorums.js")),
+    ("recording.js", include_str!("assets/recording.js")),
+    ("replicas.js", include_str!("assets/replicas.js")),
+    ("round-list.js", include_str!("assets/round-list.js")),
+    ("rounds.js", include_str!("assets/rounds.js")),
+    ("stage.js", include_str!("assets/stage.js")),
+    ("style.css", include_str!("assets/style.css")),
+    ("theme.js", include_str!("assets/theme.js")),
+    ("tour-steps.js", include_str!("assets/tour-steps.js")),
+    ("tour.js", include_str!("assets/tour.js")),
+    ("types.js", include_str!("assets/types.js")),
+];

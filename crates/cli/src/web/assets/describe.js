@@ -1,0 +1,58 @@
+// The title, outcome and summary of a round.
+
+import { duration, replicaNames } from "./format.js";
+import { isComplete, primaryOf, quorumsAt } from "./quorums.js";
+import { messagesOf, proposedDigests } from "./rounds.js";
+
+/** @import { Round } from "./types.js" */
+
+/** @param {Round} round */
+export function titleOf(round) {
+  if (round.type === "view-change") return `View change to ${round.view}`;
+  if (round.type === "checkpoint") return `Checkpoint ${round.sequence}`;
+  const operation = messagesOf(round, "request")[0]?.fields.operation ?? "batch";
+  return round.sequence === null ? String(operation) : `#${round.sequence} ${operation}`;
+}
+
+/** The client's wait for f + 1 matching replies, if it got them. @param {Round} round @returns {string | null} */
+function acceptance(round) {
+  const [replies] = quorumsAt(round, Infinity, "client");
+  if (!isComplete(replies)) return null;
+  const last = messagesOf(round, "reply").find((reply) => reply.from === replies.signers.at(-1));
+  return duration((last.received - startOf(round)) / 1000);
+}
+
+/** The time of the first message. @param {Round} round */
+export const startOf = (round) => Math.min(...round.steps.map((step) => step.message.sent));
+
+/** @param {Round} round @returns {{text: string, tone: string}} */
+export function outcomeOf(round) {
+  if (round.type === "checkpoint") return { text: "", tone: "" };
+  if (round.type === "view-change") {
+    if (messagesOf(round, "new-view").length > 0) return { text: `primary ${primaryOf(round)}`, tone: "warn" };
+    return { text: messagesOf(round, "view-change").length > 0 ? "unfinished" : "only suspected", tone: "warn" };
+  }
+  if (proposedDigests(round).length > 1) return { text: "≠ conflict", tone: "bad" };
+  const wait = acceptance(round);
+  if (wait) return { text: `✓ ${wait}`, tone: "good" };
+  if (round.view === null) return { text: "not ordered", tone: "warn" };
+  const committed = messagesOf(round, "commit").some(({ from }) => isComplete(quorumsAt(round, Infinity, from)[1]));
+  return committed ? { text: "✓ committed", tone: "good" } : { text: "no quorum", tone: "warn" };
+}
+
+/** @param {Round} round @param {string | undefined} reason The reason for a view change. */
+export function summaryOf(round, reason) {
+  if (round.type === "checkpoint") return "The replicas compare digests of their states. A quorum of matching digests moves the watermarks.";
+  if (round.type === "view-change") {
+    if (reason) return `Reason: ${reason}`;
+    const senders = [...new Set(messagesOf(round, "suspect").map((message) => Number(message.from)))].sort((a, b) => a - b);
+    if (senders.length === 0) return `Replica ${primaryOf(round)} is the primary of view ${round.view}.`;
+    return `The primary is suspected by ${replicaNames(senders)}. A view change needs f + 1 = ${round.size.f + 1} replicas.`;
+  }
+  if (round.view === null) return "No primary has proposed this request yet.";
+  const place = `View ${round.view}, sequence number ${round.sequence}.`;
+  if (proposedDigests(round).length > 1) return `${place} The primary signed conflicting proposals, marked A and B.`;
+  if (messagesOf(round, "pre-prepare").length === 0) return `${place} The new primary proposed this batch again in its NEW-VIEW.`;
+  const wait = acceptance(round);
+  return wait ? `${place} The client accepted the result after ${wait}.` : place;
+}

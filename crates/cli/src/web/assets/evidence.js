@@ -1,0 +1,53 @@
+// Verified proofs that a replica lied: its signed statements side by side, and the download.
+
+import { fetchEvidence } from "./api.js";
+import { byId, fieldList, html, render, renderList, setText, setVisible } from "./dom.js";
+import { capitalize, replicaNames } from "./format.js";
+
+/** @import { Evidence, Statement } from "./types.js" */
+
+const COMPARED = /** @type {const} */ (["view", "sequence", "digest"]);
+
+/** @param {Statement} statement @param {number} index @param {Statement[]} all */
+function statementCard(statement, index, all) {
+  /** @type {[string, Node | string][]} */
+  const fields = COMPARED.filter((name) => statement[name] !== null).map((name) => {
+    const differs = all.some((other) => other[name] !== statement[name]);
+    return differs ? [`${name} ≠`, html("mark", {}, String(statement[name]))] : [name, String(statement[name])];
+  });
+  if (statement.sent_to?.length > 0) fields.push(["sent to", replicaNames(statement.sent_to)]);
+  if (statement.signature) fields.push(["signature", statement.signature]);
+  const title = `${capitalize(statement.kind)} ${String.fromCharCode(65 + index)}, signed by replica ${statement.signer}`;
+  return html("div", { class: "statement" }, html("h3", {}, title), fieldList(fields));
+}
+
+/** @param {string} id @param {HTMLElement} status */
+async function download(id, status) {
+  const name = `${id.slice(0, 12)}.evidence`;
+  try {
+    const url = URL.createObjectURL(await fetchEvidence(id));
+    html("a", { href: url, download: name }).click();
+    setTimeout(() => URL.revokeObjectURL(url), 60000);
+    setText(status, `Anyone can check it offline: pbft evidence verify ${name} --genesis genesis.toml`);
+  } catch (error) {
+    setText(status, `The download failed. ${error.message}`);
+  }
+}
+
+/** @param {Evidence} evidence */
+function proof({ id, description }) {
+  const status = html("p", { class: "hint", role: "status" });
+  const button = html("button", { class: "small" }, "Download evidence");
+  button.addEventListener("click", () => download(id, status));
+  return html("article", { class: "proof" },
+    html("header", {}, html("span", { class: "pill bad" }, "≠ Verified lie"), html("p", {}, capitalize(description)), button),
+    html("div", { class: "statements" }),
+    status);
+}
+
+/** @param {Evidence[]} evidence */
+export function showEvidence(evidence) {
+  setVisible(byId("no-evidence"), evidence.length === 0);
+  renderList(byId("evidence"), evidence, ({ id }) => id, proof, (element, { statements }) =>
+    render(element.querySelector(".statements"), statements, () => statements.map(statementCard)));
+}

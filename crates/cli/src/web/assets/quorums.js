@@ -1,0 +1,40 @@
+// Counts the matching votes that each party holds at a playback position.
+
+import { messagesOf } from "./rounds.js";
+
+/** @import { Message, Party, Quorum, Round } from "./types.js" */
+
+/** @param {Round} round */
+export const primaryOf = (round) => (round.view === null ? null : round.view % round.size.n);
+
+/** The senders of the largest set of matching votes, in order of arrival. @param {Message[]} votes @returns {number[]} */
+function largestMatch(votes) {
+  const sets = [...Map.groupBy(votes, (vote) => vote.digest).values()].map((same) => [...new Set(same.map((vote) => Number(vote.from)))]);
+  return sets.reduce((best, set) => (set.length > best.length ? set : best), []);
+}
+
+/** @param {Round} round @param {number} position @param {Party} holder @returns {Quorum[]} */
+export function quorumsAt(round, position, holder) {
+  const { f, quorum } = round.size;
+  const primary = primaryOf(round);
+  const arrived = round.steps.filter((step) => step.end <= position).map((step) => step.message);
+  // A replica holds the votes that it received and its own.
+  const held = (/** @type {string} */ kind) =>
+    arrived.filter((vote) => vote.kind === kind && (vote.from === holder || (vote.to === holder && vote.received !== null)));
+  const count = (/** @type {string} */ kind, /** @type {number} */ needed, /** @type {number[]} */ signers) =>
+    ({ kind, holder, needed, signers: signers.slice(0, needed), proposer: null });
+
+  if (holder === "client") return round.type === "request" ? [count("reply", f + 1, largestMatch(held("reply")))] : [];
+  if (round.type === "checkpoint") return [count("checkpoint", quorum, largestMatch(held("checkpoint")))];
+  if (round.type === "view-change") return [count("view-change", quorum, [...new Set(held("view-change").map((vote) => Number(vote.from)))])];
+
+  // After a view change the proposal is inside the NEW-VIEW, and only the votes show its digest.
+  const reproposed = messagesOf(round, "pre-prepare").length === 0;
+  const proposal = held(reproposed ? "prepare" : "pre-prepare")[0];
+  const prepares = held("prepare").filter((vote) => vote.from !== primary && vote.digest === proposal?.digest);
+  const prepared = count("prepare", quorum, proposal ? [primary, ...largestMatch(prepares)] : []);
+  return [{ ...prepared, proposer: primary }, count("commit", quorum, largestMatch(held("commit")))];
+}
+
+/** @param {Quorum} quorum */
+export const isComplete = (quorum) => quorum.signers.length >= quorum.needed;

@@ -1,0 +1,61 @@
+// Turns a group of messages into rounds, the units that the diagram draws.
+
+/** @import { Message, Round, Size } from "./types.js" */
+
+export const REQUEST_PHASES = ["request", "pre-prepare", "prepare", "commit", "reply"];
+/** The share of a column's playback time for which a message is in flight. */
+export const FLIGHT = 0.55;
+
+/** @param {Round} round @param {string} kind @returns {Message[]} */
+export const messagesOf = (round, kind) => round.steps.map((step) => step.message).filter((message) => message.kind === kind);
+
+/** The digests that the primary proposed: more than one if it equivocated. @param {Round} round */
+export const proposedDigests = (round) => [...new Set(messagesOf(round, "pre-prepare").map((message) => message.digest))];
+
+/** Orders by arrival, with undelivered messages last. @param {Message} a @param {Message} b */
+const byArrival = (a, b) => Number(a.received === null) - Number(b.received === null) || (a.received ?? a.sent) - (b.received ?? b.sent);
+
+/** @param {Omit<Round, "steps" | "time">} round @param {Message[]} messages @returns {Round} */
+function withSteps(round, messages) {
+  const steps = round.phases.flatMap((kind, column) => {
+    const phase = messages.filter((message) => message.kind === kind).sort(byArrival);
+    return phase.map((message, index) => ({ message, column, end: column + 1 - (1 - FLIGHT) * (1 - (index + 1) / phase.length) }));
+  });
+  // A request may wait through a view change, so a round begins with its first other message.
+  const own = messages.filter((message) => message.kind !== "request");
+  return { ...round, steps, time: Math.min(...(own.length > 0 ? own : messages).map((message) => message.sent)) };
+}
+
+/** One round for each view in which the batch was proposed or first answered. @param {string} key @param {Message[]} all @param {Size} size */
+function requestRounds(key, all, size) {
+  // A batch may carry many requests. The diagram follows the first.
+  const first = all.find((message) => message.kind === "request") ?? all.find((message) => message.kind === "reply");
+  const involvesClient = (/** @type {Message} */ message) => message.kind === "request" || message.kind === "reply";
+  const messages = all.filter((message) => !involvesClient(message) || message.fields.timestamp === first?.fields.timestamp);
+
+  const proposals = messages.filter((message) => message.kind === "pre-prepare" && !message.fields.null_request);
+  const replies = messages.filter((message) => message.kind === "reply").sort((a, b) => a.sent - b.sent);
+  // A NEW-VIEW proposes without a PRE-PREPARE, so only the replies show that a later view finished the request.
+  const decided = replies.length > 0 ? messages.findLast((message) => message.kind === "commit" && message.sent <= replies[0].sent) : null;
+  const views = [...new Set([...proposals, ...(decided ? [decided] : [])].map((message) => message.view))].sort((a, b) => a - b);
+  if (views.length === 0 && first?.kind === "request") views.push(null);
+
+  return views.map((view) => {
+    const belongs = (/** @type {Message} */ message) =>
+      message.kind === "request" || (message.kind === "reply" ? view === (decided?.view ?? views.at(-1)) : message.view === view);
+    const { sequence } = messages[0];
+    return withSteps({ key: `${key}-${view}`, type: "request", view, sequence, size, phases: REQUEST_PHASES }, messages.filter(belongs));
+  });
+}
+
+/** @param {string} key @param {Message[]} messages @param {Size} size @returns {Round[]} */
+export function roundsOf(key, messages, size) {
+  const [type, number] = key.split("-");
+  if (type === "checkpoint") {
+    return [withSteps({ key, type, view: null, sequence: Number(number), size, phases: ["checkpoint"] }, messages)];
+  }
+  if (type !== "view") return requestRounds(key, messages, size);
+  const causes = ["evidence", "suspect"].filter((kind) => messages.some((message) => message.kind === kind));
+  const phases = [...causes, "view-change", "new-view"];
+  return [withSteps({ key, type: "view-change", view: Number(number), sequence: null, size, phases }, messages)];
+}

@@ -1,0 +1,138 @@
+// The steps of the guided tour. Each acts on the real cluster, waits for the effect and returns its explanation.
+
+import { plural } from "./format.js";
+import { messagesOf, proposedDigests } from "./rounds.js";
+
+/** @import { Round, State } from "./types.js" */
+/**
+ * @typedef {object} Context
+ * @property {() => State} state
+ * @property {typeof import("./api.js").control} control
+ * @property {<T>(what: string, probe: () => T) => Promise<NonNullable<T>>} until Waits for a true result of `probe`.
+ * @property {(what: string, matches: (round: Round) => boolean) => Promise<Round>} recorded Waits for a matching round.
+ * @property {(round: Round, from?: number, until?: number) => void} play
+ * @property {Round} [first] The round that the first three steps explain.
+ *
+ * @typedef {{title: string, button: string, working: string, run: (tour: Context) => Promise<string>}} TourStep
+ */
+
+/** The primary and its view, if every replica is running, honest and in that view. @param {State} state */
+function settledPrimary({ replicas, faults }) {
+  const primary = replicas.find((replica) => replica.role === "primary");
+  const settled = faults === 0 && replicas.every((replica) => replica.reachable && replica.active && replica.view === primary?.view);
+  return settled ? primary : undefined;
+}
+
+/** @param {Context} tour */
+async function heal(tour) {
+  await tour.control({ action: "reset" });
+  const before = tour.state();
+  const healthy = () => tour.state().replicas.every((replica) => replica.health === "ok");
+  return tour.until("every replica to join one view", () => tour.state() !== before && healthy() && settledPrimary(tour.state()));
+}
+
+/** Writes the tour's key and returns the round that answered. @param {Context} tour @param {string} value */
+async function put(tour, value) {
+  const { sequence } = await tour.control({ action: "put", key: "tour", value });
+  return tour.recorded("the request's messages", (round) => round.sequence === sequence && messagesOf(round, "reply").length > 0);
+}
+
+/** @type {TourStep[]} */
+export const STEPS = [
+  {
+    title: "Normal case: pre-prepare",
+    button: "Start",
+    working: "Healing the cluster and sending a request…",
+    async run(tour) {
+      const primary = await heal(tour);
+      tour.first = await put(tour, "normal case");
+      tour.play(tour.first, 0, 2);
+      return `A client just sent a signed request to these real processes. The primary, replica ${primary.id}, gave it sequence ` +
+        `number ${tour.first.sequence} and proposed that order to the backups in a pre-prepare.`;
+    },
+  },
+  {
+    title: "Normal case: prepare",
+    button: "Next: prepare",
+    working: "",
+    async run(tour) {
+      tour.play(tour.first, 2, 3);
+      const { n, quorum } = tour.first.size;
+      return "The primary might tell each backup something different, so the backups tell everyone which proposal they got. " +
+        `A replica is prepared once ${quorum} of the ${n}, a quorum, have signed the same one.`;
+    },
+  },
+  {
+    title: "Normal case: commit and reply",
+    button: "Next: commit",
+    working: "",
+    async run(tour) {
+      tour.play(tour.first, 3);
+      const { f, quorum } = tour.first.size;
+      return `Each replica announces that it is prepared and executes after ${quorum} such commits, when enough replicas know the ` +
+        `order for it to outlast any primary. The client waits for f + 1 = ${f + 1} matching replies, so at least one is honest.`;
+    },
+  },
+  {
+    title: "Dead primary",
+    button: "Kill the primary",
+    working: "Killing the primary and waiting for the backups to notice…",
+    async run(tour) {
+      const dead = await heal(tour);
+      await tour.control({ action: "kill", replica: dead.id });
+      const next = await tour.until("a new primary", () =>
+        tour.state().replicas.find((replica) => replica.role === "primary" && replica.active && replica.view > dead.view));
+      await put(tour, "dead primary");
+      tour.play(await tour.recorded("the view change", (round) => round.type === "view-change" && round.view === next.view));
+      return `Replica ${dead.id} is dead, so the backups timed out and moved to view ${next.view}, where replica ${next.id} is ` +
+        "primary and has already served a request. No quorum may depend on the last f replicas, because they may never answer.";
+    },
+  },
+  {
+    title: "Lying primary",
+    button: "Make the primary lie",
+    working: "Restarting the dead replica, then making the primary send conflicting proposals…",
+    async run(tour) {
+      const liar = await heal(tour);
+      await tour.control({ action: "lie", replica: liar.id, strategy: "equivocate" });
+      await put(tour, "lying primary");
+      const round = await tour.recorded("conflicting proposals", (round) => round.view >= liar.view && proposedDigests(round).length > 1);
+      await tour.until("the evidence", () => tour.state().evidence.some(({ accused }) => accused === liar.id));
+      tour.play(round);
+      const { n, quorum } = round.size;
+      return `Replica ${liar.id} signed two proposals, A and B, for one sequence number; the prepares exposed it, and the evidence ` +
+        `is below. Both could never win: any two quorums of ${quorum} share at least ${2 * quorum - n} replicas, and an honest one ` +
+        "among them votes only once.";
+    },
+  },
+  {
+    title: "Too many faults",
+    button: "Exceed f",
+    working: "Killing backups until no quorum is left, then sending a request…",
+    async run(tour) {
+      const primary = await heal(tour);
+      const { replicas, quorum } = tour.state();
+      const victims = replicas.filter((replica) => replica.id !== primary.id).slice(quorum - 2);
+      for (const { id } of victims) await tour.control({ action: "kill", replica: id });
+      const sent = Date.now() * 1000;
+      const answered = tour.control({ action: "put", key: "tour", value: "too many faults" }).then(() => true, () => false);
+      tour.play(await tour.recorded("the request's messages", (round) => round.type === "request" && round.view !== null && round.time > sent));
+      if (await answered) throw new Error("The request succeeded, so a replica must have been restarted meanwhile.");
+      return `With ${plural(victims.length, "replica")} dead, the prepares stop at ${quorum - 1} of ${quorum} and the request times ` +
+        "out rather than risk a wrong answer. Hence 3f + 1: a quorum must form while f replicas are silent, and any two quorums " +
+        "must still share f + 1, one more than can lie.";
+    },
+  },
+  {
+    title: "Recovery",
+    button: "Recover",
+    working: "Restarting the dead replicas…",
+    async run(tour) {
+      await heal(tour);
+      const round = await put(tour, "recovered");
+      tour.play(round);
+      return `The replicas restarted from their journals and caught up, and request ${round.sequence} went through all three ` +
+        "phases. Now try the controls yourself: cut links, start a load or pick another lie.";
+    },
+  },
+];
