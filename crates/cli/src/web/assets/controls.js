@@ -87,10 +87,10 @@ export class Controls {
     this.#onCommand();
     this.#report("", "Waiting for the cluster…");
     try {
-      const { text } = await control(command);
-      if (ticket === this.#latest) this.#report("good", `✓ ${text}`);
+      const { text, value } = await control(command);
+      if (ticket === this.#latest) this.#report("good", typeof value === "string" ? `✓ ${text} Value: ${value}` : `✓ ${text}`);
     } catch (error) {
-      if (ticket === this.#latest) this.#report("bad", `✕ ${error.message}`);
+      if (ticket === this.#latest) this.#report("bad", `✕ ${capitalize(error.message)}`);
     }
   }
 }

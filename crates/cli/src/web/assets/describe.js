@@ -14,12 +14,12 @@ export function titleOf(round) {
   return round.sequence === null ? String(operation) : `#${round.sequence} ${operation}`;
 }
 
-/** The client's wait for f + 1 matching replies, if it got them. @param {Round} round @returns {string | null} */
+/** The time until f + 1 matching replies were sent, if they were. @param {Round} round @returns {string | null} */
 function acceptance(round) {
   const [replies] = quorumsAt(round, Infinity, "client");
   if (!isComplete(replies)) return null;
   const last = messagesOf(round, "reply").find((reply) => reply.from === replies.signers.at(-1));
-  return duration((last.received - startOf(round)) / 1000);
+  return duration((last.sent - startOf(round)) / 1000);
 }
 
 /** The time of the first message. @param {Round} round */
@@ -35,7 +35,7 @@ export function outcomeOf(round) {
   if (proposedDigests(round).length > 1) return { text: "≠ conflict", tone: "bad" };
   const wait = acceptance(round);
   if (wait) return { text: `✓ ${wait}`, tone: "good" };
-  if (round.view === null) return { text: "not ordered", tone: "warn" };
+  if (round.view === null) return { text: "no proposal", tone: "warn" };
   const committed = messagesOf(round, "commit").some(({ from }) => isComplete(quorumsAt(round, Infinity, from)[1]));
   return committed ? { text: "✓ committed", tone: "good" } : { text: "no quorum", tone: "warn" };
 }
@@ -49,10 +49,10 @@ export function summaryOf(round, reason) {
     if (senders.length === 0) return `Replica ${primaryOf(round)} is the primary of view ${round.view}.`;
     return `The primary is suspected by ${replicaNames(senders)}. A view change needs f + 1 = ${round.size.f + 1} replicas.`;
   }
-  if (round.view === null) return "No primary has proposed this request yet.";
+  if (round.view === null) return "No proposal for this request has been traced yet.";
   const place = `View ${round.view}, sequence number ${round.sequence}.`;
   if (proposedDigests(round).length > 1) return `${place} The primary signed conflicting proposals, marked A and B.`;
   if (messagesOf(round, "pre-prepare").length === 0) return `${place} The new primary proposed this batch again in its NEW-VIEW.`;
   const wait = acceptance(round);
-  return wait ? `${place} The client accepted the result after ${wait}.` : place;
+  return wait ? `${place} Enough replicas had replied after ${wait}.` : place;
 }

@@ -3,10 +3,10 @@
 import { setAttributes, setText, svg } from "./dom.js";
 import { capitalize, partyName } from "./format.js";
 import { isComplete, primaryOf, quorumsAt } from "./quorums.js";
-import { FLIGHT, proposedDigests } from "./rounds.js";
+import { FLIGHT, isLost, proposedDigests } from "./rounds.js";
 
 /** @import { Party, Round, Step } from "./types.js" */
-/** @typedef {{step: Step, group: SVGElement, x1: number, y1: number, x2: number, y2: number, progress: number}} Arrow */
+/** @typedef {{step: Step, group: SVGElement, lost: boolean, x1: number, y1: number, x2: number, y2: number, progress: number}} Arrow */
 
 const HEADING_HEIGHT = 24;
 const NARROW_WIDTH = 520;
@@ -34,6 +34,12 @@ function layout(round, width, height) {
 /** @param {Round} round @returns {Party[]} */
 const partiesOf = (round) => ["client", ...Array(round.size.n).keys()];
 
+/** Whether a replica neither sent nor received anything in a round that others took part in. @param {Round} round @param {Party} party */
+function isSilent(round, party) {
+  const involved = round.steps.some(({ message }) => message.from === party || (message.to === party && message.received !== null));
+  return party !== "client" && round.view !== null && !involved;
+}
+
 /** @param {string} kind @param {number} column @param {Layout} at */
 function band(kind, column, at) {
   const [left, right] = [at.x(column), at.x(column + 1)];
@@ -47,8 +53,7 @@ function lane(round, party, at) {
   const y = at.y(party);
   const isPrimary = party === primaryOf(round);
   const liar = isPrimary && proposedDigests(round).length > 1;
-  const involved = round.steps.some(({ message }) => message.from === party || (message.to === party && message.received !== null));
-  const silent = party !== "client" && round.view !== null && !involved;
+  const silent = isSilent(round, party);
   const role = round.type === "view-change" && !at.narrow ? "new primary" : "primary";
   const note = liar ? "liar" : isPrimary ? role : silent ? "silent" : "";
   const name = at.narrow && party !== "client" ? `R${party}` : capitalize(partyName(party));
@@ -63,7 +68,7 @@ function arrowsOf(round, at) {
   const digests = proposedDigests(round);
   return round.steps.map((step, index) => {
     const { message, column, end } = step;
-    const lost = message.received === null;
+    const lost = isLost(message) || (message.kind === "request" && isSilent(round, message.to));
     const x1 = at.x(column) + 4;
     const right = at.x(column + 1) - (TALLY_PHASES.includes(message.kind) ? at.tallyWidth + 5 : 6);
     // Earlier arrivals land further left. An undelivered message stops short.
@@ -80,7 +85,7 @@ function arrowsOf(round, at) {
     if (variant >= 0 && message.kind === "pre-prepare") {
       group.append(svg("text", { class: "variant", x: x2 + 3, y: y2 - 4 }, String.fromCharCode(65 + variant)));
     }
-    return { step, group, x1, y1, x2, y2, progress: -1 };
+    return { step, group, lost, x1, y1, x2, y2, progress: -1 };
   });
 }
 
@@ -94,7 +99,7 @@ function drawArrow(arrow, progress) {
   const [x, y] = [x1 + (x2 - x1) * progress, y1 + (y2 - y1) * progress];
   const angle = Math.atan2(y2 - y1, x2 - x1);
   const barb = (/** @type {number} */ turn) => `${x - 6 * Math.cos(angle + turn)} ${y - 6 * Math.sin(angle + turn)}`;
-  const lost = progress === 1 && arrow.step.message.received === null;
+  const lost = progress === 1 && arrow.lost;
   group.children[0].setAttribute("d", `M${x1} ${y1}L${x} ${y}`);
   group.children[1].setAttribute("d", lost ? `M${x - 3} ${y - 3}l6 6m0 -6l-6 6` : `M${barb(0.4)}L${x} ${y}L${barb(-0.4)}`);
 }

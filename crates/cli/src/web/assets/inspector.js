@@ -2,6 +2,7 @@
 
 import { byId, fieldList, html, render, setText } from "./dom.js";
 import { capitalize, duration, partyName } from "./format.js";
+import { isLost } from "./rounds.js";
 
 /** @import { Message } from "./types.js" */
 
@@ -20,9 +21,10 @@ const PURPOSES = {
 };
 
 /** @param {Message} message @param {number} start @returns {[string, string][]} */
-function fieldsOf({ sent, received, epoch, view, sequence, digest, signer, signature, fields }, start) {
+function fieldsOf(message, start) {
+  const { sent, received, epoch, view, sequence, digest, signer, signature, fields } = message;
   const offset = (/** @type {number} */ time) => `+${duration((time - start) / 1000)}`;
-  const times = { sent: offset(sent), received: received === null ? "not delivered" : offset(received) };
+  const times = { sent: offset(sent), received: isLost(message) ? "not delivered" : received && offset(received) };
   return [times, { epoch, view, sequence }, fields, { digest, signer, signature }]
     .flatMap((part) => Object.entries(part))
     .filter(([, value]) => value !== null)

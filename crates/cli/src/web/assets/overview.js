@@ -20,7 +20,7 @@ function showFaults({ replicas, faults, f, quorum }) {
     : `The other ${correct} still form a quorum of ${quorum}, but progress is no longer guaranteed.`;
   const safety = liars > f
     ? `With ${liars} liars, correct replicas may also disagree, and a client may accept a false result.`
-    : "Accepted results stay safe, because at most f replicas lie.";
+    : "Accepted results stay safe as long as at most f replicas lie.";
   setText(byId("faults-title"), `${plural(faults, "fault")} exceed f = ${f}.`);
   setText(byId("faults-text"), `${liveness} ${safety}`);
 }

@@ -1,6 +1,6 @@
 // Counts the matching votes that each party holds at a playback position.
 
-import { messagesOf } from "./rounds.js";
+import { isLost, messagesOf } from "./rounds.js";
 
 /** @import { Message, Party, Quorum, Round } from "./types.js" */
 
@@ -20,7 +20,7 @@ export function quorumsAt(round, position, holder) {
   const arrived = round.steps.filter((step) => step.end <= position).map((step) => step.message);
   // A replica holds the votes that it received and its own.
   const held = (/** @type {string} */ kind) =>
-    arrived.filter((vote) => vote.kind === kind && (vote.from === holder || (vote.to === holder && vote.received !== null)));
+    arrived.filter((vote) => vote.kind === kind && (vote.from === holder || (vote.to === holder && !isLost(vote))));
   const count = (/** @type {string} */ kind, /** @type {number} */ needed, /** @type {number[]} */ signers) =>
     ({ kind, holder, needed, signers: signers.slice(0, needed), proposer: null });
 

@@ -11,7 +11,7 @@ const MAX_UNLISTED = 100;
 const MAX_GROUP_MESSAGES = 2000;
 
 /** @param {Message} message */
-const unorderedKey = (message) => `request-${message.fields.timestamp ?? message.digest}`;
+const unorderedKey = (message) => `request-${message.sent}`;
 
 /** @param {Message} message @returns {string | null} */
 function groupKey(message) {
@@ -50,7 +50,7 @@ export class Recording {
       if (key === null) continue;
       const group = this.#groups.get(key) ?? { size, messages: new Map(), rounds: null };
       this.#groups.set(key, group);
-      if (message.kind === "request" && message.sequence !== null) this.#merge(unorderedKey(message), group, message.sequence);
+      if (message.kind === "request" && message.sequence !== null) this.#groups.delete(unorderedKey(message));
       this.#store(group, message);
     }
     this.#rebuild();
@@ -78,12 +78,6 @@ export class Recording {
     if (!keep) return;
     group.messages.set(slot, message);
     group.rounds = null;
-  }
-
-  /** Moves a request that now has a sequence number into `group`. @param {string} key @param {Group} group @param {number} sequence */
-  #merge(key, group, sequence) {
-    for (const message of this.#groups.get(key)?.messages.values() ?? []) this.#store(group, { ...message, sequence });
-    this.#groups.delete(key);
   }
 
   #rebuild() {

@@ -12,8 +12,14 @@ export const messagesOf = (round, kind) => round.steps.map((step) => step.messag
 /** The digests that the primary proposed: more than one if it equivocated. @param {Round} round */
 export const proposedDigests = (round) => [...new Set(messagesOf(round, "pre-prepare").map((message) => message.digest))];
 
+/** Arrivals of requests and replies are not traced. @param {Message} message */
+export const involvesClient = (message) => message.from === "client" || message.to === "client";
+
+/** @param {Message} message */
+export const isLost = (message) => message.received === null && !involvesClient(message);
+
 /** Orders by arrival, with undelivered messages last. @param {Message} a @param {Message} b */
-const byArrival = (a, b) => Number(a.received === null) - Number(b.received === null) || (a.received ?? a.sent) - (b.received ?? b.sent);
+const byArrival = (a, b) => Number(isLost(a)) - Number(isLost(b)) || (a.received ?? a.sent) - (b.received ?? b.sent);
 
 /** @param {Omit<Round, "steps" | "time">} round @param {Message[]} messages @returns {Round} */
 function withSteps(round, messages) {
@@ -30,7 +36,6 @@ function withSteps(round, messages) {
 function requestRounds(key, all, size) {
   // A batch may carry many requests. The diagram follows the first.
   const first = all.find((message) => message.kind === "request") ?? all.find((message) => message.kind === "reply");
-  const involvesClient = (/** @type {Message} */ message) => message.kind === "request" || message.kind === "reply";
   const messages = all.filter((message) => !involvesClient(message) || message.fields.timestamp === first?.fields.timestamp);
 
   const proposals = messages.filter((message) => message.kind === "pre-prepare" && !message.fields.null_request);

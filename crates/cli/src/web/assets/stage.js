@@ -4,7 +4,7 @@ import { showCertificates } from "./certificates.js";
 import { startOf, summaryOf, titleOf } from "./describe.js";
 import { Diagram } from "./diagram.js";
 import { byId, onClick, setAttributes, setEnabled, setText, setVisible } from "./dom.js";
-import { integer } from "./format.js";
+import { integer, plural } from "./format.js";
 import { showMessage } from "./inspector.js";
 import { Player } from "./player.js";
 import { primaryOf } from "./quorums.js";
@@ -59,19 +59,20 @@ export class Stage {
   }
 
   /** @param {State} state */
-  setState({ replicas, f, quorum, load }) {
-    if (!load) setVisible(byId("sampled"), false);
+  setState({ replicas, f, quorum }) {
     if (this.#blank?.size.n === replicas.length) return;
     const size = { n: replicas.length, f, quorum };
     this.#blank = { key: "", type: "request", view: null, sequence: null, size, time: 0, phases: REQUEST_PHASES, steps: [] };
     this.#draw();
   }
 
-  /** @param {{messages: Message[], sampled: number | null}} line */
-  addMessages({ messages, sampled }) {
+  /** @param {{messages: Message[], sampled: number | null, dropped: number}} line */
+  addMessages({ messages, sampled, dropped }) {
     if (!this.#blank) return;
-    setVisible(byId("sampled"), sampled);
-    if (sampled) setText(byId("sampled"), `Sampling: one sequence number in ${integer(sampled)} is traced. The charts count every request.`);
+    const sampling = sampled ? `Sampling: one sequence number in ${integer(sampled)} is traced. The charts count every request.` : "";
+    const notice = dropped > 0 ? `${sampling} ${plural(dropped, "message")} left out of a burst.` : sampling;
+    setText(byId("sampled"), notice);
+    setVisible(byId("sampled"), notice);
     this.recording.add(messages, this.#blank.size);
     this.player.update(this.recording.rounds);
   }

@@ -97,7 +97,7 @@ export const STEPS = [
       await tour.control({ action: "lie", replica: liar.id, strategy: "equivocate" });
       await put(tour, "lying primary");
       const round = await tour.recorded("conflicting proposals", (round) => round.view >= liar.view && proposedDigests(round).length > 1);
-      await tour.until("the evidence", () => tour.state().evidence.some(({ accused }) => accused === liar.id));
+      await tour.until("the evidence", () => tour.state().replicas[liar.id].accused);
       tour.play(round);
       const { n, quorum } = round.size;
       return `Replica ${liar.id} signed two proposals, A and B, for one sequence number; the prepares exposed it, and the evidence ` +
@@ -114,9 +114,9 @@ export const STEPS = [
       const { replicas, quorum } = tour.state();
       const victims = replicas.filter((replica) => replica.id !== primary.id).slice(quorum - 2);
       for (const { id } of victims) await tour.control({ action: "kill", replica: id });
-      const sent = Date.now() * 1000;
+      const sent = tour.state().time;
       const answered = tour.control({ action: "put", key: "tour", value: "too many faults" }).then(() => true, () => false);
-      tour.play(await tour.recorded("the request's messages", (round) => round.type === "request" && round.view !== null && round.time > sent));
+      tour.play(await tour.recorded("the request's messages", (round) => round.time > sent && proposedDigests(round).length > 0));
       if (await answered) throw new Error("The request succeeded, so a replica must have been restarted meanwhile.");
       return `With ${plural(victims.length, "replica")} dead, the prepares stop at ${quorum - 1} of ${quorum} and the request times ` +
         "out rather than risk a wrong answer. Hence 3f + 1: a quorum must form while f replicas are silent, and any two quorums " +

@@ -25,6 +25,7 @@
  * @typedef {{severity: string, code: string, message: string, advice: string}} Finding
  *
  * @typedef {object} State
+ * @property {number} time
  * @property {"devnet" | "cluster"} mode
  * @property {string} name
  * @property {number} epoch

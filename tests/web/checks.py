@@ -1,0 +1,163 @@
+"""Checks of the page other than the tour."""
+
+import time
+
+from selenium.webdriver import ActionChains
+from selenium.webdriver.common.keys import Keys
+
+from harness import LAPTOP, PHONE, Devnet, Page, expect, expect_equal, serve, wait_equal, wait_until
+
+MARKUP = "<img src=x onerror=alert(1)>"
+
+
+def put(page: Page, key: str, value: str) -> None:
+    """Puts a value and waits until the diagram has played the request."""
+    page.fill("#key", key)
+    page.fill("#value", value)
+    page.command("#put")
+    wait_until("the request's diagram", lambda: page.text("#round-title").endswith(f"put {key} = {value}"))
+    wait_until("the replies", lambda: page.texts('.tally.complete[data-kind="reply"]'))
+
+
+def condition(page: Page, replica: int) -> str:
+    return page.text(f'.replica[data-key="{replica}"] p:not(.accused)')
+
+
+def markup_stays_text(page: Page, _: Devnet) -> None:
+    put(page, "<b>key</b>", MARKUP)
+    expect(page.command("#get").endswith(f"Value: {MARKUP}"), page.text("#result"))
+    wait_until("the reply", lambda: page.text("#round-title").endswith("get <b>key</b>") and page.arrows("reply"))
+    page.find("#diagram").send_keys(Keys.END)
+    expect(f"value {MARKUP}" in page.texts("#message dd"), page.text("#message"))
+    expect_equal("elements made from markup", page.texts("main img, main b"), [])
+
+
+def keyboard_and_mouse(page: Page, _: Devnet) -> None:
+    put(page, "keys", "1")
+    diagram = page.find("#diagram")
+    diagram.send_keys(Keys.HOME)
+    expect_equal("arrows at the start", page.texts(".arrow:not([display])"), [])
+    diagram.send_keys(Keys.RIGHT)
+    expect(page.text("#message-title").startswith("Request: client → replica "), page.text("#message-title"))
+    diagram.send_keys(Keys.HOME, Keys.SHIFT, Keys.RIGHT, Keys.RIGHT)
+    expect_equal("arrows after two phases", (page.arrows("pre-prepare"), page.arrows("prepare")), (3, 0))
+    diagram.send_keys(Keys.RIGHT, Keys.RIGHT, Keys.LEFT)
+    expect_equal("prepares after one more step", page.arrows("prepare"), 1)
+    fields = dict(zip(page.texts("#message dt"), page.texts("#message dd")))
+    expect_equal("lengths of the digest and the signature", (len(fields["digest"]), len(fields["signature"])), (64, 128))
+    page.screenshot("stepping")
+
+    ActionChains(page.driver).move_to_element(page.find('.arrow[data-kind="pre-prepare"] .target')).click().perform()
+    expect(page.text("#message-title").startswith("Pre-prepare: "), page.text("#message-title"))
+    diagram.send_keys(Keys.SPACE)
+    wait_equal("replies after resuming", lambda: page.arrows("reply"), 4)
+
+    put(page, "keys", "2")
+    while not page.text("#round-title").endswith("keys = 1"):
+        before = page.text("#round-title")
+        page.find("#rounds").send_keys(Keys.DOWN)
+        expect(page.text("#round-title") != before, "the list lacks the earlier request")
+
+
+def idle_page_is_not_redrawn(page: Page, _: Devnet) -> None:
+    # The charts scroll for a minute after a request, and the log is padded to a checkpoint.
+    watch = """new Promise((done) => {
+        let changes = 0;
+        const observer = new MutationObserver((records) => (changes += records.filter((record) => !record.target.closest?.(".chart")).length));
+        observer.observe(document.body, {subtree: true, childList: true, attributes: true, characterData: true});
+        setTimeout(() => done(changes), 1500);
+    })"""
+    page.evaluate("document.getElementById('target').focus()")
+    wait_equal("changes to the page", lambda: page.evaluate(watch), 0)
+    expect_equal("the focus", page.evaluate("document.activeElement.id"), "target")
+
+
+def fault_controls(page: Page, _: Devnet) -> None:
+    page.choose("#target", 3)
+    page.choose("#peer", 2)
+    for button, expected in [
+        ("#pause", "‖ Paused"),
+        ("#pause", "✓ Healthy"),
+        ("#kill", "✕ Killed"),
+        ("#restart", "✓ Healthy"),
+        ("#cut", "! No link to 2"),
+        ("#cuts button", "✓ Healthy"),
+        ("#isolate", "! Isolated"),
+        ("#reset", "✓ Healthy"),
+        ("#lie", "◆ Lying: equivocate"),
+        ("#restart", "✓ Healthy"),
+    ]:
+        page.command(button)
+        wait_equal(f"replica 3 after {button}", lambda: condition(page, 3), expected)
+
+
+def load_is_sampled(page: Page, _: Devnet) -> None:
+    page.command("#load")
+    wait_until("the notice", lambda: page.text("#sampled").startswith("Sampling: "))
+    wait_until("the charts", lambda: page.text("#throughput-now") != "0 requests/s" and "median" in page.text("#latency-now"))
+    time.sleep(1.5)
+    page.screenshot("load", whole=True)
+    page.command("#load")
+    wait_until("the notice to go", lambda: not page.visible("#sampled"))
+
+
+def membership(page: Page, _: Devnet) -> None:
+    page.command("#add")
+    wait_equal("members", lambda: len(page.texts("#members tr")), 5)
+    keys = set(page.texts("#members td:last-child"))
+    page.choose("#target", 3)
+    page.command("#replace")
+    wait_equal("new keys", lambda: len(set(page.texts("#members td:last-child")) - keys), 1)
+    put(page, "members", "5")
+    expect_equal("lanes", len(page.texts(".lane")), 6)
+    expect_equal("the proposer", page.texts(".signers .proposer"), [page.find('.replica[data-role="primary"]').get_attribute("data-key")])
+
+
+def themes(page: Page, _: Devnet) -> None:
+    def background() -> str:
+        return page.evaluate("getComputedStyle(document.body).backgroundColor")
+
+    light = background()
+    page.prefer("dark")
+    expect(background() != light, "the system's dark theme is ignored")
+    page.wait_text("#theme", "Light theme")
+    page.click("#theme")
+    expect_equal("the background after the switch", background(), light)
+    page.evaluate("localStorage.clear()")
+
+
+def read_only(page: Page, net: Devnet) -> None:
+    with serve("web", "--home", net.home / "client-0", "--listen", "127.0.0.1:0") as ready:
+        page.open(ready["url"])
+        wait_equal("roles", lambda: sorted(page.texts(".replica .pill")), ["claims: backup"] * 3 + ["claims: primary"])
+        expect_equal("visible controls", [name for name in ("#controls", "#tour-start", "#diagram") if page.visible(name)], [])
+        expect_equal("members", len(page.texts("#members tr")), 4)
+        wait_until("the tour's evidence", lambda: page.texts(".proof"))
+        wait_until("doctor's finding about the liar", lambda: page.texts("#findings .pill:not(.good)"))
+        page.screenshot("read-only", whole=True)
+        expect_equal("console errors", page.console_errors(), [])
+    wait_until("the notice of the lost connection", lambda: page.visible("#offline"))
+    page.screenshot("disconnected")
+    page.visit("about:blank")
+
+
+def token_is_required(page: Page, net: Devnet) -> None:
+    address = net.url.split("#")[0]
+    for url, title in [(address, "This page needs a token"), (f"{address}#token=00", "The token is not valid")]:
+        page.visit(url)
+        page.wait_text("#gate-title", title)
+        expect(not page.visible("main"), "the page is shown without a token")
+    page.screenshot("wrong-token")
+    page.visit("about:blank")
+
+
+def layouts(page: Page, _: Devnet) -> None:
+    page.prefer(motion="reduce")
+    put(page, "layout", "x" * 50)
+    page.find("#diagram").send_keys(Keys.END)
+    for name, size in [("laptop", LAPTOP), ("phone", PHONE)]:
+        page.resize(*size)
+        for scheme in ("light", "dark"):
+            page.prefer(scheme)
+            page.screenshot(f"{name}-{len(page.texts('.replica'))}-{scheme}", whole=True)
+            page.expect_no_overflow()
