@@ -39,6 +39,7 @@ impl Directions {
 /// The emulated links among a cluster's replicas, and between them and the clients. Dropping it stops the proxies.
 #[derive(Debug)]
 pub struct Links {
+    replicas: Vec<SocketAddr>,
     proxies: Vec<SocketAddr>,
     directions: Directions,
     /// The forwarding thread exits when this is closed.
@@ -65,12 +66,22 @@ impl Links {
         }
         let (stop, stopped) = UnixStream::pair()?;
         thread::Builder::new().name(Self::THREAD.to_owned()).spawn(move || forwarder.run(&stopped))?;
-        Ok(Self { proxies: proxies.to_vec(), directions, _stop: stop })
+        Ok(Self {
+            replicas: replicas.iter().map(|(_, address)| *address).collect(),
+            proxies: proxies.to_vec(),
+            directions,
+            _stop: stop,
+        })
     }
 
     /// The addresses at which the replicas are reached through the links, indexed by replica ID.
     pub fn proxies(&self) -> &[SocketAddr] {
         &self.proxies
+    }
+
+    /// The address on which a replica listens, and the one at which it is reached.
+    pub fn endpoints(&self, replica: ReplicaId) -> Option<(SocketAddr, SocketAddr)> {
+        self.replicas.get(replica.0 as usize).copied().zip(self.proxies.get(replica.0 as usize).copied())
     }
 
     /// Sets one direction of the link between two replicas.
