@@ -9,7 +9,7 @@ use crate::testnet::{self, Network, Plan, Service};
 use pbft_byzantine::Lie;
 use pbft_client::{Client, ClientConfig};
 use pbft_crypto::{SecretKey, read_secret_key};
-use pbft_localnet::{ClusterStatus, Links, Process, wait_until};
+use pbft_localnet::{ClusterStatus, Links, Process, Signal, wait_until};
 use pbft_message::ReplicaId;
 use pbft_node::ExitCode;
 use std::collections::BTreeMap;
@@ -60,6 +60,8 @@ pub struct Cluster {
     pub addresses: Vec<SocketAddr>,
     /// The emulated links, if the homes route their traffic through any.
     pub links: Option<Links>,
+    /// The socket of the live view's collector, to which replicas connect when they start.
+    pub tap_socket: Option<PathBuf>,
     running: BTreeMap<ReplicaId, Process>,
 }
 
@@ -73,7 +75,8 @@ impl Cluster {
         service: Service,
         tuning: Tuning,
     ) -> Result<Self, Failure> {
-        let reach: Vec<String> = links.as_ref().map_or(&addresses[..], Links::proxies).iter().map(SocketAddr::to_string).collect();
+        let reach = links.as_ref().map_or(&addresses[..], Links::proxies);
+        let reach: Vec<String> = reach.iter().take(addresses.len()).map(SocketAddr::to_string).collect();
         let plan = Plan {
             clients,
             listen: addresses.clone(),
@@ -89,7 +92,7 @@ impl Cluster {
 
     /// A cluster for a network whose files exist. Does not start the replicas.
     pub const fn new(network: Network, addresses: Vec<SocketAddr>, links: Option<Links>) -> Self {
-        Self { network, addresses, links, running: BTreeMap::new() }
+        Self { network, addresses, links, tap_socket: None, running: BTreeMap::new() }
     }
 
     /// The IDs of all replicas, running or not.
@@ -102,6 +105,11 @@ impl Cluster {
         self.network.replicas.get(replica.0 as usize).cloned().unwrap_or_default()
     }
 
+    /// A replica's log file.
+    pub fn log(&self, replica: ReplicaId) -> PathBuf {
+        self.home(replica).join("replica.log")
+    }
+
     /// Starts a replica on its existing home; a Byzantine one if `lie` is given. It logs JSON lines to `replica.log` in the home.
     pub fn start(&mut self, replica: ReplicaId, lie: Option<Lie>) -> Result<(), Failure> {
         let home = self.home(replica);
@@ -112,7 +120,10 @@ impl Cluster {
             Some(lie) => command.args(["byzantine", "--strategy", &lie.to_string()]),
         };
         command.arg("--home").arg(&home).args(["--log-format", "json"]);
-        self.running.insert(replica, Process::spawn_supervised(&mut command, home.join("replica.log")).map_err(failed)?);
+        if let Some(socket) = &self.tap_socket {
+            command.arg("--tap-socket").arg(socket);
+        }
+        self.running.insert(replica, Process::spawn_supervised(&mut command, self.log(replica)).map_err(failed)?);
         Ok(())
     }
 
@@ -144,6 +155,11 @@ impl Cluster {
         self.running.remove(&replica);
     }
 
+    /// Sends a signal to a replica. Returns `None` if it is not running.
+    pub fn signal(&mut self, replica: ReplicaId, signal: Signal) -> Option<()> {
+        self.running.get_mut(&replica)?.signal(signal).ok()
+    }
+
     /// Stops a replica cleanly and waits for it to exit.
     pub async fn stop(&mut self, replica: ReplicaId) {
         if let Some(process) = self.running.remove(&replica) {
@@ -154,7 +170,10 @@ impl Cluster {
     /// Stops all replicas cleanly and waits for them to exit.
     pub async fn stop_all(&mut self) {
         let mut processes = std::mem::take(&mut self.running);
-        processes.values_mut().for_each(Process::request_stop);
+        for process in processes.values_mut() {
+            process.request_stop();
+            let _ = process.signal(Signal::CONT); // it may be paused
+        }
         for process in processes.into_values() {
             process.stop().await;
         }

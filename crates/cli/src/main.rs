@@ -20,6 +20,7 @@ mod service_options;
 mod signals;
 mod testnet;
 mod usage;
+mod web;
 
 use clap::{Parser, Subcommand};
 use commands::{
@@ -71,6 +72,7 @@ enum Command {
     Doctor(doctor::Doctor),
     Drain(drain::Drain),
     Top(top::Top),
+    Web(commands::web::Web),
     Evidence(evidence::EvidenceCommand),
     Journal(journal::JournalCommand),
     Audit(audit::AuditCommand),
@@ -120,6 +122,7 @@ fn main() -> std::process::ExitCode {
         Command::Doctor(command) => command.run(),
         Command::Drain(command) => command.run(),
         Command::Top(command) => command.run(),
+        Command::Web(command) => command.run(),
         Command::Evidence(command) => command.run(),
         Command::Journal(command) => command.run(),
         Command::Audit(command) => command.run(),

@@ -32,3 +32,4 @@ mod strategies;
 pub mod testnet_command;
 pub mod top;
 pub mod version;
+pub mod web;

@@ -2,8 +2,9 @@
 
 use super::strategies::strategies;
 use crate::failure::Failure;
+use crate::web::trace::tap;
 use pbft_byzantine::{Context, Lie};
-use pbft_message::{Authenticator, Signer};
+use pbft_message::{Authenticator, Chain, Signer};
 use pbft_node::{
     ExitCode, Home, HomeError, LogFormat, block_on, escape, print_error, run_named_service, start_logging, stop_on_signals,
 };
@@ -25,9 +26,8 @@ pub struct Replica {
     /// Format of the log on standard error: text or json.
     #[arg(long, env = "PBFT_LOG_FORMAT", default_value = "text")]
     log_format: LogFormat,
-    /// Stop when standard input closes, for example because the parent process has exited.
-    #[arg(long, hide = true)]
-    end_with_stdin: bool,
+    #[command(flatten)]
+    supervision: Supervision,
 }
 
 /// Run a Byzantine replica in a test network.
@@ -45,40 +45,60 @@ pub struct Byzantine {
     /// Format of the log on standard error: text or json.
     #[arg(long, env = "PBFT_LOG_FORMAT", default_value = "text")]
     log_format: LogFormat,
+    #[command(flatten)]
+    supervision: Supervision,
+}
+
+// The options with which a local cluster starts its replicas.
+#[derive(clap::Args)]
+struct Supervision {
     /// Stop when standard input closes, for example because the parent process has exited.
     #[arg(long, hide = true)]
     end_with_stdin: bool,
+    /// Take instructions from the live view of a devnet at this Unix socket, and send it traces.
+    #[arg(long, hide = true)]
+    tap_socket: Option<PathBuf>,
 }
 
 impl Replica {
     pub fn run(self) -> ExitCode {
         start_logging(self.log_format);
-        end(load(&self.home).and_then(|home| run_until_signal(home, None, self.end_with_stdin)))
+        end(run(&self.home, None, &self.supervision))
     }
 }
 
 impl Byzantine {
     pub fn run(self) -> ExitCode {
         start_logging(self.log_format);
-        end(load(&self.home).and_then(|home| {
-            let outbound = byzantine_outbound(&home, self.strategy)?;
-            run_until_signal(home, Some(outbound), self.end_with_stdin)
-        }))
+        end(run(&self.home, Some(self.strategy), &self.supervision))
     }
 }
 
-fn byzantine_outbound(home: &Home, lie: Lie) -> Result<Outbound, Failure> {
+fn run(home: &Path, lie: Option<Lie>, supervision: &Supervision) -> Result<(), Failure> {
+    let home = load(home)?;
+    let outbound = outbound(&home, lie, supervision.tap_socket.as_deref())?;
+    run_until_signal(home, outbound, supervision.end_with_stdin)
+}
+
+/// The hook for a strategy, a tap or both. A tap can also make the replica lie, so either needs a test network.
+fn outbound(home: &Home, lie: Option<Lie>, tap_socket: Option<&Path>) -> Result<Option<Outbound>, Failure> {
+    if lie.is_none() && tap_socket.is_none() {
+        return Ok(None);
+    }
     if !home.genesis.test_network {
         let message = "this genesis is not marked as a test network (test_network = true), so Byzantine replicas are not allowed";
         return Err(Failure::new(ExitCode::Configuration, "NotATestNetwork", message));
     }
-    let chain = home.chain().map_err(home_failure)?;
-    let replica = chain.head().replica_with(home.signing_key.public()).unwrap_or(home.config.replica);
-    let signer = Signer::new(replica, *chain.head().domain(), home.signing_key.clone());
-    let authenticator = Authenticator::for_chain(chain);
-    tracing::warn!(event = "lying", strategy = %lie, "this replica lies");
-    let seed = u64::from(signer.replica().0);
-    Ok(lie.outbound(&Context { authenticator, signer, seed }))
+    let (chain, key, configured) = (home.chain().map_err(home_failure)?, home.signing_key.clone(), home.config.replica);
+    let build = move |chain: Chain, lie: Lie| {
+        let replica = chain.head().replica_with(key.public()).unwrap_or(configured);
+        let signer = Signer::new(replica, *chain.head().domain(), key.clone());
+        tracing::warn!(event = "lying", strategy = %lie, "this replica lies");
+        lie.outbound(&Context { authenticator: Authenticator::for_chain(chain), signer, seed: u64::from(replica.0) })
+    };
+    let Some(socket) = tap_socket else { return Ok(lie.map(|lie| build(chain, lie))) };
+    let tap = tap::connect(socket, home.signing_key.public(), chain, lie, build);
+    tap.map(Some).map_err(|error| Failure::io(format!("cannot connect to the devnet at {}: {error}", socket.display())))
 }
 
 /// Reads and validates a replica's home directory.

@@ -62,9 +62,7 @@ impl ObserverOptions {
     pub fn run<T>(&self, work: impl AsyncFnOnce(Observer) -> Result<T, Failure>) -> Result<T, Failure> {
         let ClientOptions { home, timeout, .. } = &self.client;
         if !matches!(ClientHome::load(home), Err(HomeError::ReplicaHome(_))) {
-            return self.client.run(|cluster| {
-                work(Observer { configured: cluster.addresses, timeout: *timeout, source: Source::Client(cluster.client) })
-            });
+            return self.client.run(|cluster| work(Observer::of_client(cluster.client, cluster.addresses, *timeout)));
         }
         let replica = LocalReplica::load(home, self.http)?;
         let configured = replica.config.replicas.clone();
@@ -73,6 +71,11 @@ impl ObserverOptions {
 }
 
 impl Observer {
+    /// Observes through a client. `configured` holds the addresses of the genesis's replicas.
+    pub const fn of_client(client: Client, configured: Vec<String>, timeout: Duration) -> Self {
+        Self { configured, timeout, source: Source::Client(client) }
+    }
+
     /// The hand-offs up to the newest epoch seen so far. Replica ids in all results are those of this epoch.
     pub fn chain(&self) -> Chain {
         match &self.source {

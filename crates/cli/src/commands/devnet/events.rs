@@ -23,6 +23,9 @@ pub enum Event {
         /// The gateway's URL, with `--etcd`.
         #[serde(skip_serializing_if = "Option::is_none")]
         etcd: Option<String>,
+        /// The live view's URL with its token, with `--web`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        web: Option<String>,
     },
     /// A replica's process exited unexpectedly.
     ReplicaExited {
@@ -92,7 +95,7 @@ impl Rates {
 
 impl Event {
     /// Builds the `ready` event.
-    pub fn ready(cluster: &Cluster, etcd: Option<String>) -> Self {
+    pub fn ready(cluster: &Cluster, etcd: Option<String>, web: Option<String>) -> Self {
         let started = |replica| StartedReplica {
             replica,
             pid: cluster.pid(replica),
@@ -104,6 +107,7 @@ impl Event {
             clients: cluster.network.clients.iter().map(|home| absolute(home)).collect(),
             replicas: cluster.replicas().map(started).collect(),
             etcd,
+            web,
         }
     }
 }

@@ -5,7 +5,6 @@ use crate::client_home::read_genesis;
 use crate::cluster::Cluster;
 use crate::commands::replica::load;
 use crate::failure::Failure;
-use crate::link_options::start_links;
 use crate::output::print_stderr;
 use crate::profile::Profile;
 use crate::testnet::Network;
@@ -62,8 +61,8 @@ pub fn reopen(folder: &Path, options: &Devnet) -> Result<Option<Cluster>, Failur
             Failure::new(ExitCode::Io, "Port", message)
         })?;
     }
-    let links = proxies.map(|proxies| start_links(&addresses, &proxies, link.unwrap_or_default())).transpose()?;
-    if links.is_some() && link.is_none() {
+    let links = proxies.map(|proxies| options.start_links(&addresses, &proxies, link.unwrap_or_default())).transpose()?;
+    if links.is_some() && link.is_none() && !options.web {
         print_stderr("pbft: this network has emulated links, which are perfect without --latency, --loss or --bandwidth");
     }
     Ok(Some(Cluster::new(Network { genesis, replicas, clients }, addresses, links)))

@@ -16,11 +16,13 @@ mod quota;
 mod round_trips;
 mod voting;
 
+pub use finding::{Diagnosis, Finding};
+
 use crate::failure::Failure;
 use crate::observer::{Observer, ObserverOptions, QUERY_TIMEOUT, seen_by_note};
 use crate::output::{by_ok, print_stderr, print_text};
 use crate::service_options::enforced_quota;
-use finding::{Diagnosis, Finding, Severity};
+use finding::Severity;
 use observation::Observation;
 use pbft_node::ExitCode;
 use std::collections::BTreeMap;
@@ -73,7 +75,8 @@ async fn examine(observer: Observer) -> Result<(Diagnosis, ExitCode), Failure> {
     Ok(by_ok(diagnosis.ok, diagnosis))
 }
 
-async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
+/// The findings of one observation.
+pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
     let (reports, links) = tokio::join!(observer.reports(), observer.link_reports(link_timeout));
     // Collecting the reports has brought the epoch up to date.
     let quota = enforced_quota(&observer.members(), observer.chain().head().service_settings());
