@@ -20,3 +20,4 @@ mod offline;
 mod quota;
 mod sim;
 mod store;
+mod web;
