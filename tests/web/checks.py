@@ -1,7 +1,5 @@
 """Checks of the page other than the tour."""
 
-import time
-
 from selenium.webdriver import ActionChains
 from selenium.webdriver.common.keys import Keys
 
@@ -93,12 +91,11 @@ def fault_controls(page: Page, _: Devnet) -> None:
 
 def load_is_sampled(page: Page, _: Devnet) -> None:
     page.command("#load")
-    wait_until("the notice", lambda: page.text("#sampled").startswith("Sampling: "))
+    wait_until("the notice", lambda: page.visible("#sampled") and int(page.text("#stride").replace(",", "")) > 1)
     wait_until("the charts", lambda: page.text("#throughput-now") != "0 requests/s" and "median" in page.text("#latency-now"))
-    time.sleep(1.5)
-    page.screenshot("load", whole=True)
     page.command("#load")
     wait_until("the notice to go", lambda: not page.visible("#sampled"))
+    page.screenshot("after-load", whole=True)
 
 
 def membership(page: Page, _: Devnet) -> None:
@@ -161,3 +158,5 @@ def layouts(page: Page, _: Devnet) -> None:
             page.prefer(scheme)
             page.screenshot(f"{name}-{len(page.texts('.replica'))}-{scheme}", whole=True)
             page.expect_no_overflow()
+    page.evaluate("document.getElementById('request').scrollIntoView()")
+    page.screenshot(f"phone-{len(page.texts('.replica'))}-diagram")

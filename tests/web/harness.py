@@ -93,6 +93,8 @@ def devnet(replicas: int) -> Iterator[Devnet]:
     with tempfile.TemporaryDirectory(prefix="pbft-web-") as folder:
         home = Path(folder) / "net"
         options = ["--replicas", str(replicas), "--base-port", "0", "--web", "--web-listen", "127.0.0.1:0"]
+        if replicas > 7:
+            options += ["--profile", "wan"]  # With its longer timeouts, a busy machine causes no view changes.
         with serve("devnet", "--home", home, *options) as ready:
             yield Devnet(ready["web"], home)
 
@@ -143,7 +145,7 @@ class Page:
     def click(self, selector: str) -> None:
         element = self.find(selector)
         wait_until(f"{selector} to be enabled", lambda: element.get_attribute("aria-disabled") is None)
-        self.evaluate("arguments[0].scrollIntoView({block: 'center'})", element)
+        self.evaluate("arguments[0].scrollIntoView({block: 'center', behavior: 'instant'})", element)
         element.click()
 
     def choose(self, selector: str, value: object) -> None:
@@ -162,7 +164,7 @@ class Page:
         return result
 
     def arrows(self, kind: str, qualifier: str = ":not(.lost)") -> int:
-        return len(self.texts(f'.arrow[data-kind="{kind}"]:not([display]){qualifier}'))
+        return len(self.texts(f'.arrow[data-kind="{kind}"]:not([display], .in-flight){qualifier}'))
 
     def tallies(self, kind: str) -> list[str]:
         return self.texts(f'.tally[data-kind="{kind}"]:not([display])')

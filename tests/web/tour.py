@@ -2,8 +2,6 @@
 
 import re
 
-from selenium.webdriver.common.keys import Keys
-
 from harness import Devnet, Page, expect, expect_equal, pbft, wait_equal, wait_until
 
 
@@ -45,8 +43,8 @@ def dead_primary(page: Page, n: int, quorum: int) -> None:
     advance(page, "Dead primary")
     expect_equal("the dead replica", page.texts(".replica.down h3"), [f"Replica {dead}"])
     expect_equal("the new primary", primary(page), (dead + 1) % n)
-    expect(page.text("#round-title").startswith("View change to "), page.text("#round-title"))
-    expect(page.text("#round-text").startswith("Reason: "), page.text("#round-text"))
+    expect(page.text("#round-title").startswith("Change to view "), page.text("#round-title"))
+    expect(re.fullmatch(r"Replica \d asks for view \d+: .+", page.text("#round-text")), page.text("#round-text"))
     wait_equal("delivered new-views", lambda: page.arrows("new-view"), n - 2)
     expect_equal("the view-change quorum", len(page.texts('.quorum[data-kind="view-change"] .signed')), quorum)
     page.screenshot(f"tour-{n}-dead-primary")
@@ -56,18 +54,18 @@ def lying_primary(page: Page, net: Devnet, n: int) -> None:
     text = advance(page, "Lying primary")
     liar = int(text.split()[1])
     expect_equal("the accused", page.texts(".replica:has(.accused) h3"), [f"Replica {liar}"])
-    wait_equal("the proposals in the diagram", lambda: set(page.texts(".arrow:not([display]) .variant")), {"A", "B"})
+    wait_equal("the proposals in the diagram", lambda: set(page.texts(".arrow:not([display], .in-flight) .variant")), {"A", "B"})
     titles = [f"Pre-prepare {letter}, signed by replica {liar}" for letter in "AB"]
     expect_equal("the statements", page.texts(".proof:first-child .statement h3"), titles)
     expect_equal("the marked digests", len(set(page.texts(".proof:first-child mark"))), 2)
+
+    page.screenshot(f"tour-{n}-lying-primary")
 
     page.click(".proof button")
     file = wait_until("the download", lambda: next(page.downloads.glob("*.evidence"), None))
     verified = pbft("evidence", "verify", file, "--genesis", net.home / "genesis.toml")
     expect_equal(f"pbft evidence verify ({verified.stderr})", verified.returncode, 0)
     file.unlink()
-    page.find("#diagram").send_keys(Keys.END)
-    page.screenshot(f"tour-{n}-lying-primary", whole=True)
 
 
 def too_many_faults(page: Page, n: int, f: int, quorum: int) -> None:

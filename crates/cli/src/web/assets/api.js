@@ -33,6 +33,8 @@ export const fetchEvidence = async (id) => (await call(`api/evidence/${encodeURI
 async function readStream(onLine) {
   const abort = new AbortController();
   let watchdog = setTimeout(() => abort.abort(), SILENCE_MS);
+  // A page in the back-forward cache would otherwise keep its connection, and with it the tracing.
+  addEventListener("pagehide", () => abort.abort(), { signal: abort.signal });
   try {
     const response = await call("api/stream", { headers, signal: abort.signal });
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -52,6 +54,7 @@ async function readStream(onLine) {
     }
   } finally {
     clearTimeout(watchdog);
+    abort.abort();
   }
 }
 

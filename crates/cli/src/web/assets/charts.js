@@ -25,10 +25,12 @@ function plot({ series, width, height, empty }) {
     svg("text", { x: MARGIN.left - 6, y: y(value) + 4, "text-anchor": "end" }, compact.format(value)),
   ]);
   const lines = series.map((values, rank) => {
-    // A point after a gap starts with a short dash, so that a lone sample is visible.
+    const isGap = (/** @type {number} */ index) => (values[index] ?? null) === null;
     const points = values.map((value, index) => {
       if (value === null) return "";
-      return (values[index - 1] ?? null) === null ? `M${x(index) - 2} ${y(value)}h2` : `L${x(index)} ${y(value)}`;
+      // A lone sample is drawn as a dot.
+      if (isGap(index - 1) && isGap(index + 1)) return `M${x(index)} ${y(value) - 1.5}a1.5 1.5 0 1 0 0.01 0`;
+      return `${isGap(index - 1) ? "M" : "L"}${x(index)} ${y(value)}`;
     });
     return svg("path", { class: rank > 0 ? "series second" : "series", d: points.join("") });
   });

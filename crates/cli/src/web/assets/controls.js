@@ -48,7 +48,7 @@ export class Controls {
     if (!previous && strategies.some(({ name }) => name === "equivocate")) byId("strategy").value = "equivocate";
     const target = this.#target;
     if (!target) return;
-    setOptions(byId("peer"), replicas.filter((replica) => replica !== target).map(({ id }) => [id, `Its link to replica ${id}`]));
+    setOptions(byId("peer"), replicas.filter((replica) => replica !== target).map(({ id }) => [id, `Link ${target.id}–${id}`]));
 
     setText(byId("strategy-text"), capitalize(strategies.find(({ name }) => name === byId("strategy").value)?.description ?? ""));
     setText(byId("load"), state.load ? "Stop load" : "Start load");

@@ -6,9 +6,12 @@ import { messagesOf, proposedDigests } from "./rounds.js";
 
 /** @import { Round } from "./types.js" */
 
+const CHECKPOINT_SUMMARY =
+  "A quorum of matching state digests moves the watermarks. An idle primary skips ahead to a checkpoint with null requests.";
+
 /** @param {Round} round */
 export function titleOf(round) {
-  if (round.type === "view-change") return `View change to ${round.view}`;
+  if (round.type === "view-change") return `Change to view ${round.view}`;
   if (round.type === "checkpoint") return `Checkpoint ${round.sequence}`;
   const operation = messagesOf(round, "request")[0]?.fields.operation ?? "batch";
   return round.sequence === null ? String(operation) : `#${round.sequence} ${operation}`;
@@ -42,9 +45,9 @@ export function outcomeOf(round) {
 
 /** @param {Round} round @param {string | undefined} reason The reason for a view change. */
 export function summaryOf(round, reason) {
-  if (round.type === "checkpoint") return "The replicas compare digests of their states. A quorum of matching digests moves the watermarks.";
+  if (round.type === "checkpoint") return CHECKPOINT_SUMMARY;
   if (round.type === "view-change") {
-    if (reason) return `Reason: ${reason}`;
+    if (reason) return reason;
     const senders = [...new Set(messagesOf(round, "suspect").map((message) => Number(message.from)))].sort((a, b) => a - b);
     if (senders.length === 0) return `Replica ${primaryOf(round)} is the primary of view ${round.view}.`;
     return `The primary is suspected by ${replicaNames(senders)}. A view change needs f + 1 = ${round.size.f + 1} replicas.`;

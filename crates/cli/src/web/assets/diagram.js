@@ -10,14 +10,17 @@ import { FLIGHT, isLost, proposedDigests } from "./rounds.js";
 
 const HEADING_HEIGHT = 24;
 const NARROW_WIDTH = 520;
+// The relative widths of columns, by default 1.
+const WEIGHTS = { request: 0.7, prepare: 1.3, commit: 1.3 };
+const NARROW_WEIGHTS = { request: 0.7, prepare: 1.1, commit: 1.1, reply: 0.8 };
 const TALLY_PHASES = ["prepare", "commit", "reply", "view-change", "checkpoint"];
 
 /** The coordinates of lanes and columns. @param {Round} round @param {number} width @param {number} height */
 function layout(round, width, height) {
   const narrow = width < NARROW_WIDTH;
-  const left = narrow ? 38 : 70;
+  const left = narrow ? 42 : 74;
   const tallyWidth = narrow ? 24 : 38;
-  const weights = round.phases.map((kind) => (kind === "request" ? 0.7 : kind === "prepare" || kind === "commit" ? 1.25 : 1));
+  const weights = round.phases.map((kind) => (narrow ? NARROW_WEIGHTS : WEIGHTS)[kind] ?? 1);
   const sum = (/** @type {number} */ count) => weights.slice(0, count).reduce((a, b) => a + b, 0);
   const laneHeight = (height - HEADING_HEIGHT) / (round.size.n + 1);
   return {
@@ -59,8 +62,8 @@ function lane(round, party, at) {
   const name = at.narrow && party !== "client" ? `R${party}` : capitalize(partyName(party));
   return svg("g", { class: `lane${liar ? " liar" : ""}${silent ? " silent" : ""}` },
     svg("line", { x1: at.x(0), x2: at.width, y1: y, y2: y }),
-    svg("text", { x: 0, y: y + (note ? 0 : 4) }, name),
-    svg("text", { class: "note", x: 0, y: y + 11 }, note));
+    svg("text", { x: 2, y: y + (note ? 0 : 4) }, name),
+    svg("text", { class: "note", x: 2, y: y + 11 }, note));
 }
 
 /** @param {Round} round @param {Layout} at @returns {Arrow[]} */
@@ -83,7 +86,7 @@ function arrowsOf(round, at) {
       svg("path", { class: "tip" }),
       svg("path", { class: "target", d: `M${x1} ${y1}L${x2} ${y2}` }));
     if (variant >= 0 && message.kind === "pre-prepare") {
-      group.append(svg("text", { class: "variant", x: x2 + 3, y: y2 - 4 }, String.fromCharCode(65 + variant)));
+      group.append(svg("text", { class: "variant", x: x2 - 2, y: y2 + (y2 > y1 ? 13 : -5) }, String.fromCharCode(65 + variant)));
     }
     return { step, group, lost, x1, y1, x2, y2, progress: -1 };
   });
@@ -100,6 +103,7 @@ function drawArrow(arrow, progress) {
   const angle = Math.atan2(y2 - y1, x2 - x1);
   const barb = (/** @type {number} */ turn) => `${x - 6 * Math.cos(angle + turn)} ${y - 6 * Math.sin(angle + turn)}`;
   const lost = progress === 1 && arrow.lost;
+  group.classList.toggle("in-flight", progress < 1);
   group.children[0].setAttribute("d", `M${x1} ${y1}L${x} ${y}`);
   group.children[1].setAttribute("d", lost ? `M${x - 3} ${y - 3}l6 6m0 -6l-6 6` : `M${barb(0.4)}L${x} ${y}L${barb(-0.4)}`);
 }

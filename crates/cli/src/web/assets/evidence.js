@@ -34,20 +34,30 @@ async function download(id, status) {
   }
 }
 
-/** @param {Evidence} evidence */
-function proof({ id, description }) {
+/** @param {Evidence} evidence @param {boolean} expanded */
+function proof({ id, description, epoch, is_member }, expanded) {
+  const formerMember = is_member ? "" : ` (in epoch ${epoch}; no longer a member)`;
   const status = html("p", { class: "hint", role: "status" });
   const button = html("button", { class: "small" }, "Download evidence");
   button.addEventListener("click", () => download(id, status));
   return html("article", { class: "proof" },
-    html("header", {}, html("span", { class: "pill bad" }, "≠ Verified lie"), html("p", {}, capitalize(description)), button),
-    html("div", { class: "statements" }),
+    html("details", { open: expanded ? "" : null },
+      html("summary", {}, html("span", { class: "pill bad" }, "≠ Verified lie"), ` ${capitalize(description)}${formerMember}`),
+      html("div", { class: "statements" })),
+    button,
     status);
 }
 
 /** @param {Evidence[]} evidence */
 export function showEvidence(evidence) {
   setVisible(byId("no-evidence"), evidence.length === 0);
-  renderList(byId("evidence"), evidence, ({ id }) => id, proof, (element, { statements }) =>
-    render(element.querySelector(".statements"), statements, () => statements.map(statementCard)));
+  // The latest offence comes first, and its proposals before the votes for them.
+  const rank = (/** @type {Evidence} */ { statements }) => Number(statements[0]?.kind !== "pre-prepare");
+  const sorted = evidence.toSorted((a, b) => b.epoch - a.epoch || b.view - a.view || rank(a) - rank(b));
+  const create = (/** @type {Evidence} */ item) => proof(item, item === sorted[0]);
+  renderList(byId("evidence"), sorted, (item) => `${item.id} ${item.is_member}`, create, (element, { statements }) => {
+    // The order of the digests assigns A and B, as in the diagram.
+    const lettered = statements.toSorted((a, b) => (a.digest ?? "").localeCompare(b.digest ?? ""));
+    render(element.querySelector(".statements"), lettered, () => lettered.map(statementCard));
+  });
 }

@@ -25,9 +25,10 @@ function fieldsOf(message, start) {
   const { sent, received, epoch, view, sequence, digest, signer, signature, fields } = message;
   const offset = (/** @type {number} */ time) => `+${duration((time - start) / 1000)}`;
   const times = { sent: offset(sent), received: isLost(message) ? "not delivered" : received && offset(received) };
-  return [times, { epoch, view, sequence }, fields, { digest, signer, signature }]
-    .flatMap((part) => Object.entries(part))
-    .filter(([, value]) => value !== null)
+  const { operation, result } = fields;
+  const all = { operation, result, ...times, epoch, view, sequence, signer, digest, signature, ...fields };
+  return Object.entries(all)
+    .filter(([, value]) => value !== null && value !== undefined)
     .map(([name, value]) => [name.replaceAll("_", " "), String(value)]);
 }
 

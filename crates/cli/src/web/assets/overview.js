@@ -36,9 +36,10 @@ function findingItem({ severity, message, advice }) {
 /** @param {State} state */
 export function showOverview(state) {
   const { name, replicas, f, quorum, epoch } = state;
-  setText(byId("summary"), [name, plural(replicas.length, "replica"), `tolerates f = ${f}`, `quorum ${quorum}`, `epoch ${epoch}`].join(" · "));
+  const facts = [name, plural(replicas.length, "replica"), `tolerates f = ${f}`, `quorum ${quorum}`, `epoch ${epoch}`];
+  render(byId("summary"), facts, () => facts.map((fact) => html("li", {}, fact)));
   showFaults(state);
-  const findings = state.findings.length > 0 ? state.findings : [{ severity: "ok", message: "No problems found.", advice: "" }];
+  const findings = state.findings.length > 0 ? state.findings : [{ severity: "ok", message: "No findings.", advice: "" }];
   render(byId("findings"), findings, () => findings.map(findingItem));
   render(byId("members"), state.members, (members) => members.map(({ id, address, key }) =>
     html("tr", {}, html("td", {}, String(id)), html("td", { class: "mono" }, address ?? "–"), html("td", { class: "mono", title: key }, key))));

@@ -37,6 +37,11 @@ export class Player {
     return !this.paused && this.position < this.#end;
   }
 
+  /** Whether the diagram is moving or waiting for the next round. */
+  get playing() {
+    return this.moving || (this.following && !this.paused);
+  }
+
   get #end() {
     return Math.min(this.#limit, this.round?.steps.at(-1)?.end ?? 0);
   }
@@ -76,10 +81,14 @@ export class Player {
     if (this.round) this.open(this.round);
   }
 
+  /** Pauses or plays. At the end of a round, playing starts again from its beginning. */
   togglePause() {
-    this.paused = !this.paused;
+    this.paused = this.playing;
     this.#limit = Infinity;
-    if (!this.paused) this.selected = null;
+    if (!this.paused) {
+      this.selected = null;
+      if (!this.following && this.position >= this.#end) this.position = 0;
+    }
     this.#changed();
   }
 

@@ -22,20 +22,19 @@ function conditionOf(replica, state) {
 
 /** @param {Replica} replica @param {string} condition @param {boolean} claims */
 function contents(replica, condition, claims) {
-  const role = replica.role === "primary" ? "★ primary" : replica.role;
+  const role = claims ? `claims: ${replica.role}` : replica.role;
   const figures = [
     ["view", integer(replica.view)],
+    ["lag", integer(replica.lag)],
     ["executed", integer(replica.executed)],
     ["watermarks", replica.low_watermark === null ? "–" : `${replica.low_watermark}–${replica.high_watermark}`],
-    ["lag", integer(replica.lag)],
   ];
   return [
     html("header", {},
       html("h3", {}, `Replica ${replica.id}`),
-      html("span", { class: "pill" }, role === null ? "no answer" : claims ? `claims: ${replica.role}` : role)),
+      html("span", { class: "pill" }, replica.role === null ? "silent" : role)),
     html("dl", {}, ...figures.map(([name, value]) => html("div", {}, html("dt", {}, name), html("dd", {}, value)))),
-    html("p", {}, condition),
-    ...(replica.accused ? [html("p", { class: "accused" }, "≠ Caught lying")] : []),
+    html("footer", {}, html("p", {}, condition), replica.accused ? html("p", { class: "accused" }, "≠ Caught lying") : ""),
   ];
 }
 

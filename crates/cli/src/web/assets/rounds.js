@@ -10,7 +10,7 @@ export const FLIGHT = 0.55;
 export const messagesOf = (round, kind) => round.steps.map((step) => step.message).filter((message) => message.kind === kind);
 
 /** The digests that the primary proposed: more than one if it equivocated. @param {Round} round */
-export const proposedDigests = (round) => [...new Set(messagesOf(round, "pre-prepare").map((message) => message.digest))];
+export const proposedDigests = (round) => [...new Set(messagesOf(round, "pre-prepare").map((message) => message.digest))].sort();
 
 /** Arrivals of requests and replies are not traced. @param {Message} message */
 export const involvesClient = (message) => message.from === "client" || message.to === "client";
@@ -27,8 +27,8 @@ function withSteps(round, messages) {
     const phase = messages.filter((message) => message.kind === kind).sort(byArrival);
     return phase.map((message, index) => ({ message, column, end: column + 1 - (1 - FLIGHT) * (1 - (index + 1) / phase.length) }));
   });
-  // A request may wait through a view change, so a round begins with its first other message.
-  const own = messages.filter((message) => message.kind !== "request");
+  // A request may wait through a view change and a suspicion may linger, so a round begins with its first other message.
+  const own = messages.filter((message) => message.kind !== "request" && message.kind !== "suspect");
   return { ...round, steps, time: Math.min(...(own.length > 0 ? own : messages).map((message) => message.sent)) };
 }
 

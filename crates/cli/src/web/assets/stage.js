@@ -4,7 +4,7 @@ import { showCertificates } from "./certificates.js";
 import { startOf, summaryOf, titleOf } from "./describe.js";
 import { Diagram } from "./diagram.js";
 import { byId, onClick, setAttributes, setEnabled, setText, setVisible } from "./dom.js";
-import { integer, plural } from "./format.js";
+import { integer } from "./format.js";
 import { showMessage } from "./inspector.js";
 import { Player } from "./player.js";
 import { primaryOf } from "./quorums.js";
@@ -13,6 +13,9 @@ import { RoundList } from "./round-list.js";
 import { messagesOf, REQUEST_PHASES } from "./rounds.js";
 
 /** @import { ClusterEvent, Message, Round, Size, State } from "./types.js" */
+
+const DROPPED_NOTICE_MS = 10000;
+const INVITATION = "Press Put, or take the tour, to see a request's messages.";
 
 /** The replica whose quorums are shown by default: a backup that voted, or a new primary. @param {Round} round */
 function defaultHolder(round) {
@@ -27,6 +30,8 @@ export class Stage {
   #list = new RoundList((round) => this.player.open(round));
   /** An empty round that shows the lanes before the first request. @type {Round | null} */
   #blank = null;
+  #epoch = -1;
+  #droppedTimer = 0;
   /** The replica chosen in the menu. @type {number | null} */
   #holder = null;
   /** The inputs of the last `#drawPanels`. @type {unknown[]} */
@@ -38,7 +43,7 @@ export class Stage {
     onClick("back", () => player.step(-1));
     onClick("forward", () => player.step(1));
     onClick("play", () => player.togglePause());
-    onClick("follow", () => (player.following ? player.stopFollowing() : player.follow()));
+    onClick("follow", () => (player.following && player.playing ? player.stopFollowing() : player.follow()));
     byId("holder").addEventListener("change", () => {
       this.#holder = Number(byId("holder").value);
       this.#draw();
@@ -59,21 +64,26 @@ export class Stage {
   }
 
   /** @param {State} state */
-  setState({ replicas, f, quorum }) {
-    if (this.#blank?.size.n === replicas.length) return;
+  setState({ replicas, f, quorum, epoch }) {
+    if (this.#epoch === epoch) return;
+    this.#epoch = epoch;
     const size = { n: replicas.length, f, quorum };
     this.#blank = { key: "", type: "request", view: null, sequence: null, size, time: 0, phases: REQUEST_PHASES, steps: [] };
-    this.#draw();
+    this.recording.enterEpoch(epoch, size);
+    this.player.update(this.recording.rounds);
   }
 
   /** @param {{messages: Message[], sampled: number | null, dropped: number}} line */
   addMessages({ messages, sampled, dropped }) {
     if (!this.#blank) return;
-    const sampling = sampled ? `Sampling: one sequence number in ${integer(sampled)} is traced. The charts count every request.` : "";
-    const notice = dropped > 0 ? `${sampling} ${plural(dropped, "message")} left out of a burst.` : sampling;
-    setText(byId("sampled"), notice);
-    setVisible(byId("sampled"), notice);
-    this.recording.add(messages, this.#blank.size);
+    setVisible(byId("sampled"), sampled);
+    if (sampled) setText(byId("stride"), integer(sampled));
+    if (dropped > 0) {
+      setVisible(byId("dropped"), true);
+      clearTimeout(this.#droppedTimer);
+      this.#droppedTimer = setTimeout(() => setVisible(byId("dropped"), false), DROPPED_NOTICE_MS);
+    }
+    this.recording.add(messages);
     this.player.update(this.recording.rounds);
   }
 
@@ -85,27 +95,27 @@ export class Stage {
   }
 
   #draw() {
-    const { round, position, selectedStep, paused, following } = this.player;
+    const { round, position, selectedStep, playing, following } = this.player;
     if (!this.#blank) return;
     this.#diagram.draw(round ?? this.#blank, position, selectedStep);
     // The panels change far less often than the diagram.
     const arrived = round?.steps.findLastIndex((step) => step.end <= position);
-    const inputs = [this.recording.rounds, round, arrived, selectedStep, paused, following, this.#holder];
+    const inputs = [this.recording.rounds, round, arrived, selectedStep, playing, following, this.#holder];
     if (inputs.some((input, index) => input !== this.#drawn[index])) this.#drawPanels(inputs);
   }
 
   /** @param {unknown[]} inputs */
   #drawPanels(inputs) {
-    const { round, position, selectedStep, paused, following } = this.player;
+    const { round, position, selectedStep, playing, following } = this.player;
     const [rounds, previous, , previousStep] = this.#drawn;
     this.#drawn = inputs;
     if (rounds !== this.recording.rounds || previous !== round) {
       this.#list.show(this.recording.rounds, round?.key);
       setText(byId("round-title"), round ? titleOf(round) : "Messages");
-      setText(byId("round-text"), round ? summaryOf(round, this.recording.reasonFor(round.view)) : "Press Put, or take the tour, to see a request's messages.");
+      setText(byId("round-text"), round ? summaryOf(round, this.recording.reasonFor(round)) : INVITATION);
     }
-    setText(byId("play"), paused ? "Play" : "Pause");
-    setAttributes(byId("follow"), { "aria-pressed": following });
+    setText(byId("play"), playing ? "Pause" : "Play");
+    setAttributes(byId("follow"), { "aria-pressed": following && playing });
     for (const id of ["replay", "back", "forward"]) setEnabled(byId(id), round !== null);
     showMessage(selectedStep?.message, round ? startOf(round) : 0);
 

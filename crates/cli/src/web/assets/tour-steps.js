@@ -1,6 +1,7 @@
 // The steps of the guided tour. Each acts on the real cluster, waits for the effect and returns its explanation.
 
 import { plural } from "./format.js";
+import { primaryOf } from "./quorums.js";
 import { messagesOf, proposedDigests } from "./rounds.js";
 
 /** @import { Round, State } from "./types.js" */
@@ -11,6 +12,7 @@ import { messagesOf, proposedDigests } from "./rounds.js";
  * @property {<T>(what: string, probe: () => T) => Promise<NonNullable<T>>} until Waits for a true result of `probe`.
  * @property {(what: string, matches: (round: Round) => boolean) => Promise<Round>} recorded Waits for a matching round.
  * @property {(round: Round, from?: number, until?: number) => void} play
+ * @property {() => void} revealEvidence
  * @property {Round} [first] The round that the first three steps explain.
  *
  * @typedef {{title: string, button: string, working: string, run: (tour: Context) => Promise<string>}} TourStep
@@ -44,11 +46,11 @@ export const STEPS = [
     button: "Start",
     working: "Healing the cluster and sending a request…",
     async run(tour) {
-      const primary = await heal(tour);
+      await heal(tour);
       tour.first = await put(tour, "normal case");
       tour.play(tour.first, 0, 2);
-      return `A client just sent a signed request to these real processes. The primary, replica ${primary.id}, gave it sequence ` +
-        `number ${tour.first.sequence} and proposed that order to the backups in a pre-prepare.`;
+      return `A client just sent a signed request to these real processes. The primary, replica ${primaryOf(tour.first)}, gave it ` +
+        `sequence number ${tour.first.sequence} and proposed that order to the backups in a pre-prepare.`;
     },
   },
   {
@@ -69,8 +71,8 @@ export const STEPS = [
     async run(tour) {
       tour.play(tour.first, 3);
       const { f, quorum } = tour.first.size;
-      return `Each replica announces that it is prepared and executes after ${quorum} such commits, when enough replicas know the ` +
-        `order for it to outlast any primary. The client waits for f + 1 = ${f + 1} matching replies, so at least one is honest.`;
+      return `Each prepared replica sends a commit, and executes once it holds ${quorum}: then so many know the order that no later ` +
+        `primary can change it. The client waits for f + 1 = ${f + 1} matching replies, so at least one is honest.`;
     },
   },
   {
@@ -83,9 +85,11 @@ export const STEPS = [
       const next = await tour.until("a new primary", () =>
         tour.state().replicas.find((replica) => replica.role === "primary" && replica.active && replica.view > dead.view));
       await put(tour, "dead primary");
-      tour.play(await tour.recorded("the view change", (round) => round.type === "view-change" && round.view === next.view));
+      const round = await tour.recorded("the view change", ({ type, view }) => type === "view-change" && view === next.view);
+      tour.play(round);
+      const { n, quorum } = round.size;
       return `Replica ${dead.id} is dead, so the backups timed out and moved to view ${next.view}, where replica ${next.id} is ` +
-        "primary and has already served a request. No quorum may depend on the last f replicas, because they may never answer.";
+        `primary and has already served a request. The cluster carries on because a quorum needs only ${quorum} of the ${n}.`;
     },
   },
   {
@@ -95,13 +99,15 @@ export const STEPS = [
     async run(tour) {
       const liar = await heal(tour);
       await tour.control({ action: "lie", replica: liar.id, strategy: "equivocate" });
+      const began = tour.state().time;
       await put(tour, "lying primary");
-      const round = await tour.recorded("conflicting proposals", (round) => round.view >= liar.view && proposedDigests(round).length > 1);
+      const round = await tour.recorded("conflicting proposals", (round) => round.time > began && proposedDigests(round).length > 1);
       await tour.until("the evidence", () => tour.state().replicas[liar.id].accused);
       tour.play(round);
+      tour.revealEvidence();
       const { n, quorum } = round.size;
       return `Replica ${liar.id} signed two proposals, A and B, for one sequence number; the prepares exposed it, and the evidence ` +
-        `is below. Both could never win: any two quorums of ${quorum} share at least ${2 * quorum - n} replicas, and an honest one ` +
+        `is below. They cannot both win: any two quorums of ${quorum} share at least ${2 * quorum - n} replicas, and an honest one ` +
         "among them votes only once.";
     },
   },
@@ -131,7 +137,7 @@ export const STEPS = [
       await heal(tour);
       const round = await put(tour, "recovered");
       tour.play(round);
-      return `The replicas restarted from their journals and caught up, and request ${round.sequence} went through all three ` +
+      return `The replicas restarted from their journals and caught up, and a new request went through all three ` +
         "phases. Now try the controls yourself: cut links, start a load or pick another lie.";
     },
   },

@@ -10,8 +10,12 @@ import { STEPS } from "./tour-steps.js";
 
 const TIMEOUT_MS = 30000;
 const POLL_MS = 50;
+const phone = matchMedia("(max-width: 760px)");
 
-/** The steps' access to the page. Once `signal` aborts, every call throws. @param {Stage} stage @param {() => State} state @param {AbortSignal} signal @returns {Context} */
+/**
+ * The steps' access to the page. Once `signal` aborts, every call throws.
+ * @param {Stage} stage @param {() => State} state @param {AbortSignal} signal @returns {Context}
+ */
 function contextOf(stage, state, signal) {
   /** @type {Context["until"]} */
   async function until(what, probe) {
@@ -35,7 +39,11 @@ function contextOf(stage, state, signal) {
     play(round, from, to) {
       signal.throwIfAborted();
       stage.player.open(stage.recording.rounds.find(({ key }) => key === round.key) ?? round, from, to);
-      if (matchMedia("(max-width: 760px)").matches) byId("sequence").scrollIntoView();
+      if (phone.matches) byId("sequence").scrollIntoView();
+      else byId("diagram").scrollIntoView({ block: "nearest" });
+    },
+    revealEvidence() {
+      if (!phone.matches) document.querySelector(".proof")?.scrollIntoView({ block: "nearest" });
     },
   };
 }
@@ -62,7 +70,10 @@ export function initTour(stage, state) {
     setText(byId("tour-progress"), `${next + 1} of ${STEPS.length}`);
     setText(byId("tour-title"), step.title);
     show("working", step.working, "Working…");
-    stage.player.follow();
+    if (step.working) {
+      stage.player.follow();
+      scrollTo(0, 0);
+    }
     try {
       const text = await step.run(context);
       signal.throwIfAborted();

@@ -20,7 +20,7 @@
  *
  * @typedef {{kind: string, signer: number, view: number, sequence: number | null, digest: string, signature: string,
  *   sent_to: number[]}} Statement
- * @typedef {{id: string, accused: number, view: number, sequence: number | null, description: string,
+ * @typedef {{id: string, accused: number, is_member: boolean, epoch: number, view: number, description: string,
  *   statements: Statement[]}} Evidence
  * @typedef {{severity: string, code: string, message: string, advice: string}} Finding
  *
