@@ -150,7 +150,7 @@ impl Devnet {
 
     /// Starts the emulated links. With `--web`, they include those of the replicas that the page may add.
     fn start_links(&self, addresses: &[SocketAddr], proxies: &[SocketAddr], link: Link) -> Result<Links, Failure> {
-        let spare = if self.web { Spare::reserve(addresses.len())? } else { Spare::default() };
+        let spare = if self.web { Spare::reserve(addresses, proxies)? } else { Spare::default() };
         start_links(&[addresses, &spare.addresses].concat(), &[proxies, &spare.proxies].concat(), link)
     }
 

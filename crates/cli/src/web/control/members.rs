@@ -2,9 +2,8 @@
 
 use super::action::ControlError;
 use super::faults::WAIT_TIMEOUT;
-use super::testbed::{MAX_REPLICAS, Member, Testbed};
+use super::testbed::{MAX_REPLICAS, Member, Testbed, unused_port};
 use crate::client_home::{connect, load_client_home, read_toml};
-use crate::cluster::free_ports;
 use crate::commands::doctor::observation::is_voting;
 use crate::failure::Failure;
 use crate::membership::submit::submit_change;
@@ -29,7 +28,7 @@ impl Testbed<'_, '_> {
         let linked = self.cluster.borrow().links.as_ref().and_then(|links| links.endpoints(ReplicaId(slot as u32)));
         let (listen, proxy) = match linked {
             Some(endpoints) => endpoints,
-            None => free_ports(1)?.first().map(|port| (*port, *port)).ok_or_else(|| Failure::io("no port is free"))?,
+            None => unused_port(&self.cluster.borrow().addresses).map(|port| (port, port))?,
         };
         let (slot, keys) = (ReplicaId(slot as u32), Keys::generate().map_err(Failure::io)?);
         let address = Address::Announced { replicas: proxy.to_string(), clients: listen.to_string() };

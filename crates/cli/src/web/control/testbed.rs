@@ -40,10 +40,20 @@ pub struct Spare {
 }
 
 impl Spare {
-    /// Reserves ports for the replicas beyond the first `replicas`.
-    pub fn reserve(replicas: usize) -> Result<Self, Failure> {
-        let count = MAX_REPLICAS.saturating_sub(replicas as u32);
-        Ok(Self { addresses: free_ports(count)?, proxies: free_ports(count)? })
+    /// Reserves ports for the replicas that a network with these `addresses` and `proxies` lacks.
+    pub fn reserve(addresses: &[SocketAddr], proxies: &[SocketAddr]) -> Result<Self, Failure> {
+        let taken = [addresses, proxies].concat();
+        let ports = || (addresses.len()..MAX_REPLICAS as usize).map(|_| unused_port(&taken)).collect::<Result<_, _>>();
+        Ok(Self { addresses: ports()?, proxies: ports()? })
+    }
+}
+
+/// A free port that is not `taken`. The ports of a restarted network look free while its replicas are down.
+pub(super) fn unused_port(taken: &[SocketAddr]) -> Result<SocketAddr, Failure> {
+    loop {
+        if let Some(port) = free_ports(1)?.pop().filter(|port| !taken.contains(port)) {
+            return Ok(port);
+        }
     }
 }
 
