@@ -21,3 +21,4 @@ mod quota;
 mod receipts;
 mod sim;
 mod store;
+mod web;
