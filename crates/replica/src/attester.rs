@@ -18,6 +18,8 @@ const MAX_WAIT: Duration = Duration::from_secs(10);
 /// Attestations of earlier requests cost hashing and signing that no request pays for, so their rate is limited (R19).
 const LATE_BYTES_PER_MICROSECOND: u64 = 128;
 const LATE_BURST: Duration = Duration::from_millis(250);
+/// One asker gets at most the rate divided by this.
+const LATE_SHARES: u32 = 8;
 /// A signature takes about as long as hashing this many bytes.
 const SIGNATURE_BYTES: usize = 32 << 10;
 
@@ -38,12 +40,19 @@ pub struct Attester<A> {
     key: SecretKey,
     waiting: WaitingList<A, AttestationQuery<A>>,
     late: Bucket,
+    /// The askers whose shares of that budget have not refilled.
+    late_shares: Vec<(A, Bucket)>,
 }
 
 impl<A: Copy + PartialEq> Attester<A> {
     /// An attester for the replica with this signing key.
     pub fn new(key: SecretKey) -> Self {
-        Self { key, waiting: WaitingList::new(MAX_WAITING_ATTESTATIONS, MAX_PER_ASKER, MAX_WAIT), late: Bucket::default() }
+        Self {
+            key,
+            waiting: WaitingList::new(MAX_WAITING_ATTESTATIONS, MAX_PER_ASKER, MAX_WAIT),
+            late: Bucket::default(),
+            late_shares: Vec::new(),
+        }
     }
 
     /// Answers a query if the results of its request are cached, and keeps it if the request has not run.
@@ -58,10 +67,22 @@ impl<A: Copy + PartialEq> Attester<A> {
             self.waiting.push(now, query.asker, query);
             return None;
         };
-        self.late.take(Duration::ZERO, LATE_BURST, now).ok()?;
         let bytes = codec::encoded_size(&reply).saturating_add(SIGNATURE_BYTES) as u64;
-        self.late.charge(Duration::from_micros(bytes / LATE_BYTES_PER_MICROSECOND), now);
+        self.charge_late(now, query.asker, Duration::from_micros(bytes / LATE_BYTES_PER_MICROSECOND))?;
         Some(ReplicaMessage::Attestation { query: query.query, attestation: sign(&self.key, &reply, execution.configuration())? })
+    }
+
+    /// Returns `None` if the asker's share, or the whole budget, is in debt.
+    fn charge_late(&mut self, now: Duration, asker: A, cost: Duration) -> Option<()> {
+        self.late_shares.retain(|(_, share)| !share.is_full(now));
+        let known = self.late_shares.iter().find(|(other, _)| *other == asker);
+        let mut share = known.map(|(_, share)| *share).unwrap_or_default();
+        share.take(Duration::ZERO, LATE_BURST, now).and_then(|()| self.late.take(Duration::ZERO, LATE_BURST, now)).ok()?;
+        share.charge(cost.saturating_mul(LATE_SHARES), now);
+        self.late.charge(cost, now);
+        self.late_shares.retain(|(other, _)| *other != asker);
+        self.late_shares.push((asker, share));
+        Some(())
     }
 
     /// Answers the queries that wait for these replies. Their results may already have left the cache.

@@ -61,8 +61,12 @@ impl Server {
 
     /// Repeats a put until it is answered, because the page's timeout is short for a busy machine.
     fn put(&self) -> Value {
-        let put = json!({ "action": "put", "key": "colour", "value": "blue" });
-        eventually("a put to succeed", || Some(self.try_control(&put)).filter(|(status, _)| *status == 200)).1
+        self.retry(&json!({ "action": "put", "key": "colour", "value": "blue" }))
+    }
+
+    /// The page gives up on a request sooner than a slow machine may answer.
+    fn retry(&self, request: &Value) -> Value {
+        eventually("a request to succeed", || Some(self.try_control(request)).filter(|(status, _)| *status == 200)).1
     }
 
     fn stream(&self) -> Stream {
@@ -188,7 +192,7 @@ fn a_put_is_traced_and_an_equivocating_primary_leaves_evidence() {
         stream.wait_for_senders(kind, sequence, senders);
     }
     assert!(stream.messages.values().any(|one| one["kind"] == "request" && one["fields"]["operation"] == "put colour = blue"));
-    assert_eq!(server.control(json!({ "action": "get", "key": "colour" }))["value"], "blue");
+    assert_eq!(server.retry(&json!({ "action": "get", "key": "colour" }))["value"], "blue");
 
     let primary = list(&stream.state["replicas"]).iter().find(|one| one["role"] == "primary").unwrap()["id"].clone();
     server.control(json!({ "action": "lie", "replica": primary, "strategy": "equivocate" }));

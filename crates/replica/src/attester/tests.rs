@@ -99,6 +99,6 @@ fn r27_waiting_queries_and_late_attestations_are_bounded() {
     assert_eq!(fixture.execute(20, 1).len(), MAX_PER_ASKER);
     (0..5000).for_each(|count| _ = fixture.ask((count % 200) as u8, 20, 2));
     assert_eq!(fixture.execute(20, 2).len(), MAX_WAITING_ATTESTATIONS);
-    let answered = (0..5000).filter(|_| fixture.ask(1, 20, 2).is_some()).count();
-    assert_eq!(answered, 977, "a burst of 250 ms, at 256 µs each");
+    let answered: Vec<usize> = (0..9).map(|asker| (0..200).filter(|_| fixture.ask(asker, 20, 2).is_some()).count()).collect();
+    assert_eq!(answered, [123, 123, 123, 123, 123, 123, 123, 116, 0], "an eighth each of a burst of 250 ms, at 256 µs each");
 }

@@ -88,7 +88,8 @@ fn after_help() -> String {
                     pbft devnet --etcd --byzantine 0=equivocate\n  \
                     pbft devnet --profile wan --latency 150ms --loss 0.5 --bandwidth 100Mbit\n\n\
                     Emulated links use N more UDP ports, after those of the replicas. --web needs them to cut links.\n\n\
-                    To kill a replica and restart it from its journal: kill -9 PID; pbft replica --home DIR/replica-N\n\n\
+                    To kill a replica and restart it from its journal: kill -9 PID; pbft replica --home DIR/replica-N\n\
+                    With --web, restart it on the page instead.\n\n\
                     Exits 0 after SIGTERM or SIGHUP, 130 after Ctrl-C.";
     format!("{}\n\n{examples}", strategies())
 }

@@ -1,10 +1,11 @@
 //! Connects the commands of store version 2 to a [`Store`], and converts its errors to failures.
 
-use super::{check_service, unexpected};
+use super::{check_service, command_result_json, unexpected};
 use crate::client_home::{ClientOptions, client_failure, connect, load_client_home};
 use crate::commands::receipt::{ReceiptOption, receipt_failure};
 use crate::failure::Failure;
 use crate::signals::may_ignore_hangup;
+use pbft_client::ReceiptError;
 use pbft_kv::{Error, Loss, Store};
 use pbft_node::ExitCode;
 use pbft_services::kv::StoreError;
@@ -102,9 +103,20 @@ pub fn failure(store: &Store, error: Error) -> Failure {
         Error::Store(error) => refusal(&error),
         Error::Client(error) => client_failure(store.client(), &error),
         Error::Lost(loss) => lost("the place in the queue", loss),
-        Error::Receipt(error) => receipt_failure(store.client(), &error),
+        Error::Receipt(error) => {
+            let mut failure = receipt_failure(store.client(), &error);
+            if let ReceiptError::Unsigned { results, .. } = &error {
+                results.iter().for_each(|result| failure.message.push_str(&format!("; its result is {}", summary(result))));
+            }
+            failure
+        }
         _ => unexpected(),
     }
+}
+
+/// The start of a result, which holds a new lease's ID or a revision.
+fn summary(result: &[u8]) -> String {
+    command_result_json(result).to_string().chars().take(200).collect()
 }
 
 /// The failure for a command that the store refused.

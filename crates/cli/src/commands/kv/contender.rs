@@ -5,7 +5,7 @@ use super::text::{KeyJson, lease_hex};
 use crate::commands::receipt::{ReceiptFile, ReceiptOption};
 use crate::failure::Failure;
 use crate::output::print_warning;
-use pbft_kv::{Error, Lease, Lock, Store};
+use pbft_kv::{Error, Lease, Lock, Loss, Store};
 use pbft_node::ExitCode;
 use pbft_services::kv::{Command, KeyRange, Range, Sort, SortField, StoreError};
 use serde::Serialize;
@@ -60,7 +60,10 @@ impl LeaseOptions {
             granted = Some(lease.id());
             let turn = contend(lease).await?;
             if let Some(file) = &receipts {
-                file.record(store).range(first_in_queue(name)).await?;
+                let holder = file.record(store).range(first_in_queue(name)).await?.entries.pop();
+                if holder.map(|entry| entry.lease) != granted {
+                    return Err(Error::Lost(Loss::Ended));
+                }
             }
             Ok(turn)
         };

@@ -32,7 +32,7 @@ pub use lease::LeaseCommand;
 pub use lock::Lock;
 pub use put::Put;
 pub use range::Range;
-pub use text::{lease_hex, result_json};
+pub use text::{command_result_json, lease_hex, result_json};
 pub use txn::Txn;
 pub use watch::Watch;
 

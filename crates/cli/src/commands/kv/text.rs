@@ -162,11 +162,16 @@ pub fn result_json(bytes: &[u8]) -> Value {
             json!({ "op": "txn", "revision": revision, "succeeded": succeeded, "results": results })
         }
         Ok(KvResult::Error(error)) => json!({ "error": { "code": error_name(&error), "message": error.to_string() } }),
-        Err(_) => match response::decode(bytes) {
-            Some(Ok(response)) => response::response_json(&response),
-            Some(Err(error)) => json!({ "error": { "code": error.name(), "message": error.to_string() } }),
-            None => json!({ "base64": BASE64.encode(bytes) }),
-        },
+        Err(_) => command_result_json(bytes),
+    }
+}
+
+/// Like [`result_json`], for the result of a command. A few of those are also valid results of an operation.
+pub fn command_result_json(bytes: &[u8]) -> Value {
+    match response::decode(bytes) {
+        Some(Ok(response)) => response::response_json(&response),
+        Some(Err(error)) => json!({ "error": { "code": error.name(), "message": error.to_string() } }),
+        None => json!({ "base64": BASE64.encode(bytes) }),
     }
 }
 

@@ -4,8 +4,8 @@ use crate::commands::kv::lease_hex;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_services::kv::{
-    Action, ActionResult, Command, Compare, Entry, Expected, KvResult, Operation, Range, RangeEnd, Relation, Response,
-    ResponseBody, Step, StepResult, Target,
+    Action, ActionResult, Command, Compare, Condition, Entry, Expected, KvResult, Operand, Operation, Range, RangeEnd, Relation,
+    Response, ResponseBody, Step, StepResult, Target, Transaction,
 };
 
 /// Describes an operation and its result, in one line each.
@@ -66,20 +66,23 @@ fn step_text(step: &Step) -> String {
     }
 }
 
-fn compare_text(Compare { key, relation, target }: &Compare) -> String {
-    let relation = match relation {
+const fn symbol(relation: Relation) -> &'static str {
+    match relation {
         Relation::Equal => "=",
         Relation::NotEqual => "!=",
         Relation::Greater => ">",
         Relation::Less => "<",
-    };
+    }
+}
+
+fn compare_text(Compare { key, relation, target }: &Compare) -> String {
     let (field, operand) = match target {
         Target::Version(number) => ("version", number.to_string()),
         Target::CreateRevision(number) => ("create_revision", number.to_string()),
         Target::ModRevision(number) => ("mod_revision", number.to_string()),
         Target::Value(value) => ("value", quote(value)),
     };
-    format!("{field} of {} {relation} {operand}", quote(key))
+    format!("{field} of {} {} {operand}", quote(key), symbol(*relation))
 }
 
 fn entry_text(entry: &Entry) -> String {
@@ -118,13 +121,14 @@ fn step_result_text(result: &StepResult) -> String {
 
 fn command_text(command: &Command) -> String {
     match command {
-        Command::Action(Action::Range(range)) => range_text(range),
-        Command::Action(Action::Put(put)) => {
-            let lease = put.lease.filter(|id| *id != 0).map(|id| format!(" under lease {}", lease_hex(id)));
-            let value = put.value.as_ref().map_or_else(|| "its current value".to_owned(), |value| quote(value));
-            format!("put {} = {value}{}", quote(&put.key), lease.unwrap_or_default())
+        Command::Action(action) => action_text(action),
+        Command::Transaction(all) => {
+            let text = |(number, one): (usize, &Transaction)| {
+                let (success, failure) = (list(&one.success, action_text), list(&one.failure, action_text));
+                format!("transaction {number}: if {} then {success} else {failure}", list(&one.conditions, condition_text))
+            };
+            all.iter().enumerate().map(text).collect::<Vec<_>>().join("; ")
         }
-        Command::Action(Action::Delete { keys, .. }) => format!("delete {}", keys_text(&keys.start, &keys.end)),
         Command::Compact { revision } => format!("discard the history before revision {revision}"),
         Command::Grant { ttl, .. } => format!("grant a lease of {ttl} s"),
         Command::Renew { id, .. } => format!("renew lease {}", lease_hex(*id)),
@@ -133,6 +137,31 @@ fn command_text(command: &Command) -> String {
         Command::Leases => "list the leases".to_owned(),
         other => format!("{other:?}"),
     }
+}
+
+fn action_text(action: &Action) -> String {
+    match action {
+        Action::Range(range) => range_text(range),
+        Action::Put(put) => {
+            let lease = put.lease.filter(|id| *id != 0).map(|id| format!(" under lease {}", lease_hex(id)));
+            let value = put.value.as_ref().map_or_else(|| "its current value".to_owned(), |value| quote(value));
+            format!("put {} = {value}{}", quote(&put.key), lease.unwrap_or_default())
+        }
+        Action::Delete { keys, .. } => format!("delete {}", keys_text(&keys.start, &keys.end)),
+        Action::Nested(number) => format!("transaction {number}"),
+        other => format!("{other:?}"),
+    }
+}
+
+fn condition_text(Condition { keys, relation, operand }: &Condition) -> String {
+    let (field, operand) = match operand {
+        Operand::Version(number) => ("version", number.to_string()),
+        Operand::CreateRevision(number) => ("create_revision", number.to_string()),
+        Operand::ModRevision(number) => ("mod_revision", number.to_string()),
+        Operand::Lease(id) => ("lease", lease_hex(id.cast_unsigned())),
+        Operand::Value(value) => ("value", quote(value)),
+    };
+    format!("{field} of {} {} {operand}", keys_text(&keys.start, &keys.end), symbol(*relation))
 }
 
 /// Names every option that can hide an entry or a value, so that the result is not taken for proof of their absence.
@@ -178,5 +207,22 @@ fn action_result_text(result: &ActionResult) -> String {
         ActionResult::Delete { revision, deleted, .. } => deletion_text(*revision, *deleted),
         ActionResult::Transaction { succeeded, .. } => format!("the conditions {}", if *succeeded { "held" } else { "failed" }),
         other => format!("{other:?}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pbft_services::kv::{KeyRange, Put};
+
+    #[test]
+    fn a_transaction_is_described_with_its_keys_and_values() {
+        let condition = Condition { keys: KeyRange::key("a"), relation: Relation::Less, operand: Operand::Value(b"1"[..].into()) };
+        let outer = Transaction { conditions: vec![condition], success: vec![Action::Nested(1)], failure: vec![] };
+        let inner = Transaction { success: vec![Action::Put(Put::new("b", [0xff]))], ..Transaction::default() };
+        assert_eq!(
+            command_text(&Command::Transaction(vec![outer, inner])),
+            r#"transaction 0: if [value of "a" < "1"] then [transaction 1] else []; transaction 1: if [] then [put "b" = base64:/w==] else []"#
+        );
     }
 }

@@ -41,8 +41,10 @@ impl ReceiptOption {
     pub fn collect<T>(&self, work: impl FnOnce(Option<&ReceiptFile>) -> Result<T, Failure>) -> Result<T, Failure> {
         let file = self.create()?;
         let result = work(file.as_ref());
-        let written = file.map_or(Ok(()), ReceiptFile::commit);
-        result.and_then(|value| written.map(|()| value))
+        match (result, file.map_or(Ok(()), ReceiptFile::commit)) {
+            (Err(failure), Err(unwritten)) => Err(Failure { message: format!("{failure}; {unwritten}"), ..failure }),
+            (result, written) => result.and_then(|value| written.map(|()| value)),
+        }
     }
 }
 
@@ -57,11 +59,11 @@ impl ReceiptFile {
         store.with_receipts(move |receipt| append(&text, &receipt))
     }
 
-    /// Writes the file, unless there is no receipt.
+    /// Writes the file. Without a receipt, an earlier file stays as it is.
     pub fn commit(self) -> Result<(), Failure> {
         let text = self.text.lock().unwrap_or_else(PoisonError::into_inner);
         let written = match text.len() as u64 {
-            0 => Ok(()),
+            0 => return Err(Failure::io(format!("there is no receipt, so {} was not written", self.path.display()))),
             bytes if bytes > LIMIT.bytes => Err(io::Error::other("the receipts exceed 256 MiB, so read a smaller range")),
             _ => self.output.file().write_all(text.as_bytes()).and_then(|()| self.output.commit()),
         };

@@ -3,7 +3,7 @@
 use super::LIMIT;
 use super::describe::describe;
 use crate::client_home::find_genesis;
-use crate::commands::kv::result_json;
+use crate::commands::kv::{command_result_json, result_json};
 use crate::failure::Failure;
 use crate::files::{input_name, read_input};
 use crate::output::{FormatOption, by_ok, print_text};
@@ -13,6 +13,7 @@ use pbft_crypto::Digest;
 use pbft_files::{ReadError, decode_text};
 use pbft_message::{ClientId, Epoch, Genesis, InvalidReceipt, Receipt, Verified};
 use pbft_node::{ExitCode, escape};
+use pbft_services::kv::Command;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -97,7 +98,11 @@ impl Proven {
     fn new(receipt: &Verified<Receipt>, is_store: bool) -> Self {
         let operation = |(operation, result): (&[u8], &[u8])| {
             let (request, outcome) = describe(operation, result, is_store);
-            let result = if is_store { result_json(result) } else { json!({ "base64": BASE64.encode(result) }) };
+            let result = match Command::decode(operation) {
+                _ if !is_store => json!({ "base64": BASE64.encode(result) }),
+                Some(_) => command_result_json(result),
+                None => result_json(result),
+            };
             ProvenOperation { request, request_base64: BASE64.encode(operation), outcome, result }
         };
         Self {

@@ -16,7 +16,9 @@ use std::time::Duration;
 use toml::{Table, Value};
 
 /// Time allowed for each step of a change.
-const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+const STEP_TIMEOUT: Duration = WAIT_TIMEOUT;
+/// Time allowed for connecting to a quorum.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Testbed<'_, '_> {
     pub(super) async fn add(&self) -> Result<String, ControlError> {
@@ -63,7 +65,7 @@ impl Testbed<'_, '_> {
         let operator = connect(&operator_home, STEP_TIMEOUT)?;
         let change = async {
             let no_quorum = |error| Failure::io(format!("a change needs a quorum, so restart replicas first: {error}"));
-            operator.wait_for_quorum(STEP_TIMEOUT).await.map_err(no_quorum)?;
+            operator.wait_for_quorum(QUORUM_TIMEOUT).await.map_err(no_quorum)?;
             let change = operator.refresh_chain(STEP_TIMEOUT).await.head().propose(amendment);
             let signed = SignedChange::new(change, [&operator_home.config.signing_key]);
             // All replicas run this build, so a quorum's READY suffices.

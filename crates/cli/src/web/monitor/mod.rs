@@ -12,7 +12,7 @@ use crate::commands::doctor::{Diagnosis, Finding, diagnose};
 use crate::observer::{Observer, Reports};
 use evidence::Proofs;
 use pbft_client::Client;
-use pbft_message::{Chain, ReplicaId, View};
+use pbft_message::{Chain, Epoch, ReplicaId, View};
 use serde_json::json;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,6 +91,7 @@ impl Monitor<'_> {
 
     async fn poll(&self, latest: &RefCell<Latest>) {
         let (mut heard, mut throughput, mut sampled) = (BTreeMap::new(), Throughput::default(), Instant::now());
+        let mut entered = None;
         loop {
             let pause = sleep(INTERVAL);
             let answers = self.client.prompt_reports(self.timeout.min(MAX_REPORT_TIMEOUT)).await;
@@ -102,7 +103,7 @@ impl Monitor<'_> {
                 None => Reports::new(),
             };
             if self.supervisor.is_none() {
-                self.announce_views(&chain, &reports, &fresh);
+                self.announce_views(&chain, &reports, &fresh, &mut entered);
             }
             let f = chain.head().amended().max_faulty();
             let rates = throughput.measure(time, &fresh, f);
@@ -130,8 +131,9 @@ impl Monitor<'_> {
         Reports::new()
     }
 
-    /// Derives view changes from the reports. A devnet reads them from its replicas' logs instead.
-    fn announce_views(&self, chain: &Chain, before: &Reports, after: &Reports) {
+    /// Derives view changes from the reports. A devnet reads them from its replicas' logs instead. `entered` is the highest
+    /// view that f + 1 replicas have reported.
+    fn announce_views(&self, chain: &Chain, before: &Reports, after: &Reports, entered: &mut Option<(Epoch, View)>) {
         for (id, report) in after {
             let Some(earlier) = before.get(id).filter(|earlier| earlier.view < report.view) else { continue };
             let reason = earlier.condition.suspicion.as_deref().map(|reason| format!(": {}", shorten(reason, 200)));
@@ -139,10 +141,10 @@ impl Monitor<'_> {
             self.hub.event(now(), "view_change", Some(*id), Some(report.view), &text);
         }
         let members = chain.head().amended();
-        let entered = |reports: &Reports| {
-            vouched(reports.values().filter(|report| report.active).map(|report| report.view.0), members.max_faulty()).map(View)
-        };
-        if let Some(view) = entered(after).filter(|view| !before.is_empty() && Some(*view) > entered(before)) {
+        let views = after.values().filter(|report| report.active).map(|report| report.view.0);
+        let Some(view) = vouched(views, members.max_faulty()).map(View) else { return };
+        let earlier = std::mem::replace(entered, (*entered).max(Some((chain.epoch(), view))));
+        if earlier.is_some_and(|(epoch, known)| epoch == chain.epoch() && view > known) {
             let primary = members.primary(view);
             self.hub.event(
                 now(),

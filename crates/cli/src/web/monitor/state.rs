@@ -57,7 +57,7 @@ pub fn line(
 ) -> Value {
     let (current, members) = (chain.head(), chain.head().amended());
     let (f, quorum) = (members.max_faulty(), members.quorum());
-    let executed = vouched(reports.values().map(|report| report.executed.0), f).unwrap_or(0);
+    let executed = vouched(reports.values().map(|report| report.executed.0), f);
     let (mut replicas, mut listed, mut faults) = (Vec::new(), Vec::new(), 0_usize);
     for ((id, entry), address) in members.replica_ids().zip(&members.replicas).zip(current.addresses()) {
         let (key, own) = (entry.signing_key, local.and_then(|local| local.replicas.get(&id)));
@@ -84,7 +84,7 @@ pub fn line(
             "executed": report.map(|report| report.executed),
             "low_watermark": report.map(|report| report.stable_checkpoint),
             "high_watermark": report.map(|report| report.condition.high_watermark),
-            "lag": report.map(|report| executed.saturating_sub(report.executed.0)),
+            "lag": report.zip(executed).map(|(report, executed)| executed.saturating_sub(report.executed.0)),
             "health": report.map_or_else(|| "does not answer".to_owned(), health),
             "strategy": own.and_then(|own| own.lie).map(|lie| lie.to_string()),
             "traced": own.is_some_and(|own| own.is_traced),

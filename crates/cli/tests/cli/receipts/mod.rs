@@ -68,6 +68,10 @@ fn r27_every_key_value_command_gives_a_true_receipt_despite_a_liar() {
 fn r27_a_receipt_verifies_offline_after_mail_and_independently_and_across_epochs() {
     let mut network = Network::start(None);
     let put = network.succeed("put colour blue --receipt old");
+    // These bytes are also those of a deletion's result.
+    network.succeed("lease list --receipt leases");
+    let leases = &verify(&network, "leases").1["receipts"][0]["operations"][0]["result"];
+    assert_eq!(leases, &json!({ "op": "leases", "revision": 2, "leases": [] }));
     network.succeed("change parameters max_clients=50 --home net/operator");
     network.succeed("status --wait-stable");
     network.succeed("get colour --receipt new");
