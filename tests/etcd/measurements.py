@@ -2,9 +2,11 @@
 
 import collections
 import contextlib
+import http.client
 import os
 import re
 import signal
+import ssl
 import subprocess
 import time
 from collections.abc import Iterator
@@ -12,7 +14,9 @@ from functools import partial
 
 from clusters import REPLICAS, Cluster, Endpoint
 from grpc_client import Connection, message, parse, poll, poll_until
-from harness import ENVIRONMENT, Failure, Workspace, call, expect, expect_equal, prefix_range, wait_until
+from harness import (
+    ENVIRONMENT, HOST, Failure, Workspace, call, expect, expect_equal, free_ports, output_of, prefix_range, wait_until, workspace,
+)
 
 MIB = 1 << 20
 # Below the limits on concurrent HTTP/2 streams of both servers.
@@ -48,6 +52,28 @@ def check_perf(endpoints: list[Endpoint], load: str) -> str:
     figures = re.findall(r"(?:Throughput|Slowest request|Stddev|ERROR)[^\r\n]*", done.stdout)
     expect(figures, f"check perf exited with {done.returncode}: {done.stdout[-300:]}{done.stderr[-1000:]}")
     return "; ".join(figures)
+
+
+def kube_apiserver(endpoint: Endpoint) -> str:
+    with workspace() as space:
+        key, certificate, port = space.folder / "kube.key", space.folder / "kube.crt", free_ports()
+        output_of("openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", key)
+        output_of("openssl", "req", "-x509", "-key", key, "-out", certificate, "-subj", "/CN=kube", "-addext", f"subjectAltName=IP:{HOST}")
+        trust = ssl.create_default_context(cafile=certificate)
+        options = f"""--etcd-servers={endpoint.url} --bind-address={HOST} --advertise-address={HOST} --secure-port={port}
+            --endpoint-reconciler-type=none --service-cluster-ip-range=10.0.0.0/24 --authorization-mode=RBAC
+            --tls-cert-file=kube.crt --tls-private-key-file=kube.key --service-account-issuer=local
+            --service-account-key-file=kube.key --service-account-signing-key-file=kube.key"""
+
+        def is_ready() -> bool:
+            with contextlib.closing(http.client.HTTPSConnection(HOST, port, timeout=10, context=trust)) as connection:
+                connection.request("GET", "/readyz")
+                return connection.getresponse().status == 200
+
+        began = time.monotonic()
+        space.spawn("kube-apiserver", "kube-apiserver", *options.split())
+        wait_until("kube-apiserver is ready", is_ready)
+        return f"ready after {time.monotonic() - began:.1f} s"
 
 
 def watch(endpoint: Endpoint, watchers: int, keys: int, puts: int) -> str:
