@@ -61,7 +61,8 @@ def idle_page_is_not_redrawn(page: Page, _: Devnet) -> None:
     # The charts scroll for a minute after a request, and the log is padded to a checkpoint.
     watch = """new Promise((done) => {
         let changes = 0;
-        const observer = new MutationObserver((records) => (changes += records.filter((record) => !record.target.closest?.(".chart")).length));
+        const counts = (record) => !record.target.closest?.(".chart");
+        const observer = new MutationObserver((records) => (changes += records.filter(counts).length));
         observer.observe(document.body, {subtree: true, childList: true, attributes: true, characterData: true});
         setTimeout(() => done(changes), 1500);
     })"""
@@ -107,7 +108,9 @@ def membership(page: Page, _: Devnet) -> None:
     wait_equal("new keys", lambda: len(set(page.texts("#members td:last-child")) - keys), 1)
     put(page, "members", "5")
     expect_equal("lanes", len(page.texts(".lane")), 6)
-    expect_equal("the proposer", page.texts(".signers .proposer"), [page.find('.replica[data-role="primary"]').get_attribute("data-key")])
+    expect_equal(
+        "the proposer", page.texts(".signers .proposer"), [page.find('.replica[data-role="primary"]').get_attribute("data-key")]
+    )
 
 
 def themes(page: Page, _: Devnet) -> None:

@@ -181,7 +181,7 @@ class Page:
         size = self.evaluate("[innerWidth, innerHeight]")
         if whole:
             self.resize(size[0], self.evaluate("document.documentElement.scrollHeight"))
-        self.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => requestAnimationFrame(done))))")
+        self.evaluate("new Promise((done) => setTimeout(() => requestAnimationFrame(done), 100))")
         self.driver.save_screenshot(str(self.screenshots / f"{name}.png"))
         self.resize(*size)
 

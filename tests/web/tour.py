@@ -10,7 +10,9 @@ def advance(page: Page, title: str, button: str = "#tour-next") -> str:
     page.click(button)
     wait_until(f"the step {title!r}", lambda: page.find("#tour").get_attribute("data-status") != "working")
     text = page.text("#tour-text")
-    expect_equal(f"the step that says {text!r}", (page.text("#tour-title"), page.find("#tour").get_attribute("data-status")), (title, "done"))
+    expect_equal(
+        f"the step that says {text!r}", (page.text("#tour-title"), page.find("#tour").get_attribute("data-status")), (title, "done")
+    )
     return text
 
 
@@ -45,7 +47,13 @@ def dead_primary(page: Page, n: int, quorum: int) -> None:
     expect_equal("the new primary", primary(page), (dead + 1) % n)
     expect(page.text("#round-title").startswith("Change to view "), page.text("#round-title"))
     expect(re.fullmatch(r"Replica \d asks for view \d+: .+", page.text("#round-text")), page.text("#round-text"))
-    wait_equal("delivered new-views", lambda: page.arrows("new-view"), n - 2)
+    # Backups may forward the new-view, so a replica can get several.
+    backups = set(range(n)) - {dead, primary(page)}
+    wait_equal(
+        "backups with the new-view",
+        lambda: {to for to in backups if page.arrows("new-view", f'[data-to="{to}"]:not(.lost)')},
+        backups,
+    )
     expect_equal("the view-change quorum", len(page.texts('.quorum[data-kind="view-change"] .signed')), quorum)
     page.screenshot(f"tour-{n}-dead-primary")
 

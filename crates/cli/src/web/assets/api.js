@@ -29,7 +29,10 @@ export async function control(command) {
 /** @param {string} id @returns {Promise<Blob>} */
 export const fetchEvidence = async (id) => (await call(`api/evidence/${encodeURIComponent(id)}`, { headers })).blob();
 
-/** Reads the stream until it ends. @param {(line: any) => void} onLine */
+/**
+ * Reads the stream until it ends.
+ * @param {(line: any) => void} onLine
+ */
 async function readStream(onLine) {
   const abort = new AbortController();
   let watchdog = setTimeout(() => abort.abort(), SILENCE_MS);

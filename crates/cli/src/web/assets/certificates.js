@@ -35,5 +35,6 @@ export function showCertificates(round, position, holder) {
   setVisible(byId("certificates"), true);
   setOptions(select, Array.from({ length: round.size.n }, (_, id) => [id, `replica ${id}`]));
   if (select.value !== String(holder)) select.value = String(holder);
-  render(byId("quorums"), [...quorumsAt(round, position, holder), ...quorumsAt(round, position, "client")], (quorums) => quorums.map(card));
+  const quorums = [...quorumsAt(round, position, holder), ...quorumsAt(round, position, "client")];
+  render(byId("quorums"), quorums, () => quorums.map(card));
 }

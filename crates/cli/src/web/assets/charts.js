@@ -9,7 +9,10 @@ const SECONDS = 60;
 const MARGIN = { left: 38, right: 4, top: 8, bottom: 18 };
 const compact = new Intl.NumberFormat("en", { notation: "compact" });
 
-/** The smallest even round number that is at least `value`. @param {number} value */
+/**
+ * The smallest even round number that is at least `value`.
+ * @param {number} value
+ */
 function ceiling(value) {
   const unit = 10 ** Math.floor(Math.log10(value));
   return unit * ([1, 2, 4, 6, 8].find((factor) => factor * unit >= value) ?? 10);
@@ -65,6 +68,6 @@ export class Charts {
     render(byId("latency"), { series: [values("p50_ms"), values("p99_ms")], width, height, empty: "No latency measured" }, plot);
     setText(byId("throughput-now"), `${integer(rates.at(-1) ?? 0)} requests/s`);
     const last = this.#samples.findLast((sample) => sample?.p50_ms);
-    setText(byId("latency-now"), last ? `― median ${duration(last.p50_ms)} · ┄ p99 ${duration(last.p99_ms ?? last.p50_ms)}` : "ms");
+    setText(byId("latency-now"), last ? `― median ${duration(last.p50_ms)} · ┄ p99 ${duration(last.p99_ms)}` : "ms");
   }
 }

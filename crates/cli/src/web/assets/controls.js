@@ -23,10 +23,12 @@ export class Controls {
     onClick("get", () => byId("key").reportValidity() && this.#run({ action: "get", key: byId("key").value }));
     onClick("load", () => this.#run({ action: "load", on: !this.#state.load }));
     for (const action of ["reset", "add"]) onClick(action, () => this.#run({ action }));
-    for (const action of ["kill", "restart", "isolate", "replace"]) onClick(action, () => this.#run({ action, replica: this.#target.id }));
+    for (const action of ["kill", "restart", "isolate", "replace"]) {
+      onClick(action, () => this.#run({ action, replica: this.#target.id }));
+    }
     onClick("pause", () => this.#run({ action: this.#target.process === "paused" ? "resume" : "pause", replica: this.#target.id }));
     onClick("lie", () => this.#run({ action: "lie", replica: this.#target.id, strategy: byId("strategy").value }));
-    onClick("cut", () => this.#run({ action: this.#linkIsCut ? "heal" : "cut", a: this.#target.id, b: Number(byId("peer").value) }));
+    onClick("cut", () => this.#run({ action: this.#linkIsCut ? "heal" : "cut", a: this.#target.id, b: this.#peer }));
     for (const id of ["target", "strategy", "peer"]) byId(id).addEventListener("change", () => this.show(this.#state));
   }
 
@@ -34,8 +36,12 @@ export class Controls {
     return this.#state.replicas.find((replica) => replica.id === Number(byId("target").value));
   }
 
+  get #peer() {
+    return Number(byId("peer").value);
+  }
+
   get #linkIsCut() {
-    return this.#state.cut.some((link) => link.includes(this.#target.id) && link.includes(Number(byId("peer").value)));
+    return this.#state.cut.some((link) => link.includes(this.#target.id) && link.includes(this.#peer));
   }
 
   /** @param {State} state */

@@ -1,8 +1,8 @@
 // The title, outcome and summary of a round.
 
 import { duration, replicaNames } from "./format.js";
-import { isComplete, primaryOf, quorumsAt } from "./quorums.js";
-import { messagesOf, proposedDigests } from "./rounds.js";
+import { isComplete, quorumsAt } from "./quorums.js";
+import { messagesOf, primaryOf, proposedDigests } from "./rounds.js";
 
 /** @import { Round } from "./types.js" */
 
@@ -13,11 +13,14 @@ const CHECKPOINT_SUMMARY =
 export function titleOf(round) {
   if (round.type === "view-change") return `Change to view ${round.view}`;
   if (round.type === "checkpoint") return `Checkpoint ${round.sequence}`;
-  const operation = messagesOf(round, "request")[0]?.fields.operation ?? "batch";
+  const operation = round.steps.find((step) => step.message.fields.operation)?.message.fields.operation ?? "batch";
   return round.sequence === null ? String(operation) : `#${round.sequence} ${operation}`;
 }
 
-/** The time until f + 1 matching replies were sent, if they were. @param {Round} round @returns {string | null} */
+/**
+ * The time until f + 1 matching replies were sent, if they were.
+ * @param {Round} round @returns {string | null}
+ */
 function acceptance(round) {
   const [replies] = quorumsAt(round, Infinity, "client");
   if (!isComplete(replies)) return null;
@@ -25,7 +28,10 @@ function acceptance(round) {
   return duration((last.sent - startOf(round)) / 1000);
 }
 
-/** The time of the first message. @param {Round} round */
+/**
+ * The time of the first message.
+ * @param {Round} round
+ */
 export const startOf = (round) => Math.min(...round.steps.map((step) => step.message.sent));
 
 /** @param {Round} round @returns {{text: string, tone: string}} */

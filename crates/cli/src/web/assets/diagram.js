@@ -2,20 +2,27 @@
 
 import { setAttributes, setText, svg } from "./dom.js";
 import { capitalize, partyName } from "./format.js";
-import { isComplete, primaryOf, quorumsAt } from "./quorums.js";
-import { FLIGHT, isLost, proposedDigests } from "./rounds.js";
+import { isComplete, quorumsAt } from "./quorums.js";
+import { FLIGHT, isLost, primaryOf, proposedDigests } from "./rounds.js";
 
 /** @import { Party, Round, Step } from "./types.js" */
-/** @typedef {{step: Step, group: SVGElement, lost: boolean, x1: number, y1: number, x2: number, y2: number, progress: number}} Arrow */
+/**
+ * @typedef {{step: Step, group: SVGElement, lost: boolean, progress: number, x1: number, y1: number, x2: number,
+ *   y2: number}} Arrow
+ */
 
 const HEADING_HEIGHT = 24;
+const LOST_GAP = 10;
 const NARROW_WIDTH = 520;
 // The relative widths of columns, by default 1.
 const WEIGHTS = { request: 0.7, prepare: 1.3, commit: 1.3 };
 const NARROW_WEIGHTS = { request: 0.7, prepare: 1.1, commit: 1.1, reply: 0.8 };
 const TALLY_PHASES = ["prepare", "commit", "reply", "view-change", "checkpoint"];
 
-/** The coordinates of lanes and columns. @param {Round} round @param {number} width @param {number} height */
+/**
+ * The coordinates of lanes and columns.
+ * @param {Round} round @param {number} width @param {number} height
+ */
 function layout(round, width, height) {
   const narrow = width < NARROW_WIDTH;
   const left = narrow ? 42 : 74;
@@ -37,7 +44,10 @@ function layout(round, width, height) {
 /** @param {Round} round @returns {Party[]} */
 const partiesOf = (round) => ["client", ...Array(round.size.n).keys()];
 
-/** Whether a replica neither sent nor received anything in a round that others took part in. @param {Round} round @param {Party} party */
+/**
+ * Whether a replica neither sent nor received anything.
+ * @param {Round} round @param {Party} party
+ */
 function isSilent(round, party) {
   const involved = round.steps.some(({ message }) => message.from === party || (message.to === party && message.received !== null));
   return party !== "client" && round.view !== null && !involved;
@@ -69,19 +79,19 @@ function lane(round, party, at) {
 /** @param {Round} round @param {Layout} at @returns {Arrow[]} */
 function arrowsOf(round, at) {
   const digests = proposedDigests(round);
-  return round.steps.map((step, index) => {
+  return round.steps.map((step) => {
     const { message, column, end } = step;
     const lost = isLost(message) || (message.kind === "request" && isSilent(round, message.to));
     const x1 = at.x(column) + 4;
     const right = at.x(column + 1) - (TALLY_PHASES.includes(message.kind) ? at.tallyWidth + 5 : 6);
     // Earlier arrivals land further left. An undelivered message stops short.
     const arrival = right - (right - x1) * 0.6 * (column + 1 - end);
-    const reach = lost ? 0.86 : 1;
     const y1 = at.y(message.from);
+    const reach = lost ? 1 - LOST_GAP / Math.hypot(arrival - x1, at.y(message.to) - y1) : 1;
     const [x2, y2] = [x1 + (arrival - x1) * reach, y1 + (at.y(message.to) - y1) * reach];
     const variant = digests.length > 1 ? digests.indexOf(message.digest) : -1;
     const classes = `arrow${lost ? " lost" : ""}${variant > 0 ? " conflicting" : ""}`;
-    const group = svg("g", { class: classes, "data-kind": message.kind, "data-step": index },
+    const group = svg("g", { class: classes, "data-kind": message.kind, "data-to": message.to },
       svg("path", { class: "shaft" }),
       svg("path", { class: "tip" }),
       svg("path", { class: "target", d: `M${x1} ${y1}L${x2} ${y2}` }));
@@ -108,7 +118,10 @@ function drawArrow(arrow, progress) {
   group.children[1].setAttribute("d", lost ? `M${x - 3} ${y - 3}l6 6m0 -6l-6 6` : `M${barb(0.4)}L${x} ${y}L${barb(-0.4)}`);
 }
 
-/** The counter at the end of a phase on one lane. @param {number} column @param {Party} party @param {Layout} at */
+/**
+ * The counter at the end of a phase on one lane.
+ * @param {number} column @param {Party} party @param {Layout} at
+ */
 function tally(column, party, at) {
   const box = { width: at.tallyWidth, height: 16, rx: 4 };
   return svg("g", { transform: `translate(${at.x(column + 1) - at.tallyWidth - 3} ${at.y(party) - 8})` },
@@ -166,7 +179,8 @@ export class Diagram {
     const arrows = arrowsOf(round, at);
     this.#root.classList.toggle("narrow", at.narrow);
     this.#root.classList.toggle("dense", round.size.n > 5);
-    this.#root.replaceChildren(...bands, ...partiesOf(round).map((party) => lane(round, party, at)), ...arrows.map(({ group }) => group));
+    const lanes = partiesOf(round).map((party) => lane(round, party, at));
+    this.#root.replaceChildren(...bands, ...lanes, ...arrows.map(({ group }) => group));
     this.#scene = { round, at, bands, arrows, tallies: new Map() };
     this.#arrived = -1;
   }
@@ -180,7 +194,8 @@ export class Diagram {
       if (!tallies.has(key)) tallies.set(key, this.#root.appendChild(tally(round.phases.indexOf(kind), holder, at)));
       const group = tallies.get(key);
       const complete = isComplete(quorum);
-      setAttributes(group, { class: complete ? "tally complete" : "tally", "data-kind": kind, display: signers.length > 0 ? null : "none" });
+      const display = signers.length > 0 ? null : "none";
+      setAttributes(group, { class: complete ? "tally complete" : "tally", "data-kind": kind, display });
       setAttributes(group.children[1], { width: (at.tallyWidth * signers.length) / needed });
       setText(group.children[2], `${complete && !at.narrow ? "✓" : ""}${signers.length}/${needed}`);
     }

@@ -21,7 +21,10 @@ export function setText(element, text) {
 /** @param {Element} element @param {unknown} visible */
 export const setVisible = (element, visible) => element.toggleAttribute("hidden", !visible);
 
-/** Uses `aria-disabled`, because a disabled button would lose the focus. @param {Element} button @param {boolean} enabled */
+/**
+ * Uses `aria-disabled`, because a disabled button would lose the focus.
+ * @param {Element} button @param {boolean} enabled
+ */
 export const setEnabled = (button, enabled) => setAttributes(button, { "aria-disabled": enabled ? null : true });
 
 /** @param {string} id @param {() => unknown} action Runs only while the button is enabled. */
@@ -73,7 +76,8 @@ export function renderList(parent, items, keyOf, create, update) {
 
 /** @param {HTMLSelectElement} select @param {[string | number, string][]} options Values and labels. */
 export function setOptions(select, options) {
-  renderList(select, options, ([value]) => value, ([value]) => html("option", { value }), (option, [, label]) => setText(option, label));
+  const create = (/** @type {[string | number, string]} */ [value]) => html("option", { value });
+  renderList(select, options, ([value]) => value, create, (option, [, label]) => setText(option, label));
 }
 
 /** @param {[string, Node | string][]} fields @returns {HTMLElement} */

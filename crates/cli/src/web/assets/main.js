@@ -24,13 +24,16 @@ function showConnection(connected) {
   setVisible(byId("offline"), !connected);
 }
 
-/** Replaces the page with the reason why it has no access. @param {string} title @param {string} cause */
+/**
+ * Replaces the page with the reason why it has no access.
+ * @param {string} title @param {string} cause
+ */
 function showGate(title, cause) {
   showConnection(false);
   setVisible(byId("offline"), false);
   document.body.dataset.mode = "none";
   setText(byId("gate-title"), title);
-  setText(byId("gate-text"), `${cause} Open the whole URL that pbft printed in the terminal, including the part after “#token=”.`);
+  setText(byId("gate-text"), `${cause} Open the whole URL that pbft printed, including the part after “#token=”.`);
   setVisible(byId("gate"), true);
 }
 
@@ -65,7 +68,8 @@ initTheme();
 initTour(stage, () => state);
 addEventListener("hashchange", () => location.reload());
 if (token) {
-  subscribe(receive, () => showConnection(false)).then(() => showGate("The token is not valid", "Each run of pbft has a new token."));
+  await subscribe(receive, () => showConnection(false));
+  showGate("The token is not valid", "Each run of pbft has a new token.");
 } else {
   showGate("This page needs a token", "The token keeps other users and web sites away from the cluster.");
 }

@@ -1,5 +1,7 @@
 // Playback: the round on screen, the position in it and the selected message. Frames are requested only while it moves.
 
+import { isWorthFollowing } from "./rounds.js";
+
 /** @import { Round, Step } from "./types.js" */
 
 const COLUMNS_PER_SECOND = 1.7;
@@ -46,7 +48,10 @@ export class Player {
     return Math.min(this.#limit, this.round?.steps.at(-1)?.end ?? 0);
   }
 
-  /** Takes the recording's latest rounds. @param {Round[]} rounds */
+  /**
+   * Takes the recording's latest rounds.
+   * @param {Round[]} rounds
+   */
   update(rounds) {
     this.#rounds = rounds;
     const current = rounds.find((round) => round.key === this.round?.key);
@@ -56,7 +61,10 @@ export class Player {
     this.#changed();
   }
 
-  /** Plays `round` from column `from` to column `until`, and stays there. @param {Round} round */
+  /**
+   * Plays `round` from column `from` to column `until`, and stays there.
+   * @param {Round} round
+   */
   open(round, from = 0, until = Infinity) {
     this.following = false;
     this.#load(round, from, until);
@@ -92,12 +100,18 @@ export class Player {
     this.#changed();
   }
 
-  /** Selects a message without moving. @param {Step} step */
+  /**
+   * Selects a message without moving.
+   * @param {Step} step
+   */
   select(step) {
     this.#stopAt(Math.max(this.position, step.end), step);
   }
 
-  /** Moves by one message. @param {1 | -1} direction */
+  /**
+   * Moves by one message.
+   * @param {1 | -1} direction
+   */
   step(direction) {
     const steps = this.round?.steps ?? [];
     const index = this.selectedStep ? steps.indexOf(this.selectedStep) : steps.findLastIndex((step) => step.end <= this.position);
@@ -105,14 +119,20 @@ export class Player {
     this.#stopAt(step?.end ?? 0, step);
   }
 
-  /** Moves to the end of the next or previous phase. @param {1 | -1} direction */
+  /**
+   * Moves to the end of the next or previous phase.
+   * @param {1 | -1} direction
+   */
   stepPhase(direction) {
     const from = this.selectedStep?.end ?? this.position;
     const next = this.round?.steps.find((step) => step.end > from);
     this.seek(direction > 0 ? (next?.column ?? Infinity) + 1 : Math.ceil(from) - 1);
   }
 
-  /** Stops at the last message that has arrived at `position`. @param {number} position */
+  /**
+   * Stops at the last message that has arrived at `position`.
+   * @param {number} position
+   */
   seek(position) {
     const step = this.round?.steps.findLast((step) => step.end <= position);
     this.#stopAt(step?.end ?? 0, step);
@@ -139,7 +159,7 @@ export class Player {
 
   #changed() {
     if (this.following && !this.paused && (this.#skipAhead || !this.moving)) {
-      const newest = this.#rounds.findLast((round) => round.type !== "checkpoint");
+      const newest = this.#rounds.findLast(isWorthFollowing);
       if (newest && newest.key !== this.round?.key) this.#load(newest);
     }
     if (reducedMotion.matches && this.moving) this.position = this.#end;
@@ -151,7 +171,8 @@ export class Player {
   #requestFrame(previous) {
     this.#frame = requestAnimationFrame((now) => {
       this.#frame = 0;
-      if (this.moving) this.position = Math.min(this.#end, this.position + (Math.max(0, now - previous) / 1000) * COLUMNS_PER_SECOND);
+      const seconds = Math.max(0, now - previous) / 1000;
+      if (this.moving) this.position = Math.min(this.#end, this.position + seconds * COLUMNS_PER_SECOND);
       if (this.moving) this.#requestFrame(now);
       this.#changed();
     });

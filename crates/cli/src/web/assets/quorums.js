@@ -1,15 +1,18 @@
 // Counts the matching votes that each party holds at a playback position.
 
-import { isLost, messagesOf } from "./rounds.js";
+import { isLost, messagesOf, primaryOf } from "./rounds.js";
 
 /** @import { Message, Party, Quorum, Round } from "./types.js" */
 
-/** @param {Round} round */
-export const primaryOf = (round) => (round.view === null ? null : round.view % round.size.n);
+/** @param {Message[]} votes */
+const senders = (votes) => [...new Set(votes.map((vote) => Number(vote.from)))];
 
-/** The senders of the largest set of matching votes, in order of arrival. @param {Message[]} votes @returns {number[]} */
+/**
+ * The senders of the largest set of matching votes, in order of arrival.
+ * @param {Message[]} votes @returns {number[]}
+ */
 function largestMatch(votes) {
-  const sets = [...Map.groupBy(votes, (vote) => vote.digest).values()].map((same) => [...new Set(same.map((vote) => Number(vote.from)))]);
+  const sets = [...Map.groupBy(votes, (vote) => vote.digest).values()].map(senders);
   return sets.reduce((best, set) => (set.length > best.length ? set : best), []);
 }
 
@@ -26,11 +29,11 @@ export function quorumsAt(round, position, holder) {
 
   if (holder === "client") return round.type === "request" ? [count("reply", f + 1, largestMatch(held("reply")))] : [];
   if (round.type === "checkpoint") return [count("checkpoint", quorum, largestMatch(held("checkpoint")))];
-  if (round.type === "view-change") return [count("view-change", quorum, [...new Set(held("view-change").map((vote) => Number(vote.from)))])];
+  if (round.type === "view-change") return [count("view-change", quorum, senders(held("view-change")))];
 
   // After a view change the proposal is inside the NEW-VIEW, and only the votes show its digest.
   const reproposed = messagesOf(round, "pre-prepare").length === 0;
-  const proposal = held(reproposed ? "prepare" : "pre-prepare")[0];
+  const proposal = reproposed ? held("prepare")[0] : held("pre-prepare").find((message) => message.from === primary);
   const prepares = held("prepare").filter((vote) => vote.from !== primary && vote.digest === proposal?.digest);
   const prepared = count("prepare", quorum, proposal ? [primary, ...largestMatch(prepares)] : []);
   return [{ ...prepared, proposer: primary }, count("commit", quorum, largestMatch(held("commit")))];

@@ -32,13 +32,19 @@ function groupKey(message) {
   }
 }
 
-/** Retransmissions share a slot. @param {Message} message */
+/**
+ * Retransmissions share a slot.
+ * @param {Message} message
+ */
 function slotOf(message) {
   const { kind, from, to, view, digest, fields } = message;
   return [kind, from, to, involvesClient(message) ? fields.timestamp : view, digest].join();
 }
 
-/** Whether `message` should take the slot of `held`. @param {Message} message @param {Message} held */
+/**
+ * Whether `message` should take the slot of `held`.
+ * @param {Message} message @param {Message} held
+ */
 function supersedes(message, held) {
   if (message.id === held.id || (held.received === null && message.received !== null)) return true;
   return message.kind === "suspect" && message.sent - held.sent > SUSPICION_MICROS;
@@ -55,7 +61,10 @@ export class Recording {
   /** Oldest first. @type {Round[]} */
   rounds = [];
 
-  /** The first messages of an epoch may arrive before its size is known. @param {number} epoch @param {Size} size */
+  /**
+   * The first messages of an epoch may arrive before its size is known.
+   * @param {number} epoch @param {Size} size
+   */
   enterEpoch(epoch, size) {
     this.#epoch = epoch;
     this.#sizes.set(epoch, size);
@@ -76,7 +85,10 @@ export class Recording {
     this.#rebuild();
   }
 
-  /** Keeps the first reason given for each view change. @param {ClusterEvent} event */
+  /**
+   * Keeps the first reason given for each view change.
+   * @param {ClusterEvent} event
+   */
   addEvent({ kind, view, text }) {
     const key = `view-${view}-${this.#epoch}`;
     if (kind !== "view_change" || this.#reasons.has(key)) return;

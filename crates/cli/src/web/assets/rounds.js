@@ -6,19 +6,43 @@ export const REQUEST_PHASES = ["request", "pre-prepare", "prepare", "commit", "r
 /** The share of a column's playback time for which a message is in flight. */
 export const FLIGHT = 0.55;
 
+/** @param {Round} round */
+export const primaryOf = (round) => (round.view === null ? null : round.view % round.size.n);
+
 /** @param {Round} round @param {string} kind @returns {Message[]} */
 export const messagesOf = (round, kind) => round.steps.map((step) => step.message).filter((message) => message.kind === kind);
 
-/** The digests that the primary proposed: more than one if it equivocated. @param {Round} round */
-export const proposedDigests = (round) => [...new Set(messagesOf(round, "pre-prepare").map((message) => message.digest))].sort();
+/**
+ * The digests that the primary proposed: more than one if it equivocated.
+ * @param {Round} round
+ */
+export function proposedDigests(round) {
+  const proposals = messagesOf(round, "pre-prepare").filter((message) => message.from === primaryOf(round));
+  return [...new Set(proposals.map((message) => message.digest))].sort();
+}
 
-/** Arrivals of requests and replies are not traced. @param {Message} message */
+/**
+ * Whether the live diagram should switch to a round. A view change counts once f + 1 replicas take part.
+ * @param {Round} round
+ */
+export function isWorthFollowing(round) {
+  if (round.type !== "view-change") return round.type === "request";
+  return new Set(round.steps.map((step) => step.message.from)).size > round.size.f;
+}
+
+/**
+ * Arrivals of requests and replies are not traced.
+ * @param {Message} message
+ */
 export const involvesClient = (message) => message.from === "client" || message.to === "client";
 
 /** @param {Message} message */
 export const isLost = (message) => message.received === null && !involvesClient(message);
 
-/** Orders by arrival, with undelivered messages last. @param {Message} a @param {Message} b */
+/**
+ * Orders by arrival, with undelivered messages last.
+ * @param {Message} a @param {Message} b
+ */
 const byArrival = (a, b) => Number(isLost(a)) - Number(isLost(b)) || (a.received ?? a.sent) - (b.received ?? b.sent);
 
 /** @param {Omit<Round, "steps" | "time">} round @param {Message[]} messages @returns {Round} */
@@ -32,7 +56,10 @@ function withSteps(round, messages) {
   return { ...round, steps, time: Math.min(...(own.length > 0 ? own : messages).map((message) => message.sent)) };
 }
 
-/** One round for each view in which the batch was proposed or first answered. @param {string} key @param {Message[]} all @param {Size} size */
+/**
+ * One round for each view in which the batch was proposed or first answered.
+ * @param {string} key @param {Message[]} all @param {Size} size
+ */
 function requestRounds(key, all, size) {
   // A batch may carry many requests. The diagram follows the first.
   const first = all.find((message) => message.kind === "request") ?? all.find((message) => message.kind === "reply");
@@ -41,7 +68,7 @@ function requestRounds(key, all, size) {
   const proposals = messages.filter((message) => message.kind === "pre-prepare" && !message.fields.null_request);
   const replies = messages.filter((message) => message.kind === "reply").sort((a, b) => a.sent - b.sent);
   // A NEW-VIEW proposes without a PRE-PREPARE, so only the replies show that a later view finished the request.
-  const decided = replies.length > 0 ? messages.findLast((message) => message.kind === "commit" && message.sent <= replies[0].sent) : null;
+  const decided = replies[0] && messages.findLast((message) => message.kind === "commit" && message.sent <= replies[0].sent);
   const views = [...new Set([...proposals, ...(decided ? [decided] : [])].map((message) => message.view))].sort((a, b) => a - b);
   if (views.length === 0 && first?.kind === "request") views.push(null);
 
@@ -49,7 +76,8 @@ function requestRounds(key, all, size) {
     const belongs = (/** @type {Message} */ message) =>
       message.kind === "request" || (message.kind === "reply" ? view === (decided?.view ?? views.at(-1)) : message.view === view);
     const { sequence } = messages[0];
-    return withSteps({ key: `${key}-${view}`, type: "request", view, sequence, size, phases: REQUEST_PHASES }, messages.filter(belongs));
+    const own = messages.filter(belongs);
+    return withSteps({ key: `${key}-${view}`, type: "request", view, sequence, size, phases: REQUEST_PHASES }, own);
   });
 }
 

@@ -7,17 +7,19 @@ import { byId, onClick, setAttributes, setEnabled, setText, setVisible } from ".
 import { integer } from "./format.js";
 import { showMessage } from "./inspector.js";
 import { Player } from "./player.js";
-import { primaryOf } from "./quorums.js";
 import { Recording } from "./recording.js";
 import { RoundList } from "./round-list.js";
-import { messagesOf, REQUEST_PHASES } from "./rounds.js";
+import { messagesOf, primaryOf, REQUEST_PHASES } from "./rounds.js";
 
 /** @import { ClusterEvent, Message, Round, Size, State } from "./types.js" */
 
 const DROPPED_NOTICE_MS = 10000;
 const INVITATION = "Press Put, or take the tour, to see a request's messages.";
 
-/** The replica whose quorums are shown by default: a backup that voted, or a new primary. @param {Round} round */
+/**
+ * The replica whose quorums are shown by default: a backup that voted, or a new primary.
+ * @param {Round} round
+ */
 function defaultHolder(round) {
   const voters = messagesOf(round, "prepare").map((message) => Number(message.from));
   return voters.length > 0 ? Math.min(...voters) : (primaryOf(round) ?? 0);

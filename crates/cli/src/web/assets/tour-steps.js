@@ -1,8 +1,7 @@
 // The steps of the guided tour. Each acts on the real cluster, waits for the effect and returns its explanation.
 
 import { plural } from "./format.js";
-import { primaryOf } from "./quorums.js";
-import { messagesOf, proposedDigests } from "./rounds.js";
+import { messagesOf, primaryOf, proposedDigests } from "./rounds.js";
 
 /** @import { Round, State } from "./types.js" */
 /**
@@ -18,10 +17,13 @@ import { messagesOf, proposedDigests } from "./rounds.js";
  * @typedef {{title: string, button: string, working: string, run: (tour: Context) => Promise<string>}} TourStep
  */
 
-/** The primary and its view, if every replica is running, honest and in that view. @param {State} state */
+/**
+ * The primary and its view, if every replica is running, honest and in that view.
+ * @param {State} state
+ */
 function settledPrimary({ replicas, faults }) {
   const primary = replicas.find((replica) => replica.role === "primary");
-  const settled = faults === 0 && replicas.every((replica) => replica.reachable && replica.active && replica.view === primary?.view);
+  const settled = faults === 0 && replicas.every(({ active, view }) => active && view === primary?.view);
   return settled ? primary : undefined;
 }
 
@@ -33,7 +35,10 @@ async function heal(tour) {
   return tour.until("every replica to join one view", () => tour.state() !== before && healthy() && settledPrimary(tour.state()));
 }
 
-/** Writes the tour's key and returns the round that answered. @param {Context} tour @param {string} value */
+/**
+ * Writes the tour's key and returns the round that answered.
+ * @param {Context} tour @param {string} value
+ */
 async function put(tour, value) {
   const { sequence } = await tour.control({ action: "put", key: "tour", value });
   return tour.recorded("the request's messages", (round) => round.sequence === sequence && messagesOf(round, "reply").length > 0);
@@ -49,8 +54,8 @@ export const STEPS = [
       await heal(tour);
       tour.first = await put(tour, "normal case");
       tour.play(tour.first, 0, 2);
-      return `A client just sent a signed request to these real processes. The primary, replica ${primaryOf(tour.first)}, gave it ` +
-        `sequence number ${tour.first.sequence} and proposed that order to the backups in a pre-prepare.`;
+      return `A client just sent a signed request to these real processes. The primary, replica ${primaryOf(tour.first)}, ` +
+        `gave it sequence number ${tour.first.sequence} and proposed that order to the backups in a pre-prepare.`;
     },
   },
   {
@@ -71,8 +76,8 @@ export const STEPS = [
     async run(tour) {
       tour.play(tour.first, 3);
       const { f, quorum } = tour.first.size;
-      return `Each prepared replica sends a commit, and executes once it holds ${quorum}: then so many know the order that no later ` +
-        `primary can change it. The client waits for f + 1 = ${f + 1} matching replies, so at least one is honest.`;
+      return `Each prepared replica sends a commit, and executes once it holds ${quorum}: then so many know the order that ` +
+        `no later primary can change it. The client waits for f + 1 = ${f + 1} matching replies, so one must be honest.`;
     },
   },
   {
@@ -101,14 +106,14 @@ export const STEPS = [
       await tour.control({ action: "lie", replica: liar.id, strategy: "equivocate" });
       const began = tour.state().time;
       await put(tour, "lying primary");
-      const round = await tour.recorded("conflicting proposals", (round) => round.time > began && proposedDigests(round).length > 1);
+      const round = await tour.recorded("the conflict", (round) => round.time > began && proposedDigests(round).length > 1);
       await tour.until("the evidence", () => tour.state().replicas[liar.id].accused);
       tour.play(round);
       tour.revealEvidence();
       const { n, quorum } = round.size;
-      return `Replica ${liar.id} signed two proposals, A and B, for one sequence number; the prepares exposed it, and the evidence ` +
-        `is below. They cannot both win: any two quorums of ${quorum} share at least ${2 * quorum - n} replicas, and an honest one ` +
-        "among them votes only once.";
+      return `Replica ${liar.id} signed two proposals, A and B, for one sequence number; the prepares exposed it, and the ` +
+        `evidence is below. They cannot both win: any two quorums of ${quorum} share at least ${2 * quorum - n} replicas, ` +
+        "and an honest one among them votes only once.";
     },
   },
   {
@@ -122,11 +127,11 @@ export const STEPS = [
       for (const { id } of victims) await tour.control({ action: "kill", replica: id });
       const sent = tour.state().time;
       const answered = tour.control({ action: "put", key: "tour", value: "too many faults" }).then(() => true, () => false);
-      tour.play(await tour.recorded("the request's messages", (round) => round.time > sent && proposedDigests(round).length > 0));
+      tour.play(await tour.recorded("the proposal", (round) => round.time > sent && proposedDigests(round).length > 0));
       if (await answered) throw new Error("The request succeeded, so a replica must have been restarted meanwhile.");
-      return `With ${plural(victims.length, "replica")} dead, the prepares stop at ${quorum - 1} of ${quorum} and the request times ` +
-        "out rather than risk a wrong answer. Hence 3f + 1: a quorum must form while f replicas are silent, and any two quorums " +
-        "must still share f + 1, one more than can lie.";
+      return `With ${plural(victims.length, "replica")} dead, the prepares stop at ${quorum - 1} of ${quorum} and the ` +
+        "request times out rather than risk a wrong answer. Hence 3f + 1: a quorum must form while f replicas are silent, and " +
+        "any two quorums must still share f + 1, one more than can lie.";
     },
   },
   {
