@@ -66,7 +66,8 @@ export class Charts {
     const empty = "No requests in the last minute";
     render(byId("throughput"), { series: [rates.some(Boolean) ? rates : []], width, height, empty }, plot);
     render(byId("latency"), { series: [values("p50_ms"), values("p99_ms")], width, height, empty: "No latency measured" }, plot);
-    setText(byId("throughput-now"), `${integer(rates.at(-1) ?? 0)} requests/s`);
+    const rate = rates.at(-1) ?? 0;
+    setText(byId("throughput-now"), `${integer(rate)} ${rate === 1 ? "request" : "requests"}/s`);
     const last = this.#samples.findLast((sample) => sample?.p50_ms);
     setText(byId("latency-now"), last ? `― median ${duration(last.p50_ms)} · ┄ p99 ${duration(last.p99_ms)}` : "ms");
   }

@@ -6,18 +6,18 @@ import { capitalize, replicaNames } from "./format.js";
 
 /** @import { Evidence, Statement } from "./types.js" */
 
-const COMPARED = /** @type {const} */ (["view", "sequence", "digest"]);
-
 /** @param {Statement} statement @param {number} index @param {Statement[]} all */
 function statementCard(statement, index, all) {
+  const { kind, signer, view, sequence, digest, signature, sent_to: recipients } = statement;
+  const conflicts = all.some((other) => other !== statement && other.kind === kind);
+  // View-changes and new-views have no digest, so their signatures show that they differ.
+  const differing = !conflicts ? null : digest === null ? "signature" : "digest";
+  const sentTo = recipients.length > 0 ? replicaNames(recipients) : null;
   /** @type {[string, Node | string][]} */
-  const fields = COMPARED.filter((name) => statement[name] !== null).map((name) => {
-    const differs = all.some((other) => other[name] !== statement[name]);
-    return differs ? [`${name} ≠`, html("mark", {}, String(statement[name]))] : [name, String(statement[name])];
-  });
-  if (statement.sent_to?.length > 0) fields.push(["sent to", replicaNames(statement.sent_to)]);
-  if (statement.signature) fields.push(["signature", statement.signature]);
-  const title = `${capitalize(statement.kind)} ${String.fromCharCode(65 + index)}, signed by replica ${statement.signer}`;
+  const fields = Object.entries({ view, sequence, digest, "sent to": sentTo, signature })
+    .filter(([, value]) => value !== null)
+    .map(([name, value]) => (name === differing ? [`${name} ≠`, html("mark", {}, String(value))] : [name, String(value)]));
+  const title = `${capitalize(kind)}${conflicts ? ` ${String.fromCharCode(65 + index)}` : ""}, signed by replica ${signer}`;
   return html("div", { class: "statement" }, html("h3", {}, title), fieldList(fields));
 }
 

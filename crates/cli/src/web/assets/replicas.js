@@ -27,7 +27,7 @@ function contents(replica, condition, claims) {
   const figures = [
     ["view", integer(replica.view)],
     ["lag", integer(replica.lag)],
-    ["executed", integer(replica.executed)],
+    ["executed", String(replica.executed ?? "–")],
     ["watermarks", replica.low_watermark === null ? "–" : `${replica.low_watermark}–${replica.high_watermark}`],
   ];
   return [

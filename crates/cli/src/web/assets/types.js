@@ -18,7 +18,7 @@
  * @property {string | null} strategy
  * @property {boolean} accused
  *
- * @typedef {{kind: string, signer: number, view: number, sequence: number | null, digest: string, signature: string,
+ * @typedef {{kind: string, signer: number, view: number, sequence: number | null, digest: string | null, signature: string,
  *   sent_to: number[]}} Statement
  * @typedef {{id: string, accused: number, is_member: boolean, epoch: number, view: number, description: string,
  *   statements: Statement[]}} Evidence
