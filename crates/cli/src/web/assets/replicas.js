@@ -15,7 +15,8 @@ function conditionOf(replica, state) {
   if (cut.length === state.replicas.length - 1) return { text: "! Isolated", tone: "warn" };
   if (cut.length > 0) return { text: `! No link to ${cut.join(", ")}`, tone: "warn" };
   const claims = state.mode === "cluster";
-  const { health } = replica;
+  // The notice above the cards and doctor's findings explain a missing quorum.
+  const health = replica.health.startsWith("no quorum") ? "no quorum" : replica.health;
   if (health !== "ok") return { text: claims ? `! Reports: ${health}` : `! ${capitalize(health)}`, tone: "warn" };
   if (!replica.active) return { text: claims ? "! Reports a view change" : "! Changing view", tone: "warn" };
   return { text: claims ? "✓ Claims to be healthy" : "✓ Healthy", tone: "" };

@@ -10,6 +10,7 @@ import { STEPS } from "./tour-steps.js";
 
 const TIMEOUT_MS = 30000;
 const POLL_MS = 50;
+const SCROLL_MARGIN = 8;
 const phone = matchMedia("(max-width: 760px)");
 
 /**
@@ -43,7 +44,12 @@ function contextOf(stage, state, signal) {
       else byId("diagram").scrollIntoView({ block: "nearest" });
     },
     revealEvidence() {
-      if (!phone.matches) document.querySelector(".proof")?.scrollIntoView({ block: "nearest" });
+      const proof = document.querySelector(".proof");
+      if (phone.matches || !proof) return;
+      // Scroll no further than keeps the whole diagram below the tour.
+      const needed = proof.getBoundingClientRect().bottom - innerHeight;
+      const possible = byId("diagram").getBoundingClientRect().top - byId("tour").offsetHeight;
+      scrollBy(0, Math.max(0, Math.min(needed + SCROLL_MARGIN, possible - SCROLL_MARGIN)));
     },
   };
 }
