@@ -13,7 +13,7 @@ const SEVERITIES = { ok: ["good", "✓ ok"], warning: ["warn", "! warning"], cri
 function showFaults({ replicas, faults, f, quorum }) {
   setVisible(byId("faults"), faults > f);
   if (faults <= f) return;
-  const liars = replicas.filter((replica) => replica.strategy !== null).length;
+  const liars = replicas.filter((replica) => replica.strategy !== null || (replica.process === null && replica.accused)).length;
   const correct = replicas.length - faults;
   const liveness = correct < quorum
     ? `A quorum needs ${quorum} replicas and only ${correct} can be relied on, so requests may stall until enough recover.`
