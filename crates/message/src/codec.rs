@@ -129,7 +129,9 @@ struct Comparison<'a> {
 
 impl Writer for &mut Comparison<'_> {
     fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
-        self.expected = self.expected.strip_prefix(bytes).ok_or(EncodeError::Other("not canonical"))?;
+        // A value that borrows from the input is written from the same address, and need not be compared.
+        let is_same = |(start, _): &(&[u8], &[u8])| std::ptr::eq(*start, bytes) || *start == bytes;
+        self.expected = self.expected.split_at_checked(bytes.len()).filter(is_same).ok_or(EncodeError::Other("not canonical"))?.1;
         Ok(())
     }
 }
