@@ -23,12 +23,12 @@ use crate::telemetry::metered_service::Metered;
 use crate::telemetry::queue_gauge::QueueGauge;
 use crate::threads;
 use crate::threads::{InboundReceiver, REPLICA_QUEUE_CAPACITY, Resources};
-use pbft_message::{Authenticator, Chain, Genesis, Parameters, Signer};
+use pbft_message::{Authenticator, Chain, Genesis, MAX_READ_BYTES, Parameters, Signer};
 use pbft_network::{Channels, Class, Directory, Endpoint, LARGE_FRAMES, SMALL_FRAME};
 use pbft_protocol::agreement::Config;
 use pbft_protocol::service::Service;
 use pbft_protocol::{Bandwidth, Outbound};
-use pbft_replica::{GROUP_BYTES, Recovered, recover_with};
+use pbft_replica::{GROUP_BYTES, MAX_WAITING_READS, Recovered, recover_with};
 use pbft_storage::{FileDisk, Identity, Journal};
 use rayon::{ThreadPool, ThreadPoolBuilder};
 use std::io;
@@ -225,7 +225,9 @@ fn memory_bound(home: &Home, members: &Genesis) -> u64 {
         (LARGE_FRAMES as u64).saturating_mul(u64::from(settings.clients.max_frame)).saturating_add(MAX_QUEUED_REQUEST_BYTES as u64);
     let small = BURST.saturating_mul(SMALL_FRAME) as u64;
     let burst = (BURST_BYTES as u64).saturating_add(u64::from(settings.clients.max_frame));
-    let inbound = frames.saturating_add(requests).saturating_add(small).saturating_add(burst);
+    // Reads wait for the executor, and then for their barriers.
+    let reads = MAX_WAITING_READS.saturating_mul(MAX_READ_BYTES).saturating_mul(2) as u64;
+    let inbound = frames.saturating_add(requests).saturating_add(small).saturating_add(burst).saturating_add(reads);
     // Relayed requests may use the same amount again (R19).
     let pending = limits.pending_bytes.saturating_mul(2);
     let held = pending.saturating_add(limits.body_bytes).saturating_add(members.parameters.max_cached_result_bytes);

@@ -84,8 +84,8 @@ impl Ingress {
         self.is_burst_small = burst.is_small();
         self.follow_epoch();
         let is_running = self.handle_replica_burst(burst.from_replicas) && self.handle_client_burst(burst.from_clients);
-        if self.is_burst_small && !(self.core_replicas.is_empty() && self.core_clients.is_empty()) {
-            self.core.run_or_wake();
+        if !(self.core_replicas.is_empty() && self.core_clients.is_empty()) {
+            if self.is_burst_small { self.core.run_or_wake() } else { self.core.wake() }
         }
         is_running
     }
@@ -150,6 +150,8 @@ impl Ingress {
                     if message == Message::Note {
                         continue;
                     }
+                    // Any other message may ask for large bodies.
+                    self.is_burst_small &= is_normal_case(&message);
                     let is_large = is_view_change(&message) || (has_requests(&message) && bytes.len() > LARGE_MESSAGE_BYTES);
                     let is_evidence = matches!(message, Message::Evidence(_));
                     if is_large && !self.verify_and_forward(std::mem::take(&mut messages), &mut cpu) {
@@ -498,6 +500,10 @@ impl Ingress {
         self.meters().add_cpu_time(Stage::Verify, cpu.lap());
         self.meters().verify_bursts.inc();
     }
+}
+
+const fn is_normal_case(message: &Message) -> bool {
+    matches!(message, Message::Request(_) | Message::PrePrepare { .. } | Message::Prepare { .. } | Message::Commit(_))
 }
 
 /// Returns `true` for VIEW-CHANGE and NEW-VIEW, which are verified individually.

@@ -31,6 +31,8 @@ const RETRY_AFTER_MS: u64 = 1000;
 const BURST: usize = 256;
 /// Maximum number of queued messages for a turn on another thread.
 pub const SHORT_TURN_MESSAGES: usize = 8;
+/// Maximum size of the requests that such a turn may propose.
+const SHORT_TURN_BYTES: usize = 16 << 10;
 /// The longest sleep of the core's thread.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// Minimum interval between refreshes of the [`StatusDetails`].
@@ -86,7 +88,13 @@ impl Core {
         // Only the core fills these queues, and one turn adds less than half of their capacity.
         let has_room = is_half_empty(&self.journal) && is_half_empty(&self.executor);
         let may_run = has_room && self.is_turn_short() && self.stop_deadline.is_none() && !self.is_blocked();
-        may_run && self.step() && self.next_turn() >= self.wakes_at
+        may_run && !self.may_build_large_messages() && self.step() && self.next_turn() >= self.wakes_at
+    }
+
+    /// A vote can release a large batch, and a timer or a view change can send the whole log.
+    fn may_build_large_messages(&self) -> bool {
+        let is_timer_due = self.replica.poll_timeout().is_some_and(|deadline| deadline <= self.clock.monotonic());
+        is_timer_due || !self.replica.is_active() || self.replica.unproposed_bytes() > SHORT_TURN_BYTES
     }
 
     fn is_turn_short(&self) -> bool {

@@ -123,6 +123,11 @@ impl Replica {
         self.checkpoints.stable.as_ref()
     }
 
+    /// The estimated size of the requests that wait for a proposal, in bytes.
+    pub fn unproposed_bytes(&self) -> usize {
+        self.requests.size_unproposed().1
+    }
+
     /// The number of view changes that this replica has started.
     pub fn view_change_count(&self) -> u64 {
         self.view_changes.count

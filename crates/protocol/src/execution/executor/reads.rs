@@ -6,6 +6,9 @@ use crate::service::{Readout, Service};
 use pbft_crypto::PublicKey;
 use pbft_message::{Blobs, ClientStatus, Read, ReadAnswer};
 
+/// Larger results are ordered. On a slow link their answers would miss the client's deadline, and delay its replies.
+const MAX_ANSWER_BYTES: usize = 256 << 10;
+
 impl<S: Service> Executor<S> {
     /// Whether the state is fresh enough for a read with this barrier. At the end of its epoch it never is, because the next
     /// epoch may have gone on without this replica.
@@ -21,7 +24,7 @@ impl<S: Service> Executor<S> {
         }
         let is_client =
             matches!(self.clients.status(read.client), Some(ClientStatus::Client { transport_key, .. }) if transport_key == peer);
-        let limit = self.genesis.service.max_result_bytes;
+        let limit = self.genesis.service.max_result_bytes.min(MAX_ANSWER_BYTES);
         let Readout { revision, mut results } =
             if is_client { self.service.read(&read.operations, limit) } else { Readout::default() };
         if results.iter().map(Vec::len).sum::<usize>() > limit {

@@ -4,19 +4,19 @@ use super::KeyValueStore;
 use super::commands::RESPONSE_BYTES;
 use crate::kv::draft::Draft;
 use crate::kv::evaluate::{Evaluation, Work};
-use crate::kv::{ActionResult, Command, Operation, Response, ResponseBody, StoreError};
+use crate::kv::{ActionResult, Command, KvResult, Operation, Response, ResponseBody, StepResult, StoreError};
 use pbft_message::{Blobs, codec};
 use pbft_protocol::service::Readout;
 
 /// The work of all commands in one read. Execution waits meanwhile, so larger reads are ordered and share a batch's budget.
-const MAX_READ_WORK: u64 = 1_000_000;
+const MAX_READ_WORK: u64 = 100_000;
 
 impl KeyValueStore {
     pub(super) fn read_all(&self, operations: &Blobs, max_result_bytes: usize) -> Readout {
         let (work, mut remaining) = (Work::new(MAX_READ_WORK), max_result_bytes);
         let read = |operation: &[u8]| {
             let result = match self.command(operation) {
-                Some(command) => self.read_command(&command, &work, remaining, remaining == max_result_bytes)?,
+                Some(command) => self.read_command(&command, &work, remaining)?,
                 None => self.read_operation(&Operation::decode(operation).ok()?, remaining)?,
             };
             remaining = remaining.checked_sub(result.len())?;
@@ -27,11 +27,19 @@ impl KeyValueStore {
 
     fn read_operation(&self, operation: &Operation, remaining: usize) -> Option<Vec<u8>> {
         self.limits.check(operation).ok().filter(|()| operation.is_read())?;
-        Some(Draft::new(&self.state.entries, &self.limits, 0, remaining).run(operation).ok()?.encode())
+        let result = Draft::new(&self.state.entries, &self.limits, 0, remaining).run(operation).ok()?;
+        let steps = match &result {
+            KvResult::Step(step) => std::slice::from_ref(step),
+            KvResult::Transaction { results, .. } => results,
+            _ => &[],
+        };
+        // These results do not say which limit ended a page.
+        let may_be_short = steps.iter().any(|step| matches!(step, StepResult::Range { more: true, .. }));
+        (!may_be_short).then(|| result.encode())
     }
 
     /// Leases and the status change without a new revision, so only ranges and transactions are read.
-    fn read_command(&self, command: &Command, work: &Work, remaining: usize, is_first: bool) -> Option<Vec<u8>> {
+    fn read_command(&self, command: &Command, work: &Work, remaining: usize) -> Option<Vec<u8>> {
         command.check(&self.limits).ok().filter(|()| command.is_read())?;
         let evaluation = Evaluation::new(&self.state, work, remaining.checked_sub(RESPONSE_BYTES)?);
         let (results, _) = match command {
@@ -39,8 +47,8 @@ impl KeyValueStore {
             Command::Transaction(all) => evaluation.transaction(all).ok()?,
             _ => return None,
         };
-        // A page must not be cut short by the results of other operations.
-        if !is_first && matches!(results.as_slice(), [ActionResult::Range(range)] if range.is_partial) {
+        // Ordering has space for a longer page.
+        if matches!(results.as_slice(), [ActionResult::Range(range)] if range.is_partial) {
             return None;
         }
         let response = Response { revision: 0, body: ResponseBody::Actions(results) }.at_revision(0);

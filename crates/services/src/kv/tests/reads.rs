@@ -1,6 +1,8 @@
 //! Tests of unordered reads (R21).
 
-use crate::kv::{Action, Command, KeyRange, KeyValueStore, KvResult, Operation, Put, Range, Response, StepResult, Transaction};
+use crate::kv::{
+    Action, Command, KeyRange, KeyValueStore, KvResult, Operation, Put, Range, RangeEnd, Response, StepResult, Transaction,
+};
 use pbft_crypto::SecretKey;
 use pbft_message::{Blobs, ClientId, SequenceNumber, ServiceParameters};
 use pbft_protocol::service::{Context, Service};
@@ -56,4 +58,11 @@ fn r21_a_read_stops_at_the_first_operation_that_must_be_ordered() {
     assert_eq!([Operation::delete("a1").encode(), b"garbage".to_vec()].map(|second| answered(second, LIMIT)), [1, 1]);
     assert_eq!(answered(get.clone(), 1000), 1, "beyond the limit on results");
     assert_eq!(answered(Command::from(range()).encode(), 1500), 1, "a page that the first result would shorten");
+}
+
+#[test]
+fn r21_a_page_that_the_limit_on_results_would_shorten_is_ordered() {
+    for page in [Command::from(range()).encode(), Operation::range("a", RangeEnd::Prefix, 10).encode()] {
+        assert_eq!([1000, 2000].map(|limit| store().read(&Blobs::new(&[&page]), limit).results.len()), [0, 1]);
+    }
 }
