@@ -1,5 +1,6 @@
 //! A minimal client of etcd's API, with which the benchmark drives etcd and the gateway alike.
 
+use crate::etcd_address::parse_endpoint;
 use crate::import::root_cause;
 use crate::proto::kv_client::KvClient;
 use crate::proto::{PutRequest, RangeRequest};
@@ -12,11 +13,14 @@ use tonic::{Code, Status};
 pub struct EtcdClient(KvClient<Channel>);
 
 impl EtcdClient {
+    /// Returns the address if [`connect`](Self::connect) accepts its form.
+    pub fn check_address(address: &str) -> Result<String, &'static str> {
+        plain_endpoint(address).map(|_| address.to_owned())
+    }
+
     /// Connects to `host:port` or an `http://` URL. `timeout` applies to that, and to each call.
     pub async fn connect(address: &str, timeout: Duration) -> Result<Self, String> {
-        let url = if address.contains("://") { address.to_owned() } else { format!("http://{address}") };
-        let endpoint = Endpoint::from_shared(url).ok().filter(|endpoint| endpoint.uri().scheme_str() == Some("http"));
-        let endpoint = endpoint.ok_or("write a URL such as http://127.0.0.1:2379")?.connect_timeout(timeout).timeout(timeout);
+        let endpoint = plain_endpoint(address)?.connect_timeout(timeout).timeout(timeout);
         endpoint.connect().await.map(|channel| Self(KvClient::new(channel))).map_err(|error| root_cause(&error))
     }
 
@@ -31,6 +35,11 @@ impl EtcdClient {
         let request = RangeRequest { key: key.into(), ..RangeRequest::default() };
         self.0.clone().range(request).await.map(|response| !response.get_ref().kvs.is_empty()).map_err(name)
     }
+}
+
+fn plain_endpoint(address: &str) -> Result<Endpoint, &'static str> {
+    let endpoint = parse_endpoint(address, "http")?;
+    (endpoint.uri().scheme_str() == Some("http")).then_some(endpoint).ok_or("only http:// is supported, without TLS")
 }
 
 fn name(status: Status) -> &'static str {

@@ -18,6 +18,7 @@
 
 mod api;
 mod errors;
+mod etcd_address;
 mod etcd_client;
 pub mod import;
 mod limits;

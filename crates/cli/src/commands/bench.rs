@@ -14,6 +14,7 @@ use crate::profile::Profile;
 use crate::progress::Progress;
 use crate::testnet::Service;
 use pbft_byzantine::Lie;
+use pbft_gateway::EtcdClient;
 use pbft_localnet::Links;
 use pbft_message::ReplicaId;
 use pbft_node::ExitCode;
@@ -44,7 +45,7 @@ pub struct Bench {
     /// The size of a value, or of an operation of the null service: bytes, or a size such as 4KiB.
     #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = pbft_files::size::parse::<usize>)]
     payload: usize,
-    /// Number of distinct keys to write.
+    /// Number of distinct keys.
     #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
     keys: u64,
     /// Make this percentage of the operations linearizable gets. Every key is written once first.
@@ -54,7 +55,7 @@ pub struct Bench {
     /// Operations per signed request. auto groups the operations that are submitted while a request is in flight.
     #[arg(long, value_name = "N|auto", default_value = "auto", value_parser = parse_grouping)]
     ops_per_request: Grouping,
-    /// The service to run: kv executes puts, null does nothing.
+    /// The service to run: kv executes puts and gets, null does nothing.
     #[arg(long, value_enum, default_value_t)]
     service: Service,
     /// Storage for the replicas' data: on disk (in TMPDIR), or in memory (/dev/shm, Linux only), where fsync costs nothing.
@@ -91,7 +92,7 @@ pub struct Bench {
     home: Vec<PathBuf>,
     /// Measure etcd or a gateway instead, through etcd's API without TLS. Repeat it to spread the clients over several members.
     /// This permanently overwrites up to --keys keys there, starting at key-00000000.
-    #[arg(long, value_name = "URL", value_delimiter = ',')]
+    #[arg(long, value_name = "URL", value_delimiter = ',', value_parser = EtcdClient::check_address)]
     #[arg(conflicts_with_all = ["home", "replicas", "service", "durability", "byzantine", "base_timeout", "ops_per_request"])]
     #[arg(conflicts_with_all = ["profile", "latency", "loss", "bandwidth", "sweep", "floor", "wide_area"])]
     etcd: Vec<String>,

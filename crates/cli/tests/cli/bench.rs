@@ -174,6 +174,6 @@ fn reads_are_measured_natively_and_through_etcds_api() {
     let found = measure(|duration| bench(&["--etcd", &gateway.url, "--keys", "20", "--reads", "50", "--duration", duration]));
     check_answers(&found);
     assert_eq!(network.line("get key- --prefix --count-only").text(), "20\n");
-    assert_eq!(bench(&["--etcd", "https://127.0.0.1:1"]).code, 6);
+    assert_eq!(bench(&["--etcd", &gateway.url.replace("http:", "https:")]).code, 2);
     assert_eq!(bench(&["--reads", "1", "--service", "null"]).code, 2);
 }

@@ -60,7 +60,7 @@ fn oversized_and_endless_inputs_are_refused_with_their_limit() {
         (&["put", "k", "-", "--value-base64"], 4, "32 MiB"),
         (&["txn", "-"], 4, "32 MiB"),
         (&["client", "add", "-"], 3, "64 KiB"),
-        (&["evidence", "verify", "/dev/zero"], 1, "65 MiB"),
+        (&["evidence", "verify", "/dev/zero"], 1, "96 MiB"),
     ] {
         let output =
             command().args(arguments).args(["--home", path(&home), "-o", "json"]).stdin(File::open("/dev/zero").unwrap()).output();

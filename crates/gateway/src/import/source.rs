@@ -2,6 +2,7 @@
 
 use super::ImportError;
 use crate::errors::EtcdError;
+use crate::etcd_address::parse_endpoint;
 use crate::pem::{read_certificates, read_key};
 use crate::proto::auth_client::AuthClient;
 use crate::proto::kv_client::KvClient;
@@ -52,8 +53,7 @@ impl SourceConfig {
     fn endpoint(&self, address: &str) -> Result<Endpoint, ImportError> {
         let invalid = |problem: &str| ImportError::Endpoint(format!("endpoint {address:?}: {problem}"));
         let scheme = if self.authorities.is_some() { "https" } else { "http" };
-        let url = if address.contains("://") { address.to_owned() } else { format!("{scheme}://{address}") };
-        let endpoint = Endpoint::from_shared(url).map_err(|_| invalid("write a URL such as http://127.0.0.1:2379"))?;
+        let endpoint = parse_endpoint(address, scheme).map_err(invalid)?;
         if endpoint.uri().scheme_str() != Some(scheme) {
             return Err(invalid("use https:// with a CA certificate (--cacert), or http:// without one"));
         }

@@ -5,19 +5,21 @@ use crate::client_home::client_failure;
 use crate::failure::Failure;
 use crate::files::write_failure;
 use pbft_client::{Client, Receipt, ReceiptError};
-use pbft_files::{Kind, Output};
+use pbft_files::{Kind, Output, armor, is_stream, read_bytes};
 use pbft_kv::Store;
 use pbft_node::ExitCode;
-use std::io::{self, Write};
-use std::path::PathBuf;
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
+const LABEL: &str = "PBFT RECEIPT";
 const RECEIPT: Kind =
     Kind { name: LIMIT.name, private: false, replaces: Some(|start| start.starts_with(b"-----BEGIN PBFT RECEIPT")) };
 
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct ReceiptOption {
     /// Write a proof of the request and its result to this file. Anyone can check it with `pbft receipt verify`.
+    /// An existing file is replaced only if it holds nothing but receipts.
     #[arg(long, value_name = "FILE")]
     receipt: Option<PathBuf>,
 }
@@ -33,7 +35,13 @@ impl ReceiptOption {
     /// Starts the file, if one was asked for. Call it before the request, so that a bad path costs no receipt.
     pub fn create(&self) -> Result<Option<ReceiptFile>, Failure> {
         let Some(path) = self.receipt.clone() else { return Ok(None) };
-        let output = RECEIPT.create(&path).map_err(|error| write_failure(&path, &error))?;
+        if path == Path::new("-") {
+            return Err(Failure::new(ExitCode::Usage, "Usage", "--receipt needs a file; for standard output, write /dev/stdout"));
+        }
+        let output = RECEIPT
+            .create(&path)
+            .and_then(|output| check_replaceable(&path).map(|()| output))
+            .map_err(|error| write_failure(&path, &error))?;
         Ok(Some(ReceiptFile { path, output, text: Arc::default() }))
     }
 
@@ -69,6 +77,19 @@ impl ReceiptFile {
         };
         written.map_err(|error| Failure::io(format!("the request was executed, but cannot write {}: {error}", self.path.display())))
     }
+}
+
+/// Refuses a file to which the user has added text.
+fn check_replaceable(path: &Path) -> io::Result<()> {
+    let only_receipts = || {
+        let text = String::from_utf8(read_bytes(path, LIMIT).ok()?).ok()?;
+        let blocks: String = armor::decode(LABEL, &text).ok()?.iter().map(|block| armor::encode(LABEL, block)).collect();
+        Some(blocks == text)
+    };
+    if is_stream(path) || !path.exists() || only_receipts() == Some(true) {
+        return Ok(());
+    }
+    Err(io::Error::new(ErrorKind::AlreadyExists, "it holds more than receipts, so it was left unchanged; choose another name"))
 }
 
 fn append(text: &Mutex<String>, receipt: &Receipt) {

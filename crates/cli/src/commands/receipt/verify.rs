@@ -128,6 +128,6 @@ fn show(output: &Output) {
             print_text(&format!("  request: {request}\n  result:  {outcome}"));
         }
         let signers: Vec<String> = signers.iter().map(u32::to_string).collect();
-        print_text(&format!("  signed:  in epoch {epoch} by replicas {}, more than may be faulty", signers.join(", ")));
+        print_text(&format!("  signed:  by replicas {} in epoch {epoch}", signers.join(", ")));
     }
 }

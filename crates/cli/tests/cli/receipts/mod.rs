@@ -61,6 +61,13 @@ fn r27_every_key_value_command_gives_a_true_receipt_despite_a_liar() {
     assert!(signers.as_array().is_some_and(|all| all.len() == 2 && !all.contains(&json!(0))), "{signers}");
 
     assert_error(network.json(&["put", "d", "5", "--receipt", network.genesis().to_str().unwrap()]), 6, "Exists");
+    network.succeed("get c --receipt receipt");
+    let path = network.folder().join("receipt");
+    let annotated = fs::read_to_string(&path).unwrap() + "a note";
+    fs::write(&path, &annotated).unwrap();
+    assert_error(network.json(&["put", "d", "5", "--receipt", path.to_str().unwrap()]), 6, "Exists");
+    assert_eq!(fs::read_to_string(&path).unwrap(), annotated);
+    assert_eq!(network.line("put d 5 --receipt -").code, 2);
     assert_eq!(network.line("get d").code, 1, "nothing is sent if the receipt cannot be saved");
 }
 
