@@ -1,6 +1,9 @@
 //! The background task that owns the session and moves requests, queries and replies between handles and the network.
 
 mod epochs;
+mod receipts;
+
+pub(crate) use receipts::ReceiptOrder;
 
 use crate::clock::Clock;
 use crate::coalesce::{Coalescer, Operation, ResultSender, send_results};
@@ -19,6 +22,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 /// Maximum number of commands or inbound events received before the driver transmits.
@@ -44,14 +48,6 @@ pub(crate) struct QueuedRequest {
     /// Receives the timestamp before the request is sent. If the receiver is gone, the request is not sent.
     pub submitted: oneshot::Sender<Timestamp>,
     pub done: oneshot::Sender<Result<Accepted, ClientError>>,
-}
-
-/// The query for attestations that is sent together with a request (R27).
-pub(crate) struct ReceiptOrder {
-    pub query: u64,
-    pub answers: AnswerSender,
-    /// Receives the signed request.
-    pub signed: oneshot::Sender<Signed<Request>>,
 }
 
 /// The content of a request: new operations, a retry, or an already signed request.
@@ -98,6 +94,8 @@ pub(crate) struct Driver {
     coalesced: BTreeMap<(ClientId, Timestamp), Vec<ResultSender>>,
     queries: BTreeMap<u64, PendingQuery>,
     reads: Reads,
+    /// One task for each pinned result. It returns the timestamp when the caller stops collecting attestations.
+    pins: JoinSet<Timestamp>,
 }
 
 impl Driver {
@@ -125,6 +123,7 @@ impl Driver {
             coalesced: BTreeMap::new(),
             queries: BTreeMap::new(),
             reads: Reads::default(),
+            pins: JoinSet::new(),
         }
     }
 
@@ -143,6 +142,7 @@ impl Driver {
             tokio::select! {
                 count = commands.recv_many(&mut new_commands, MAX_BURST) => if count == 0 { break None },
                 _ = inbound.recv_many(&mut new_inbound, MAX_BURST), if !inbound.is_closed() => {}
+                Some(Ok(timestamp)) = self.pins.join_next() => self.session.unpin_result(timestamp),
                 () = sleep(timer) => self.on_timeout(),
             }
             // Callers that got their results together tend to submit together. Yield once, so that their requests share
@@ -220,9 +220,8 @@ impl Driver {
             return;
         }
         self.in_flight.insert((client, timestamp), done);
-        if let (Some(ReceiptOrder { query, answers, signed }), Some(request)) = (receipt, self.session.request(client, timestamp)) {
-            let _ = signed.send(request.clone());
-            self.on_query(query, ClientMessage::Attest { query, client, timestamp }, answers);
+        if let Some(order) = receipt {
+            self.order_receipt(order, client, timestamp);
         }
     }
 

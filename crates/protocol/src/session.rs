@@ -80,9 +80,11 @@ pub struct Session {
     last_timestamp: Timestamp,
     /// The time of the last sample.
     last_sample: Option<Duration>,
-    /// This client's timestamps from the lowest one in flight upwards. With more than W (`requests_in_flight`) of them, the lowest
-    /// could fall out of the replicas' window (R8).
+    /// This client's timestamps from the lowest one in flight or pinned upwards. With more than W (`requests_in_flight`) of them, the
+    /// lowest could fall out of the replicas' window (R8).
     used_timestamps: BTreeSet<Timestamp>,
+    /// The timestamps whose results must stay in that window (R27), once for each pin.
+    pinned: Vec<Timestamp>,
     /// The highest view that each replica reported. A correct replica's view only increases (R13).
     views: BTreeMap<ReplicaId, View>,
     outstanding: BTreeMap<RequestId, Box<Outstanding>>,
@@ -185,6 +187,7 @@ impl Session {
             last_timestamp: Timestamp(0),
             last_sample: None,
             used_timestamps: BTreeSet::new(),
+            pinned: Vec::new(),
             views: BTreeMap::new(),
             outstanding: BTreeMap::new(),
             wake: None,
@@ -470,17 +473,21 @@ impl Session {
     fn remove(&mut self, id: RequestId) {
         let removed = self.outstanding.remove(&id);
         self.bytes_in_flight = self.bytes_in_flight.saturating_sub(removed.map_or(0, |outstanding| outstanding.request.size()));
-        let own = self.outstanding.keys().filter(|(client, _)| *client == self.client);
-        match own.map(|(_, timestamp)| *timestamp).next() {
+        self.advance_window();
+        if self.outstanding.is_empty() {
+            self.wake = None;
+        }
+    }
+
+    fn advance_window(&mut self) {
+        let in_flight = self.outstanding.keys().find(|(client, _)| *client == self.client).map(|(_, timestamp)| timestamp);
+        match in_flight.into_iter().chain(&self.pinned).min().copied() {
             Some(lowest) => {
                 while self.used_timestamps.first().is_some_and(|first| *first < lowest) {
                     self.used_timestamps.pop_first();
                 }
             }
             None => self.used_timestamps.clear(),
-        }
-        if self.outstanding.is_empty() {
-            self.wake = None;
         }
     }
 

@@ -36,6 +36,7 @@ pub enum ReceiptError {
 
 impl Client {
     /// Like [`request`](Self::request), but returns a [`Receipt`]: the results, with a proof that anyone can verify offline.
+    /// The request counts as in flight until its receipt is signed.
     pub async fn request_with_receipt(&self, operations: Vec<Vec<u8>>) -> Result<Receipt, ReceiptError> {
         self.submit_with_receipt(Submission::New(blobs(operations))).await
     }
@@ -51,7 +52,8 @@ impl Client {
 
     async fn submit_with_receipt(&self, submission: Submission) -> Result<Receipt, ReceiptError> {
         let (began, (query, sender, answers), (signed, request)) = (Instant::now(), self.new_query(), oneshot::channel());
-        let order = ReceiptOrder { query, answers: sender, signed };
+        let (_collecting, finished) = oneshot::channel();
+        let order = ReceiptOrder { query, answers: sender, signed, finished };
         let accepted = self.learning_floor(self.timeout, self.enqueue(submission, Some(order), self.timeout)).await?;
         let request = request.await.map_err(|_| ClientError::Closed)?;
         let time = self.timeout.saturating_sub(began.elapsed()).max(FIRST_RETRY);

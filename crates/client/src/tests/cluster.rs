@@ -3,8 +3,9 @@
 use crate::{Client, ClientConfig};
 use pbft_crypto::SecretKey;
 use pbft_message::{
-    Blobs, ClientEntry, ClientId, ClientMessage, Domain, Epoch, Genesis, Hello, Outcome, Parameters, ReplicaEntry, ReplicaId,
-    ReplicaMessage, Reply, Request, RequestRefusal, Role, SequenceNumber, ServiceParameters, Signed, View, codec,
+    Attestation, Blobs, ClientEntry, ClientId, ClientMessage, Domain, Epoch, Genesis, Hello, Outcome, Parameters, ReplicaEntry,
+    ReplicaId, ReplicaMessage, Reply, Request, RequestRefusal, Role, SequenceNumber, ServiceParameters, Signed, Signer, View,
+    codec,
 };
 use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
 use std::collections::BTreeMap;
@@ -37,7 +38,7 @@ pub fn client_keys() -> [SecretKey; 2] {
 }
 
 pub fn genesis(requests_in_flight: usize) -> Arc<Genesis> {
-    let replica = |id: u8| ReplicaEntry { signing_key: secret(2 * id + 1).public(), transport_key: transport(id).public() };
+    let replica = |id: u8| ReplicaEntry { signing_key: signing(id).public(), transport_key: transport(id).public() };
     let [signing_key, transport_key] = client_keys().map(|key| key.public());
     Arc::new(Genesis {
         name: "test".into(),
@@ -48,6 +49,10 @@ pub fn genesis(requests_in_flight: usize) -> Arc<Genesis> {
         operators: vec![],
         clients: vec![ClientEntry { signing_key: ClientId(signing_key), transport_key }],
     })
+}
+
+fn signing(id: u8) -> SecretKey {
+    secret(2 * id + 1)
 }
 
 fn transport(id: u8) -> SecretKey {
@@ -214,6 +219,21 @@ impl Cluster {
             outcome: Outcome::Executed(Blobs::new(results)),
         };
         self.send(replica, &ReplicaMessage::Replies(vec![reply]));
+    }
+
+    /// Answers a query with the attestation that matches [`reply`](Self::reply).
+    pub fn attest(&self, replica: u32, query: u64, request: &Signed<Request>, result: &[u8]) {
+        let domain = Domain { cluster: self.genesis.cluster_id(), epoch: Epoch(0) };
+        let attestation = Attestation {
+            client: request.client,
+            timestamp: request.timestamp,
+            request: request.digest(&domain),
+            sequence: SequenceNumber(7),
+            results: Attestation::results_digest(&Blobs::new(&[result])),
+            replica: ReplicaId(replica),
+        };
+        let attestation = Signer::new(ReplicaId(replica), domain, signing(replica as u8)).sign(attestation).into_inner();
+        self.send(replica, &ReplicaMessage::Attestation { query, attestation });
     }
 
     pub fn refuse(&self, replica: u32, request: &Signed<Request>, refusal: RequestRefusal) {

@@ -6,4 +6,5 @@ mod causes;
 pub mod cluster;
 mod operations;
 mod queries;
+mod receipts;
 mod requests;

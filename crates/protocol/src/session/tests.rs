@@ -447,6 +447,24 @@ fn r08_later_requests_cannot_push_one_in_flight_out_of_the_window() {
 }
 
 #[test]
+fn r27_later_requests_cannot_push_a_pinned_result_out_of_the_window() {
+    let mut session = session(4);
+    let requests = [0, 1, 2].map(|_| submit(&mut session, ms(0)));
+    [0, 0, 1].into_iter().for_each(|index| session.pin_result(requests[index].timestamp));
+    for request in &requests {
+        let correct = reply(&session, request, 0, b"correct");
+        receive(&mut session, 0, correct.clone());
+        assert!(receive(&mut session, 1, correct).is_some());
+    }
+    let mut room_after_unpinning = |index: usize| {
+        session.unpin_result(requests[index].timestamp);
+        let mut trial = session.clone();
+        std::iter::from_fn(|| trial.submit(ms(0), WALL, vec![Blob::default()]).ok()).count()
+    };
+    assert_eq!([2, 0, 0, 1].map(&mut room_after_unpinning), [0, 0, 1, 3]);
+}
+
+#[test]
 fn r02_a_request_over_a_genesis_limit_is_refused_before_it_is_sent() {
     let mut session = session(4);
     let mut refusal = |operations| match session.submit(ms(0), WALL, operations) {
