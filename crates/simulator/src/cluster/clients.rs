@@ -85,6 +85,7 @@ impl<W: Workload> World<W> {
         if let Some(chain) = known.extend(&offered).ok().filter(|chain| *chain != known) {
             self.checks.adopted(&chain);
             self.clients[index].session.enter_epoch(self.now, chain);
+            self.discard_attestations(index);
             self.drain_client(index);
         }
     }
@@ -97,9 +98,6 @@ impl<W: Workload> World<W> {
     }
 
     pub(super) fn submit(&mut self, index: usize, operation: Vec<u8>, sent: Sent) -> Option<Timestamp> {
-        if self.awaits_late_receipt(index) {
-            return None;
-        }
         let (wall, client) = (self.client_clock(index), &mut self.clients[index]);
         let timestamp = client.session.submit(self.now, wall, vec![Blob::from(operation)]).ok()?;
         client.in_flight.insert(timestamp, sent);

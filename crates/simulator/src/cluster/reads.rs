@@ -40,6 +40,19 @@ impl<W: Workload> World<W> {
         }
     }
 
+    /// Whether a correct replica's read barrier waits for a lying primary. Clients must then order their reads, as R21 allows.
+    pub(super) fn is_liar_delaying_reads(&self) -> bool {
+        let chain = &self.checks.chain;
+        let is_liar = |id: ReplicaId| {
+            self.machines.iter().any(|machine| machine.lie.is_some() && chain.head().replica_with(machine.key) == Some(id))
+        };
+        let correct = self.machines.iter().filter(|machine| machine.lie.is_none() && machine.is_member_of(chain));
+        correct.filter_map(|machine| Some(&machine.running.as_ref()?.replica)).any(|replica| {
+            let is_behind = replica.read_barrier().is_some_and(|barrier| barrier.sequence() > replica.executed());
+            is_behind && replica.chain().epoch() == chain.epoch() && is_liar(chain.head().amended().primary(replica.view()))
+        })
+    }
+
     pub(super) fn on_read_answer(&mut self, index: usize, from: ReplicaId, answer: &ReadAnswer) {
         let (epoch, client) = (self.clients[index].session.chain().epoch(), &mut self.clients[index]);
         let Some(read) = client.read.as_mut().filter(|read| (read.nonce, read.epoch) == (answer.nonce, epoch)) else { return };

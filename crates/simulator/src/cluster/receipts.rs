@@ -14,7 +14,7 @@ const PERCENT: u64 = 15;
 pub struct AwaitedReceipt {
     request: Signed<Request>,
     accepted: Option<Accepted>,
-    /// The distinct answers of all epochs.
+    /// The distinct answers since the client entered its epoch.
     attestations: Vec<Signed<Attestation>>,
 }
 
@@ -24,6 +24,7 @@ impl<W: Workload> World<W> {
         let client = &mut self.clients[index];
         if client.receipt.is_none() && self.rng.percent(PERCENT) {
             let request = client.session.request(client.session.client(), timestamp).expect("it is in flight").clone();
+            client.session.pin_result(timestamp);
             client.receipt = Some(AwaitedReceipt { request, accepted: None, attestations: Vec::new() });
             self.ask_for_attestations(index);
         }
@@ -37,9 +38,11 @@ impl<W: Workload> World<W> {
         }
     }
 
-    /// Whether further requests must wait, because they could push the awaited one out of the replicas' reply caches.
-    pub(super) fn awaits_late_receipt(&self, index: usize) -> bool {
-        self.clients[index].receipt.as_ref().is_some_and(|awaited| awaited.accepted.is_some())
+    /// Starts again in a new epoch, as the client library does. Replicas repeat the attestations that came too early.
+    pub(super) fn discard_attestations(&mut self, index: usize) {
+        if let Some(awaited) = &mut self.clients[index].receipt {
+            awaited.attestations.clear();
+        }
     }
 
     pub(super) fn on_accepted(&mut self, index: usize, accepted: &Accepted) {
@@ -73,6 +76,7 @@ impl<W: Workload> World<W> {
         }
         let verified = verify(receipt);
         self.checks.expect(verified.is_ok(), Invariant::CertificatesAreSound, || format!("a true receipt fails: {verified:?}"));
+        client.session.unpin_result(request.timestamp);
         client.receipt = None;
     }
 }

@@ -194,7 +194,9 @@ impl<W: Workload> World<W> {
         if let Some(client) = self.clients.iter().position(|client| !client.in_flight.is_empty() || client.receipt.is_some()) {
             return Some((Invariant::RequestsAreAnswered, format!("client {client} still waits")));
         }
-        if let Some(client) = self.clients.iter().position(|client| !client.has_read_when_healed) {
+        if let Some(client) = self.clients.iter().position(|client| !client.has_read_when_healed)
+            && !self.is_liar_delaying_reads()
+        {
             return Some((Invariant::RequestsAreAnswered, format!("no unordered read of client {client} succeeds")));
         }
         if let Some(unfinished) = W::unfinished(self) {

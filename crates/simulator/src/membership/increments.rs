@@ -65,12 +65,11 @@ impl Workload for Increments {
 
     fn tend_client(world: &mut World<Self>, client: usize) {
         let seen = world.workload.results.iter().map(|(count, ..)| *count).max().unwrap_or(0);
-        let left = &mut world.workload.final_requests[client];
-        let is_final = world.healed && *left > 0 && world.clients[client].in_flight.is_empty();
-        *left -= u32::from(is_final);
+        let is_final = world.healed && world.workload.final_requests[client] > 0 && world.clients[client].in_flight.is_empty();
         if (is_final || (!world.healed && client > 0 && world.rng.percent(60)))
             && let Some(timestamp) = world.send_request(client, INCREMENT.to_vec())
         {
+            world.workload.final_requests[client] -= u32::from(is_final);
             world.workload.seen.insert((client, timestamp), seen);
         }
     }

@@ -55,6 +55,19 @@ mod tests {
     }
 
     #[test]
+    fn r27_a_receipt_is_obtained_if_attestations_arrive_before_their_hand_off() {
+        assert_eq!(run_membership(37, false).violation, None);
+    }
+
+    #[test]
+    fn r21_a_lying_primary_may_force_reads_to_be_ordered() {
+        let mut world = draw_world(194, false);
+        run_phases(&mut world);
+        assert_eq!(world.checks.violation, None);
+        assert!(world.clients.iter().all(|client| !client.has_read_when_healed), "the seed must reach this situation");
+    }
+
+    #[test]
     fn the_same_seed_gives_the_same_run() {
         assert_eq!(run_membership(3, false), run_membership(3, false));
     }
