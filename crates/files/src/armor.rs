@@ -1,8 +1,11 @@
 //! Binary data as text that survives mail and copy-paste: base64 between a BEGIN and an END line.
 
+mod unescape;
+
 use crate::ReadError;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
+use unescape::{unescape, without_tags};
 
 /// Bytes per line. The 64 characters leave room for quoting, and without padding a mail's transfer encoding changes nothing.
 const LINE_BYTES: usize = 48;
@@ -13,19 +16,54 @@ pub fn encode(label: &str, bytes: &[u8]) -> String {
     format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
 }
 
-/// The contents of all blocks with this label. Text around them is ignored, and so is any character within them that is not base64.
+/// The contents of all blocks with this label. Text around them is ignored. So are quoting, the escapes of mail and HTML, and any
+/// other character that is not base64.
 pub fn decode(label: &str, text: &str) -> Result<Vec<Vec<u8>>, ReadError> {
-    let (begin, end) = (format!("BEGIN {label}"), format!("END {label}"));
-    let invalid = |problem: String| ReadError::Invalid(format!("{problem}: copy all lines from BEGIN to END again"));
-    if text.matches(&end).count() > text.matches(&begin).count() {
-        return Err(invalid(format!("a line -----{begin}----- is missing")));
+    let (begin, end, text) = (format!("BEGIN {label}"), format!("END {label}"), unescape(text));
+    let (mut rest, mut blocks) = (text.as_str(), Vec::new());
+    loop {
+        let invalid = |problem: String| {
+            let place = if blocks.is_empty() { String::new() } else { format!(" in block {}", blocks.len().saturating_add(1)) };
+            ReadError::Invalid(format!("{problem}{place}: copy all lines from BEGIN to END again"))
+        };
+        let missing = |marker: &str| invalid(format!("a line -----{marker}----- is missing"));
+        let Some((block, after)) = split_at_marker(rest, &end) else {
+            return if split_at_marker(rest, &begin).is_some() { Err(missing(&end)) } else { Ok(blocks) };
+        };
+        let (before, body) = split_at_marker(block, &begin).ok_or_else(|| missing(&begin))?;
+        if split_at_marker(body, &begin).is_some() {
+            return Err(missing(&end));
+        }
+        let bytes = decode_body(body, quote_prefix(before)).ok_or_else(|| invalid("characters were lost or changed".to_owned()))?;
+        blocks.push(bytes);
+        rest = after;
     }
-    let block = |rest: &str| {
-        let (body, _) = rest.split_once(&end).ok_or_else(|| invalid(format!("a line -----{end}----- is missing")))?;
-        let digits: Vec<u8> = body.bytes().filter(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/')).collect();
-        BASE64.decode(digits).map_err(|_| invalid("characters were lost or changed".to_owned()))
-    };
-    text.split(&begin).skip(1).map(block).collect()
+}
+
+/// The text before and after the first marker. Its words may have been wrapped and quoted.
+fn split_at_marker<'a>(text: &'a str, marker: &str) -> Option<(&'a str, &'a str)> {
+    let (first, others) = marker.split_once(' ')?;
+    text.match_indices(first).find_map(|(start, _)| {
+        let (before, rest) = text.split_at_checked(start)?;
+        let skip_word = |rest: &'a str, word| rest.trim_start_matches(|other| !is_base64(other)).strip_prefix(word);
+        Some((before, others.split(' ').try_fold(rest.strip_prefix(first)?, skip_word)?))
+    })
+}
+
+/// The start of the BEGIN line if it is a quote mark with a name, such as `JD>`. Its letters must not be taken for base64.
+fn quote_prefix(before: &str) -> &str {
+    let line = before.rsplit_once('\n').map_or(before, |(_, line)| line);
+    line.rfind(['>', '|', ':']).and_then(|last| line.get(..=last)).filter(|prefix| !prefix.contains('<')).unwrap_or_default()
+}
+
+fn decode_body(body: &str, quote_prefix: &str) -> Option<Vec<u8>> {
+    let body = without_tags(body);
+    let lines = body.lines().map(|line| line.strip_prefix(quote_prefix).unwrap_or(line));
+    BASE64.decode(lines.flat_map(str::chars).filter(|character| is_base64(*character)).collect::<String>()).ok()
+}
+
+const fn is_base64(character: char) -> bool {
+    character.is_ascii_alphanumeric() || matches!(character, '+' | '/')
 }
 
 #[cfg(test)]
@@ -42,8 +80,17 @@ mod tests {
             text.replace('\n', "\r\n> > "),
             text.replace('\n', "\u{a0} \u{200b}"),
             text.replace("-----", "\u{2014}"),
+            text.replace(' ', "\n> "),
+            format!("JD> {}", text.replace('\n', "\nJD> ")),
+            format!("Note: {text}"),
+            format!("if a <b & c =\n{text}\n> d; e"),
+            // Quoted-printable, with soft line breaks anywhere.
+            text.replace('\n', "=20\r\n=3E=C2=A0").replace("EG", "E=\r\nG").replace('+', "=2B"),
+            text.replace('\n', "=0D=0A=\n"),
+            format!("<p>{}</p>", text.replace('\n', "<br/>\n&gt;&nbsp;").replace('+', "&#43;").replace('8', "&#x38;")),
+            text.replace('\n', "</div><div class=3D\"li=\nne\">").replace('+', "&plus;"),
         ] {
-            assert_eq!(decode("X", &changed).unwrap(), [bytes.as_slice()]);
+            assert_eq!(decode("X", &changed).unwrap(), [bytes.as_slice()], "{changed}");
         }
         assert_eq!(decode("X", &(encode("X", b"a") + &encode("Y", b"b") + &encode("X", b"c"))).unwrap(), [b"a", b"c"]);
     }
@@ -54,5 +101,17 @@ mod tests {
         assert!(problem("BEGIN X YQ").starts_with("a line -----END X----- is missing"));
         assert!(problem("YQ END X").starts_with("a line -----BEGIN X----- is missing"));
         assert!(problem("BEGIN X Y END X").starts_with("characters were lost"));
+        assert!(problem("BEGIN X YQ BEGIN X YQ END X").starts_with("a line -----END X----- is missing:"));
+        assert!(problem("BEGIN X YQ END X BEGIN X YQ").starts_with("a line -----END X----- is missing in block 2:"));
+        assert!(problem("BEGIN X YQ END X BEGIN X Y END X").starts_with("characters were lost or changed in block 2:"));
+    }
+
+    #[test]
+    fn long_runs_of_marks_are_ignored() {
+        for piece in ["=", "&", "<", "BEGIN-", "END ", "JD>"] {
+            let text = format!("{0}\n{1}", piece.repeat(1 << 18), encode("X", b"a"));
+            assert_eq!(decode("X", &text).unwrap(), [b"a"], "{piece}");
+        }
+        assert_eq!(decode("X", &"> BEGIN X YQ END X".repeat(1 << 16)).unwrap().len(), 1 << 16);
     }
 }

@@ -23,4 +23,4 @@ pub use directory::{create_directory, parent_directory, sync_directory};
 pub use document::{located_mistake, parse_toml, read_toml, toml_mistake};
 pub use input::{Limit, ReadError, read_bytes, read_stream, read_text};
 pub use output::{Kind, Output, is_stream};
-pub use text::decode_text;
+pub use text::{decode_text, decode_text_lossy};

@@ -19,6 +19,11 @@ pub fn decode_text(bytes: &[u8]) -> Result<String, ReadError> {
     Ok(if text.contains('\r') && !text.contains('\n') { text.replace('\r', "\n") } else { text })
 }
 
+/// Like [`decode_text`], for a file of which only the ASCII matters, such as a mail in Latin-1 that quotes a receipt.
+pub fn decode_text_lossy(bytes: &[u8]) -> String {
+    decode_text(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned())
+}
+
 fn decode_utf8(bytes: &[u8]) -> Result<String, ReadError> {
     if bytes.contains(&0) {
         return Err(not_text());

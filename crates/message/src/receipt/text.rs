@@ -19,17 +19,22 @@ impl Receipt {
     pub fn all_from_text(text: &str) -> Result<Vec<Self>, InvalidReceipt> {
         let blocks = armor::decode(LABEL, text).map_err(|error| InvalidReceipt::Malformed(error.to_string()))?;
         if blocks.is_empty() {
-            return Err(InvalidReceipt::Malformed(format!("it has no line -----BEGIN {LABEL}-----")));
+            let is_evidence = text.starts_with("pbft evidence ") || text.contains("BEGIN PBFT EVIDENCE");
+            let hint = if is_evidence { "; it is evidence, so use `pbft evidence verify`" } else { "" };
+            return Err(InvalidReceipt::Malformed(format!("it has no line -----BEGIN {LABEL}-----{hint}")));
         }
-        blocks.iter().map(|bytes| decode(bytes)).collect()
+        let malformed = |number: usize, problem: &str| match blocks.len() {
+            1 => InvalidReceipt::Malformed(format!("it {problem}")),
+            count => InvalidReceipt::Malformed(format!("block {number} of {count} {problem}")),
+        };
+        (1..).zip(&blocks).map(|(number, bytes)| decode(bytes).map_err(|problem| malformed(number, problem))).collect()
     }
 }
 
-fn decode(bytes: &[u8]) -> Result<Receipt, InvalidReceipt> {
-    let problem = match bytes.strip_prefix(MAGIC).map(codec::decode) {
-        Some(Ok(receipt)) => return Ok(receipt),
-        None if bytes.starts_with(SIGNATURE) => "it has a newer format: use the version of pbft that wrote it",
-        _ => "it is truncated or damaged: copy all lines from BEGIN to END again",
-    };
-    Err(InvalidReceipt::Malformed(problem.to_owned()))
+fn decode(bytes: &[u8]) -> Result<Receipt, &'static str> {
+    match bytes.strip_prefix(MAGIC).map(codec::decode) {
+        Some(Ok(receipt)) => Ok(receipt),
+        None if bytes.starts_with(SIGNATURE) => Err("has a newer format: use the version of pbft that wrote it"),
+        _ => Err("is truncated or damaged: copy all lines from BEGIN to END again"),
+    }
 }

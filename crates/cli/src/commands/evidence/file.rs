@@ -3,10 +3,10 @@
 
 use super::Proof;
 use crate::failure::Failure;
-use crate::files::write_failure;
+use crate::files::{read_input, write_failure};
 use crate::testnet::make_folder;
 use pbft_crypto::Digest;
-use pbft_files::{Kind, Limit, ReadError, armor, decode_text, read_bytes};
+use pbft_files::{Kind, Limit, ReadError, armor, decode_text_lossy};
 use pbft_message::{Evidence, HandOff, codec};
 use std::path::{Path, PathBuf};
 
@@ -85,11 +85,17 @@ fn is_converted(bytes: &[u8]) -> bool {
     [MAGIC, MAGIC_WITH_HAND_OFFS].into_iter().any(|magic| start.clone().take(magic.len()).eq(magic))
 }
 
-/// Reads an evidence file in either form, and returns the binary one.
+/// Reads an evidence file or standard input in either form, and returns the binary one.
 pub fn read(path: &Path) -> Result<Vec<u8>, ReadError> {
-    let bytes = read_bytes(path, LIMIT)?;
-    let Ok(text) = decode_text(&bytes) else { return Ok(bytes) };
+    let bytes = read_input(path, LIMIT)?;
+    if decode(&bytes).is_ok() {
+        return Ok(bytes);
+    }
+    let text = decode_text_lossy(&bytes);
     let mut blocks = armor::decode(LABEL, &text)?;
+    if blocks.is_empty() && text.contains("BEGIN PBFT RECEIPT") {
+        return Err(ReadError::Invalid("it is a receipt, so use `pbft receipt verify`".to_owned()));
+    }
     if blocks.len() > 1 {
         return Err(ReadError::Invalid(format!("it holds {} proofs: save each in a file of its own", blocks.len())));
     }

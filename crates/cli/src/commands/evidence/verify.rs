@@ -3,6 +3,7 @@
 use super::{Proof, file};
 use crate::client_home::find_genesis;
 use crate::failure::Failure;
+use crate::files::input_name;
 use crate::output::{FormatOption, by_ok, print_text};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_files::ReadError;
@@ -14,7 +15,8 @@ use std::sync::Arc;
 
 #[derive(clap::Args)]
 pub struct Verify {
-    /// An evidence file written by `pbft evidence list`, `pbft evidence export` or `pbft audit`.
+    /// An evidence file written by `pbft evidence list`, `pbft evidence export` or `pbft audit`, or any text that quotes
+    /// the form of `export --text`; `-` reads standard input.
     file: PathBuf,
     /// The genesis of the cluster.
     #[arg(long, value_name = "FILE", required_unless_present = "home")]
@@ -48,7 +50,7 @@ impl Verify {
         let genesis = find_genesis(self.genesis.as_deref(), self.home.as_deref())?;
         match file::read(&self.file) {
             Ok(bytes) => Ok(verify_bytes(genesis, &bytes)),
-            Err(ReadError::Io(error)) => Err(Failure::io(format!("cannot read {}: {error}", self.file.display()))),
+            Err(ReadError::Io(error)) => Err(Failure::io(format!("cannot read {}: {error}", input_name(&self.file)))),
             Err(error) => Ok(not_evidence(&error.to_string())),
         }
     }

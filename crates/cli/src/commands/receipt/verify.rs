@@ -10,7 +10,7 @@ use crate::output::{FormatOption, by_ok, print_text};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_crypto::Digest;
-use pbft_files::{ReadError, decode_text};
+use pbft_files::{ReadError, decode_text_lossy};
 use pbft_message::{ClientId, Epoch, Genesis, InvalidReceipt, Receipt, Verified};
 use pbft_node::{ExitCode, escape};
 use pbft_services::kv::Command;
@@ -72,7 +72,7 @@ impl Verify {
 
     fn verify(&self) -> Result<Output, Failure> {
         let genesis = Arc::new(find_genesis(self.genesis.as_deref(), self.home.as_deref())?);
-        let receipts = match read_input(&self.file, LIMIT).and_then(|bytes| decode_text(&bytes)) {
+        let receipts = match read_input(&self.file, LIMIT).map(|bytes| decode_text_lossy(&bytes)) {
             Ok(text) => Receipt::all_from_text(&text),
             Err(ReadError::Io(error)) => return Err(Failure::io(format!("cannot read {}: {error}", input_name(&self.file)))),
             Err(error) => Err(InvalidReceipt::Malformed(error.to_string())),

@@ -93,6 +93,9 @@ fn r27_a_receipt_verifies_offline_after_mail_and_independently_and_across_epochs
         (code, &proven["sequence"], &proven["timestamp"], &proven["epoch"]),
         (0, &put["sequence"], &put["timestamp"], &json!(0))
     );
+    let quoted = text.lines().map(|line| format!("JD> {line}=20\r\n")).collect::<String>();
+    fs::write(network.folder().join("latin-1"), [b"Gr\xfc\xdfe\r\n", quoted.as_bytes()].concat()).unwrap();
+    assert_eq!(verify(&network, "latin-1"), (0, valid.clone()));
     assert_eq!(verify(&network, "new --min-epoch 1").1["receipts"][0]["epoch"], 1);
     let refused = |reason: &str| (1, json!({ "ok": false, "reason": reason, "receipts": [] }));
     assert_eq!(
@@ -100,6 +103,14 @@ fn r27_a_receipt_verifies_offline_after_mail_and_independently_and_across_epochs
         refused("the receipt was signed in epoch 0, but at least epoch 1 is required")
     );
     assert_eq!(verify(&network, "net/genesis.toml"), refused("not a receipt: it has no line -----BEGIN PBFT RECEIPT-----"));
+    let without_a_line: String = text.split_inclusive('\n').enumerate().filter_map(|(n, line)| (n != 3).then_some(line)).collect();
+    fs::write(network.folder().join("torn"), text.clone() + &without_a_line).unwrap();
+    assert_eq!(
+        verify(&network, "torn"),
+        refused("not a receipt: block 2 of 2 is truncated or damaged: copy all lines from BEGIN to END again")
+    );
+    let swapped = network.line("evidence verify old");
+    assert_eq!(swapped.stdout, b"INVALID: not an evidence file: it is a receipt, so use `pbft receipt verify`\n");
 
     let receipt = Receipt::all_from_text(&text).unwrap().remove(0);
     let forged = Receipt { results: Blobs::new(&[b"red"]), ..receipt.clone() }.to_text();

@@ -1,0 +1,57 @@
+//! Undoes the escapes that mail adds to a text: quoted-printable, and HTML's character references and tags.
+
+/// The longest character reference that is recognised, such as `&#x0002B;`.
+const MAX_REFERENCE_BYTES: usize = 10;
+
+/// Decodes quoted-printable, and then character references. A block has no `=` or `&` of its own, so this cannot damage one.
+pub fn unescape(text: &str) -> String {
+    replace_escapes(&replace_escapes(text, '=', quoted_printable), '&', character_reference)
+}
+
+/// Removes HTML tags. Only for the inside of a block, because elsewhere a `<` may be prose.
+pub fn without_tags(text: &str) -> String {
+    replace_escapes(text, '<', |rest| rest.split_once('>').map(|(_, after)| (None, after)))
+}
+
+/// The character that an escape stands for, if any, and the text after it.
+type Decoded<'a> = Option<(Option<char>, &'a str)>;
+
+/// `decode` gets the text from each `mark` to the next. A mark that starts no escape stays.
+fn replace_escapes(text: &str, mark: char, decode: fn(&str) -> Decoded<'_>) -> String {
+    let mut parts = text.split(mark);
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let (character, rest) = decode(part).unwrap_or((Some(mark), part));
+        plain.extend(character);
+        plain.push_str(rest);
+    }
+    plain
+}
+
+fn quoted_printable(text: &str) -> Decoded<'_> {
+    if let Some(next_line) = text.strip_prefix("\r\n").or_else(|| text.strip_prefix('\n')) {
+        return Some((None, next_line));
+    }
+    let (digits, rest) = text.split_at_checked(2)?;
+    Some((Some(ascii_or_space(u32::from_str_radix(digits, 16).ok()?)), rest))
+}
+
+fn character_reference(text: &str) -> Decoded<'_> {
+    let (name, rest) = text.split_once(';').filter(|(name, _)| name.len() <= MAX_REFERENCE_BYTES)?;
+    let character = match name.strip_prefix('#') {
+        Some(number) => match number.strip_prefix(['x', 'X']) {
+            Some(digits) => ascii_or_space(u32::from_str_radix(digits, 16).ok()?),
+            None => ascii_or_space(number.parse().ok()?),
+        },
+        None if name == "gt" => '>',
+        None if name == "plus" => '+',
+        None if name == "sol" => '/',
+        None => name.bytes().all(|byte| byte.is_ascii_alphabetic()).then_some(' ')?,
+    };
+    Some((Some(character), rest))
+}
+
+/// Other characters are never part of a block.
+fn ascii_or_space(code: u32) -> char {
+    char::from_u32(code).filter(char::is_ascii).unwrap_or(' ')
+}
