@@ -4,6 +4,7 @@ use super::checks::Situation;
 use super::workload::Workload;
 use super::world::{Event, World};
 use crate::checks::Invariant;
+use pbft_byzantine::Strategy;
 use pbft_message::{Blobs, Epoch, Read, ReadAnswer, ReplicaId};
 use pbft_protocol::session::ReadTally;
 use std::time::Duration;
@@ -40,17 +41,26 @@ impl<W: Workload> World<W> {
         }
     }
 
-    /// Whether a correct replica's read barrier waits for a lying primary. Clients must then order their reads, as R21 allows.
-    pub(super) fn is_liar_delaying_reads(&self) -> bool {
+    /// Names a client that has completed no read since the faults stopped.
+    pub(super) fn unanswered_read(&self) -> Option<(Invariant, String)> {
+        let client = self.clients.iter().position(|client| !client.has_read_when_healed)?;
+        Some((Invariant::RequestsAreAnswered, format!("no unordered read of client {client} succeeds")))
+    }
+
+    /// Whether a lying primary leaves less than a quorum of correct replicas at their barriers. Clients must then order their reads,
+    /// as R21 allows.
+    pub(super) fn is_liar_blocking_reads(&self) -> bool {
         let chain = &self.checks.chain;
         let is_liar = |id: ReplicaId| {
-            self.machines.iter().any(|machine| machine.lie.is_some() && chain.head().replica_with(machine.key) == Some(id))
+            let machine = self.machines.iter().find(|machine| chain.head().replica_with(machine.key) == Some(id));
+            machine.and_then(|machine| machine.lie?.strategy).is_some_and(|strategy| strategy != Strategy::WrongReplier)
         };
         let correct = self.machines.iter().filter(|machine| machine.lie.is_none() && machine.is_member_of(chain));
-        correct.filter_map(|machine| Some(&machine.running.as_ref()?.replica)).any(|replica| {
+        let unblocked = correct.filter_map(|machine| Some(&machine.running.as_ref()?.replica)).filter(|replica| {
             let is_behind = replica.read_barrier().is_some_and(|barrier| barrier.sequence() > replica.executed());
-            is_behind && replica.chain().epoch() == chain.epoch() && is_liar(chain.head().amended().primary(replica.view()))
-        })
+            !(is_behind && is_liar(chain.head().amended().primary(replica.view())))
+        });
+        unblocked.count() < chain.head().amended().quorum()
     }
 
     pub(super) fn on_read_answer(&mut self, index: usize, from: ReplicaId, answer: &ReadAnswer) {

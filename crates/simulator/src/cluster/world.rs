@@ -178,26 +178,22 @@ impl<W: Workload> World<W> {
         while self.step(end) {
             if self.now >= checked_at + TICK {
                 checked_at = self.now;
-                if self.unfinished().is_none() {
+                if self.unfinished().or_else(|| self.unanswered_read()).is_none() {
                     break;
                 }
             }
         }
-        if let Some((invariant, detail)) = self.unfinished() {
+        let unanswered_read = self.unanswered_read().filter(|_| !self.is_liar_blocking_reads());
+        if let Some((invariant, detail)) = self.unfinished().or(unanswered_read) {
             self.checks.expect(false, invariant, || detail);
         }
         self.checks.expect_no_void_execution();
     }
 
-    /// The first thing that a healed cluster has yet to achieve.
+    /// The first thing that a healed cluster has yet to achieve, apart from unordered reads.
     fn unfinished(&self) -> Option<(Invariant, String)> {
         if let Some(client) = self.clients.iter().position(|client| !client.in_flight.is_empty() || client.receipt.is_some()) {
             return Some((Invariant::RequestsAreAnswered, format!("client {client} still waits")));
-        }
-        if let Some(client) = self.clients.iter().position(|client| !client.has_read_when_healed)
-            && !self.is_liar_delaying_reads()
-        {
-            return Some((Invariant::RequestsAreAnswered, format!("no unordered read of client {client} succeeds")));
         }
         if let Some(unfinished) = W::unfinished(self) {
             return Some(unfinished);
