@@ -57,6 +57,13 @@ pub(crate) enum Submission {
     Raw(Signed<Request>),
 }
 
+/// A request that the session is sending.
+struct InFlight {
+    done: oneshot::Sender<Result<Accepted, ClientError>>,
+    /// For a request with a receipt. Dropping it starts the time limit of the result's pin.
+    _pin_guard: Option<oneshot::Sender<()>>,
+}
+
 /// A query to all replicas that is awaiting answers.
 struct PendingQuery {
     message: ClientMessage,
@@ -88,13 +95,12 @@ pub(crate) struct Driver {
     coalescer: Coalescer,
     /// Whether the last request consisted of coalesced operations.
     last_was_coalesced: bool,
-    /// The result channel of each in-flight request.
-    in_flight: BTreeMap<(ClientId, Timestamp), oneshot::Sender<Result<Accepted, ClientError>>>,
+    in_flight: BTreeMap<(ClientId, Timestamp), InFlight>,
     /// The result channels of each in-flight coalesced request, one per operation.
     coalesced: BTreeMap<(ClientId, Timestamp), Vec<ResultSender>>,
     queries: BTreeMap<u64, PendingQuery>,
     reads: Reads,
-    /// One task for each pinned result. It returns the timestamp when the caller stops collecting attestations.
+    /// One task for each pinned result. It returns the timestamp when the pin ends.
     pins: JoinSet<Timestamp>,
 }
 
@@ -219,10 +225,8 @@ impl Driver {
             self.session.abandon(client, timestamp); // it was not transmitted yet
             return;
         }
-        self.in_flight.insert((client, timestamp), done);
-        if let Some(order) = receipt {
-            self.order_receipt(order, client, timestamp);
-        }
+        let pin_guard = receipt.and_then(|order| self.order_receipt(order, client, timestamp));
+        self.in_flight.insert((client, timestamp), InFlight { done, _pin_guard: pin_guard });
     }
 
     /// The operations of the next coalesced request, if one is due. None is formed while disconnected: a timeout then
@@ -328,8 +332,8 @@ impl Driver {
             let id = (completed.client, completed.timestamp);
             if let Some(operations) = self.coalesced.remove(&id) {
                 send_results(operations, completed.result);
-            } else if let Some(done) = self.in_flight.remove(&id) {
-                let _ = done.send(completed.result.map_err(ClientError::from));
+            } else if let Some(request) = self.in_flight.remove(&id) {
+                let _ = request.done.send(completed.result.map_err(ClientError::from));
             }
         }
         any
@@ -344,7 +348,7 @@ impl Driver {
 
     /// Abandons the requests whose futures were dropped.
     fn drop_cancelled(&mut self) {
-        let requests = self.in_flight.extract_if(.., |_, done| done.is_closed()).map(|(id, _)| id);
+        let requests = self.in_flight.extract_if(.., |_, request| request.done.is_closed()).map(|(id, _)| id);
         let coalesced =
             self.coalesced.extract_if(.., |_, operations| operations.iter().all(ResultSender::is_closed)).map(|(id, _)| id);
         for (client, timestamp) in requests.chain(coalesced) {

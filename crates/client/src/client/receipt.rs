@@ -3,7 +3,9 @@
 use super::{Client, blobs, next_answer, retry_error};
 use crate::driver::{ReceiptOrder, Submission};
 use crate::{Accepted, ClientError};
-use pbft_message::{Blob, ClientMessage, Epoch, Receipt, ReplicaId, ReplicaMessage, Request, SequenceNumber, Signed, Timestamp};
+use pbft_message::{
+    Blob, Chain, ClientMessage, Epoch, Receipt, ReplicaId, ReplicaMessage, Request, SequenceNumber, Signed, Timestamp,
+};
 use pbft_protocol::session::{PendingReceipt, RETRY_MAX};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -36,7 +38,7 @@ pub enum ReceiptError {
 
 impl Client {
     /// Like [`request`](Self::request), but returns a [`Receipt`]: the results, with a proof that anyone can verify offline.
-    /// The request counts as in flight until its receipt is signed.
+    /// If the replicas are slow to sign, they delay this client's later requests by up to 2 s, so that those do not evict the results.
     pub async fn request_with_receipt(&self, operations: Vec<Vec<u8>>) -> Result<Receipt, ReceiptError> {
         self.submit_with_receipt(Submission::New(blobs(operations))).await
     }
@@ -55,9 +57,9 @@ impl Client {
         let (_collecting, finished) = oneshot::channel();
         let order = ReceiptOrder { query, answers: sender, signed, finished };
         let accepted = self.learning_floor(self.timeout, self.enqueue(submission, Some(order), self.timeout)).await?;
-        let request = request.await.map_err(|_| ClientError::Closed)?;
+        let (request, chain) = request.await.map_err(|_| ClientError::Closed)?;
         let time = self.timeout.saturating_sub(began.elapsed()).max(FIRST_RETRY);
-        let receipt = timeout(time, self.collect_attestations(request, &accepted, answers)).await.ok().flatten();
+        let receipt = timeout(time, self.collect_attestations(chain, request, &accepted, answers)).await.ok().flatten();
         let Accepted { timestamp, sequence, results } = accepted;
         receipt.ok_or(ReceiptError::Unsigned { timestamp, sequence, results })
     }
@@ -65,12 +67,13 @@ impl Client {
     /// Asks again until f + 1 replicas of one epoch have signed. Returns `None` if the client is closed.
     async fn collect_attestations(
         &self,
+        chain: Chain,
         request: Signed<Request>,
         accepted: &Accepted,
         mut answers: mpsc::Receiver<(ReplicaId, ReplicaMessage)>,
     ) -> Option<Receipt> {
         let (client, timestamp) = (request.client, request.timestamp);
-        let (mut pending, mut pause) = (PendingReceipt::new(self.chain(), request.clone(), accepted), FIRST_RETRY);
+        let (mut pending, mut pause) = (PendingReceipt::new(chain, request.clone(), accepted), FIRST_RETRY);
         while !self.commands.is_closed() {
             let deadline = Instant::now().checked_add(pause)?;
             while let Some((_, answer)) = next_answer(&mut answers, Some(deadline)).await {

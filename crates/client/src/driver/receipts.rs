@@ -1,29 +1,43 @@
-//! Sends the first query for a request's attestations, and keeps its result cached until the receipt is signed (R27).
+//! Sends the first query for a request's attestations, and keeps its result cached while the receipt is signed (R27).
 
 use super::{AnswerSender, Driver};
-use pbft_message::{ClientId, ClientMessage, Request, Signed, Timestamp};
+use pbft_message::{Chain, ClientId, ClientMessage, Request, Signed, Timestamp};
+use std::time::Duration;
 use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+/// The longest time that a result stays pinned after its request has ended. It covers two repeated queries, and keeps a receipt that
+/// cannot be signed from delaying the client's other requests, such as lease renewals, for longer.
+const MAX_PIN: Duration = Duration::from_secs(2);
 
 /// The query for attestations that is sent together with a request.
 pub(crate) struct ReceiptOrder {
     pub query: u64,
     pub answers: AnswerSender,
-    /// Receives the signed request.
-    pub signed: oneshot::Sender<Signed<Request>>,
+    /// Receives the signed request, and the chain whose replicas were asked.
+    pub signed: oneshot::Sender<(Signed<Request>, Chain)>,
     /// Closes when the caller has the receipt or gives up.
     pub finished: oneshot::Receiver<()>,
 }
 
 impl Driver {
-    pub(super) fn order_receipt(&mut self, order: ReceiptOrder, client: ClientId, timestamp: Timestamp) {
+    /// Returns a guard, to be dropped when the request ends.
+    pub(super) fn order_receipt(
+        &mut self,
+        order: ReceiptOrder,
+        client: ClientId,
+        timestamp: Timestamp,
+    ) -> Option<oneshot::Sender<()>> {
         let ReceiptOrder { query, answers, signed, finished } = order;
-        let Some(request) = self.session.request(client, timestamp) else { return };
-        let _ = signed.send(request.clone());
+        let _ = signed.send((self.session.request(client, timestamp)?.clone(), self.session.chain().clone()));
         self.on_query(query, ClientMessage::Attest { query, client, timestamp }, answers);
         self.session.pin_result(timestamp);
+        let (guard, ended) = oneshot::channel();
         self.pins.spawn(async move {
-            let _ = finished.await;
+            let _ = ended.await;
+            let _ = timeout(MAX_PIN, finished).await;
             timestamp
         });
+        Some(guard)
     }
 }

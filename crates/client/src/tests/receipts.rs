@@ -56,9 +56,17 @@ async fn r27_later_requests_wait_until_the_receipt_is_signed() {
 }
 
 #[tokio::test]
-async fn r27_a_cancelled_receipt_lets_later_requests_go() {
+async fn r27_a_cancelled_receipt_unblocks_later_requests() {
     let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 1).await;
     let (pending, request, _) = await_repeated_query(&mut cluster, &client).await;
     pending.abort();
     assert!(next_request(&mut cluster, b"second").await.timestamp > request.timestamp);
+}
+
+#[tokio::test]
+async fn r27_a_receipt_that_nobody_signs_does_not_block_later_requests_until_it_times_out() {
+    let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 1).await;
+    let (pending, ..) = await_repeated_query(&mut cluster, &client).await;
+    next_request(&mut cluster, b"second").await;
+    assert!(!pending.is_finished());
 }

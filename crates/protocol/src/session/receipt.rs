@@ -5,8 +5,7 @@ use pbft_message::{Attestation, Blobs, Chain, Receipt, ReplicaId, Request, Signe
 
 impl Session {
     /// Keeps this client's later requests from evicting the result of a request in flight, which replicas need in order to sign
-    /// its receipt. Until [`unpin_result`](Self::unpin_result), the request limits [`has_room`](Self::has_room) as if it had not
-    /// completed.
+    /// its receipt. Until [`unpin_result`](Self::unpin_result), the request counts against `requests_in_flight`.
     pub fn pin_result(&mut self, timestamp: Timestamp) {
         self.pinned.push(timestamp);
     }
