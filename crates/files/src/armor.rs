@@ -34,7 +34,8 @@ pub fn decode(label: &str, text: &str) -> Result<Vec<Vec<u8>>, ReadError> {
         if split_at_marker(body, &begin).is_some() {
             return Err(missing(&end));
         }
-        let bytes = decode_body(body, quote_prefix(before)).ok_or_else(|| invalid("characters were lost or changed".to_owned()))?;
+        let bytes =
+            decode_body(body, &quote_prefix(before)).ok_or_else(|| invalid("characters were lost or changed".to_owned()))?;
         blocks.push(bytes);
         rest = after;
     }
@@ -44,22 +45,23 @@ pub fn decode(label: &str, text: &str) -> Result<Vec<Vec<u8>>, ReadError> {
 fn split_at_marker<'a>(text: &'a str, marker: &str) -> Option<(&'a str, &'a str)> {
     let (first, others) = marker.split_once(' ')?;
     text.match_indices(first).find_map(|(start, _)| {
-        let (before, rest) = text.split_at_checked(start)?;
+        let (before, rest) = text.split_at_checked(start).filter(|(before, _)| !before.ends_with(char::is_alphabetic))?;
         let skip_word = |rest: &'a str, word| rest.trim_start_matches(|other| !is_base64(other)).strip_prefix(word);
         Some((before, others.split(' ').try_fold(rest.strip_prefix(first)?, skip_word)?))
     })
 }
 
-/// The start of the BEGIN line if it is a quote mark with a name, such as `JD>`. Its letters must not be taken for base64.
-fn quote_prefix(before: &str) -> &str {
-    let line = before.rsplit_once('\n').map_or(before, |(_, line)| line);
-    line.rfind(['>', '|', ':']).and_then(|last| line.get(..=last)).filter(|prefix| !prefix.contains('<')).unwrap_or_default()
+/// The quote marks on the BEGIN line. The letters in one such as `JD>` must not be taken for base64.
+fn quote_prefix(before: &str) -> String {
+    let before = without_tags(before);
+    let line = before.rsplit('\n').next().unwrap_or_default();
+    line.trim_end_matches(|last| !matches!(last, '>' | '|' | ':')).trim_start().to_owned()
 }
 
 fn decode_body(body: &str, quote_prefix: &str) -> Option<Vec<u8>> {
-    let body = without_tags(body);
-    let lines = body.lines().map(|line| line.strip_prefix(quote_prefix).unwrap_or(line));
-    BASE64.decode(lines.flat_map(str::chars).filter(|character| is_base64(*character)).collect::<String>()).ok()
+    let mut digits = without_tags(body).replace(quote_prefix, "");
+    digits.retain(is_base64);
+    BASE64.decode(digits).ok()
 }
 
 const fn is_base64(character: char) -> bool {
@@ -83,6 +85,10 @@ mod tests {
             text.replace(' ', "\n> "),
             format!("JD> {}", text.replace('\n', "\nJD> ")),
             format!("Note: {text}"),
+            format!("Subject: RESEND: X\n{text}"),
+            format!("> < {}", text.replace('\n', "\n> < ")),
+            format!("<p>Hello</p><div>JD&gt; {}", text.replace('\n', "<br>JD&gt; ")),
+            format!("> {}", text.replace('\n', "> ")),
             format!("if a <b & c =\n{text}\n> d; e"),
             // Quoted-printable, with soft line breaks anywhere.
             text.replace('\n', "=20\r\n=3E=C2=A0").replace("EG", "E=\r\nG").replace('+', "=2B"),

@@ -19,9 +19,11 @@ pub fn decode_text(bytes: &[u8]) -> Result<String, ReadError> {
     Ok(if text.contains('\r') && !text.contains('\n') { text.replace('\r', "\n") } else { text })
 }
 
-/// Like [`decode_text`], for a file of which only the ASCII matters, such as a mail in Latin-1 that quotes a receipt.
-pub fn decode_text_lossy(bytes: &[u8]) -> String {
-    decode_text(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned())
+/// Like [`decode_text`], for a file of which only the ASCII matters, such as a mail that quotes a receipt. In an 8-bit encoding such
+/// as Latin-1, all other bytes become spaces.
+pub fn decode_text_lossy(bytes: &[u8]) -> Result<String, ReadError> {
+    let ascii = |byte: &u8| if byte.is_ascii() { char::from(*byte) } else { ' ' };
+    decode_text(bytes).or_else(|error| if bytes.contains(&0) { Err(error) } else { Ok(bytes.iter().map(ascii).collect()) })
 }
 
 fn decode_utf8(bytes: &[u8]) -> Result<String, ReadError> {
@@ -70,6 +72,12 @@ mod tests {
         let marks = "\u{feff}".repeat(4 << 20);
         assert_eq!(decode_text(marks.as_bytes()).unwrap(), "");
         assert_eq!(decode_text(format!("{marks}a\u{feff}").as_bytes()).unwrap(), "a\u{feff}");
+    }
+
+    #[test]
+    fn lossy_decoding_accepts_latin_1_but_no_mixed_encodings() {
+        assert_eq!(decode_text_lossy(b"Z\xfcrich").unwrap(), "Z rich");
+        assert!(decode_text_lossy(b"a = 1\nb\0=\0").unwrap_err().to_string().contains("mixes UTF-8 and UTF-16"));
     }
 
     #[test]

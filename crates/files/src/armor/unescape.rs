@@ -8,9 +8,12 @@ pub fn unescape(text: &str) -> String {
     replace_escapes(&replace_escapes(text, '=', quoted_printable), '&', character_reference)
 }
 
-/// Removes HTML tags. Only for the inside of a block, because elsewhere a `<` may be prose.
+/// Replaces HTML tags with line breaks. In prose, a `<` can be taken for a tag, so markers must be found first.
 pub fn without_tags(text: &str) -> String {
-    replace_escapes(text, '<', |rest| rest.split_once('>').map(|(_, after)| (None, after)))
+    replace_escapes(text, '<', |rest| {
+        let (tag, after) = rest.split_once('>')?;
+        tag.starts_with(|first: char| first.is_ascii_alphabetic() || first == '/').then_some((Some('\n'), after))
+    })
 }
 
 /// The character that an escape stands for, if any, and the text after it.
@@ -51,7 +54,7 @@ fn character_reference(text: &str) -> Decoded<'_> {
     Some((Some(character), rest))
 }
 
-/// Other characters are never part of a block.
+/// Non-ASCII characters are never part of a block.
 fn ascii_or_space(code: u32) -> char {
     char::from_u32(code).filter(char::is_ascii).unwrap_or(' ')
 }

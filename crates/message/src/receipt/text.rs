@@ -19,9 +19,7 @@ impl Receipt {
     pub fn all_from_text(text: &str) -> Result<Vec<Self>, InvalidReceipt> {
         let blocks = armor::decode(LABEL, text).map_err(|error| InvalidReceipt::Malformed(error.to_string()))?;
         if blocks.is_empty() {
-            let is_evidence = text.starts_with("pbft evidence ") || text.contains("BEGIN PBFT EVIDENCE");
-            let hint = if is_evidence { "; it is evidence, so use `pbft evidence verify`" } else { "" };
-            return Err(InvalidReceipt::Malformed(format!("it has no line -----BEGIN {LABEL}-----{hint}")));
+            return Err(InvalidReceipt::Malformed(format!("it has no line -----BEGIN {LABEL}-----")));
         }
         let malformed = |number: usize, problem: &str| match blocks.len() {
             1 => InvalidReceipt::Malformed(format!("it {problem}")),

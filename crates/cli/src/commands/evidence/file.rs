@@ -20,6 +20,7 @@ const SIGNATURE: &[u8] = b"pbft evidence ";
 
 /// The label of the text form, which wraps the binary one.
 const LABEL: &str = "PBFT EVIDENCE";
+const RECEIPT_MARKER: &str = "BEGIN PBFT RECEIPT";
 
 const EVIDENCE: Kind = Kind {
     name: "an evidence file",
@@ -85,15 +86,19 @@ fn is_converted(bytes: &[u8]) -> bool {
     [MAGIC, MAGIC_WITH_HAND_OFFS].into_iter().any(|magic| start.clone().take(magic.len()).eq(magic))
 }
 
+/// Whether a file seems to hold evidence, in either form, and no receipt.
+pub fn is_evidence(bytes: &[u8]) -> bool {
+    let is_text_form = |text: String| text.contains(&format!("BEGIN {LABEL}")) && !text.contains(RECEIPT_MARKER);
+    bytes.starts_with(SIGNATURE) || decode_text_lossy(bytes).is_ok_and(is_text_form)
+}
+
 /// Reads an evidence file or standard input in either form, and returns the binary one.
 pub fn read(path: &Path) -> Result<Vec<u8>, ReadError> {
     let bytes = read_input(path, LIMIT)?;
-    if decode(&bytes).is_ok() {
-        return Ok(bytes);
-    }
-    let text = decode_text_lossy(&bytes);
+    let Ok(text) = decode_text_lossy(&bytes) else { return Ok(bytes) };
     let mut blocks = armor::decode(LABEL, &text)?;
-    if blocks.is_empty() && text.contains("BEGIN PBFT RECEIPT") {
+    blocks.dedup(); // a mail may hold both a plain and an HTML copy
+    if blocks.is_empty() && text.contains(RECEIPT_MARKER) {
         return Err(ReadError::Invalid("it is a receipt, so use `pbft receipt verify`".to_owned()));
     }
     if blocks.len() > 1 {

@@ -3,6 +3,7 @@
 use super::LIMIT;
 use super::describe::describe;
 use crate::client_home::find_genesis;
+use crate::commands::evidence::file::is_evidence;
 use crate::commands::kv::{command_result_json, result_json};
 use crate::failure::Failure;
 use crate::files::{input_name, read_input};
@@ -72,8 +73,8 @@ impl Verify {
 
     fn verify(&self) -> Result<Output, Failure> {
         let genesis = Arc::new(find_genesis(self.genesis.as_deref(), self.home.as_deref())?);
-        let receipts = match read_input(&self.file, LIMIT).map(|bytes| decode_text_lossy(&bytes)) {
-            Ok(text) => Receipt::all_from_text(&text),
+        let receipts = match read_input(&self.file, LIMIT) {
+            Ok(bytes) => decode(&bytes),
             Err(ReadError::Io(error)) => return Err(Failure::io(format!("cannot read {}: {error}", input_name(&self.file)))),
             Err(error) => Err(InvalidReceipt::Malformed(error.to_string())),
         };
@@ -92,6 +93,14 @@ impl Verify {
         };
         (1..).zip(receipts).map(verify).collect()
     }
+}
+
+fn decode(bytes: &[u8]) -> Result<Vec<Receipt>, InvalidReceipt> {
+    let text = decode_text_lossy(bytes).map_err(|error| InvalidReceipt::Malformed(error.to_string()));
+    text.and_then(|text| Receipt::all_from_text(&text)).map_err(|error| match is_evidence(bytes) {
+        true => InvalidReceipt::Malformed("it is evidence, so use `pbft evidence verify`".to_owned()),
+        false => error,
+    })
 }
 
 impl Proven {
