@@ -90,6 +90,17 @@ def fault_controls(page: Page, _: Devnet) -> None:
         wait_equal(f"replica 3 after {button}", lambda: condition(page, 3), expected)
 
 
+def known_evidence_is_not_drawn_as_lost(page: Page, _: Devnet) -> None:
+    page.choose("#target", int(page.find('.replica[data-role="primary"]').get_attribute("data-key")))
+    page.command("#lie")
+    page.command("#put")
+    wait_until("the view change", lambda: page.text("#round-title").startswith("Change to view") and page.arrows("new-view"))
+    expect(page.arrows("evidence") > 0, "no evidence is drawn")
+    wait_equal("undelivered evidence", lambda: page.arrows("evidence", ".lost"), 0)
+    page.screenshot("evidence-arrows")
+    page.command("#reset")
+
+
 def load_is_sampled(page: Page, _: Devnet) -> None:
     page.command("#load")
     wait_until("the notice", lambda: page.visible("#sampled") and int(page.text("#stride").replace(",", "")) > 1)
@@ -102,6 +113,9 @@ def load_is_sampled(page: Page, _: Devnet) -> None:
 def membership(page: Page, _: Devnet) -> None:
     page.command("#add")
     wait_equal("members", lambda: len(page.texts("#members tr")), 5)
+    wait_until("the recorded change", lambda: "add a replica" in page.text("#rounds"))
+    times = page.evaluate("[...document.querySelectorAll('#events li')].map((item) => Number(item.dataset.time))")
+    expect_equal("the times of the events", times, sorted(times, reverse=True))
     keys = set(page.texts("#members td:last-child"))
     page.choose("#target", 3)
     page.command("#replace")

@@ -51,6 +51,8 @@ export function showOverview(state) {
 /** @param {ClusterEvent} event */
 export function logEvent({ time, text }) {
   const list = byId("events");
-  list.prepend(html("li", {}, html("time", {}, timeOfDay(time)), html("span", {}, capitalize(text))));
+  const item = html("li", { "data-time": time }, html("time", {}, timeOfDay(time)), html("span", {}, capitalize(text)));
+  // An action is reported when it ends, with the time at which it began.
+  list.insertBefore(item, [...list.children].find((other) => Number(other.dataset.time) <= time) ?? null);
   list.children[MAX_EVENTS]?.remove();
 }

@@ -81,6 +81,19 @@ function requestRounds(key, all, size) {
   });
 }
 
+/**
+ * Leaves out evidence that its recipient already held. A replica skips it before the trace sees it, so it would look undelivered.
+ * @param {Message[]} messages
+ */
+function withoutKnownEvidence(messages) {
+  const evidence = messages.filter((message) => message.kind === "evidence");
+  const holding = (/** @type {Message} */ message, /** @type {Message["to"]} */ replica) => `${replica} ${message.fields.offence}`;
+  const held = new Set(
+    evidence.flatMap((message) => [message.from, ...(isLost(message) ? [] : [message.to])].map((id) => holding(message, id))),
+  );
+  return messages.filter((message) => !(message.kind === "evidence" && isLost(message) && held.has(holding(message, message.to))));
+}
+
 /** @param {string} key @param {Message[]} messages @param {Size} size @returns {Round[]} */
 export function roundsOf(key, messages, size) {
   const [type, number] = key.split("-");
@@ -90,5 +103,5 @@ export function roundsOf(key, messages, size) {
   if (type !== "view") return requestRounds(key, messages, size);
   const causes = ["evidence", "suspect"].filter((kind) => messages.some((message) => message.kind === kind));
   const phases = [...causes, "view-change", "new-view"];
-  return [withSteps({ key, type: "view-change", view: Number(number), sequence: null, size, phases }, messages)];
+  return [withSteps({ key, type: "view-change", view: Number(number), sequence: null, size, phases }, withoutKnownEvidence(messages))];
 }

@@ -125,9 +125,9 @@ impl Monitor<'_> {
     /// Returns the reports that are still valid: none, because ids belong to an epoch.
     fn announce_epoch(&self, chain: &Chain) -> Reports {
         let members = chain.head().amended();
-        let text =
-            format!("Epoch {} begins with {} replicas: f = {}.", chain.epoch().0, members.replica_count(), members.max_faulty());
-        self.hub.event(now(), "epoch", None, Some(chain.first_view()), &text);
+        let (epoch, n, f, view) = (chain.epoch().0, members.replica_count(), members.max_faulty(), chain.first_view());
+        let text = format!("Epoch {epoch} begins with {n} replicas: f = {f}. Views start again at {view}.");
+        self.hub.event(now(), "epoch", None, Some(view), &text);
         Reports::new()
     }
 

@@ -3,7 +3,9 @@
 use super::record::{BatchedRequest, Kind, Sent, Summary, signature_hex};
 use crate::web::shorten;
 use pbft_crypto::Digest;
-use pbft_message::{Message, NULL_DIGEST, Outcome, ReplicaId, Reply, Request, Signed, codec};
+use pbft_message::{
+    Amendment, ClusterAction, ClusterOperation, Message, NULL_DIGEST, Outcome, ReplicaId, Reply, Request, Signed, codec,
+};
 use pbft_services::kv::{KvResult, Operation, Step, StepResult};
 use serde_json::{Map, Value, json};
 
@@ -62,6 +64,9 @@ fn batched(request: &Signed<Request>) -> BatchedRequest {
 
 /// Describes an encoded operation, as in `put colour = blue`.
 pub fn describe_operation(bytes: &[u8]) -> String {
+    if let Some(ClusterOperation::Apply { action: ClusterAction::Change(signed), .. }) = ClusterOperation::decode(bytes) {
+        return describe_change(&signed.change.amendment);
+    }
     match Operation::decode(bytes) {
         Ok(Operation::Step(Step::Put { key, value })) => format!("put {} = {}", text(&key), text(&value)),
         Ok(Operation::Step(Step::Get { key })) => format!("get {}", text(&key)),
@@ -70,11 +75,20 @@ pub fn describe_operation(bytes: &[u8]) -> String {
     }
 }
 
+fn describe_change(amendment: &Amendment) -> String {
+    match amendment {
+        Amendment::AddReplica { .. } => "add a replica".to_owned(),
+        Amendment::ReplaceReplica { replica, .. } => format!("replace replica {replica}"),
+        _ => "change the configuration".to_owned(),
+    }
+}
+
 fn describe_result(bytes: &[u8]) -> String {
     match KvResult::decode(bytes) {
         Ok(KvResult::Step(StepResult::Put { revision, .. })) => format!("stored at revision {revision}"),
         Ok(KvResult::Step(StepResult::Get { entry: Some(entry), .. })) => format!("value {}", text(&entry.value)),
         Ok(KvResult::Step(StepResult::Get { entry: None, .. })) => "no such key".to_owned(),
+        _ if bytes == ClusterOperation::DONE => "done".to_owned(),
         _ => format!("a result of {} bytes", bytes.len()),
     }
 }
