@@ -24,7 +24,7 @@ pub fn decode(label: &str, text: &str) -> Result<Vec<Vec<u8>>, ReadError> {
     loop {
         let invalid = |problem: String| {
             let place = if blocks.is_empty() { String::new() } else { format!(" in block {}", blocks.len().saturating_add(1)) };
-            ReadError::Invalid(format!("{problem}{place}: copy all lines from BEGIN to END again"))
+            ReadError::Invalid(format!("{problem}{place}: copy all lines from BEGIN to END again, and delete partial copies"))
         };
         let missing = |marker: &str| invalid(format!("a line -----{marker}----- is missing"));
         let Some((block, after)) = split_at_marker(rest, &end) else {

@@ -43,6 +43,10 @@ fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
         let (code, swapped) = network.json(&["receipt", "verify", file]);
         assert!(code == 1 && swapped["reason"].as_str().unwrap().ends_with("use `pbft evidence verify`"), "{swapped}");
     }
+    for stream in ["-", "/dev/stdout"] {
+        let printed = network.pbft(&["evidence", "export", id, stream]).stdout;
+        assert_eq!(printed, std::fs::read(proof["file"].as_str().unwrap()).unwrap(), "{stream}");
+    }
     assert_error(network.json(&["evidence", "export", id, path(&network.client().join("keys/signing.key"))]), 6, "Exists");
     assert_error(network.json(&["evidence", "export", "no-such-id", path(&exported)]), 1, "NoSuchEvidence");
 

@@ -166,7 +166,8 @@ impl Authenticator {
     }
 
     pub(super) fn evidence(&self, evidence: &Evidence, claims: &mut Vec<SignedDigest>) -> Check {
-        let same = |holds: bool| if holds { Ok(()) } else { Err(Invalid::NoEvidence("the two do not contradict each other")) };
+        let same =
+            |holds: bool| if holds { Ok(()) } else { Err(Invalid::NoEvidence("the two messages do not contradict each other")) };
         match evidence {
             Evidence::PrePrepares(a, b) => {
                 same((a.replica, a.view, a.sequence) == (b.replica, b.view, b.sequence) && a.digest != b.digest)?;

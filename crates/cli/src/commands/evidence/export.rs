@@ -5,8 +5,9 @@ use super::{Proof, file};
 use crate::client_home::{ClientOptions, Cluster};
 use crate::failure::Failure;
 use crate::id_prefix::find_by_prefix;
-use crate::output::{escape_path, print_text};
+use crate::output::{escape_path, print_stderr, print_text};
 use pbft_crypto::Digest;
+use pbft_files::is_stream;
 use pbft_node::ExitCode;
 use serde::Serialize;
 use std::path::PathBuf;
@@ -15,7 +16,7 @@ use std::path::PathBuf;
 pub struct Export {
     /// The id shown by `pbft evidence list`, or a unique prefix of it.
     id: String,
-    /// The file to write. An earlier evidence file is replaced; any other file is not.
+    /// The file to write, or `-` for standard output. An earlier evidence file is replaced; any other file is not.
     file: PathBuf,
     /// Write text that survives mail and copy-paste, instead of binary data.
     #[arg(long)]
@@ -37,10 +38,15 @@ struct Output {
 }
 
 impl Export {
-    pub fn run(self) -> ExitCode {
+    pub fn run(mut self) -> ExitCode {
+        if self.file.as_os_str() == "-" {
+            self.file = PathBuf::from("/dev/stdout");
+        }
+        // The summary must not become part of the proof.
+        let print = if is_stream(&self.file) { print_stderr } else { print_text };
         let exported = self.options.run(|cluster| self.export(cluster));
         self.options.format.end(exported.map(|output| (output, ExitCode::Yes)), |output| {
-            print_text(&format!("{}: {}", escape_path(&output.file), output.description));
+            print(&format!("{}: {}", escape_path(&output.file), output.description));
         })
     }
 

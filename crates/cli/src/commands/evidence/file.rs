@@ -76,7 +76,7 @@ pub fn decode(bytes: &[u8]) -> Result<(Digest, Evidence, Vec<HandOff>), String> 
         None if MAGIC.starts_with(bytes) => Err(truncated()),
         None if is_converted(bytes) => Err("it was converted as text: copy it again in binary mode".to_owned()),
         None if bytes.starts_with(SIGNATURE) => Err("it has a newer format: use the version of pbft that wrote it".to_owned()),
-        None => Err("the file header is missing".to_owned()),
+        None => Err(format!("it has neither the file header nor a whole -----BEGIN {LABEL}----- block")),
     }
 }
 

@@ -77,7 +77,7 @@ fn verify_bytes(genesis: Genesis, bytes: &[u8]) -> Output {
     let output = |ok, reason| Output { ok, cluster_id: Some(cluster), accused, kind, epoch: None, accused_key: None, reason };
     let here = genesis.cluster_id();
     if cluster != here {
-        let reason = format!("the evidence is for cluster {}, but the genesis is for cluster {}", cluster.short(), here.short());
+        let reason = format!("the evidence is for cluster {cluster}, but the genesis is for cluster {here}");
         return output(false, reason);
     }
     let chain = match Chain::new(Arc::new(genesis)).extend(&hand_offs) {

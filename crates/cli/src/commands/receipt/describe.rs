@@ -5,7 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_services::kv::{
     Action, ActionResult, Command, Compare, Condition, Entry, Expected, KvResult, Operand, Operation, Range, RangeEnd, Relation,
-    Response, ResponseBody, Step, StepResult, Target, Transaction,
+    Response, ResponseBody, SortField, Step, StepResult, Target, Transaction,
 };
 
 /// Describes an operation and its result, in one line each.
@@ -36,6 +36,7 @@ fn keys_text(start: &[u8], end: &RangeEnd) -> String {
         RangeEnd::Start => quote(start),
         RangeEnd::Prefix => format!("the keys that begin with {}", quote(start)),
         RangeEnd::Before(end) => format!("the keys from {} to before {}", quote(start), quote(end)),
+        RangeEnd::Last if start.is_empty() => "all keys".to_owned(),
         RangeEnd::Last => format!("the keys from {} on", quote(start)),
     }
 }
@@ -174,13 +175,25 @@ fn range_text(range: &Range) -> String {
         (range.revision > 0).then(|| format!("as of revision {}", range.revision)),
         bounds("only if created", range.create_revisions),
         bounds("only if last changed", range.mod_revisions),
-        range.sort.map(|sort| format!("by {:?} {}", sort.field, if sort.descending { "descending" } else { "ascending" })),
+        range
+            .sort
+            .map(|sort| format!("by {} {}", sort_field_text(sort.field), if sort.descending { "descending" } else { "ascending" })),
         (range.offset > 0).then(|| format!("skipping {}", range.offset)),
         (range.limit > 0).then(|| format!("at most {}", range.limit)),
         range.keys_only.then(|| "with the values left empty".to_owned()),
         range.count_only.then(|| "only counting them".to_owned()),
     ];
     options.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+const fn sort_field_text(field: SortField) -> &'static str {
+    match field {
+        SortField::Key => "key",
+        SortField::Version => "version",
+        SortField::CreateRevision => "create_revision",
+        SortField::ModRevision => "mod_revision",
+        SortField::Value => "value",
+    }
 }
 
 fn response_text(Response { revision, body }: &Response) -> String {

@@ -35,7 +35,7 @@ fn r27_every_key_value_command_gives_a_true_receipt_despite_a_liar() {
         ("put a 2 --prev-kv", 0, r#"put "a" = "2" -> written at revision 3"#),
         ("get a", 0, r#"get "a" -> "a" = "2" at revision 3"#),
         ("cas b 3 --expect-absent", 0, r#"put "b" = "3" if it does not exist -> written at revision 4"#),
-        ("range --all", 0, r#"get the keys from "" on -> ["a" = "2"; "b" = "3"]; the store was at revision 4"#),
+        ("range --all", 0, r#"get all keys -> ["a" = "2"; "b" = "3"]; the store was at revision 4"#),
         ("get b --prefix", 0, r#"get the keys that begin with "b" -> ["b" = "3"]; the store was at revision 4"#),
         (
             "txn txn.json",
@@ -51,7 +51,7 @@ fn r27_every_key_value_command_gives_a_true_receipt_despite_a_liar() {
     let (code, refused) = prove(&network, "lease revoke 5");
     assert!(code == 4 && refused.starts_with("revoke lease 0000000000000005 -> refused, with no effect"), "{refused}");
     let (code, holder) = prove(&network, "lock job -- true");
-    assert!(code == 0 && holder.contains(r#"at most 1 -> ["job/"#), "{holder}");
+    assert!(code == 0 && holder.contains(r#"by create_revision ascending, at most 1 -> ["job/"#), "{holder}");
     assert_eq!(network.line("lease keep-alive 5 --receipt receipt").code, 2);
 
     let first = network.succeed("put c 4");
