@@ -11,6 +11,7 @@ use pbft_services::kv::{KeyValueStore, Operation};
 use pbft_storage::{FileDisk, Identity, Journal};
 use pbft_tests::{Load, Network, Plan, eventually};
 use std::fs;
+use std::net::UdpSocket;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -192,6 +193,8 @@ async fn r09_a_diverged_replica_votes_again_after_the_operator_repairs_it() {
     load.wait_for_answers(60).await;
     stop.cancel();
     running.await.unwrap().unwrap();
+    // Connections that are still draining keep the socket open for a moment.
+    eventually("the port is free", async || UdpSocket::bind(network.address(id)).ok().map(drop)).await;
     let before = signed_records(&network, id);
 
     // A restart with the correct service does not clear the alarm.
