@@ -208,7 +208,7 @@ impl Client {
         if let Some(executed) = self.await_result(timestamp, result, self.timeout).await? {
             return Ok(executed);
         }
-        // The coalesced request was refused, possibly because of another operation: send this one alone.
+        // The coalesced request can never run, possibly because of another operation: send this one alone.
         let Accepted { timestamp, sequence, results } = self.submit(Submission::New(vec![bytes]), self.timeout).await?;
         Ok(Executed { timestamp, sequence, result: results.into_iter().next().unwrap_or_default() })
     }

@@ -22,19 +22,17 @@ pub(crate) struct Operation {
     pub done: ResultSender,
 }
 
-/// An operation's result channel. `Ok(None)` means that the shared request was refused, but the operation may succeed alone.
+/// An operation's result channel. `Ok(None)` means that the shared request can never run, but the operation may succeed alone.
 pub(crate) type ResultSender = oneshot::Sender<Result<Option<Executed>, ClientError>>;
 
 /// Sends each operation of a completed request its own result.
-pub(crate) fn send_results(operations: Vec<ResultSender>, completion: Result<Accepted, RequestError>) {
-    let is_alone = operations.len() == 1;
-    let Accepted { timestamp, sequence, results } = match completion {
+pub(crate) fn send_results(operations: Vec<ResultSender>, timestamp: Timestamp, completion: Result<Accepted, RequestError>) {
+    let Accepted { sequence, results, .. } = match completion {
         Ok(accepted) => accepted,
         Err(error) => {
-            let may_concern_one_operation =
-                matches!(error, RequestError::Refused(RequestRefusal::TooLarge { .. } | RequestRefusal::ReadOnly));
-            let refused_together = !is_alone && may_concern_one_operation;
-            let outcome = || if refused_together { Ok(None) } else { Err(error.clone().into()) };
+            // The client table records this refusal, which proves that the request never runs (R8).
+            let may_split = operations.len() > 1 && error == RequestError::Refused(RequestRefusal::ReadOnly);
+            let outcome = || if may_split { Ok(None) } else { Err(ClientError::after_sending(timestamp, error.clone())) };
             return operations.into_iter().for_each(|done| drop(done.send(outcome())));
         }
     };

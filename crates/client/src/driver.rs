@@ -60,6 +60,8 @@ pub(crate) enum Submission {
 /// A request that the session is sending.
 struct InFlight {
     done: oneshot::Sender<Result<Accepted, ClientError>>,
+    /// Whether the caller signed the request, and gets any refusal as the replicas gave it.
+    is_raw: bool,
     /// For a request with a receipt. Dropping it starts the time limit of the result's pin.
     _pin_guard: Option<oneshot::Sender<()>>,
 }
@@ -214,6 +216,7 @@ impl Driver {
         if done.is_closed() {
             return;
         }
+        let is_raw = matches!(submission, Submission::Raw(_));
         let (client, timestamp) = match self.submit_to_session(submission) {
             Ok(id) => id,
             Err(error) => {
@@ -226,7 +229,7 @@ impl Driver {
             return;
         }
         let pin_guard = receipt.and_then(|order| self.order_receipt(order, client, timestamp));
-        self.in_flight.insert((client, timestamp), InFlight { done, _pin_guard: pin_guard });
+        self.in_flight.insert((client, timestamp), InFlight { done, is_raw, _pin_guard: pin_guard });
     }
 
     /// The operations of the next coalesced request, if one is due. None is formed while disconnected: a timeout then
@@ -259,9 +262,8 @@ impl Driver {
         }
         match self.session.submit(self.now(), wall, bytes) {
             Ok(timestamp) => _ = self.coalesced.insert((self.session.client(), timestamp), waiting),
-            Err(SubmitError::Refused(refusal)) => send_results(waiting, Err(RequestError::Refused(refusal))),
-            // Unreachable: the session has capacity and a timestamp is available.
-            Err(_) => drop(waiting),
+            // Only an operation that is sent alone can exceed the limits.
+            Err(error) => waiting.into_iter().for_each(|done| drop(done.send(Err(error.clone().into())))),
         }
     }
 
@@ -331,9 +333,12 @@ impl Driver {
             any = true;
             let id = (completed.client, completed.timestamp);
             if let Some(operations) = self.coalesced.remove(&id) {
-                send_results(operations, completed.result);
+                send_results(operations, completed.timestamp, completed.result);
             } else if let Some(request) = self.in_flight.remove(&id) {
-                let _ = request.done.send(completed.result.map_err(ClientError::from));
+                let convert = |error: RequestError| {
+                    if request.is_raw { error.into() } else { ClientError::after_sending(completed.timestamp, error) }
+                };
+                let _ = request.done.send(completed.result.map_err(convert));
             }
         }
         any

@@ -22,7 +22,7 @@ pub enum ClientError {
     #[error(transparent)]
     Network(#[from] BindError),
     /// The request was refused and has no effect. With `TooOld`, an earlier attempt may have taken effect. So may one with
-    /// `UnknownClient`, if the client was revoked in between.
+    /// `UnknownClient`, if the client was added or revoked at about that time.
     #[error("{0}")]
     Refused(RequestRefusal),
     /// The request took effect once, but its results are no longer kept (R8).
@@ -37,7 +37,8 @@ pub enum ClientError {
     /// The request timed out while queued behind the in-flight limit. It has no effect.
     #[error("the request was not sent: too many others are in flight")]
     NotSent,
-    /// The request timed out before f + 1 replicas agreed. It may have taken effect, or may still do so.
+    /// The request timed out before f + 1 replicas agreed, or the operators lowered a limit below its size after it was sent. It
+    /// may have taken effect, or may still do so.
     #[error("no answer in time: the outcome of request {timestamp} is unknown; ask for its status")]
     OutcomeUnknown {
         /// The timestamp to query, or to retry unless it comes from [`Client::operation`](crate::Client::operation).
@@ -70,6 +71,15 @@ pub enum ClientError {
 }
 
 impl ClientError {
+    /// The error of a request that was within the limits when it was first sent. `TooLarge` then proves nothing: the replicas that
+    /// refuse may not know yet that it ran, and any of them can have it ordered once the limit is raised again (R2).
+    pub(crate) fn after_sending(timestamp: Timestamp, error: RequestError) -> Self {
+        match error {
+            RequestError::Refused(RequestRefusal::TooLarge { .. }) => Self::OutcomeUnknown { timestamp },
+            error => error.into(),
+        }
+    }
+
     /// The error's machine-readable name.
     pub const fn name(&self) -> &'static str {
         match self {

@@ -212,7 +212,8 @@ impl Authenticator {
         self.verify_messages(vec![(sender, message)]).pop().unwrap_or(Err(Invalid::BadSignature))
     }
 
-    /// Checks client requests, verifying all signatures in one batch. Results are in input order.
+    /// Checks client requests, verifying all signatures in one batch. Results are in input order. A request that only an
+    /// earlier epoch's limits allow passes too, so that it can be answered from the reply cache.
     pub fn verify_requests(&self, requests: Vec<Signed<Request>>) -> Vec<Result<Verified<Signed<Request>>, RequestRefusal>> {
         self.verify_requests_on(requests, &Workers::NONE)
     }
@@ -226,7 +227,7 @@ impl Authenticator {
         let claims: Vec<_> = requests.iter().map(|request| self.claim(request, request.client.0)).collect();
         let culprits = self.check_on(&claims, workers).err().unwrap_or_default();
         let settle = |(index, request): (usize, Signed<Request>)| {
-            self.genesis.parameters.check_request(&request)?;
+            self.chain().check_request(&request)?;
             if culprits.binary_search(&index).is_ok() {
                 return Err(RequestRefusal::BadSignature);
             }

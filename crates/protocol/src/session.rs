@@ -3,10 +3,11 @@
 //! A new request goes to the primary of the presumed view. The first request is broadcast to all replicas because no view is
 //! known yet, and so is a periodic *sample*, which lets the backups measure the primary (R18). After a timeout or the first
 //! refusal, a request is broadcast repeatedly with backoff. An answer is accepted once `weak_quorum` distinct replicas have
-//! sent it, because one of them is correct. Three details:
+//! sent it, because one of them is correct. Four details:
 //!
 //! - `Busy` is not an answer. It only delays retransmission to the replica that sent it, so a faulty replica cannot use it to
 //!   keep the request from the others.
+//! - `TooLarge` is not an answer while the request is within this session's limits: the replica is in another epoch, or lies.
 //! - A correct replica may change its answer, from a refusal to a reply or from results to "no longer kept". Each of a
 //!   replica's last few distinct answers therefore counts, but only once.
 //! - A large request is not broadcast while it may be in transit, and rarely repeated on the same connection (R24).
@@ -151,7 +152,8 @@ pub struct Accepted {
 /// The reason why a request completed without results.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
-    /// The request had no effect. With `TooOld`, an earlier transmission of it may have had one.
+    /// The replicas refused the request. With `TooOld`, `TooLarge` or `UnknownClient`, it may nevertheless have taken effect, and
+    /// with the last two it still can, so its operations must not be signed again. With any other refusal it never runs.
     #[error("{0}")]
     Refused(RequestRefusal),
     /// It took effect once, but its results are no longer kept (R8).
@@ -211,6 +213,7 @@ impl Session {
         self.check_capacity()?;
         let timestamp = self.next_timestamp(wall_micros).ok_or(SubmitError::NoTimestampLeft)?;
         let request = self.sign(timestamp, operations)?;
+        self.genesis.parameters.check_request(&request).map_err(SubmitError::Refused)?;
         let primary = self.genesis.primary(self.view());
         let is_due = self.last_sample.is_none_or(|last| now >= last.saturating_add(SAMPLE_INTERVAL));
         let is_quick = self.bandwidth.transmission_time(request.size()) <= LARGE_TRANSMISSION.saturating_mul(2);
@@ -228,12 +231,12 @@ impl Session {
     }
 
     /// Signs a request with a timestamp of the caller's choice, for [`resubmit`](Self::resubmit).
-    /// Fails with [`SubmitError::Refused`] if it exceeds a limit of the genesis.
+    /// Fails with [`SubmitError::Refused`] if it exceeds the limits of every epoch so far.
     pub fn sign(&self, timestamp: Timestamp, operations: Vec<Blob>) -> Result<Signed<Request>, SubmitError> {
         let request = self
             .authenticator
             .sign_request(Request { client: self.client, timestamp, operations: Blobs::new(&operations) }, &self.key);
-        self.genesis.parameters.check_request(&request).map_err(SubmitError::Refused)?;
+        self.chain().check_request(&request).map_err(SubmitError::Refused)?;
         Ok(request)
     }
 
@@ -441,7 +444,9 @@ impl Session {
             return self.wake_by(now.saturating_add(pause));
         }
         let answer = Digest::of("pbft refusal", &[&codec::encode(&refusal)]);
-        if outstanding.count(from, answer) >= self.genesis.weak_quorum() {
+        let is_about_other_limits = matches!(refusal, RequestRefusal::TooLarge { .. })
+            && self.genesis.parameters.check_request(&outstanding.request).is_ok();
+        if !is_about_other_limits && outstanding.count(from, answer) >= self.genesis.weak_quorum() {
             return self.complete(id, Err(RequestError::Refused(refusal)));
         }
         if outstanding.primary.is_some() {

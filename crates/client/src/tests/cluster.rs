@@ -1,11 +1,11 @@
 //! A cluster of mock replicas. The test receives every message from the client and sends every reply itself.
 
 use crate::{Client, ClientConfig};
-use pbft_crypto::SecretKey;
+use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{
-    Attestation, Blobs, ClientEntry, ClientId, ClientMessage, Domain, Epoch, Genesis, Hello, Outcome, Parameters, ReplicaEntry,
-    ReplicaId, ReplicaMessage, Reply, Request, RequestRefusal, Role, SequenceNumber, ServiceParameters, Signed, Signer, View,
-    codec,
+    Amendment, Attestation, Blobs, Checkpoint, CheckpointState, ClientEntry, ClientId, ClientMessage, Configuration, Domain, Epoch,
+    Genesis, HandOff, Hello, Outcome, Parameters, ReplicaEntry, ReplicaId, ReplicaMessage, Reply, Request, RequestRefusal, Role,
+    SequenceNumber, ServiceParameters, Signed, SignedChange, Signer, StableCertificate, View, codec,
 };
 use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
 use std::collections::BTreeMap;
@@ -15,6 +15,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 pub const N: u32 = 4;
+const OPERATOR: u8 = 210;
 /// A deadline that only a hanging test reaches.
 pub const LONG: Duration = Duration::from_secs(30);
 
@@ -46,7 +47,10 @@ pub fn genesis(requests_in_flight: usize) -> Arc<Genesis> {
         parameters: Parameters { requests_in_flight, ..Parameters::default() },
         service: ServiceParameters::default(),
         replicas: (0..N as u8).map(replica).collect(),
-        operators: vec![],
+        operators: vec![ClientEntry {
+            signing_key: ClientId(secret(OPERATOR).public()),
+            transport_key: secret(OPERATOR + 1).public(),
+        }],
         clients: vec![ClientEntry { signing_key: ClientId(signing_key), transport_key }],
     })
 }
@@ -234,6 +238,31 @@ impl Cluster {
         };
         let attestation = Signer::new(ReplicaId(replica), domain, signing(replica as u8)).sign(attestation).into_inner();
         self.send(replica, &ReplicaMessage::Attestation { query, attestation });
+    }
+
+    /// Ends epoch 0 with a change of parameters, and waits until `client` has followed it.
+    pub async fn change_parameters(&self, client: &Client, parameters: Parameters) {
+        let configuration = Configuration::of_genesis(self.genesis.clone());
+        let change = SignedChange::new(configuration.propose(Amendment::Parameters(parameters)), [&secret(OPERATOR)]);
+        let (sequence, first_view) = (SequenceNumber(64), View(0));
+        let state = CheckpointState {
+            sequence,
+            epoch: Epoch(0),
+            configuration: HandOff::configuration_digest(&change.change, first_view),
+            service_root: Digest::ZERO,
+            clients_root: Digest::ZERO,
+            time: 0,
+        };
+        let digest = state.digest();
+        let sign = |id: u8| {
+            let replica = ReplicaId(id.into());
+            let signer = Signer::new(replica, *configuration.domain(), signing(id));
+            (replica, signer.sign(Checkpoint { sequence, digest, replica }).signature())
+        };
+        let certificate = StableCertificate { sequence, digest, checkpoints: (0..3).map(sign).collect() };
+        let hand_offs = vec![HandOff { change, first_view, state, certificate }];
+        self.send(0, &ReplicaMessage::HandOffs { query: 0, hand_offs });
+        wait_until("the client enters epoch 1", || client.chain().epoch() == Epoch(1)).await;
     }
 
     pub fn refuse(&self, replica: u32, request: &Signed<Request>, refusal: RequestRefusal) {

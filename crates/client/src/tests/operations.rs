@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, LONG};
 use crate::{Accepted, Client, ClientError, Executed};
-use pbft_message::{Blobs, ClientMessage, Request, RequestRefusal, SequenceNumber, Signed, codec};
+use pbft_message::{Blobs, ClientMessage, Parameters, Request, RequestRefusal, SequenceNumber, Signed, Timestamp, codec};
 use pbft_network::Inbound;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -143,23 +143,80 @@ async fn an_operation_cancelled_before_it_is_sent_is_omitted() {
     third.abort();
 }
 
-#[tokio::test]
-async fn operations_of_a_refused_request_are_retried_one_by_one() {
-    are_tried_one_by_one_after(RequestRefusal::TooLarge { limit: "results".into(), maximum: 1 }).await;
-    are_tried_one_by_one_after(RequestRefusal::ReadOnly).await;
-}
-
-async fn are_tried_one_by_one_after(refusal: RequestRefusal) {
+/// A cluster and its client, with the operations `b` and `c` in flight in one request.
+async fn with_coalesced_request() -> (Cluster, Client, [Signed<Request>; 2], [Pending; 2]) {
     let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
     let first = submit(&client, b"a");
     let (_, alone) = cluster.request().await;
-    let (second, third) = (submit(&client, b"b"), submit(&client, b"c"));
+    let pending = [submit(&client, b"b"), submit(&client, b"c")];
     sync_with_driver(&mut cluster, &client).await;
     answer(&cluster, &alone, &[b"A"]);
     assert_eq!(result(first).await, b"A");
     let coalesced = next(&mut cluster, &[&alone.operations]).await;
+    (cluster, client, [alone, coalesced], pending)
+}
+
+fn too_many_operations() -> RequestRefusal {
+    RequestRefusal::TooLarge { limit: "the number of operations in a request".into(), maximum: 1 }
+}
+
+#[tokio::test]
+async fn r2_a_lagging_replica_and_a_liar_cannot_refuse_a_request_that_is_within_the_limits() {
+    let (cluster, _client, [_, coalesced], [second, third]) = with_coalesced_request().await;
+    // Each reply follows its replica's refusal on one stream, so the client has both refusals before it has both replies.
+    for replica in [1, 2] {
+        cluster.refuse(replica, &coalesced, too_many_operations());
+    }
+    answer(&cluster, &coalesced, &[b"B", b"C"]);
+    assert_eq!((result(second).await, result(third).await), (b"B".to_vec(), b"C".to_vec()));
+}
+
+#[tokio::test]
+async fn r2_operations_that_were_sent_before_a_limit_was_lowered_are_not_signed_again() {
+    let (mut cluster, client, [alone, coalesced], pending) = with_coalesced_request().await;
+    cluster.change_parameters(&client, Parameters { max_operations: 1, ..Parameters::default() }).await;
     for replica in [0, 3] {
-        cluster.refuse(replica, &coalesced, refusal.clone());
+        cluster.refuse(replica, &coalesced, too_many_operations());
+    }
+    for operation in pending {
+        let error = timeout(LONG, operation).await.unwrap().unwrap().unwrap_err();
+        assert!(matches!(error, ClientError::OutcomeUnknown { timestamp } if timestamp == coalesced.timestamp), "{error:?}");
+    }
+    let _later = submit(&client, b"d");
+    assert_eq!(next(&mut cluster, &[&alone.operations, &coalesced.operations]).await.operations, Blobs::new(&[b"d"]));
+}
+
+#[tokio::test]
+async fn r2_a_retry_that_exceeds_a_lowered_limit_is_sent_and_a_new_request_is_not() {
+    let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
+    cluster.change_parameters(&client, Parameters { max_operations: 1, ..Parameters::default() }).await;
+    let operations = || vec![b"b".to_vec(), b"c".to_vec()];
+    let refused = client.request(operations()).await;
+    assert!(matches!(&refused, Err(ClientError::Refused(refusal)) if *refusal == too_many_operations()), "{refused:?}");
+    let retry = |timestamp| {
+        let client = client.clone();
+        tokio::spawn(async move { client.retry(Timestamp(timestamp), operations()).await })
+    };
+    let executed = retry(5);
+    let request = next(&mut cluster, &[]).await;
+    answer(&cluster, &request, &[b"B", b"C"]);
+    assert_eq!(executed.await.unwrap().unwrap().results, [b"B"[..].into(), b"C"[..].into()]);
+    let unknown = retry(6);
+    let request = loop {
+        let request = next(&mut cluster, &[]).await;
+        if request.timestamp == Timestamp(6) {
+            break request;
+        }
+    };
+    [0, 3].into_iter().for_each(|replica| cluster.refuse(replica, &request, too_many_operations()));
+    assert!(matches!(unknown.await.unwrap(), Err(ClientError::OutcomeUnknown { timestamp: Timestamp(6) })));
+}
+
+#[tokio::test]
+async fn operations_that_a_read_only_client_sent_together_are_retried_one_by_one() {
+    let (mut cluster, _client, [alone, coalesced], [second, third]) = with_coalesced_request().await;
+    for replica in [0, 3] {
+        cluster.refuse(replica, &coalesced, RequestRefusal::ReadOnly);
     }
     let mut singles = Vec::new();
     while singles.len() < 2 {

@@ -3,7 +3,10 @@
 use super::change::{Amendment, Change, SignedChange};
 use super::configuration::Configuration;
 use super::error::ChainError;
-use crate::{Checkpoint, CheckpointState, Epoch, Genesis, Invalid, SequenceNumber, StableCertificate, Verified, View, codec};
+use crate::{
+    Checkpoint, CheckpointState, Epoch, Genesis, Invalid, Request, RequestRefusal, SequenceNumber, Signed, StableCertificate,
+    Verified, View, codec,
+};
 use pbft_crypto::{Digest, PublicKey, SignedDigest, verify_all};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -84,6 +87,14 @@ impl Chain {
     /// The newest epoch.
     pub fn epoch(&self) -> Epoch {
         self.head.epoch()
+    }
+
+    /// Checks that a request is within the limits of the newest epoch or of an earlier one. One that only an earlier epoch allows
+    /// cannot be ordered now, but it may have been executed then (R2). The refusal names the newest limit.
+    pub fn check_request(&self, request: &Signed<Request>) -> Result<(), RequestRefusal> {
+        let check = |configuration: &Configuration| configuration.amended().parameters.check_request(request);
+        let was_allowed = || self.head.history().any(|configuration| check(configuration).is_ok());
+        check(&self.head).or_else(|refusal| if was_allowed() { Ok(()) } else { Err(refusal) })
     }
 
     /// The cluster id.

@@ -263,6 +263,11 @@ impl RequestPool {
         self.waiting.get(&client)?.requests.get(&timestamp).map(|pending| &pending.request)
     }
 
+    /// Whether a request with this timestamp is ordered, and still in the client's window.
+    pub fn is_ordered(&self, client: ClientId, timestamp: Timestamp) -> bool {
+        self.windows.get(&client).is_some_and(|window| window.admits(timestamp) == Admission::Ordered)
+    }
+
     /// Whether the client may use this timestamp, and no request with it is waiting.
     pub fn is_new(&self, client: ClientId, timestamp: Timestamp) -> bool {
         let is_usable = self.windows.get(&client).is_some_and(|window| window.admits(timestamp) == Admission::New);

@@ -17,10 +17,12 @@ impl Replica {
         if self.retirement().is_some() {
             return Err(RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS });
         }
-        // The request may have been verified in the previous epoch, under other limits.
-        self.genesis().parameters.check_request(&request)?;
-        self.check_report_size(&request)?;
         let (client, timestamp) = (request.client, request.timestamp);
+        // A request that was ordered before its limit was lowered is still answered.
+        if !self.requests.is_ordered(client, timestamp) {
+            self.genesis().parameters.check_request(&request)?;
+        }
+        self.check_report_size(&request)?;
         let watch = !self.is_active_primary();
         let admitted =
             self.requests.take(request.clone(), self.config.authenticator.request_domain(), now.monotonic, watch, false)?;
