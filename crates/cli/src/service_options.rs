@@ -5,8 +5,10 @@ use pbft_files::size;
 use pbft_message::{DEFAULT_QUOTA_BYTES, Genesis, QUOTA_BYTES, ServiceSettings};
 use pbft_node::ExitCode;
 
-/// The first version of the key-value store with history, leases and a quota. New clusters start with it.
+/// The first version of the key-value store with history, leases and a quota.
 pub const STORE_VERSION: u32 = 2;
+/// The version with which new clusters start.
+pub const NEWEST_STORE_VERSION: u32 = 3;
 
 /// The service version and quota of a new cluster.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
@@ -14,8 +16,8 @@ pub struct ServiceOptions {
     /// The quota on the key-value store, such as 512MiB: from 1 KiB to 1 TiB. The default is 2GiB.
     #[arg(long, value_name = "SIZE", value_parser = parse_quota)]
     quota_bytes: Option<u64>,
-    /// The version of the key-value store. The default is 2. Version 1 has no history, leases or quota, and runs on older builds.
-    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=i64::from(STORE_VERSION)))]
+    /// The version of the key-value store. The default is 3. The earlier ones run on older builds, and 1 has no history, leases or quota.
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=i64::from(NEWEST_STORE_VERSION)))]
     service_version: Option<u32>,
 }
 
@@ -28,7 +30,7 @@ impl ServiceOptions {
     /// Writes the settings into the genesis of a new cluster. Only the key-value store has any.
     pub fn apply(self, genesis: &mut Genesis) -> Result<(), Failure> {
         let usage = |message: String| Err(Failure::new(ExitCode::Usage, "Usage", message));
-        let (service, version) = (&genesis.service.name, self.service_version.unwrap_or(STORE_VERSION));
+        let (service, version) = (&genesis.service.name, self.service_version.unwrap_or(NEWEST_STORE_VERSION));
         if service != "kv" {
             let message = format!("--quota-bytes and --service-version apply only to the key-value store (kv), not to {service:?}");
             return if self.is_given() { usage(message) } else { Ok(()) };

@@ -7,11 +7,13 @@ use pbft_services::kv::{
 };
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// The number of times that a command without effect is sent, and the pause in between.
 const ATTEMPTS: u32 = 8;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// The time for which a command is repeated while the store is busy. It covers a dozen of the costliest commands.
+const MAX_BUSY_TIME: Duration = Duration::from_secs(5);
 
 /// A client of the key-value store. Clones share the connections.
 #[derive(Clone)]
@@ -54,10 +56,13 @@ impl Store {
             // Other commands may have used up the shared request's result limit.
             result = self.send(command, true).await;
         }
-        for _ in 1..ATTEMPTS {
+        // Each of these errors is the result of a request that has run, or of a read, so no write can take effect twice.
+        let began = Instant::now();
+        for attempt in 1_u32.. {
             match &result {
-                Err(Error::Store(StoreError::Busy | StoreError::ClockAhead)) => sleep(RETRY_PAUSE).await,
-                Err(Error::Client(ClientError::ResultGone(_))) if command.is_read() => {}
+                Err(Error::Store(StoreError::Busy)) if began.elapsed() < MAX_BUSY_TIME => sleep(RETRY_PAUSE).await,
+                Err(Error::Store(StoreError::ClockAhead)) if attempt < ATTEMPTS => sleep(RETRY_PAUSE).await,
+                Err(Error::Client(ClientError::ResultGone(_))) if attempt < ATTEMPTS && command.is_read() => {}
                 _ => break,
             }
             result = self.send(command, true).await;
@@ -168,22 +173,11 @@ fn rest(mut range: Range, page: &RangeResult) -> Range {
         // Restart at the last key, and skip only that one.
         Some(last) => {
             if range.keys.end == RangeEnd::Prefix {
-                range.keys.end = end_of_prefix(&range.keys.start);
+                range.keys.end = RangeEnd::after_prefix(&range.keys.start);
             }
             (range.keys.start, range.offset) = (last.key.clone(), 1);
         }
         None => range.offset = range.offset.saturating_add(read),
     }
     range
-}
-
-fn end_of_prefix(prefix: &[u8]) -> RangeEnd {
-    let mut end = prefix.to_vec();
-    while let Some(last) = end.pop() {
-        if let Some(next) = last.checked_add(1) {
-            end.push(next);
-            return RangeEnd::before(end);
-        }
-    }
-    RangeEnd::Last
 }

@@ -1,6 +1,6 @@
 //! The [`Service`] trait, which applications implement to be replicated.
 
-use pbft_message::{Blobs, ClientId, SequenceNumber};
+use pbft_message::{Blobs, ClientId, Epoch, SequenceNumber};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -113,10 +113,24 @@ pub trait Service: Send + 'static {
     /// back or advance, and so must not end a lease. The work per call should be bounded: more calls follow while a deadline is due.
     fn advance_clock(&mut self, _clock: u64, _time: u64) {}
 
+    /// Whether the service recovers from clocks that ran ahead and were set back (R25). Replicas may then replace any number of
+    /// reports from a wrong clock. The answer may change only in [`set_version`](Self::set_version) and [`restore`](Self::restore).
+    fn corrects_clock(&self) -> bool {
+        false
+    }
+
+    /// Passes on a reading of a replica's clock. All replicas make the same calls in the same order, so they may change the state.
+    fn observe_clock(&mut self, _reading: ClockReading) {}
+
     /// Answers an authorised client's question from the current state, without ordering (R26). Keep answers small and cheap.
     /// With `None` the question waits, and is asked again after later batches. The default answers with no bytes.
     fn query(&self, _question: &[u8]) -> Option<Vec<u8>> {
         Some(Vec::new())
+    }
+
+    /// Whether the answer to a question reveals none of the service's data. Operators may ask only these questions.
+    fn is_status_query(&self, _question: &[u8]) -> bool {
+        false
     }
 
     /// Evaluates read-only operations against the current state, so that they need not be ordered (R21).
@@ -129,6 +143,34 @@ pub trait Service: Send + 'static {
 
     /// Replaces the whole state. The chunks are authentic: a quorum signed their root.
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError>;
+}
+
+/// One replica's clock, in microseconds since 1970. Unlike the agreed time it can go back, and a faulty replica chooses it freely.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ClockReading {
+    /// The primary's clock, before the operations of its batch run.
+    Proposal {
+        /// The batch's sequence number.
+        sequence: SequenceNumber,
+        /// The time that the primary proposed.
+        clock: u64,
+        /// The batch's agreed time (R3).
+        agreed: u64,
+    },
+    /// A report of a current replica, before the call of [`Service::advance_clock`] that it causes.
+    Report {
+        /// The replica's signing key.
+        replica: ClientId,
+        /// Its clock.
+        clock: u64,
+        /// The last sequence number that it had executed when it read its clock.
+        executed: SequenceNumber,
+        /// The current epoch.
+        epoch: Epoch,
+        /// The number of faulty replicas that this epoch tolerates.
+        max_faulty: usize,
+    },
 }
 
 /// The answer of [`Service::read`].

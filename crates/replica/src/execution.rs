@@ -328,6 +328,11 @@ impl<S: Service, D: Disk> Execution<S, D> {
         self.executor.query(question)
     }
 
+    /// Whether the holder of the transport key `peer` may ask a question (R26).
+    pub fn may_query(&self, peer: PublicKey, question: &[u8]) -> bool {
+        self.executor.may_query(peer, question)
+    }
+
     /// The size of the service's state, if the service accounts for it.
     pub fn usage(&self) -> Option<Usage> {
         self.executor.usage()

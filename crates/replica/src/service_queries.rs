@@ -36,11 +36,13 @@ struct Waiting<A> {
 #[derive(Debug)]
 pub struct ServiceQueries<A> {
     waiting: WaitingList<A, Waiting<A>>,
+    /// The askers that have had their answer in the current round.
+    served: Vec<A>,
 }
 
 impl<A> Default for ServiceQueries<A> {
     fn default() -> Self {
-        Self { waiting: WaitingList::new(MAX_WAITING_QUERIES, MAX_PER_ASKER, MAX_WAIT) }
+        Self { waiting: WaitingList::new(MAX_WAITING_QUERIES, MAX_PER_ASKER, MAX_WAIT), served: Vec::new() }
     }
 }
 
@@ -63,18 +65,37 @@ impl<A: Copy + PartialEq> ServiceQueries<A> {
         executed: SequenceNumber,
         ask: impl Fn(&[u8]) -> Option<Vec<u8>>,
     ) -> Vec<(A, ReplicaMessage)> {
-        let (mut answers, mut bytes) = (Vec::new(), 0_usize);
-        self.waiting.retain(now, |asker, Waiting { query: ServiceQuery { query, question, .. }, asked_at }| {
-            if bytes < MAX_BYTES_PER_POLL
-                && asked_at.replace(executed) != Some(executed)
-                && let Some(answer) = ask(question)
-            {
+        self.poll_while(now, executed, ask, || true)
+    }
+
+    /// Like [`poll`](Self::poll), but stops once `has_time` returns `false` after an answer. Askers take turns, also from one call
+    /// to the next, so one with many questions does not hold up the others.
+    pub fn poll_while(
+        &mut self,
+        now: Duration,
+        executed: SequenceNumber,
+        ask: impl Fn(&[u8]) -> Option<Vec<u8>>,
+        has_time: impl Fn() -> bool,
+    ) -> Vec<(A, ReplicaMessage)> {
+        let (mut answers, mut bytes, mut may_continue) = (Vec::new(), 0_usize, true);
+        while may_continue {
+            self.waiting.retain(now, |asker, Waiting { query: ServiceQuery { query, question, .. }, asked_at }| {
+                if !may_continue || *asked_at == Some(executed) || self.served.contains(&asker) {
+                    return true;
+                }
+                *asked_at = Some(executed);
+                let Some(answer) = ask(question) else { return true };
+                self.served.push(asker);
                 bytes = bytes.saturating_add(answer.len());
+                may_continue = bytes < MAX_BYTES_PER_POLL && has_time();
                 answers.push((asker, ReplicaMessage::ServiceAnswer { query: *query, answer: answer.into() }));
-                return false;
+                false
+            });
+            if may_continue {
+                self.served.clear();
+                may_continue = self.has_unasked(executed);
             }
-            true
-        });
+        }
         answers
     }
 }
@@ -104,6 +125,14 @@ mod tests {
         assert_eq!([answered(&mut waiting, 0, 2, Some(1)), answered(&mut waiting, 0, 3, Some(1))], [vec![0], vec![]]);
         let mut waiting = queries([7]);
         assert_eq!([answered(&mut waiting, 60, 1, None), answered(&mut waiting, 60, 2, Some(1))], [[]; 2]);
+    }
+
+    #[test]
+    fn r26_a_poll_ends_with_its_time_slice_and_the_askers_take_turns() {
+        let mut waiting = queries([1, 1, 1, 2, 2, 3]);
+        let mut poll = || waiting.poll_while(Duration::ZERO, SequenceNumber(1), |_| Some(Vec::new()), || false);
+        let askers = [(); 7].map(|()| poll().into_iter().map(|(asker, _)| asker).collect::<Vec<_>>());
+        assert_eq!(askers, [vec![1], vec![2], vec![3], vec![1], vec![2], vec![1], vec![]]);
     }
 
     #[test]

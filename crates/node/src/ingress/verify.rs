@@ -9,6 +9,7 @@ use crate::ingress::verify_budget::{VerifyBudget, has_invalid_batch, has_request
 use crate::pipeline::channels::{CoreMessage, ExecutorMessage, send_client_query};
 use crate::pipeline::core_runner::CoreRunner;
 use crate::pipeline::sender::is_for_executor;
+use crate::pipeline::service_queries::ArrivedQuery;
 use crate::shared::meters::{Meters, Stage};
 use crate::shared::refusals::Source;
 use crate::shared::roster::Roster;
@@ -51,7 +52,7 @@ pub struct Ingress {
     pub core_replicas: Sender<CoreMessage>,
     pub core_clients: Sender<CoreMessage>,
     pub executor: Sender<ExecutorMessage>,
-    pub service_queries: Sender<ServiceQuery<ConnectionId>>,
+    pub service_queries: Sender<ArrivedQuery>,
     pub reads: Sender<(ConnectionId, ArrivedRead)>,
     pub attestation_queries: Sender<AttestationQuery<ConnectionId>>,
     pub queries: Queries,
@@ -360,7 +361,7 @@ impl Ingress {
                 // A watcher asks after every batch, so only the limit on all messages applies.
                 Ok(ClientMessage::ServiceQuery { query, question }) if question.len() <= MAX_QUESTION_BYTES => {
                     if admitted.is_ok()
-                        && self.service_queries.try_send(ServiceQuery { asker: connection, query, question }).is_ok()
+                        && self.service_queries.try_send((peer, ServiceQuery { asker: connection, query, question })).is_ok()
                     {
                         self.wake_executor();
                     }

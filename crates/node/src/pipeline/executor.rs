@@ -9,6 +9,7 @@ use crate::pipeline::ready::ReadySigner;
 use crate::pipeline::sender::MessageSender;
 use crate::pipeline::service_queries::QueryServer;
 use crate::pipeline::snapshot::SnapshotWriter;
+use crate::pipeline::time_slice::TimeSlice;
 use crate::shared::Shared;
 use crate::shared::meters::Stage;
 use crate::shared::refusals::Source;
@@ -55,7 +56,7 @@ impl<S: Service> ExecutorThread<S> {
     pub fn run(mut self) -> Result<(), ExecutionError> {
         let (mut cpu, shared) = (CpuClock::start(), self.shared.clone());
         self.sender.authorise(self.execution.authorised());
-        let mut has_queries = false;
+        let (mut has_queries, mut batches_first_until) = (false, Duration::ZERO);
         let (mut executed, mut idle_since) = (self.execution.executed(), self.clock.now().monotonic);
         loop {
             let timeout = || if has_queries { Duration::ZERO } else { next_timeout(&self.execution, self.clock) };
@@ -94,8 +95,14 @@ impl<S: Service> ExecutorThread<S> {
                 let _ = self.core.send(ExecutorReport::Epoch(notice));
             }
             let now = self.clock.now();
-            has_queries = self.queries.serve(now.monotonic, &self.execution, &self.sender);
-            has_queries |= self.reads.serve(self.clock, &self.execution, &self.sender, &shared.meters);
+            if now.monotonic >= batches_first_until || !self.inbox.has_commands() {
+                has_queries = self.queries.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender);
+                has_queries |= self.reads.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender, &shared.meters);
+                // While questions are left over, they get half of the time. A slice after each batch would slow small batches down.
+                let end = self.clock.monotonic();
+                batches_first_until =
+                    if has_queries { end.saturating_add(end.saturating_sub(now.monotonic)) } else { Duration::ZERO };
+            }
             if let Some(report) = self.execution.poll_clock_report(now, &self.authenticator, &self.ready.key) {
                 let _ = self.core.send(ExecutorReport::Clock(Box::new(report)));
             }

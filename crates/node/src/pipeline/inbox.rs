@@ -20,6 +20,11 @@ impl<T> Inbox<T> {
         Self { commands, queries, taken: 0 }
     }
 
+    /// Whether a command is waiting.
+    pub fn has_commands(&self) -> bool {
+        !self.commands.is_empty()
+    }
+
     /// Receives the next message, waiting at most for the duration that `wait` returns.
     pub fn next(&mut self, wait: impl FnOnce() -> Duration) -> Result<T, RecvTimeoutError> {
         self.taken = self.taken.wrapping_add(1);

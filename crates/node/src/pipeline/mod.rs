@@ -13,3 +13,4 @@ pub mod ready;
 pub mod sender;
 pub mod service_queries;
 pub mod snapshot;
+mod time_slice;

@@ -1,7 +1,7 @@
 //! Carries unordered reads from the ingress thread to the executor thread, which answers them (R21).
 
-use crate::clock::Clock;
 use crate::pipeline::sender::MessageSender;
+use crate::pipeline::time_slice::TimeSlice;
 use crate::shared::meters::Meters;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use pbft_message::ReplicaMessage;
@@ -9,10 +9,6 @@ use pbft_network::ConnectionId;
 use pbft_protocol::service::Service;
 use pbft_replica::{ArrivedRead, Execution, MAX_WAITING_READS, Reads};
 use pbft_storage::FileDisk;
-use std::time::Duration;
-
-/// The time after which reads give way to the next batch (R19).
-const TIME_SLICE: Duration = Duration::from_millis(1);
 
 /// The executor thread's end.
 pub struct ReadServer {
@@ -29,12 +25,12 @@ impl ReadServer {
     /// Answers the reads whose barriers are passed. Returns whether some may be left for another call.
     pub fn serve<S: Service>(
         &mut self,
-        clock: Clock,
+        slice: TimeSlice,
         execution: &Execution<S, FileDisk>,
         sender: &MessageSender,
         meters: &Meters,
     ) -> bool {
-        let began = clock.monotonic();
+        let began = slice.began;
         self.arrivals
             .try_iter()
             .take(self.arrivals.len())
@@ -42,7 +38,7 @@ impl ReadServer {
         while let Some((connection, answer)) = self.waiting.poll(began, execution) {
             meters.unordered_reads.inc_by(answer.results.len() as u64);
             sender.answer(connection, &ReplicaMessage::Read(answer));
-            if clock.monotonic().saturating_sub(began) >= TIME_SLICE {
+            if slice.has_ended() {
                 return true;
             }
         }

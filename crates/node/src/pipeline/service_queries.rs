@@ -1,29 +1,41 @@
 //! Carries the clients' service queries from the ingress thread to the executor thread, which answers them (R26).
 
 use crate::pipeline::sender::MessageSender;
+use crate::pipeline::time_slice::TimeSlice;
 use crossbeam_channel::{Receiver, Sender, bounded};
+use pbft_crypto::PublicKey;
+use pbft_message::{Blob, ReplicaMessage};
 use pbft_network::ConnectionId;
 use pbft_protocol::service::Service;
 use pbft_replica::{Execution, MAX_WAITING_QUERIES, ServiceQueries, ServiceQuery};
 use pbft_storage::FileDisk;
-use std::time::Duration;
+
+/// A query, and the transport key of its connection.
+pub type ArrivedQuery = (PublicKey, ServiceQuery<ConnectionId>);
 
 /// The executor thread's end. The queries have a queue of their own, because all watchers ask again at once after each batch.
 pub struct QueryServer {
-    arrivals: Receiver<ServiceQuery<ConnectionId>>,
+    arrivals: Receiver<ArrivedQuery>,
     waiting: ServiceQueries<ConnectionId>,
 }
 
 impl QueryServer {
-    pub fn new() -> (Sender<ServiceQuery<ConnectionId>>, Self) {
+    pub fn new() -> (Sender<ArrivedQuery>, Self) {
         let (sender, arrivals) = bounded(MAX_WAITING_QUERIES);
         (sender, Self { arrivals, waiting: ServiceQueries::default() })
     }
 
     /// Sends the answers that the service has. Returns whether some may be left for another call.
-    pub fn serve<S: Service>(&mut self, now: Duration, execution: &Execution<S, FileDisk>, sender: &MessageSender) -> bool {
-        self.arrivals.try_iter().take(self.arrivals.len()).for_each(|query| self.waiting.push(now, query));
-        for (connection, answer) in self.waiting.poll(now, execution.executed(), |question| execution.query(question)) {
+    pub fn serve<S: Service>(&mut self, slice: TimeSlice, execution: &Execution<S, FileDisk>, sender: &MessageSender) -> bool {
+        for (peer, query) in self.arrivals.try_iter().take(self.arrivals.len()) {
+            if execution.may_query(peer, &query.question) {
+                self.waiting.push(slice.began, query);
+            } else {
+                sender.answer(query.asker, &ReplicaMessage::ServiceAnswer { query: query.query, answer: Blob::default() });
+            }
+        }
+        let ask = |question: &[u8]| execution.query(question);
+        for (connection, answer) in self.waiting.poll_while(slice.began, execution.executed(), ask, || !slice.has_ended()) {
             sender.answer(connection, &answer);
         }
         self.waiting.has_unasked(execution.executed())

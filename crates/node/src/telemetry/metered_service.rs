@@ -2,7 +2,7 @@
 
 use crate::telemetry::cpu::thread_cpu;
 use pbft_message::Blobs;
-use pbft_protocol::service::{Context, Readout, RestoreError, Service, Snapshot, Usage};
+use pbft_protocol::service::{ClockReading, Context, Readout, RestoreError, Service, Snapshot, Usage};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -76,6 +76,18 @@ impl<S: Service> Service for Metered<S> {
 
     fn advance_clock(&mut self, clock: u64, time: u64) {
         self.service.advance_clock(clock, time);
+    }
+
+    fn corrects_clock(&self) -> bool {
+        self.service.corrects_clock()
+    }
+
+    fn observe_clock(&mut self, reading: ClockReading) {
+        self.service.observe_clock(reading);
+    }
+
+    fn is_status_query(&self, question: &[u8]) -> bool {
+        self.service.is_status_query(question)
     }
 
     fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout {

@@ -14,12 +14,13 @@ use super::membership;
 use super::merkle::MerkleTree;
 use super::server::Server;
 use super::window::RequestWindow;
-use crate::service::{Context, RestoreError, Service, Snapshot, Usage};
+use crate::service::{ClockReading, Context, RestoreError, Service, Snapshot, Usage};
 use epochs::configure;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
-    Batch, Blobs, Chain, CheckpointState, ClientId, ClientRole, ClientStatus, Domain, Epoch, FetchState, Genesis, MembershipResult,
-    Outcome, Reply, Request, RequestState, SequenceNumber, Signed, StableCertificate, StateReply, Timestamp, Verified, View,
+    Batch, Blobs, Chain, CheckpointState, ClientEntry, ClientId, ClientRole, ClientStatus, Domain, Epoch, FetchState, Genesis,
+    MembershipResult, Outcome, Reply, Request, RequestState, SequenceNumber, Signed, StableCertificate, StateReply, Timestamp,
+    Verified, View,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -199,6 +200,7 @@ impl<S: Service> Executor<S> {
 
     fn execute_batch(&mut self, ordered: &Ordered, batch: &Batch) -> Vec<Reply> {
         self.time = batch.time().max(self.time.saturating_add(1));
+        self.service.observe_clock(ClockReading::Proposal { sequence: ordered.sequence, clock: batch.time(), agreed: self.time });
         let mut budget = MAX_REPLY_BYTES;
         let mut replies = Vec::with_capacity(batch.requests().len());
         for (index, request) in (0..).zip(batch.requests()) {
@@ -229,7 +231,7 @@ impl<S: Service> Executor<S> {
                 let outcome = executed.outcome();
                 self.clients.remember(request.client, request.timestamp, executed);
                 if is_report {
-                    self.advance_clock();
+                    self.handle_clock_report(request);
                 }
                 (ordered.sequence, outcome)
             }
@@ -377,6 +379,14 @@ impl<S: Service> Executor<S> {
     /// The service's answer to a question, or `None` if it has none yet (R26).
     pub fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
         self.service.query(question)
+    }
+
+    /// Whether the holder of the transport key `peer` may ask a question. Operators may not read the service's data (R26).
+    pub fn may_query(&self, peer: PublicKey, question: &[u8]) -> bool {
+        let has_key = |operator: &ClientEntry| {
+            self.clients.status(operator.signing_key).and_then(|status| status.transport_key()) == Some(peer)
+        };
+        !self.genesis.operators.iter().any(has_key) || self.service.is_status_query(question)
     }
 
     /// The size of the service's state, if the service accounts for it.

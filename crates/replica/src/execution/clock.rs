@@ -2,7 +2,7 @@
 
 use super::Execution;
 use pbft_crypto::SecretKey;
-use pbft_message::{Authenticator, Blobs, ClientId, Request, Signed, Timestamp, Verified};
+use pbft_message::{Authenticator, ClientId, Request, Signed, Timestamp, Verified};
 use pbft_protocol::Now;
 use pbft_protocol::service::Service;
 use pbft_storage::Disk;
@@ -21,6 +21,8 @@ pub(super) struct Reporter {
     replica: ClientId,
     /// The timestamp of the last report sent, and the monotonic time of sending it.
     sent: Option<(Timestamp, Duration)>,
+    /// The highest reading of the clock since then.
+    highest_clock: u64,
 }
 
 impl<S: Service, D: Disk> Execution<S, D> {
@@ -31,7 +33,7 @@ impl<S: Service, D: Disk> Execution<S, D> {
             return None;
         }
         let executed = self.reporter.and_then(|reporter| self.executor.last_clock_report(reporter.replica));
-        let due = self.report_due(now, executed.map_or(0, |timestamp| timestamp.0))?;
+        let due = self.report_due(now, executed.map_or(0, |timestamp| self.executor.reported_clock(timestamp)))?;
         let pause = self.reporter.and_then(|reporter| reporter.sent).map_or(Duration::ZERO, |(timestamp, at)| {
             at.saturating_add(if executed == Some(timestamp) { MIN_INTERVAL } else { RETRY_INTERVAL }).saturating_sub(now.monotonic)
         });
@@ -40,7 +42,10 @@ impl<S: Service, D: Disk> Execution<S, D> {
 
     /// The wall time from which a report would help, given the last executed one.
     fn report_due(&self, now: Now, reported: u64) -> Option<u64> {
-        if reported > now.wall.saturating_add(MAX_LEAD) {
+        let is_ahead = |clock: u64| clock > now.wall.saturating_add(MAX_LEAD);
+        // The service may have set deadlines by the wrong clock, and learns of the correction only from a report.
+        let was_set_back = self.reporter.is_some_and(|reporter| is_ahead(reporter.highest_clock));
+        if is_ahead(reported) || (was_set_back && self.executor.next_deadline().is_some()) {
             return Some(now.wall);
         }
         // A replica that has passed the deadline waits for the others. Repeating the reports of a clock that is far ahead would
@@ -56,11 +61,13 @@ impl<S: Service, D: Disk> Execution<S, D> {
         authenticator: &Authenticator,
         key: &SecretKey,
     ) -> Option<Verified<Signed<Request>>> {
-        let replica = self.reporter.get_or_insert_with(|| Reporter { replica: ClientId(key.public()), sent: None }).replica;
+        let reporter =
+            self.reporter.get_or_insert_with(|| Reporter { replica: ClientId(key.public()), sent: None, highest_clock: 0 });
+        reporter.highest_clock = reporter.highest_clock.max(now.wall);
+        let replica = reporter.replica;
         self.clock_report_timeout(now).filter(Duration::is_zero)?;
-        let timestamp = Timestamp(now.wall);
-        self.reporter = Some(Reporter { replica, sent: Some((timestamp, now.monotonic)) });
-        let request = Request { client: replica, timestamp, operations: Blobs::new(&[b"clock"]) };
+        let request = self.executor.clock_report(replica, now.wall);
+        self.reporter = Some(Reporter { replica, sent: Some((request.timestamp, now.monotonic)), highest_clock: now.wall });
         authenticator.verify_requests(vec![authenticator.sign_request(request, key)]).pop()?.ok()
     }
 }

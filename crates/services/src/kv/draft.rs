@@ -1,10 +1,12 @@
-//! Evaluates an operation against a read-only store, collecting its changes and enforcing the result size limit.
+//! Evaluates an operation against a read-only store, collecting its changes and enforcing the limits on its result and work.
 
+use super::bounds::Bounds;
 use super::changes::Change;
 use super::entries::{Entries, EntryView, StoredEntry};
 use super::limits::{Limits, result_too_large};
 use super::result::{EMPTY_RANGE_BYTES, EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
 use super::table::Table;
+use super::work::{Task, Work};
 use super::{Compare, Entry, Expected, KvError, KvResult, Operation, RangeEnd, Step, StepResult};
 use pbft_message::Blob;
 
@@ -27,6 +29,7 @@ pub(super) struct Draft<'a> {
     /// The store's entries.
     entries: &'a Table,
     limits: &'a Limits,
+    work: &'a Work,
     /// The store's revision before the operation.
     base_revision: u64,
     /// The changes so far. Later steps see them as an overlay on `entries`. No-op deletions are not recorded.
@@ -37,10 +40,11 @@ pub(super) struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    pub(super) fn new(entries: &'a Table, limits: &'a Limits, revision: u64, max_result_bytes: usize) -> Self {
+    pub(super) fn new(entries: &'a Table, limits: &'a Limits, work: &'a Work, revision: u64, max_result_bytes: usize) -> Self {
         Self {
             entries,
             limits,
+            work,
             base_revision: revision,
             changes: Changes::default(),
             max_result_bytes,
@@ -88,11 +92,21 @@ impl<'a> Draft<'a> {
 
     /// Copies the entry at `key`. Fails before copying if the entry does not fit into the result.
     fn current(&self, key: &[u8]) -> Result<Option<Entry>, KvError> {
-        let stored = self.stored(key);
-        if stored.is_some_and(|entry| entry.encoding().len() > self.remaining) {
+        self.afford(Task::Find(key.len()))?;
+        let Some(stored) = self.stored(key) else { return Ok(None) };
+        if stored.encoding().len() > self.remaining {
             return Err(result_too_large(self.max_result_bytes));
         }
-        Ok(stored.and_then(StoredEntry::entry))
+        self.afford(Task::Return(stored.encoding().len()))?;
+        Ok(Some(stored.to_entry()))
+    }
+
+    fn afford(&self, task: Task) -> Result<(), KvError> {
+        if self.work.afford(task) {
+            return Ok(());
+        }
+        let too_large = |(limit, maximum): (&str, u64)| KvError::TooLarge { limit: limit.to_owned(), maximum };
+        Err(self.work.whole_limit().map_or_else(KvError::busy, too_large))
     }
 
     /// Reserves `bytes` of the result size limit.
@@ -102,17 +116,19 @@ impl<'a> Draft<'a> {
     }
 
     fn compare_and_swap(&mut self, key: &Blob, expected: &Expected, value: &Blob) -> Result<KvResult, KvError> {
+        self.afford(Task::Find(key.len()))?;
         let swapped = expected.holds(self.find(key));
         let current = if swapped { None } else { self.current(key)? };
         self.reserve(compare_and_swap_size(current.as_ref()))?;
         if swapped {
-            self.put(key, value);
+            self.put(key, value)?;
         }
         Ok(KvResult::CompareAndSwap { revision: self.revision(), swapped, current })
     }
 
     fn transaction(&mut self, compare: &[Compare], success: &[Step], failure: &[Step]) -> Result<KvResult, KvError> {
         self.reserve(EMPTY_TRANSACTION_BYTES)?;
+        compare.iter().try_for_each(|compare| self.afford(Task::Find(compare.key.len())))?;
         let succeeded = compare.iter().all(|compare| compare.holds(self.find(&compare.key)));
         let steps = if succeeded { success } else { failure };
         let results = steps.iter().map(|step| self.step(step)).collect::<Result<Vec<_>, _>>()?;
@@ -121,16 +137,17 @@ impl<'a> Draft<'a> {
 
     fn step(&mut self, step: &Step) -> Result<StepResult, KvError> {
         let result = match step {
-            Step::Put { key, value } => self.put(key, value),
+            Step::Put { key, value } => self.put(key, value)?,
             Step::Get { key } => StepResult::Get { revision: self.revision(), entry: self.current(key)? },
-            Step::Delete { key } => self.delete(key),
+            Step::Delete { key } => self.delete(key)?,
             Step::Range { start, end, limit } => self.range(start, end, self.limits.range_entries(*limit))?,
         };
         self.reserve(result.size())?;
         Ok(result)
     }
 
-    fn put(&mut self, key: &Blob, value: &Blob) -> StepResult {
+    fn put(&mut self, key: &Blob, value: &Blob) -> Result<StepResult, KvError> {
+        self.afford(Task::Put(key.len()))?;
         let revision = self.base_revision.saturating_add(1);
         let (previous, create_revision, version) = match self.find(key) {
             Some(entry) => (Some(entry.mod_revision), entry.create_revision, entry.version.saturating_add(1)),
@@ -139,16 +156,18 @@ impl<'a> Draft<'a> {
         let (key, value) = (key.clone(), value.clone());
         let entry = Entry { key, value, create_revision, mod_revision: revision, version, lease: 0 };
         self.changes.put.put(StoredEntry::new(&entry));
-        StepResult::Put { revision, previous }
+        Ok(StepResult::Put { revision, previous })
     }
 
-    fn delete(&mut self, key: &Blob) -> StepResult {
+    fn delete(&mut self, key: &Blob) -> Result<StepResult, KvError> {
+        self.afford(Task::Find(key.len()))?;
+        self.afford(Task::Delete(key.len()))?;
         let found = self.stored(key).cloned();
         let deleted = u64::from(found.is_some());
         if let Some(entry) = found {
             self.changes.deleted.put(entry);
         }
-        StepResult::Delete { revision: self.revision(), deleted }
+        Ok(StepResult::Delete { revision: self.revision(), deleted })
     }
 
     /// Reads entries until `end`, `limit` or the result size limit is reached. Fails if not even the first entry fits, because a
@@ -157,28 +176,32 @@ impl<'a> Draft<'a> {
         let mut remaining = self.remaining.saturating_sub(EMPTY_RANGE_BYTES);
         let mut entries = Vec::new();
         let mut more = false;
-        for entry in self.entries_from(start).take_while(|entry| end.includes(start, entry.key())) {
+        self.afford(Task::Find(start.len()))?;
+        for entry in self.entries_in(&Bounds::new(start, end)) {
             let left = remaining.checked_sub(entry.encoding().len());
             let (Some(left), true) = (left, entries.len() < limit) else {
                 more = true;
                 break;
             };
             remaining = left;
-            entries.extend(entry.entry());
+            entries.push(entry);
         }
+        self.afford(Task::Return(entries.iter().map(|entry| entry.encoding().len()).sum()))?;
         if more && entries.is_empty() {
             return Err(result_too_large(self.max_result_bytes));
         }
-        Ok(StepResult::Range { revision: self.revision(), entries, more })
+        Ok(StepResult::Range { revision: self.revision(), entries: entries.into_iter().map(StoredEntry::to_entry).collect(), more })
     }
 
-    /// The entries from `start` on, with the pending changes applied. They are borrowed, because a transaction may run many
-    /// ranges over many large entries.
-    fn entries_from(&self, start: &[u8]) -> impl Iterator<Item = &StoredEntry> {
+    /// The entries of a range, with the pending changes applied. They are borrowed, because a transaction may run many
+    /// ranges over many large entries. The iterator ends early if the work is exceeded.
+    fn entries_in<'b>(&'b self, bounds: &Bounds<'_>) -> impl Iterator<Item = &'b StoredEntry> + use<'a, 'b> {
         let Changes { put, deleted } = &self.changes;
-        let is_unchanged = |key: &&[u8]| put.get(key).is_none() && deleted.get(key).is_none();
-        let mut unchanged = self.entries.keys_from(start).filter(is_unchanged).filter_map(|key| self.entries.get(key)).peekable();
-        let mut changed = put.iter_from(start).peekable();
+        let task = |entry: &StoredEntry| if self.changes.is_empty() { Task::Read } else { Task::Find(entry.key().len()) };
+        let is_affordable = move |entry: &&StoredEntry| self.work.afford(task(entry));
+        let is_unchanged = |entry: &&StoredEntry| put.get(entry.key()).is_none() && deleted.get(entry.key()).is_none();
+        let mut unchanged = self.entries.range(bounds).take_while(is_affordable).filter(is_unchanged).peekable();
+        let mut changed = put.range(bounds).take_while(is_affordable).peekable();
         std::iter::from_fn(move || match (unchanged.peek(), changed.peek()) {
             (Some(left), Some(right)) if right < left => changed.next(),
             (Some(_), _) => unchanged.next(),

@@ -1,11 +1,11 @@
 //! The in-memory form of entries: shared encoded bytes, and an ordered set of them.
 
 use super::Entry;
-use pbft_message::codec;
+use super::bounds::Bounds;
+use pbft_message::{Blob, codec};
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
-use std::ops::Bound;
 use std::sync::Arc;
 
 /// A borrowed view of an entry. It avoids copying the value, which may be large and is rarely needed.
@@ -48,9 +48,15 @@ impl StoredEntry {
         EntryView { value, create_revision: number(0), mod_revision: number(1), version: number(2), lease: number(3) }
     }
 
-    /// Decodes an owned copy. Always `Some`, because the bytes were produced by encoding an entry.
-    pub(super) fn entry(&self) -> Option<Entry> {
-        codec::decode(&self.0).ok()
+    /// An owned copy.
+    pub(super) fn to_entry(&self) -> Entry {
+        Entry { value: self.view().value.into(), ..self.to_entry_without_value() }
+    }
+
+    /// An owned copy with an empty value.
+    pub(super) fn to_entry_without_value(&self) -> Entry {
+        let EntryView { create_revision, mod_revision, version, lease, .. } = self.view();
+        Entry { key: self.key().into(), value: Blob::default(), create_revision, mod_revision, version, lease }
     }
 }
 
@@ -109,16 +115,15 @@ impl Entries {
         self.0.iter()
     }
 
-    /// The entries with keys at or above `key`.
-    pub(super) fn iter_from(&self, key: &[u8]) -> impl Iterator<Item = &StoredEntry> {
-        self.0.range::<[u8], _>((Bound::Included(key), Bound::Unbounded))
+    pub(super) fn range<'a>(&'a self, bounds: &Bounds<'_>) -> impl Iterator<Item = &'a StoredEntry> + use<'a> {
+        self.0.range::<[u8], _>(bounds.as_range())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_message::Blob;
+    use crate::kv::RangeEnd;
 
     fn stored(key: &str, version: u64) -> StoredEntry {
         let (key, value) = (Blob::from(key.as_bytes()), Blob::from(&b"value"[..]));
@@ -128,7 +133,9 @@ mod tests {
     #[test]
     fn entries_are_ordered_and_compared_by_key_only() {
         let entries = Entries(["b", "", "ab", "a"].map(|key| stored(key, 1)).into());
-        let keys = |from: &str| entries.iter_from(from.as_bytes()).map(|entry| entry.key().to_vec()).collect::<Vec<_>>();
+        let keys = |from: &str| {
+            entries.range(&Bounds::new(from.as_bytes(), &RangeEnd::Last)).map(|entry| entry.key().to_vec()).collect::<Vec<_>>()
+        };
         assert_eq!(keys(""), [&b""[..], b"a", b"ab", b"b"]);
         assert_eq!(keys("aa"), [&b"ab"[..], b"b"]);
         assert!(stored("a", 1) == stored("a", 2) && stored("a", 1) < stored("aa", 1));

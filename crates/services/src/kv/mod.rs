@@ -11,7 +11,10 @@
 //!
 //! An operation runs in three steps: `limits` checks its size, `draft` (for a command, `evaluate`) computes its result and changes
 //! without modifying the store, and `state` applies the changes. A refused operation therefore has no effect.
+//!
+//! Version 3 has the commands of version 2. It limits the rate of each client's `work`, and its leases recover from wrong clocks.
 
+mod bounds;
 mod bucket;
 mod changes;
 mod command;
@@ -33,6 +36,7 @@ mod table;
 #[cfg(test)]
 #[allow(clippy::arithmetic_side_effects)]
 mod tests;
+mod work;
 
 pub use command::{
     Action, ActionResult, Command, Condition, Cursor, Event, EventPage, KeyRange, LeaseId, LeaseInfo, Operand, Put, Query, Range,

@@ -1,5 +1,6 @@
 //! The results and errors that the key-value store returns, and their encoded sizes.
 
+use super::work::ALLOWANCE;
 use pbft_message::Blob;
 use pbft_message::codec::{self, DecodeError};
 use serde::{Deserialize, Serialize};
@@ -104,6 +105,21 @@ pub enum KvError {
         /// The limit's value.
         maximum: u64,
     },
+}
+
+/// The description in [`KvError::busy`]. It is part of the replicated result and must not change.
+const BUSY_LIMIT: &str = "other large operations keep the store busy: try again. Until then, the work of an operation";
+
+impl KvError {
+    /// The equivalent of [`StoreError::Busy`](super::StoreError::Busy), for which this released type has no variant.
+    pub(super) fn busy() -> Self {
+        Self::TooLarge { limit: BUSY_LIMIT.to_owned(), maximum: ALLOWANCE }
+    }
+
+    /// Whether the operation was refused only because other costly ones have just run. It may then be sent again.
+    pub fn is_busy(&self) -> bool {
+        matches!(self, Self::TooLarge { limit, .. } if limit == BUSY_LIMIT)
+    }
 }
 
 impl KvResult {

@@ -1,13 +1,13 @@
 //! The store's snapshot layout.
 //!
 //! Chunk 0 is a header, and one chunk follows for each bucket. Version 2 extends the header, and appends the chunks of the leases
-//! and then those of the history.
+//! and then those of the history. Version 3 extends the header again.
 
 use super::bucket::Bucket;
 use super::cow_buckets::CowBuckets;
 use super::history::{Extent, HISTORY_CHUNKS, History, Log};
 use super::leases::{LEASE_CHUNKS, LeaseBuckets, LeaseClock, Leases};
-use super::state::State;
+use super::state::{State, Version3};
 use super::store::FIRST_REVISION;
 use super::table::Table;
 use pbft_message::codec;
@@ -45,6 +45,7 @@ pub(super) struct FrozenStore {
     header: Header,
     buckets: CowBuckets,
     version_2: Option<(Extension, LeaseBuckets, Log)>,
+    version_3: Option<Version3>,
 }
 
 impl FrozenStore {
@@ -56,6 +57,7 @@ impl FrozenStore {
                 let extension = Extension { open_bucket, history: state.history.extent(), clock: state.clock };
                 (extension, state.leases.buckets().clone(), state.history.log().clone())
             }),
+            version_3: state.version_3.clone(),
         }
     }
 }
@@ -68,7 +70,10 @@ impl Snapshot for FrozenStore {
     fn chunk(&self, index: u32) -> Vec<u8> {
         match (index.checked_sub(1), index.checked_sub(chunk_of(self.buckets.count())), &self.version_2) {
             (None, _, None) => codec::encode(&self.header),
-            (None, _, Some((extension, ..))) => codec::encode(&(self.header, extension)),
+            (None, _, Some((extension, ..))) => match &self.version_3 {
+                None => codec::encode(&(self.header, extension)),
+                Some(version_3) => codec::encode(&(self.header, extension, version_3)),
+            },
             (_, Some(added @ ..LEASE_CHUNKS), Some((_, leases, _))) => leases.chunk(added),
             (_, Some(added @ ..ADDED_CHUNKS), Some((_, _, log))) => log.chunk(added.saturating_sub(LEASE_CHUNKS)),
             (Some(bucket), ..) => self.buckets.get(bucket).map(Bucket::encode).unwrap_or_default(),
@@ -90,7 +95,7 @@ pub(super) fn take_changed_chunks(state: &mut State) -> Vec<u32> {
     changed
 }
 
-/// Decodes a snapshot of either version. Each chunk is dropped once decoded, so that the whole state is never in memory twice.
+/// Decodes a snapshot of any version. Each chunk is dropped once decoded, so that the whole state is never in memory twice.
 pub(super) fn restore(mut chunks: Vec<Vec<u8>>, count: u32) -> Result<State, RestoreError> {
     let refuse = |chunk: u32, reason: String| RestoreError { chunk, reason };
     let first_added = chunk_of(count);
@@ -101,12 +106,13 @@ pub(super) fn restore(mut chunks: Vec<Vec<u8>>, count: u32) -> Result<State, Res
     let mut leases = chunks.split_off(first_added as usize);
     let mut chunks = chunks.into_iter();
     let header = chunks.next().ok_or_else(|| refuse(0, "it is missing".to_owned()))?;
-    let decoded: Result<(Header, Option<Extension>), _> = if is_version_2 {
-        codec::decode(&header).map(|(header, extension)| (header, Some(extension)))
+    let decoded: Result<(Header, Option<Extension>, Option<Version3>), _> = if is_version_2 {
+        let version_2 = codec::decode(&header).map(|(header, extension)| (header, Some(extension), None));
+        version_2.or_else(|_| codec::decode(&header).map(|(header, extension, added)| (header, Some(extension), Some(added))))
     } else {
-        codec::decode(&header).map(|header| (header, None))
+        codec::decode(&header).map(|header| (header, None, None))
     };
-    let (header, extension) = decoded.map_err(|error| refuse(0, format!("the header has a {error}")))?;
+    let (header, extension, version_3) = decoded.map_err(|error| refuse(0, format!("the header has a {error}")))?;
     if header.revision < FIRST_REVISION {
         return Err(refuse(0, format!("the revision is below {FIRST_REVISION}")));
     }
@@ -124,7 +130,7 @@ pub(super) fn restore(mut chunks: Vec<Vec<u8>>, count: u32) -> Result<State, Res
         state.history = history.map_err(|reason| refuse(first_added.saturating_add(LEASE_CHUNKS), reason))?;
         state.leases = Leases::restore(leases).map_err(|reason| refuse(first_added, reason))?;
         state.entries.iter().for_each(|entry| state.leases.move_key(entry.key(), 0, entry.view().lease));
-        (state.entries.open, state.clock) = (Some(open_bucket), clock);
+        (state.entries.open, state.clock, state.version_3) = (Some(open_bucket), clock, version_3);
     }
     Ok(state)
 }

@@ -3,11 +3,13 @@
 use super::changes::Change;
 use super::entries::StoredEntry;
 use super::history::{self, History, Record};
-use super::leases::{LeaseClock, Leases};
+use super::leases::{ClockCorrection, LeaseClock, Leases};
 use super::table::Table;
+use super::work::Debts;
 use super::{Cursor, Event, EventPage, StoreError};
 use pbft_message::{Blob, DEFAULT_QUOTA_BYTES, codec};
 use pbft_protocol::service::Usage;
+use serde::{Deserialize, Serialize};
 
 /// The memory of an entry beyond its value and two copies of its key.
 const ENTRY_OVERHEAD: u64 = 128;
@@ -24,12 +26,21 @@ pub(super) struct State {
     pub history: History,
     pub leases: Leases,
     pub clock: LeaseClock,
+    /// `None` before version 3.
+    pub version_3: Option<Version3>,
     /// The epoch's quota, which the chunks do not hold.
     pub quota: u64,
     /// The bytes that the entries count towards the quota.
     entry_bytes: u64,
     /// Whether the revision has changed since the last call of `changed_chunks`.
     pub is_revised: bool,
+}
+
+/// The part of the state's header that version 3 adds.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Version3 {
+    pub debts: Debts,
+    pub correction: ClockCorrection,
 }
 
 /// The bytes that an entry counts towards the quota.
@@ -47,11 +58,13 @@ impl State {
             history: History::default(),
             leases: Leases::default(),
             clock: LeaseClock::default(),
+            version_3: None,
             quota: DEFAULT_QUOTA_BYTES,
             is_revised: false,
         }
     }
 
+    /// Whether the version is at least 2.
     pub const fn is_version_2(&self) -> bool {
         self.entries.open.is_some()
     }
@@ -110,14 +123,12 @@ impl State {
         }
     }
 
-    pub fn compact(&mut self, revision: u64) -> Result<(), StoreError> {
+    pub fn check_compactable(&self, revision: u64) -> Result<(), StoreError> {
         let oldest = self.history.extent().compacted;
         if oldest > 0 && revision <= oldest {
             return Err(StoreError::Compacted { oldest });
         }
-        self.check_readable(revision)?;
-        self.history.compact(revision);
-        Ok(())
+        self.check_readable(revision)
     }
 
     /// The events from `cursor` on, or `None` if there are none yet.
@@ -135,8 +146,8 @@ impl State {
             let event = Event {
                 revision: *revision,
                 key: Blob::from(&**key),
-                entry: entry.and_then(StoredEntry::entry),
-                previous: previous.as_ref().and_then(StoredEntry::entry),
+                entry: entry.map(StoredEntry::to_entry),
+                previous: previous.as_ref().map(StoredEntry::to_entry),
                 ends_revision: records.peek().is_none_or(|next| next.revision > *revision),
             };
             bytes = bytes.saturating_add(codec::encoded_size(&event));

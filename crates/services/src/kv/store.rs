@@ -1,8 +1,8 @@
 //! [`KeyValueStore`] and its implementation of the [`Service`] trait.
 
 mod commands;
+mod metering;
 mod reads;
-mod work_budget;
 
 use super::bucket::framed_size;
 use super::changes::Change;
@@ -11,13 +11,13 @@ use super::draft::Draft;
 use super::entries::StoredEntry;
 use super::limits::{BUCKET_LIMIT, Limits};
 use super::snapshot::{self, FrozenStore};
-use super::state::State;
+use super::state::{State, Version3};
 use super::table::{MAX_FILL_BYTES, Table};
+use super::work::{BatchBudget, Work};
 use super::{Command, KvError, KvResult, Operation, Query};
 use pbft_message::{Blobs, ClientId, SequenceNumber, ServiceParameters, codec};
-use pbft_protocol::service::{Context, Readout, RestoreError, Service, Snapshot, Usage};
+use pbft_protocol::service::{ClockReading, Context, Readout, RestoreError, Service, Snapshot, Usage};
 use std::sync::Arc;
-use work_budget::WorkBudget;
 
 /// The revision of a new store, as in etcd. In comparisons, 0 means "absent".
 pub(super) const FIRST_REVISION: u64 = 1;
@@ -34,7 +34,10 @@ pub struct KeyValueStore {
     running: Option<(ClientId, SequenceNumber)>,
     /// The result bytes computed for refused operations since `running` last changed (R19).
     wasted: usize,
-    work: WorkBudget,
+    /// The limit on work in version 2.
+    batch_budget: BatchBudget,
+    /// The agreed time of the last batch since the start, for [`Query::AgreedTime`]. It is not part of the state.
+    agreed_time: u64,
 }
 
 impl KeyValueStore {
@@ -43,7 +46,7 @@ impl KeyValueStore {
         let mut state = State::new(FIRST_REVISION, Table::new(CowBuckets::empty(limits.buckets)));
         state.entries.changed.extend(0..limits.buckets);
         state.is_revised = true;
-        Self { limits: Limits::new(limits), state, running: None, wasted: 0, work: WorkBudget::default() }
+        Self { limits: Limits::new(limits), state, running: None, wasted: 0, batch_budget: BatchBudget::default(), agreed_time: 0 }
     }
 
     /// The current revision.
@@ -62,12 +65,12 @@ impl KeyValueStore {
     /// Runs one operation. Its encoded result has at most `max_result_bytes` bytes, except for
     /// [`KvResult::Error`], which may have a few more.
     pub fn apply(&mut self, operation: &Operation, max_result_bytes: usize) -> KvResult {
-        self.try_apply(operation, max_result_bytes).unwrap_or_else(KvResult::Error)
+        self.try_apply(operation, &Work::new(u64::MAX), max_result_bytes).unwrap_or_else(KvResult::Error)
     }
 
-    fn try_apply(&mut self, operation: &Operation, max_result_bytes: usize) -> Result<KvResult, KvError> {
+    fn try_apply(&mut self, operation: &Operation, work: &Work, max_result_bytes: usize) -> Result<KvResult, KvError> {
         self.limits.check(operation)?;
-        let mut draft = Draft::new(&self.state.entries, &self.limits, self.state.revision, max_result_bytes);
+        let mut draft = Draft::new(&self.state.entries, &self.limits, work, self.state.revision, max_result_bytes);
         let result = draft.run(operation);
         let wasted = self.wasted;
         self.wasted = wasted.saturating_add(draft.used());
@@ -116,10 +119,15 @@ impl KeyValueStore {
         } else {
             context.max_result_bytes.min(SMALL_RESULT_BYTES)
         };
-        match Operation::decode(operation) {
-            Ok(operation) => self.apply(&operation, result_limit),
-            Err(_) => KvResult::Error(KvError::Malformed),
+        let Ok(operation) = Operation::decode(operation) else { return KvResult::Error(KvError::Malformed) };
+        // Earlier versions do not meter operations.
+        if self.state.version_3.is_none() {
+            return self.apply(&operation, result_limit);
         }
+        let work = self.admit(context);
+        let result = self.try_apply(&operation, &work, result_limit);
+        self.charge(context.client, &work);
+        result.unwrap_or_else(KvResult::Error)
     }
 }
 
@@ -156,11 +164,14 @@ impl Service for KeyValueStore {
     }
 
     fn max_version(&self) -> u32 {
-        2
+        3
     }
 
-    /// Version 2 keeps the entries and revisions. Its history starts at the switch.
+    /// Each version keeps the entries and revisions. The history starts at the switch from version 1.
     fn set_version(&mut self, version: u32) {
+        if version >= 3 {
+            self.state.version_3.get_or_insert_with(Version3::default);
+        }
         if version < 2 || self.state.is_version_2() {
             return;
         }
@@ -191,15 +202,32 @@ impl Service for KeyValueStore {
     }
 
     fn advance_clock(&mut self, clock: u64, time: u64) {
-        self.state.advance_clock(clock, time);
+        self.repay_debts(self.proposal().unwrap_or_default().0, time);
+        self.state.advance_clock(clock, self.batch_time(time));
+    }
+
+    fn corrects_clock(&self) -> bool {
+        self.state.version_3.is_some()
+    }
+
+    fn observe_clock(&mut self, reading: ClockReading) {
+        if let ClockReading::Proposal { agreed, .. } = reading {
+            self.agreed_time = agreed;
+        }
+        self.state.observe_clock(reading);
     }
 
     fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
         match codec::decode(question) {
             Ok(Query::Events(cursor)) if self.state.is_version_2() => self.state.events(cursor).map(|page| codec::encode(&page)),
             Ok(Query::Usage) => Some(codec::encode(&self.usage())),
+            Ok(Query::AgreedTime) => Some(codec::encode(&self.agreed_time)),
             _ => Some(Vec::new()),
         }
+    }
+
+    fn is_status_query(&self, question: &[u8]) -> bool {
+        matches!(codec::decode(question), Ok(Query::Usage | Query::AgreedTime))
     }
 
     fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout {

@@ -3,12 +3,14 @@
 //! Version 1 puts a key into the bucket of its hash. In a large store, a burst of new keys then changes every bucket, and the next
 //! checkpoint rehashes the whole state. Version 2 fills one *open* bucket after another instead, and leaves existing keys in place.
 
+use super::bounds::Bounds;
 use super::bucket::{Bucket, bucket_of, framed_size};
 use super::cow_buckets::CowBuckets;
 use super::entries::StoredEntry;
 use pbft_protocol::execution::MAX_CHUNK_BYTES;
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::borrow::Borrow;
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
 
 /// The open bucket takes new keys until it has twice the average size, and at least this many bytes.
 const MIN_FILL_BYTES: u64 = 4 << 10;
@@ -19,8 +21,8 @@ pub(super) const MAX_FILL_BYTES: u64 = MAX_CHUNK_BYTES - (10 << 20);
 #[derive(Debug)]
 pub(super) struct Table {
     buckets: CowBuckets,
-    /// All keys in order, each with the number of its bucket.
-    keys: BTreeMap<Box<[u8]>, u32>,
+    /// All entries in the order of their keys.
+    index: BTreeSet<Indexed>,
     /// The bucket that takes new keys; `None` in version 1.
     pub(super) open: Option<u32>,
     /// The size of all buckets.
@@ -29,12 +31,45 @@ pub(super) struct Table {
     pub(super) changed: BTreeSet<u32>,
 }
 
+/// An entry with the number of its bucket. It compares by key only.
+#[derive(Debug)]
+struct Indexed {
+    entry: StoredEntry,
+    bucket: u32,
+}
+
+impl Borrow<[u8]> for Indexed {
+    fn borrow(&self) -> &[u8] {
+        self.entry.key()
+    }
+}
+
+impl Ord for Indexed {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.entry.cmp(&other.entry)
+    }
+}
+
+impl PartialOrd for Indexed {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Eq for Indexed {}
+
+impl PartialEq for Indexed {
+    fn eq(&self, other: &Self) -> bool {
+        self.entry == other.entry
+    }
+}
+
 impl Table {
     pub(super) fn new(buckets: CowBuckets) -> Self {
         let numbered = (0..).zip(buckets.iter());
-        let keys = numbered.flat_map(|(number, bucket)| bucket.entries().map(move |entry| (entry.key().into(), number))).collect();
+        let index = numbered.flat_map(|(bucket, all)| all.entries().cloned().map(move |entry| Indexed { entry, bucket })).collect();
         let bytes = buckets.iter().map(Bucket::bytes).sum();
-        Self { buckets, keys, open: None, bytes, changed: BTreeSet::new() }
+        Self { buckets, index, open: None, bytes, changed: BTreeSet::new() }
     }
 
     pub(super) const fn buckets(&self) -> &CowBuckets {
@@ -42,7 +77,7 @@ impl Table {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.keys.len()
+        self.index.len()
     }
 
     /// The average size of a bucket after `added` more bytes.
@@ -56,16 +91,17 @@ impl Table {
     }
 
     fn number_of(&self, key: &[u8]) -> Option<u32> {
-        if self.open.is_some() { self.keys.get(key).copied() } else { Some(bucket_of(key, self.buckets.count())) }
+        if self.open.is_some() { Some(self.index.get(key)?.bucket) } else { Some(bucket_of(key, self.buckets.count())) }
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&StoredEntry> {
-        self.bucket(key)?.get(key)
+        // In version 1 the key's hash names its bucket, which is quicker to search than the index.
+        if self.open.is_some() { Some(&self.index.get(key)?.entry) } else { self.bucket(key)?.get(key) }
     }
 
-    /// The keys at or above `key`, in order.
-    pub(super) fn keys_from<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        self.keys.range::<[u8], _>((Bound::Included(key), Bound::Unbounded)).map(|(key, _)| &**key)
+    /// The entries of a range, in order.
+    pub(super) fn range<'a>(&'a self, bounds: &Bounds<'_>) -> impl Iterator<Item = &'a StoredEntry> + use<'a> {
+        self.index.range::<[u8], _>(bounds.as_range()).map(|indexed| &indexed.entry)
     }
 
     /// All entries, bucket by bucket.
@@ -81,9 +117,7 @@ impl Table {
             None => (self.open_bucket(), None),
         };
         let replaced = self.buckets.get_mut(number).and_then(|bucket| bucket.put(entry.clone()));
-        if replaced.is_none() {
-            self.keys.insert(entry.key().into(), number);
-        }
+        self.index.replace(Indexed { entry: entry.clone(), bucket: number });
         self.bytes = self.bytes.saturating_add(framed_size(entry)).saturating_sub(replaced.as_ref().map_or(0, framed_size));
         self.changed.insert(number);
         replaced.or(moved)
@@ -91,7 +125,7 @@ impl Table {
 
     /// Removes an entry and returns it.
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<StoredEntry> {
-        let number = self.keys.remove(key)?;
+        let number = self.index.take(key)?.bucket;
         let removed = self.buckets.get_mut(number)?.remove(key)?;
         self.bytes = self.bytes.saturating_sub(framed_size(&removed));
         self.changed.insert(number);

@@ -2,6 +2,7 @@
 
 mod behaviour;
 mod chunks;
+mod clock_steps;
 mod commands;
 mod feed;
 mod history;
@@ -9,7 +10,9 @@ mod leases;
 mod properties;
 mod quota;
 mod reads;
+mod released_results;
 mod version_2;
+mod work;
 
 use super::{KeyValueStore, KvResult, Operation};
 use pbft_crypto::SecretKey;

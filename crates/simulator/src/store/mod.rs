@@ -34,7 +34,7 @@ fn draw_world(seed: u64, verbose: bool) -> World<Gateways> {
     let parameters = Parameters { checkpoint_interval, log_window: 16, requests_in_flight: 16, ..Parameters::default() };
     let mut genesis = genesis("store", replicas, 1 + GATEWAYS as u32, parameters);
     genesis.service.buckets = 4;
-    genesis.set_service_settings(ServiceSettings { version: 2, ..ServiceSettings::default() });
+    genesis.set_service_settings(ServiceSettings { version: if seed % 5 == 4 { 2 } else { 3 }, ..ServiceSettings::default() });
     // Most lies need a primary, so the liars lead the first or the second view.
     let first_liar = rng.pick(&[0, 0, 0, 1]);
     let liars: Vec<u32> = (first_liar..).take(if rng.percent(90) { genesis.max_faulty() } else { 0 }).collect();

@@ -1,7 +1,7 @@
 //! The real store, wrapped so that the oracle learns of each command and each expiry in the order of execution.
 
 use pbft_message::{Blobs, ClientId, SequenceNumber, codec};
-use pbft_protocol::service::{Context, Readout, RestoreError, Service, Snapshot, Usage};
+use pbft_protocol::service::{ClockReading, Context, Readout, RestoreError, Service, Snapshot, Usage};
 use pbft_services::kv::{Command, Cursor, EventPage, KeyValueStore, LeaseId, Query, Response, ResponseBody};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -88,6 +88,18 @@ impl Service for Recorder {
 
     fn next_deadline(&self) -> Option<u64> {
         self.store.next_deadline()
+    }
+
+    fn corrects_clock(&self) -> bool {
+        self.store.corrects_clock()
+    }
+
+    fn observe_clock(&mut self, reading: ClockReading) {
+        self.store.observe_clock(reading);
+    }
+
+    fn is_status_query(&self, question: &[u8]) -> bool {
+        self.store.is_status_query(question)
     }
 
     fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout {

@@ -10,6 +10,10 @@ use std::time::Duration;
 /// Time that a client should wait before retrying a busy replica, in milliseconds.
 pub(super) const RETRY_AFTER_MS: u64 = 100;
 
+/// A batch that has this many operations gives no client another turn. Otherwise one client could fill it with a hundred thousand
+/// tiny operations, and everyone would wait for their execution (R19).
+pub(crate) const FULL_BATCH_OPERATIONS: usize = 4096;
+
 /// Number of clients examined to find the longest-waiting request.
 const MEASURED_CLIENTS: usize = 32;
 
@@ -223,7 +227,8 @@ impl RequestPool {
         let mut batch = Vec::new();
         let mut remaining = max_bytes.saturating_sub(64);
         let (mut first_round, mut skipped) = (self.round_robin.len(), Vec::new());
-        while batch.len() < max && (first_round > 0 || skipped.is_empty()) {
+        let mut operations: usize = 0;
+        while batch.len() < max && (first_round > 0 || (skipped.is_empty() && operations < FULL_BATCH_OPERATIONS)) {
             first_round = first_round.saturating_sub(1);
             let Some(client) = self.round_robin.pop_front() else { break };
             let Some(waiting) = self.waiting.get_mut(&client) else { continue };
@@ -234,6 +239,7 @@ impl RequestPool {
                 continue;
             };
             remaining = left;
+            operations = operations.saturating_add(pending.request.operations.len());
             batch.push(pending.request.clone());
             self.delays.0.proposed.add(now.saturating_sub(pending.since));
             waiting.unproposed.remove(&timestamp);

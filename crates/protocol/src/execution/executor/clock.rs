@@ -2,11 +2,19 @@
 //!
 //! A report is a request signed with a replica's own key, whose timestamp is that replica's clock. It is ordered, timed and
 //! deduplicated like a client's. A replica gets its entry in the client table with its first report.
+//!
+//! A clock that runs ahead can fill the replica's window (R8) with timestamps that the corrected clock stays below for a long time.
+//! If the service corrects its clock, the top bits of a timestamp are therefore an *era*, which the replica then raises.
 
 use super::Executor;
 use crate::execution::window::RequestWindow;
-use crate::service::Service;
-use pbft_message::{ClientId, ClientRole, ClientStatus, Timestamp};
+use crate::service::{ClockReading, Service};
+use pbft_message::{Blobs, ClientId, ClientRole, ClientStatus, Request, RequestState, SequenceNumber, Timestamp};
+
+/// The start of a report's operation. The sender's last executed sequence number follows it.
+const REPORT_PREFIX: &[u8] = b"clock";
+/// The bits of a timestamp that hold the clock, which they can until the year 2255.
+const CLOCK_MASK: u64 = (1 << 53) - 1;
 
 impl<S: Service> Executor<S> {
     /// The time, in microseconds since 1970, from which replicas should report their clocks.
@@ -17,6 +25,27 @@ impl<S: Service> Executor<S> {
     /// The timestamp of the last request of `replica` that was executed.
     pub fn last_clock_report(&self, replica: ClientId) -> Option<Timestamp> {
         self.clients.last_executed(replica)
+    }
+
+    /// The clock that a report with this timestamp states.
+    pub fn reported_clock(&self, timestamp: Timestamp) -> u64 {
+        if self.service.corrects_clock() { timestamp.0 & CLOCK_MASK } else { timestamp.0 }
+    }
+
+    /// The request with which `replica` reports that its clock reads `clock`.
+    pub fn clock_report(&self, replica: ClientId, clock: u64) -> Request {
+        let operation = [REPORT_PREFIX, &self.executed.0.to_le_bytes()].concat();
+        Request { client: replica, timestamp: self.report_timestamp(replica, clock), operations: Blobs::new(&[operation]) }
+    }
+
+    fn report_timestamp(&self, replica: ClientId, clock: u64) -> Timestamp {
+        if !self.service.corrects_clock() {
+            return Timestamp(clock);
+        }
+        let era = self.last_clock_report(replica).map_or(0, |last| last.0 & !CLOCK_MASK);
+        let timestamp = Timestamp(era | clock.min(CLOCK_MASK));
+        let is_too_old = self.request_state(replica, timestamp) == RequestState::TooOld;
+        timestamp.0.checked_add(CLOCK_MASK + 1).filter(|_| is_too_old).map_or(timestamp, Timestamp)
     }
 
     /// The signing keys that may report: the current replicas, if the service has deadlines.
@@ -42,12 +71,24 @@ impl<S: Service> Executor<S> {
 
     /// The (f+1)-th highest of the replicas' last reports, or 0. A correct replica's clock has reached it.
     pub fn certified_clock(&self) -> u64 {
-        let mut clocks: Vec<Timestamp> = self.reporters().filter_map(|reporter| self.last_clock_report(reporter)).collect();
+        let reports = self.reporters().filter_map(|reporter| self.last_clock_report(reporter));
+        let mut clocks: Vec<u64> = reports.map(|timestamp| self.reported_clock(timestamp)).collect();
         clocks.sort_unstable();
-        clocks.into_iter().rev().nth(self.genesis.max_faulty()).map_or(0, |clock| clock.0)
+        clocks.into_iter().rev().nth(self.genesis.max_faulty()).unwrap_or(0)
     }
 
-    pub(super) fn advance_clock(&mut self) {
+    /// Passes a report that has just been recorded to the service, and then the certified clock.
+    pub(super) fn handle_clock_report(&mut self, report: &Request) {
+        let number = report.operations.each().next().and_then(|operation| operation.strip_prefix(REPORT_PREFIX)?.try_into().ok());
+        if let Some(number) = number.filter(|_| self.is_reporter(report.client)) {
+            self.service.observe_clock(ClockReading::Report {
+                replica: report.client,
+                clock: self.reported_clock(report.timestamp),
+                executed: SequenceNumber(u64::from_le_bytes(number)),
+                epoch: self.configuration().epoch(),
+                max_faulty: self.genesis.max_faulty(),
+            });
+        }
         let clock = self.certified_clock();
         if clock > 0 {
             self.service.advance_clock(clock, self.time);

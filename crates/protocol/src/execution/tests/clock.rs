@@ -2,7 +2,7 @@
 
 use super::fixture::{client, domain, entry, genesis, key};
 use crate::execution::{Executor, Ordered};
-use crate::service::{Context, RestoreError, Service, Snapshot};
+use crate::service::{ClockReading, Context, RestoreError, Service, Snapshot};
 use pbft_message::*;
 use std::sync::Arc;
 
@@ -43,7 +43,7 @@ fn replica(id: u64) -> ClientId {
     ClientId(key(2 * id).public())
 }
 
-fn submit(executor: &mut Executor<Clocks>, key_number: u64, timestamp: u64, operation: &[u8]) -> Outcome {
+fn submit(executor: &mut Executor<impl Service>, key_number: u64, timestamp: u64, operation: &[u8]) -> Outcome {
     let (genesis, key) = (executor.configuration().genesis().clone(), key(key_number));
     let request = Request { client: ClientId(key.public()), timestamp: Timestamp(timestamp), operations: Blobs::new(&[operation]) };
     let signed = sign_request(request, &domain(&genesis), &key);
@@ -80,4 +80,68 @@ fn r25_a_replica_is_not_a_client() {
     let unknown = MembershipResult::Refused(MembershipError::Unknown(replica(1)));
     assert_eq!(revoked, Outcome::Executed(Blobs::new(&[unknown.encode()])));
     assert!(executor.authorised().contains_key(&client(4)));
+}
+
+/// Records the reports that it observes, and corrects its clock if the flag is set.
+struct Observer(bool, Vec<ClockReading>);
+
+impl Service for Observer {
+    fn execute(&mut self, _context: &Context, _operation: &[u8]) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn uses_clock(&self) -> bool {
+        true
+    }
+
+    fn corrects_clock(&self) -> bool {
+        self.0
+    }
+
+    fn observe_clock(&mut self, reading: ClockReading) {
+        self.1.push(reading);
+    }
+
+    fn snapshot(&self) -> Arc<dyn Snapshot> {
+        Arc::new(Vec::new())
+    }
+
+    fn restore(&mut self, _chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
+        Ok(())
+    }
+}
+
+fn report(executor: &mut Executor<Observer>, id: u64, clock: u64) {
+    let Request { timestamp, operations, .. } = executor.clock_report(replica(id), clock);
+    submit(executor, 2 * id, timestamp.0, operations.each().next().unwrap());
+}
+
+#[test]
+fn r25_the_service_sees_each_proposed_time_and_how_far_each_reporter_had_executed() {
+    let mut executor = Executor::new(Arc::new(genesis()), Observer(true, vec![]));
+    submit(&mut executor, 0, 5, b"clock");
+    report(&mut executor, 1, 7);
+    let proposal = |number| ClockReading::Proposal { sequence: SequenceNumber(number), clock: 0, agreed: number };
+    let report =
+        ClockReading::Report { replica: replica(1), clock: 7, executed: SequenceNumber(1), epoch: Epoch(0), max_faulty: 1 };
+    assert_eq!(executor.into_service().1, [proposal(1), proposal(2), report]);
+}
+
+#[test]
+fn r25_a_corrected_clock_is_reported_even_if_the_wrong_one_has_filled_the_window() {
+    let certified = [false, true].map(|corrects_clock| {
+        let mut executor = Executor::new(Arc::new(genesis()), Observer(corrects_clock, vec![]));
+        let window = genesis().parameters.requests_in_flight as u64;
+        for clock in (9000..9000 + window).chain([100, 101]) {
+            (0..2).for_each(|id| report(&mut executor, id, clock));
+        }
+        executor.certified_clock()
+    });
+    assert!(certified[0] >= 9000 && certified[1] == 101, "{certified:?}");
+}
+
+#[test]
+fn r26_an_operator_may_not_ask_for_the_services_data() {
+    let executor = executor(None);
+    assert_eq!([4, 1].map(|number| executor.may_query(entry(number).transport_key, b"events")), [false, true]);
 }

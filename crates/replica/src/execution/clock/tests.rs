@@ -70,3 +70,9 @@ fn r25_a_clock_that_was_far_ahead_reports_once_and_then_corrects_itself() {
     let steps = [(0.0, 9000, true), (5.0, 9005, true), (6.0, 56, true), (7.0, 57, true), (50.0, 100, true)];
     assert_eq!(reports(steps), [true, false, true, false, true]);
 }
+
+#[test]
+fn r25_a_clock_that_is_set_back_is_reported_once_although_no_deadline_is_due() {
+    let steps = [(0.0, 90, true), (1.0, 91, true), (2.0, 20, true), (3.0, 21, true)];
+    assert_eq!(reports(steps), [false, false, true, false]);
+}

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[non_exhaustive]
 pub enum StoreError {
     /// The cluster runs version 1 of the store.
-    #[error("this cluster's store has no history, leases or watches yet: its operators can run `pbft change version --service 2`")]
+    #[error("this cluster's store has no history, leases or watches yet: its operators can run `pbft change version --service 3`")]
     Unsupported,
     /// The nested transactions do not form a tree.
     #[error("each nested transaction must be used once, by an earlier one")]
@@ -54,7 +54,7 @@ pub enum StoreError {
     /// The result does not fit into the remainder of the request's `max_result_bytes`.
     #[error("the result is too large: ask for fewer entries, or read the range outside a transaction")]
     ResultTooLarge,
-    /// Earlier commands have used up the work budget of the batch. A retry may succeed.
+    /// The command is costly, and other costly ones have just run. A retry may succeed.
     #[error("other large commands keep the store busy: try again")]
     Busy,
     /// A limit of the store was exceeded.

@@ -12,6 +12,8 @@ pub enum Query {
     Events(Cursor),
     /// Asks for the store's `Option<Usage>`, which is `None` in version 1.
     Usage,
+    /// Asks for the agreed time of the last batch that the replica has executed since its start, or 0, as a `u64`.
+    AgreedTime,
 }
 
 /// A position in the stream of events.

@@ -1,16 +1,19 @@
 //! Evaluates the actions of a command against a read-only state, and collects their results and changes.
 
+mod outcome;
 mod plan;
 mod range;
 mod scan;
 
-pub(super) use scan::Work;
+pub(super) use outcome::Outcome;
 
 use super::changes::Change;
 use super::entries::StoredEntry;
-use super::leases::MAX_LEASE_KEYS;
+use super::leases::LeaseSize;
 use super::state::State;
-use super::{Action, ActionResult, Entry, KeyRange, LeaseId, Put, StoreError, Transaction};
+use super::work::{Task, Work};
+use super::{Action, ActionResult, Entry, KeyRange, LeaseId, Put, Range, StoreError, Transaction};
+use pbft_message::Blob;
 use plan::{Planned, plan};
 use scan::{Pending, View};
 use std::collections::BTreeMap;
@@ -18,30 +21,36 @@ use std::sync::Arc;
 
 /// An upper bound on the encoded size of an action's result without its entries.
 const ACTION_RESULT_BYTES: usize = 32;
-/// The work of deleting a key, beyond finding it.
-pub(super) const DELETE_WORK: u64 = 96;
-/// Copying this many bytes is a unit of work.
-const BYTES_PER_WORK: usize = 16;
 
 /// A command under evaluation. If it fails, it is dropped and the store is unchanged.
 pub(super) struct Evaluation<'a> {
     state: &'a State,
     work: &'a Work,
+    /// Whether later actions must see the changes, which `pending` then holds by key.
+    is_transaction: bool,
     pending: Pending,
     /// The changes in the order in which they were made, which is the order of their events.
     changes: Vec<Change>,
-    /// The number of keys that the command attaches to each lease.
-    attached: BTreeMap<LeaseId, usize>,
+    /// The size of each lease to which the command attaches keys, with those keys.
+    attached: BTreeMap<LeaseId, LeaseSize>,
     /// The unused part of the result size limit.
     remaining: usize,
 }
 
 /// The results of a command's actions, and the changes to commit.
-pub(super) type Evaluated = Result<(Vec<ActionResult>, Vec<Change>), StoreError>;
+pub(super) type Evaluated = Result<(Vec<Outcome>, Vec<Change>), StoreError>;
 
 impl<'a> Evaluation<'a> {
     pub const fn new(state: &'a State, work: &'a Work, remaining: usize) -> Self {
-        Self { state, work, pending: Pending::new(), changes: Vec::new(), attached: BTreeMap::new(), remaining }
+        Self {
+            state,
+            work,
+            is_transaction: false,
+            pending: Pending::new(),
+            changes: Vec::new(),
+            attached: BTreeMap::new(),
+            remaining,
+        }
     }
 
     pub fn action(mut self, action: &Action) -> Evaluated {
@@ -53,6 +62,7 @@ impl<'a> Evaluation<'a> {
     }
 
     pub fn transaction(mut self, all: &[Transaction]) -> Evaluated {
+        self.is_transaction = true;
         let planned = plan(self.view(), all);
         self.check_work()?;
         self.check_plan(&planned)?;
@@ -62,10 +72,10 @@ impl<'a> Evaluation<'a> {
                 Planned::Action(action) => self.run(action)?,
                 Planned::Transaction { succeeded, actions } => {
                     self.reserve(ACTION_RESULT_BYTES)?;
-                    ActionResult::Transaction { succeeded, actions }
+                    Outcome::new(ActionResult::Transaction { succeeded, actions }, Vec::new())
                 }
             });
-            if matches!(results.last(), Some(ActionResult::Range(range)) if range.is_partial) {
+            if results.last().is_some_and(Outcome::is_partial) {
                 return Err(StoreError::ResultTooLarge);
             }
         }
@@ -76,8 +86,9 @@ impl<'a> Evaluation<'a> {
     fn check_plan(&self, planned: &[Planned<'_>]) -> Result<(), StoreError> {
         for step in planned {
             let Planned::Action(Action::Put(put)) = step else { continue };
-            if (put.value.is_none() || put.lease.is_none()) && self.state.entries.get(&put.key).is_none() {
-                return Err(StoreError::KeyNotFound);
+            if put.value.is_none() || put.lease.is_none() {
+                self.afford(Task::Find(put.key.len()))?;
+                self.state.entries.get(&put.key).ok_or(StoreError::KeyNotFound)?;
             }
             self.check_lease(put)?;
         }
@@ -93,7 +104,11 @@ impl<'a> Evaluation<'a> {
     }
 
     fn check_work(&self) -> Result<(), StoreError> {
-        if self.work.add(0) { Ok(()) } else { Err(StoreError::Busy) }
+        if self.work.is_exceeded() { Err(StoreError::Busy) } else { Ok(()) }
+    }
+
+    fn afford(&self, task: Task) -> Result<(), StoreError> {
+        self.work.afford(task).then_some(()).ok_or(StoreError::Busy)
     }
 
     const fn view(&self) -> View<'_> {
@@ -109,78 +124,84 @@ impl<'a> Evaluation<'a> {
         Ok(())
     }
 
-    fn run(&mut self, action: &Action) -> Result<ActionResult, StoreError> {
+    fn run(&mut self, action: &Action) -> Result<Outcome, StoreError> {
         self.reserve(ACTION_RESULT_BYTES)?;
         let before = self.remaining;
-        let result = match action {
+        let outcome = match action {
             Action::Put(put) => self.put(put),
             Action::Delete { keys, previous } => self.delete(keys, *previous),
-            Action::Range(range) => {
-                let mut remaining = before;
-                let mut result = range::read(self.view(), range, &mut remaining);
-                (self.remaining, result.revision) = (remaining, self.revision());
-                // A client that pages would never advance.
-                let is_stuck = result.is_partial && result.entries.is_empty();
-                if is_stuck { Err(StoreError::ResultTooLarge) } else { Ok(ActionResult::Range(result)) }
-            }
+            Action::Range(range) => self.read(range),
             Action::Nested(_) => Err(StoreError::Malformed),
         };
-        self.work.add((before.saturating_sub(self.remaining) / BYTES_PER_WORK) as u64);
-        self.check_work().and(result)
+        self.afford(Task::Return(before.saturating_sub(self.remaining))).and(outcome)
     }
 
-    /// Copies an entry into the result.
-    fn report(&mut self, entry: &StoredEntry) -> Result<Entry, StoreError> {
+    fn read(&mut self, range: &Range) -> Result<Outcome, StoreError> {
+        let mut remaining = self.remaining;
+        let (mut result, entries) = range::read(self.view(), range, &mut remaining);
+        (self.remaining, result.revision) = (remaining, self.revision());
+        // A client that pages would never advance.
+        if result.is_partial && entries.is_empty() {
+            return Err(StoreError::ResultTooLarge);
+        }
+        Ok(Outcome { result: ActionResult::Range(result), entries, keys_only: range.keys_only })
+    }
+
+    /// Reserves the space for an entry in the result.
+    fn report(&mut self, entry: &StoredEntry) -> Result<StoredEntry, StoreError> {
         self.reserve(entry.encoding().len())?;
-        Ok(range::copy(entry, false))
+        Ok(entry.clone())
     }
 
     fn change(&mut self, key: Arc<[u8]>, entry: Option<StoredEntry>) -> Result<(), StoreError> {
-        if self.pending.insert(key.clone(), entry.clone()).is_some() {
+        if self.is_transaction && self.pending.insert(key.clone(), entry.clone()).is_some() {
             return Err(StoreError::DuplicateKey);
         }
         self.changes.push(Change { key, entry });
         Ok(())
     }
 
-    fn put(&mut self, put: &Put) -> Result<ActionResult, StoreError> {
+    fn put(&mut self, put: &Put) -> Result<Outcome, StoreError> {
+        self.afford(Task::Put(put.key.len()))?;
         self.check_lease(put)?;
         let stored = self.state.entries.get(&put.key);
         let old = stored.map(StoredEntry::view);
-        let value = put.value.clone().or_else(|| Some(old?.value.into())).ok_or(StoreError::KeyNotFound)?;
         let lease = put.lease.or_else(|| Some(old?.lease)).ok_or(StoreError::KeyNotFound)?;
-        if put.value.is_none() {
-            // The request did not pay for these bytes.
-            self.work.add((value.len() / BYTES_PER_WORK) as u64);
-        }
+        let value = put.value.clone().or_else(|| Some(self.keep_value(old?.value))).ok_or(StoreError::KeyNotFound)?;
         if lease != 0 && old.is_none_or(|old| old.lease != lease) {
-            self.attach(lease)?;
+            self.attach(lease, &put.key)?;
         }
         let revision = self.state.revision.saturating_add(1);
         let (create_revision, version) = old.map_or((revision, 1), |old| (old.create_revision, old.version.saturating_add(1)));
         let entry = Entry { key: put.key.clone(), value, create_revision, mod_revision: revision, version, lease };
         self.change(Arc::from(&*put.key), Some(StoredEntry::new(&entry)))?;
         let previous = stored.filter(|_| put.previous).map(|stored| self.report(stored)).transpose()?;
-        Ok(ActionResult::Put { revision, previous })
+        Ok(Outcome::new(ActionResult::Put { revision, previous: None }, previous.into_iter().collect()))
     }
 
-    fn attach(&mut self, lease: LeaseId) -> Result<(), StoreError> {
-        let attached = self.attached.entry(lease).or_default();
-        *attached = attached.saturating_add(1);
-        let fits = self.state.leases.key_count(lease).saturating_add(*attached) <= MAX_LEASE_KEYS;
-        if fits { Ok(()) } else { Err(StoreError::too_large("the number of keys of one lease", MAX_LEASE_KEYS)) }
+    /// Copies the value that a put keeps, unless that exceeds the limit on work and so dooms the command. The rest of the put goes
+    /// on, because version 2 charges it too.
+    fn keep_value(&self, value: &[u8]) -> Blob {
+        if self.work.afford(Task::Rewrite(value.len())) { value.into() } else { Blob::default() }
     }
 
-    fn delete(&mut self, keys: &KeyRange, with_previous: bool) -> Result<ActionResult, StoreError> {
+    fn attach(&mut self, lease: LeaseId, key: &[u8]) -> Result<(), StoreError> {
+        let size = self.attached.entry(lease).or_insert_with(|| self.state.leases.size(lease));
+        size.add(key);
+        self.state.check_lease_size(*size)
+    }
+
+    fn delete(&mut self, keys: &KeyRange, with_previous: bool) -> Result<Outcome, StoreError> {
         let view = self.view();
-        let found = view.scan(keys, 0).take_while(|_| view.work.add(DELETE_WORK)).filter_map(|found| view.entry(found));
-        let found: Vec<StoredEntry> = found.cloned().collect();
+        let affordable = view.scan(keys, 0).take_while(|found| view.work.afford(Task::Delete(found.key_length())));
+        let found: Vec<StoredEntry> = affordable.filter_map(|found| view.entry(found)).cloned().collect();
         self.check_work()?;
         let mut previous = Vec::new();
         for entry in &found {
             self.change(entry.key().into(), None)?;
             previous.extend(with_previous.then(|| self.report(entry)).transpose()?);
         }
-        Ok(ActionResult::Delete { revision: self.revision(), deleted: found.len() as u64, previous })
+        let result = ActionResult::Delete { revision: self.revision(), deleted: found.len() as u64, previous: Vec::new() };
+        Ok(Outcome::new(result, previous))
     }
 }

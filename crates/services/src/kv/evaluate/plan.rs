@@ -2,6 +2,7 @@
 
 use super::scan::View;
 use crate::kv::entries::EntryView;
+use crate::kv::work::Task;
 use crate::kv::{Action, Condition, Operand, Transaction};
 
 /// One result of a command, before it is computed.
@@ -33,8 +34,8 @@ fn holds(view: View<'_>, condition: &Condition) -> bool {
     if entries.peek().is_none() {
         return !matches!(condition.operand, Operand::Value(_)) && holds_for(EntryView::default(), condition);
     }
-    let compared_bytes = if let Operand::Value(value) = &condition.operand { value.len() as u64 } else { 0 };
-    entries.all(|entry| view.work.add(compared_bytes / 256) && holds_for(entry.view(), condition))
+    let compared_bytes = if let Operand::Value(value) = &condition.operand { value.len() } else { 0 };
+    entries.all(|entry| view.work.afford(Task::Compare(compared_bytes)) && holds_for(entry.view(), condition))
 }
 
 fn holds_for(entry: EntryView<'_>, condition: &Condition) -> bool {

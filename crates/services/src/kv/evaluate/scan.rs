@@ -1,49 +1,34 @@
-//! Iterates over a range of keys, at an earlier revision or with pending changes, within a budget of work.
+//! Iterates over a range of keys, at an earlier revision or with pending changes, within a limit of work.
 
+use crate::kv::bounds::Bounds;
 use crate::kv::entries::StoredEntry;
 use crate::kv::state::State;
+use crate::kv::work::{Task, Work};
 use crate::kv::{KeyRange, RangeEnd};
-use std::cell::Cell;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::iter::{empty, from_fn};
-use std::ops::Bound;
 use std::sync::Arc;
-
-/// The work of finding an entry. A unit of work is one step in the index of keys.
-const LOOKUP_WORK: u64 = 32;
 
 /// The uncommitted changes of a command; `None` is a deletion.
 pub(super) type Pending = BTreeMap<Arc<[u8]>, Option<StoredEntry>>;
 
-/// The work that a command has done, and its limit. Scans end early once it is exceeded, so check it after each.
-#[derive(Debug)]
-pub(in crate::kv) struct Work {
-    done: Cell<u64>,
-    limit: u64,
-}
-
-impl Work {
-    pub const fn new(limit: u64) -> Self {
-        Self { done: Cell::new(0), limit }
-    }
-
-    /// Returns whether the work is still within the limit.
-    pub fn add(&self, units: u64) -> bool {
-        self.done.set(self.done().saturating_add(units));
-        self.done() <= self.limit
-    }
-
-    pub const fn done(&self) -> u64 {
-        self.done.get()
-    }
-}
-
-/// A key that a scan found. Its entry is looked up only on demand, which makes counting cheap.
+/// An entry that a scan found. Reading it is charged separately, which makes counting cheap.
 #[derive(Clone, Copy)]
-pub(super) enum Found<'a> {
-    Key(&'a [u8]),
-    Entry(&'a StoredEntry),
+pub(super) struct Found<'a> {
+    entry: &'a StoredEntry,
+    /// Whether finding the entry has paid for reading it.
+    is_paid: bool,
+}
+
+impl<'a> Found<'a> {
+    const fn paid(entry: &'a StoredEntry) -> Self {
+        Self { entry, is_paid: true }
+    }
+
+    pub fn key_length(self) -> usize {
+        self.entry.key().len()
+    }
 }
 
 /// The store as one action sees it.
@@ -58,51 +43,59 @@ type Overrides<'a> = Box<dyn Iterator<Item = (&'a [u8], Option<&'a StoredEntry>)
 
 impl<'a> View<'a> {
     pub fn entry(self, found: Found<'a>) -> Option<&'a StoredEntry> {
-        match found {
-            Found::Key(key) => self.work.add(LOOKUP_WORK).then(|| self.state.entries.get(key)).flatten(),
-            Found::Entry(entry) => Some(entry),
-        }
+        (found.is_paid || self.work.afford(Task::Read)).then_some(found.entry)
     }
 
     /// The keys of a range in ascending order, at a readable `revision`; 0 includes the pending changes.
     pub fn scan(self, keys: &'a KeyRange, revision: u64) -> Box<dyn Iterator<Item = Found<'a>> + 'a> {
         let Self { state, pending, work } = self;
+        let end_length = if let RangeEnd::Before(end) = &keys.end { end.len() } else { 0 };
+        if !work.afford(Task::Find(keys.start.len().saturating_add(end_length))) {
+            return Box::new(empty());
+        }
         if keys.end == RangeEnd::Start {
             let changed = if revision == 0 {
                 pending.get(&*keys.start).map(Option::as_ref)
             } else {
                 state.history.overwritten(&keys.start, revision)
             };
-            return Box::new(changed.unwrap_or_else(|| state.entries.get(&keys.start)).map(Found::Entry).into_iter());
+            return Box::new(changed.unwrap_or_else(|| state.entries.get(&keys.start)).map(Found::paid).into_iter());
         }
-        let is_inside = move |key: &[u8]| keys.end.includes(&keys.start, key) && work.add(1);
+        let bounds = Bounds::new(&keys.start, &keys.end);
         let overrides: Overrides<'a> = if revision == 0 {
-            let changed = pending.range::<[u8], _>((Bound::Included(&*keys.start), Bound::Unbounded));
-            Box::new(changed.map(|(key, entry)| (&**key, entry.as_ref())).take_while(move |(key, _)| is_inside(key)))
+            let changed = pending.range::<[u8], _>(bounds.as_range());
+            Box::new(changed.map(|(key, entry)| (&**key, entry.as_ref())).take_while(|_| work.afford(Task::Step)))
         } else if revision < state.revision {
-            let changed = state.history.keys_from(&keys.start, revision).take_while(move |(key, _)| is_inside(key) && work.add(4));
-            Box::new(changed.filter_map(|(key, entry)| Some((key, entry?))))
+            let changed = state.history.range(&bounds, revision);
+            let affordable = changed.take_while(|_| work.afford(Task::Step) && work.afford(Task::Resolve));
+            Box::new(affordable.filter_map(|(key, entry)| Some((key, entry?))))
         } else {
             Box::new(empty())
         };
-        Box::new(merge(state.entries.keys_from(&keys.start).take_while(move |key| is_inside(key)), overrides))
+        Box::new(merge(state.entries.range(&bounds).take_while(|_| work.afford(Task::Step)), overrides, work))
     }
 }
 
-/// Merges the current keys with the entries that replace or hide them.
-fn merge<'a>(current: impl Iterator<Item = &'a [u8]>, overrides: Overrides<'a>) -> impl Iterator<Item = Found<'a>> {
+/// Merges the current entries with those that replace or hide them.
+fn merge<'a>(
+    current: impl Iterator<Item = &'a StoredEntry>,
+    overrides: Overrides<'a>,
+    work: &'a Work,
+) -> impl Iterator<Item = Found<'a>> {
     let (mut current, mut overrides) = (current.peekable(), overrides.peekable());
     let next = move || {
         let order = match (current.peek(), overrides.peek()) {
-            (Some(key), Some((changed, _))) => key.cmp(changed),
+            (Some(entry), Some((changed, _))) => {
+                work.afford(Task::CompareKeys(entry.key().len().min(changed.len()))).then(|| entry.key().cmp(changed))?
+            }
             (Some(_), None) => Ordering::Less,
             (None, _) => Ordering::Greater,
         };
         if order.is_lt() {
-            return current.next().map(|key| Some(Found::Key(key)));
+            return current.next().map(|entry| Some(Found { entry, is_paid: false }));
         }
         current.next_if(|_| order.is_eq());
-        overrides.next().map(|(_, entry)| entry.map(Found::Entry))
+        overrides.next().map(|(_, entry)| entry.map(Found::paid))
     };
     from_fn(next).flatten()
 }

@@ -4,16 +4,19 @@ mod segment;
 
 pub(super) use segment::{Record, Segment};
 
+use super::bounds::Bounds;
 use super::entries::StoredEntry;
 use serde::{Deserialize, Serialize};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::Bound;
 use std::sync::Arc;
 
 /// The number of chunks that hold segments. Segment n is in slot n modulo this.
 pub(super) const HISTORY_CHUNKS: u32 = 768;
 /// A segment of this size takes no more records. The largest budget then needs fewer than [`HISTORY_CHUNKS`] segments.
 const SEGMENT_BYTES: u64 = 384 << 10;
+/// Records are dropped in bulk if there are more of them than keys in the index divided by this.
+const BULK_DIVISOR: u64 = 8;
 
 /// The history's budget in bytes under a quota.
 pub(super) fn budget(quota: u64) -> u64 {
@@ -137,14 +140,23 @@ impl History {
         (self.log.position_of(revision).saturating_add(index)..self.log.end()).map_while(|position| self.log.record(position))
     }
 
+    /// The number of records below `revision`.
+    pub fn count_below(&self, revision: u64) -> u64 {
+        self.log.position_of(revision).saturating_sub(self.log.segments.front().map_or(0, |segment| segment.first))
+    }
+
     /// The key's entry at `revision`, if it has changed since. The inner `None` means that the key was absent.
     pub fn overwritten(&self, key: &[u8], revision: u64) -> Option<Option<&StoredEntry>> {
         self.first_after(self.index.get(key)?, revision)
     }
 
-    /// [`overwritten`](Self::overwritten) for each key from `start` on that has records.
-    pub fn keys_from(&self, start: &[u8], revision: u64) -> impl Iterator<Item = (&[u8], Option<Option<&StoredEntry>>)> {
-        let keys = self.index.range::<[u8], _>((Bound::Included(start), Bound::Unbounded));
+    /// [`overwritten`](Self::overwritten) for each key of a range that has records.
+    pub fn range<'a>(
+        &'a self,
+        bounds: &Bounds<'_>,
+        revision: u64,
+    ) -> impl Iterator<Item = (&'a [u8], Option<Option<&'a StoredEntry>>)> + use<'a> {
+        let keys = self.index.range::<[u8], _>(bounds.as_range());
         keys.map(move |(key, versions)| (&**key, self.first_after(versions, revision)))
     }
 
@@ -178,36 +190,70 @@ impl History {
     /// Discards the oldest revisions until the history fits. The `current` one first gives up only the entries that it replaced, so
     /// that a large deletion does not end the watches of all other keys.
     pub fn shrink(&mut self, budget: u64, current: u64) {
-        while self.bytes > budget || self.log.segments.len() > HISTORY_CHUNKS as usize {
+        while !fits(self.bytes, self.log.segments.len(), budget) {
             let Some(oldest) = self.records_from(0, 0).next().map(|record| record.revision) else { return };
             if oldest == current && self.log.extent.compacted < current {
                 self.compact(current);
             } else {
-                self.discard_through(oldest);
+                self.discard_through(self.last_excess_revision(oldest, budget, current));
             }
         }
     }
 
+    /// The revision through which to discard so that the rest fits: at least `oldest`, and otherwise below `current`.
+    fn last_excess_revision(&self, oldest: u64, budget: u64, current: u64) -> u64 {
+        let (mut last, mut bytes) = (oldest, self.bytes);
+        for (segment, segments_left) in self.log.segments.iter().zip((1..=self.log.segments.len()).rev()) {
+            for record in &segment.records {
+                if record.revision > last && (record.revision == current || fits(bytes, segments_left, budget)) {
+                    return last;
+                }
+                (last, bytes) = (record.revision, bytes.saturating_sub(record.size()));
+            }
+        }
+        last
+    }
+
     fn drop_below(&mut self, revision: u64) {
         self.log.extent.oldest_event = self.log.extent.oldest_event.max(revision);
-        let is_below = |segment: &&mut Arc<Segment>| segment.records.front().is_some_and(|first| first.revision < revision);
-        loop {
-            let slot = self.log.slot(0);
-            let Some(segment) = self.log.segments.front_mut().filter(is_below).map(Arc::make_mut) else { return };
-            self.changed.insert(slot);
-            while let Some(record) = segment.records.pop_front_if(|record| record.revision < revision) {
-                segment.first = segment.first.saturating_add(1);
-                segment.bytes = segment.bytes.saturating_sub(record.size());
-                self.bytes = self.bytes.saturating_sub(record.size());
-                let versions = self.index.get_mut(&record.key);
-                if versions.is_some_and(|versions| versions.pop_front().is_some() && versions.is_empty()) {
-                    self.index.remove(&record.key);
-                }
-            }
-            if segment.records.is_empty() {
-                self.log.segments.pop_front();
-                self.log.extent.first_segment = self.log.extent.first_segment.saturating_add(1);
+        // One pass over the index compares no keys, so it is quicker than a search for each of many records.
+        let is_bulk = self.count_below(revision).saturating_mul(BULK_DIVISOR) > self.index.len() as u64;
+        if is_bulk {
+            self.index.retain(|_, versions| {
+                versions.drain(..versions.partition_point(|(changed, _)| *changed < revision));
+                !versions.is_empty()
+            });
+        }
+        while let Some(record) = self.pop_below(revision) {
+            if !is_bulk
+                && let Entry::Occupied(mut versions) = self.index.entry(record.key)
+                && versions.get_mut().pop_front().is_some()
+                && versions.get().is_empty()
+            {
+                versions.remove();
             }
         }
     }
+
+    /// Takes the oldest record from the log, but not from the index, if it is below `revision`.
+    fn pop_below(&mut self, revision: u64) -> Option<Record> {
+        let slot = self.log.slot(0);
+        let is_below = |segment: &&mut Arc<Segment>| segment.records.front().is_some_and(|first| first.revision < revision);
+        let segment = self.log.segments.front_mut().filter(is_below).map(Arc::make_mut)?;
+        let record = segment.records.pop_front()?;
+        segment.first = segment.first.saturating_add(1);
+        segment.bytes = segment.bytes.saturating_sub(record.size());
+        self.bytes = self.bytes.saturating_sub(record.size());
+        self.changed.insert(slot);
+        if segment.records.is_empty() {
+            self.log.segments.pop_front();
+            self.log.extent.first_segment = self.log.extent.first_segment.saturating_add(1);
+        }
+        Some(record)
+    }
+}
+
+/// Whether a history of this size is within its budget and its chunks.
+const fn fits(bytes: u64, segments: usize, budget: u64) -> bool {
+    bytes <= budget && segments <= HISTORY_CHUNKS as usize
 }

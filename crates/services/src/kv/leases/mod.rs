@@ -1,14 +1,18 @@
 //! Granting, renewing and expiring leases (R25).
 //!
 //! A faulty primary controls the agreed time within wide limits. A deadline is therefore counted from the latest of the agreed
-//! time, the certified clock and the renewer's own clock, and only the certified clock can reach it.
+//! time, the certified clock and the renewer's own clock, and only the certified clock can reach it. From version 3 on, the
+//! primary's clock takes the place of the agreed time, which never goes back, and `correction` repairs deadlines that wrong clocks set.
 
+mod correction;
 mod table;
 
-pub(super) use table::{LEASE_CHUNKS, LeaseBuckets, Leases};
+pub(super) use correction::ClockCorrection;
+pub(super) use table::{LEASE_CHUNKS, LeaseBuckets, LeaseSize, Leases};
 
 use super::changes::Change;
 use super::state::{LEASE_BYTES, State};
+use super::work::{MAX_WORK, price};
 use super::{LeaseId, LeaseInfo, StoreError};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
@@ -20,14 +24,14 @@ const MAX_TTL: u64 = 9_000_000_000;
 /// The most leases. A list of all then fits into a result of the default size.
 const MAX_LEASES: usize = 250_000;
 /// The most keys of one lease, which bounds the work of its expiry.
-pub(super) const MAX_LEASE_KEYS: usize = 100_000;
+const MAX_LEASE_KEYS: usize = 100_000;
 /// The furthest that a sender's clock may be ahead, in microseconds. A wrong clock then prolongs a lease by at most this.
 const MAX_CLOCK_LEAD: u64 = 30 * SECOND;
 /// A lease that is found this long after its deadline, in microseconds, fell due during an outage.
 const OVERDUE: u64 = SECOND;
 /// The longest grace after an outage, in seconds.
 const MAX_GRACE: u64 = 60;
-/// One clock report stops expiring leases after this many leases and keys.
+/// In version 2, one clock report stops expiring leases after this many leases and keys.
 const MAX_EXPIRED_PER_REPORT: usize = 5000;
 
 /// The part of the state's header that concerns leases.
@@ -73,6 +77,7 @@ impl State {
             self.clock.doubted.get_or_insert(self.clock.certified);
             return Err(StoreError::ClockAhead);
         }
+        self.note_renewal(sent);
         Ok(now.max(sent))
     }
 
@@ -103,8 +108,20 @@ impl State {
     }
 
     fn end_lease(&mut self, id: LeaseId) {
-        self.commit(self.leases.keys(id).map(|key| Change { key: key.clone(), entry: None }).collect());
-        self.leases.remove(id);
+        let keys = self.leases.remove(id);
+        self.commit(keys.map(|key| Change { key, entry: None }).collect());
+    }
+
+    /// Checks that a lease may grow to this size. Its expiry cannot be refused, so the work of that is limited in advance.
+    pub(super) fn check_lease_size(&self, size: LeaseSize) -> Result<(), StoreError> {
+        if size.keys > MAX_LEASE_KEYS {
+            return Err(StoreError::too_large("the number of keys of one lease", MAX_LEASE_KEYS));
+        }
+        if self.version_3.is_some() && price(size.ending()) >= MAX_WORK {
+            let limit = "the lease has too many or too long keys: use more leases. The work of deleting them".to_owned();
+            return Err(StoreError::TooLarge { limit, maximum: MAX_WORK });
+        }
+        Ok(())
     }
 
     /// Describes a lease, without its keys.
@@ -115,7 +132,11 @@ impl State {
     }
 
     pub(super) fn next_deadline(&self) -> Option<u64> {
-        if self.clock.doubted.is_some() { Some(0) } else { self.leases.earliest().map(|(_, lease)| lease.deadline) }
+        if self.clock.doubted.is_some() || self.is_surveying() {
+            Some(0)
+        } else {
+            self.leases.earliest().map(|(_, lease)| lease.deadline)
+        }
     }
 
     /// Expires the leases that are due at the certified `clock`, each in its own revision.
@@ -123,11 +144,18 @@ impl State {
         // A smaller step could be a faulty replica's doing alone.
         self.clock.doubted.take_if(|doubted| doubted.abs_diff(clock) > SECOND);
         self.clock.certified = clock;
-        let (now, mut work) = (clock.max(time), 0_usize);
-        while work < MAX_EXPIRED_PER_REPORT
-            && let Some((id, lease)) = self.leases.earliest().filter(|(_, lease)| lease.deadline <= clock)
-        {
-            work = work.saturating_add(self.leases.key_count(id)).saturating_add(1);
+        self.survey_if_ahead_of(clock);
+        let (now, mut expired) = (clock.max(time), 0_usize);
+        while let Some((id, lease)) = self.leases.earliest().filter(|(_, lease)| lease.deadline <= clock) {
+            let size = self.leases.size(id);
+            let is_admitted = match &mut self.version_3 {
+                Some(version_3) => version_3.debts.admit_expiry(price(size.ending())),
+                None => expired < MAX_EXPIRED_PER_REPORT,
+            };
+            if !is_admitted {
+                return;
+            }
+            expired = expired.saturating_add(size.keys).saturating_add(1);
             if lease.had_grace || now <= lease.deadline.saturating_add(OVERDUE) {
                 self.end_lease(id);
             } else {

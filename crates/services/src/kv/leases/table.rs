@@ -1,6 +1,8 @@
 //! The leases, with indexes by deadline and of their keys.
 
+use super::{MAX_GRACE, SECOND};
 use crate::kv::LeaseId;
+use crate::kv::work::Task;
 use pbft_message::codec;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +21,38 @@ pub(in crate::kv) struct Lease {
     pub had_grace: bool,
 }
 
+impl Lease {
+    /// The time from which the deadline was counted, if the lease is so short that a grace gives it its whole time to live.
+    fn start_if_short(self) -> Option<u64> {
+        (self.ttl <= MAX_GRACE).then(|| self.deadline.saturating_sub(self.ttl.saturating_mul(SECOND)))
+    }
+}
+
+/// The number of a lease's keys, and their total length.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::kv) struct LeaseSize {
+    pub keys: usize,
+    pub key_bytes: usize,
+}
+
+impl LeaseSize {
+    pub const fn add(&mut self, key: &[u8]) {
+        (self.keys, self.key_bytes) = (self.keys.saturating_add(1), self.key_bytes.saturating_add(key.len()));
+    }
+
+    /// The work of ending a lease of this size.
+    pub const fn ending(self) -> Task {
+        Task::EndLease { keys: self.keys, key_bytes: self.key_bytes }
+    }
+}
+
+/// The keys of one lease.
+#[derive(Debug, Default)]
+struct Attached {
+    keys: BTreeSet<Arc<[u8]>>,
+    key_bytes: usize,
+}
+
 /// The part of the leases that is replicated state. A clone shares each bucket until it changes.
 #[derive(Clone, Debug, Default)]
 pub(in crate::kv) struct LeaseBuckets(BTreeMap<u32, Arc<BTreeMap<LeaseId, Lease>>>);
@@ -35,8 +69,10 @@ impl LeaseBuckets {
 pub(in crate::kv) struct Leases {
     buckets: LeaseBuckets,
     by_deadline: BTreeSet<(u64, LeaseId)>,
+    /// The short leases, by the time from which their deadlines were counted.
+    short_by_start: BTreeSet<(u64, LeaseId)>,
     /// The keys of each lease that has any.
-    keys: BTreeMap<LeaseId, BTreeSet<Arc<[u8]>>>,
+    attached: BTreeMap<LeaseId, Attached>,
     /// The buckets that changed since the last call of `changed_buckets`.
     changed: BTreeSet<u32>,
 }
@@ -87,16 +123,32 @@ impl Leases {
         Some((*id, self.get(*id)?))
     }
 
-    pub fn put(&mut self, id: LeaseId, lease: Lease) {
-        if let Some(replaced) = self.bucket_mut(id).insert(id, lease) {
-            self.by_deadline.remove(&(replaced.deadline, id));
-        }
-        self.by_deadline.insert((lease.deadline, id));
+    /// The short lease whose deadline was counted from the latest time, if that is after `time`.
+    pub fn short_started_after(&self, time: u64) -> Option<(LeaseId, Lease)> {
+        let (_, id) = self.short_by_start.last().filter(|(start, _)| *start > time)?;
+        Some((*id, self.get(*id)?))
     }
 
-    pub fn remove(&mut self, id: LeaseId) {
+    pub fn put(&mut self, id: LeaseId, lease: Lease) {
+        if let Some(replaced) = self.bucket_mut(id).insert(id, lease) {
+            self.remove_from_indexes(id, replaced);
+        }
+        self.by_deadline.insert((lease.deadline, id));
+        self.short_by_start.extend(lease.start_if_short().map(|start| (start, id)));
+    }
+
+    /// Removes a lease, and returns its keys in ascending order.
+    pub fn remove(&mut self, id: LeaseId) -> impl Iterator<Item = Arc<[u8]>> + use<> {
         if let Some(removed) = self.bucket_mut(id).remove(&id) {
-            self.by_deadline.remove(&(removed.deadline, id));
+            self.remove_from_indexes(id, removed);
+        }
+        self.attached.remove(&id).unwrap_or_default().keys.into_iter()
+    }
+
+    fn remove_from_indexes(&mut self, id: LeaseId, lease: Lease) {
+        self.by_deadline.remove(&(lease.deadline, id));
+        if let Some(start) = lease.start_if_short() {
+            self.short_by_start.remove(&(start, id));
         }
     }
 
@@ -107,11 +159,12 @@ impl Leases {
 
     /// A lease's keys, in ascending order.
     pub fn keys(&self, id: LeaseId) -> impl Iterator<Item = &Arc<[u8]>> {
-        self.keys.get(&id).into_iter().flatten()
+        self.attached.get(&id).into_iter().flat_map(|attached| &attached.keys)
     }
 
-    pub fn key_count(&self, id: LeaseId) -> usize {
-        self.keys.get(&id).map_or(0, BTreeSet::len)
+    pub fn size(&self, id: LeaseId) -> LeaseSize {
+        let size = |attached: &Attached| LeaseSize { keys: attached.keys.len(), key_bytes: attached.key_bytes };
+        self.attached.get(&id).map(size).unwrap_or_default()
     }
 
     /// Moves a key from one lease to another; 0 stands for none.
@@ -119,11 +172,18 @@ impl Leases {
         if from == to {
             return;
         }
-        if self.keys.get_mut(&from).is_some_and(|keys| keys.remove(key) && keys.is_empty()) {
-            self.keys.remove(&from);
+        if let Some(attached) = self.attached.get_mut(&from)
+            && attached.keys.remove(key)
+        {
+            attached.key_bytes = attached.key_bytes.saturating_sub(key.len());
+            if attached.keys.is_empty() {
+                self.attached.remove(&from);
+            }
         }
         if to != 0 {
-            self.keys.entry(to).or_default().insert(key.into());
+            let attached = self.attached.entry(to).or_default();
+            attached.keys.insert(key.into());
+            attached.key_bytes = attached.key_bytes.saturating_add(key.len());
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Runs the commands of version 2.
 
 use super::KeyValueStore;
-use super::work_budget::MAX_WORK;
-use crate::kv::evaluate::{DELETE_WORK, Evaluated, Evaluation, Work};
-use crate::kv::{Command, LeaseId, LeaseInfo, Response, ResponseBody, StoreError};
+use crate::kv::evaluate::{Evaluated, Evaluation, Outcome};
+use crate::kv::work::{Task, Work};
+use crate::kv::{Command, LeaseInfo, Response, ResponseBody, StoreError};
 use pbft_message::Blob;
 use pbft_protocol::service::Context;
 
@@ -15,21 +15,18 @@ impl KeyValueStore {
     pub(super) fn run_command(&mut self, context: &Context, command: &Command) -> Result<Response, StoreError> {
         command.check(&self.limits)?;
         let remaining = context.max_result_bytes.checked_sub(RESPONSE_BYTES).ok_or(StoreError::ResultTooLarge)?;
-        let limit = self.work.limit(context);
-        let work = Work::new(limit);
-        let body = self.dispatch(command, context.time, &work, remaining);
-        self.work.charge(context.client, work.done());
-        match body {
-            Err(StoreError::Busy) if limit == MAX_WORK => Err(StoreError::TooLarge {
-                limit: "the work of one command (1 per key counted, 33 per key read, 129 per key deleted)".to_owned(),
-                maximum: MAX_WORK,
-            }),
-            body => Ok(Response { revision: self.state.revision, body: body? }),
+        let time = self.batch_time(context.time);
+        let work = self.admit(context);
+        let body = self.dispatch(command, time, &work, remaining);
+        self.charge(context.client, &work);
+        match (body, work.whole_limit()) {
+            (Err(StoreError::Busy), Some((limit, maximum))) => Err(StoreError::TooLarge { limit: limit.to_owned(), maximum }),
+            (body, _) => Ok(Response { revision: self.state.revision, body: body? }),
         }
     }
 
     fn dispatch(&mut self, command: &Command, time: u64, work: &Work, remaining: usize) -> Result<ResponseBody, StoreError> {
-        let afford = |units: u64| if work.add(units) { Ok(()) } else { Err(StoreError::Busy) };
+        let afford = |task: Task| work.afford(task).then_some(()).ok_or(StoreError::Busy);
         let state = &mut self.state;
         match *command {
             Command::Action(ref action) => {
@@ -40,22 +37,35 @@ impl KeyValueStore {
                 let evaluated = Evaluation::new(state, work, remaining).transaction(all);
                 self.finish(evaluated)
             }
-            Command::Compact { revision } => state.compact(revision).map(|()| ResponseBody::Done),
+            Command::Compact { revision } => {
+                state.check_compactable(revision)?;
+                afford(Task::Compact(state.history.count_below(revision.saturating_add(1))))?;
+                state.history.compact(revision);
+                Ok(ResponseBody::Done)
+            }
             Command::Grant { id, ttl, sent } => state.grant(id, ttl, sent, time).map(ResponseBody::Lease),
             Command::Renew { id, sent } => state.renew(id, sent, time).map(ResponseBody::Lease),
             Command::Revoke { id } => {
-                afford(DELETE_WORK.saturating_mul(state.leases.key_count(id) as u64))?;
+                afford(state.leases.size(id).ending())?;
                 state.revoke(id).map(|()| ResponseBody::Done)
             }
             Command::TimeToLive { id, keys: false } => state.time_to_live(id, time).map(ResponseBody::Lease),
             Command::TimeToLive { id, keys: true } => {
-                afford(8_u64.saturating_mul(state.leases.key_count(id) as u64))?;
+                let size = state.leases.size(id);
+                afford(Task::List(size.keys))?;
                 let lease = state.time_to_live(id, time)?;
-                Ok(ResponseBody::Lease(LeaseInfo { keys: self.keys_of(id, remaining)?, ..lease }))
+                let bytes = size.keys.saturating_mul(8).saturating_add(size.key_bytes);
+                if bytes > remaining {
+                    return Err(StoreError::ResultTooLarge);
+                }
+                afford(Task::ReturnList(bytes))?;
+                Ok(ResponseBody::Lease(LeaseInfo { keys: state.leases.keys(id).map(|key| Blob::from(&**key)).collect(), ..lease }))
             }
             Command::Leases if state.leases.len().saturating_mul(8) > remaining => Err(StoreError::ResultTooLarge),
             Command::Leases => {
-                afford(8_u64.saturating_mul(state.leases.len() as u64)).map(|()| ResponseBody::Leases(state.leases.ids()))
+                afford(Task::List(state.leases.len()))?;
+                afford(Task::ReturnList(state.leases.len().saturating_mul(8)))?;
+                Ok(ResponseBody::Leases(state.leases.ids()))
             }
             Command::Status => Ok(ResponseBody::Status {
                 compacted: state.history.extent().compacted,
@@ -67,19 +77,12 @@ impl KeyValueStore {
     }
 
     fn finish(&mut self, evaluated: Evaluated) -> Result<ResponseBody, StoreError> {
-        let (results, changes) = evaluated?;
+        let (outcomes, changes) = evaluated?;
         self.state.check_quota(self.state.growth(&changes))?;
         if let Some((limit, maximum)) = self.exceeded_bucket_limit(&changes) {
             return Err(StoreError::TooLarge { limit: limit.to_owned(), maximum });
         }
         self.state.commit(changes);
-        Ok(ResponseBody::Actions(results))
-    }
-
-    fn keys_of(&self, id: LeaseId, max_bytes: usize) -> Result<Vec<Blob>, StoreError> {
-        if self.state.leases.keys(id).map(|key| key.len().saturating_add(8)).sum::<usize>() > max_bytes {
-            return Err(StoreError::ResultTooLarge);
-        }
-        Ok(self.state.leases.keys(id).map(|key| Blob::from(&**key)).collect())
+        Ok(ResponseBody::Actions(outcomes.into_iter().map(Outcome::into_result).collect()))
     }
 }

@@ -3,12 +3,13 @@
 use super::KeyValueStore;
 use super::commands::RESPONSE_BYTES;
 use crate::kv::draft::Draft;
-use crate::kv::evaluate::{Evaluation, Work};
-use crate::kv::{ActionResult, Command, KvResult, Operation, Response, ResponseBody, StepResult, StoreError};
+use crate::kv::evaluate::{Evaluation, Outcome};
+use crate::kv::work::Work;
+use crate::kv::{Command, KvResult, Operation, Response, ResponseBody, StepResult, StoreError};
 use pbft_message::{Blobs, codec};
 use pbft_protocol::service::Readout;
 
-/// The work of all commands in one read. Execution waits meanwhile, so larger reads are ordered and share a batch's budget.
+/// The work of all commands in one read. Execution waits meanwhile, so larger reads are ordered and charged to their client.
 const MAX_READ_WORK: u64 = 100_000;
 
 impl KeyValueStore {
@@ -17,7 +18,7 @@ impl KeyValueStore {
         let read = |operation: &[u8]| {
             let result = match self.command(operation) {
                 Some(command) => self.read_command(&command, &work, remaining)?,
-                None => self.read_operation(&Operation::decode(operation).ok()?, remaining)?,
+                None => self.read_operation(&Operation::decode(operation).ok()?, &work, remaining)?,
             };
             remaining = remaining.checked_sub(result.len())?;
             Some(result)
@@ -25,9 +26,9 @@ impl KeyValueStore {
         Readout { revision: self.state.revision, results: operations.each().map_while(read).collect() }
     }
 
-    fn read_operation(&self, operation: &Operation, remaining: usize) -> Option<Vec<u8>> {
+    fn read_operation(&self, operation: &Operation, work: &Work, remaining: usize) -> Option<Vec<u8>> {
         self.limits.check(operation).ok().filter(|()| operation.is_read())?;
-        let result = Draft::new(&self.state.entries, &self.limits, 0, remaining).run(operation).ok()?;
+        let result = Draft::new(&self.state.entries, &self.limits, work, 0, remaining).run(operation).ok()?;
         let steps = match &result {
             KvResult::Step(step) => std::slice::from_ref(step),
             KvResult::Transaction { results, .. } => results,
@@ -42,15 +43,16 @@ impl KeyValueStore {
     fn read_command(&self, command: &Command, work: &Work, remaining: usize) -> Option<Vec<u8>> {
         command.check(&self.limits).ok().filter(|()| command.is_read())?;
         let evaluation = Evaluation::new(&self.state, work, remaining.checked_sub(RESPONSE_BYTES)?);
-        let (results, _) = match command {
+        let (outcomes, _) = match command {
             Command::Action(action) => evaluation.action(action).ok()?,
             Command::Transaction(all) => evaluation.transaction(all).ok()?,
             _ => return None,
         };
         // Ordering has space for a longer page.
-        if matches!(results.as_slice(), [ActionResult::Range(range)] if range.is_partial) {
+        if outcomes.iter().any(Outcome::is_partial) {
             return None;
         }
+        let results = outcomes.into_iter().map(Outcome::into_result).collect();
         let response = Response { revision: 0, body: ResponseBody::Actions(results) }.at_revision(0);
         Some(codec::encode(&Ok::<_, StoreError>(response)))
     }

@@ -130,8 +130,8 @@ fn deep_nesting_needs_no_stack() {
 }
 
 #[test]
-fn r19_a_clients_large_commands_share_a_budget_of_work_per_batch() {
-    let mut fixture = Fixture::new();
+fn r19_in_version_2_a_clients_large_commands_share_a_budget_of_work_per_batch() {
+    let mut fixture = Fixture::of_version(2);
     fixture.put("large", &"x".repeat(1 << 20));
     let by_value = Range { sort: Some(Sort { field: SortField::Value, descending: false }), keys_only: true, ..a_to_c() };
     let sorts = |count| transaction(vec![Action::Range(Range { keys: KeyRange::prefix(""), ..by_value.clone() }); count]);

@@ -66,8 +66,8 @@ fn r25_a_lease_that_fell_due_in_an_outage_gets_one_grace() {
 }
 
 #[test]
-fn r25_one_report_expires_a_bounded_number_of_leases() {
-    let mut fixture = Fixture::new();
+fn r25_in_version_2_one_report_expires_a_bounded_number_of_leases() {
+    let mut fixture = Fixture::of_version(2);
     (1..=5001).for_each(|id| _ = fixture.run(Command::Grant { id, ttl: 2, sent: 0 }));
     fixture.store.advance_clock(2 * SECOND + 1, 0);
     assert_eq!(fixture.run(Command::Leases), Ok(Response { revision: 1, body: ResponseBody::Leases(vec![5001]) }));

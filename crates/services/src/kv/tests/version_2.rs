@@ -1,4 +1,4 @@
-//! A store of version 2 for tests, with shorthands for commands.
+//! A store with the commands of version 2 for tests, and shorthands for them.
 
 use super::{chunks, context};
 use crate::kv::*;
@@ -29,9 +29,14 @@ pub fn text(bytes: &[u8]) -> String {
 }
 
 impl Fixture {
+    /// A store of the newest version.
     pub fn new() -> Self {
+        Self::of_version(3)
+    }
+
+    pub fn of_version(version: u32) -> Self {
         let mut store = KeyValueStore::new(&parameters());
-        store.set_version(2);
+        store.set_version(version);
         Self { store, context: context(4 << 20) }
     }
 

@@ -299,3 +299,17 @@ fn r19_a_client_without_waiting_requests_is_admitted_to_a_full_pool() {
     let taken = requests.map(|request| fixture.take(&request, 0, false).is_ok());
     assert_eq!(taken, [true, true, false, true, false]);
 }
+
+#[test]
+fn r19_a_batch_with_many_operations_gives_every_client_one_turn_and_no_second() {
+    let mut fixture = Fixture::new();
+    for (client, timestamp) in (0..3).flat_map(|client| (1..=3).map(move |timestamp| (client, timestamp))) {
+        let request = Request { client: fixture.id(client), timestamp: Timestamp(timestamp), operations: Blobs::new(&[b""; 1024]) };
+        let signed = sign_request(request, fixture.authenticator.domain(), &fixture.clients[client]);
+        let verified = fixture.authenticator.verify_requests(vec![signed]).remove(0).unwrap();
+        fixture.take(&verified, 0, false).unwrap();
+    }
+    let mut next =
+        || fixture.requests.next_batch(ms(0), 100, 1 << 20).iter().map(|request| request.timestamp.0).collect::<Vec<_>>();
+    assert_eq!([next(), next(), next()], [vec![1, 1, 1, 2], vec![2, 2, 3, 3], vec![3]]);
+}

@@ -1,0 +1,131 @@
+//! Tests of the prices and limits of work from version 3 on (R19).
+
+use super::version_2::{Fixture, SECOND, delete, transaction};
+use crate::kv::*;
+use pbft_crypto::SecretKey;
+use pbft_message::{ClientId, SequenceNumber};
+use pbft_protocol::service::{Context, Service};
+
+const MIB: usize = 1 << 20;
+
+fn long_key(number: u32) -> Vec<u8> {
+    format!("{}{number:05}", "k".repeat(4000)).into_bytes()
+}
+
+/// A store whose key `large` has a value of 1 MiB.
+fn with_large_value() -> Fixture {
+    let mut fixture = Fixture::new();
+    fixture.put("large", &"x".repeat(MIB));
+    fixture
+}
+
+/// A command that costs a little over 65,536 units for each sort.
+fn sorts(count: usize) -> Command {
+    let sort = Some(Sort { field: SortField::Value, descending: false });
+    transaction(vec![Action::Range(Range { sort, keys_only: true, ..Range::new(KeyRange::prefix("l")) }); count])
+}
+
+/// Runs a command of one of several clients in the current batch, and returns its error.
+fn error_of(fixture: &mut Fixture, client: u8, command: &Command) -> Option<StoreError> {
+    let context = Context { client: ClientId(SecretKey::from_seed(&[client; 32]).public()), ..fixture.context };
+    Response::decode(&fixture.store.execute(&context, &command.encode())).err()
+}
+
+fn is_too_much_work<T>(result: &Result<T, StoreError>) -> bool {
+    matches!(result, Err(StoreError::TooLarge { maximum: 10_000_000, .. }))
+}
+
+#[test]
+fn r19_a_debt_outlasts_its_batch_and_a_restore_and_time_repays_it() {
+    let mut fixture = with_large_value();
+    assert!(fixture.run(sorts(120)).is_ok());
+    let mut fixture = fixture.restored();
+    assert_eq!(fixture.run(sorts(1)), Err(StoreError::Busy));
+    assert!(fixture.run(Put::new("small", "a cheap command still runs")).is_ok());
+    fixture.context.time += 190_000;
+    assert_eq!(fixture.run(sorts(1)), Err(StoreError::Busy));
+    fixture.context.time += 10_000;
+    assert!(fixture.run(sorts(150)).is_ok(), "the refused attempts cost nothing, and the whole limit is available");
+}
+
+#[test]
+fn r19_batches_repay_a_debt_while_the_time_stands_still() {
+    let mut fixture = with_large_value();
+    assert!(fixture.run(sorts(120)).is_ok());
+    fixture.context.sequence = SequenceNumber(fixture.context.sequence.0 + 280);
+    assert_eq!(fixture.run(sorts(1)), Err(StoreError::Busy));
+    fixture.context.sequence = SequenceNumber(fixture.context.sequence.0 + 20);
+    assert!(fixture.run(sorts(1)).is_ok());
+}
+
+#[test]
+fn r19_one_client_cannot_use_up_the_work_of_the_others_but_all_together_have_a_limit() {
+    let mut fixture = with_large_value();
+    assert_eq!(error_of(&mut fixture, 1, &sorts(30)), None);
+    assert!(matches!(error_of(&mut fixture, 1, &sorts(30_000)), Some(StoreError::TooLarge { .. })));
+    assert!((0..100).all(|_| error_of(&mut fixture, 1, &sorts(30_000)) == Some(StoreError::Busy)));
+    assert_eq!([2, 3].map(|client| error_of(&mut fixture, client, &sorts(150))), [None, Some(StoreError::Busy)]);
+    assert_eq!(error_of(&mut fixture, 3, &Put::new("small", "").into()), None);
+}
+
+#[test]
+fn r19_the_length_of_keys_is_priced() {
+    let outcome = |key: fn(u32) -> Vec<u8>| {
+        let mut fixture = Fixture::new();
+        let puts = (0..200).map(|number| Action::Put(Put::new(key(number), "")));
+        let count = Action::Range(Range { count_only: true, ..Range::new(KeyRange::prefix("k")) });
+        fixture.actions(transaction(puts.clone().collect()));
+        fixture.run(transaction(puts.chain(vec![count; 2000]).collect()))
+    };
+    assert!(outcome(|number| format!("k{number}").into_bytes()).is_ok());
+    assert!(is_too_much_work(&outcome(long_key)));
+}
+
+#[test]
+fn r19_a_put_pays_for_the_value_that_it_keeps() {
+    let mut fixture = with_large_value();
+    let keep = Command::from(Put { value: None, ..Put::new("large", "") });
+    let accepted = (0..1000).filter(|_| error_of(&mut fixture, 1, &keep).is_none()).count();
+    assert_eq!((accepted, fixture.store.revision()), (8, 10));
+}
+
+#[test]
+fn r19_the_operations_of_version_1_are_priced_too() {
+    let mut fixture = with_large_value();
+    let mut run = |operation: Operation| KvResult::decode(&fixture.store.execute(&fixture.context, &operation.encode())).unwrap();
+    let is_busy = |result: KvResult| matches!(result, KvResult::Error(error) if error.is_busy());
+    assert_eq!((0..100).map(|_| run(Operation::get("large"))).position(is_busy), Some(16));
+    assert!(matches!(run(Operation::put("small", "")), KvResult::Step(StepResult::Put { .. })));
+}
+
+#[test]
+fn r19_a_deletion_beyond_the_limit_is_refused_whole() {
+    let mut fixture = Fixture::new();
+    (0..18_000).for_each(|number| drop(fixture.store.apply(&Operation::put(long_key(number), ""), MIB)));
+    assert!(is_too_much_work(&fixture.run(Command::Action(delete(KeyRange::prefix("k"))))));
+    assert_eq!(fixture.store.revision(), 18_001);
+}
+
+#[test]
+fn r19_a_lease_takes_no_more_keys_than_one_command_may_delete() {
+    let mut fixture = Fixture::new();
+    fixture.run(Command::Grant { id: 1, ttl: 100_000, sent: 0 }).unwrap();
+    let mut attach = |number| {
+        fixture.context.time += 1000;
+        fixture.run(Put { lease: Some(1), ..Put::new(long_key(number), "") })
+    };
+    assert_eq!((0..10_000).position(|number| is_too_much_work(&attach(number))), Some(9113));
+    assert!(fixture.run(Command::Revoke { id: 1 }).is_ok());
+    assert_eq!(fixture.at(0), [""; 0]);
+}
+
+#[test]
+fn r25_leases_expire_at_a_limited_rate() {
+    let mut fixture = Fixture::new();
+    (1..=21_000).for_each(|id| _ = fixture.run(Command::Grant { id, ttl: 2, sent: 0 }));
+    let mut left_after_report = |time| {
+        fixture.store.advance_clock(2 * SECOND + 1, time);
+        fixture.store.usage().unwrap().bytes / 128
+    };
+    assert_eq!([1, 1, 100_000].map(&mut left_after_report), [166, 166, 0]);
+}

@@ -1,0 +1,63 @@
+//! The kinds of work, and their prices from store version 3 on.
+//!
+//! A unit is about 10 ns of the executor's time for the costliest data, which the `costliest` benchmark checks. Bytes
+//! that a command carries itself are not priced, because the limits on requests and batches already bound them.
+
+use super::MAX_WORK;
+
+/// A piece of work. Lengths are in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::kv) enum Task {
+    /// Searching an index for a key of this length.
+    Find(usize),
+    /// Passing one key in a scan.
+    Step,
+    /// Resolving a key of the history at an earlier revision.
+    Resolve,
+    /// Reading the fields of an entry that a scan has found.
+    Read,
+    /// Comparing two keys, the shorter of which has this length.
+    CompareKeys(usize),
+    /// Comparing an entry with a condition, whose value has this length.
+    Compare(usize),
+    /// Sorting one entry, by a value of this length or by a number.
+    Sort(usize),
+    /// Copying this many bytes into a result, which the replica then caches and sends.
+    Return(usize),
+    /// Storing a value of this length again.
+    Rewrite(usize),
+    /// Writing a key of this length.
+    Put(usize),
+    /// Deleting a key of this length.
+    Delete(usize),
+    /// Ending a lease that has this many keys, and this many bytes in them.
+    EndLease { keys: usize, key_bytes: usize },
+    /// Listing this many leases, or keys of a lease.
+    List(usize),
+    /// Copying this many bytes of such a list into a result.
+    ReturnList(usize),
+    /// Discarding this many records of the history.
+    Compact(u64),
+}
+
+/// The price of a task. Any lease can be ended and any history compacted, so those prices stop at the limit of a command.
+#[inline]
+pub(in crate::kv) fn price(task: Task) -> u64 {
+    let units = |fixed: u64, bytes: usize, bytes_per_unit: u64| fixed.saturating_add((bytes as u64).div_euclid(bytes_per_unit));
+    match task {
+        Task::Step => 1,
+        Task::Resolve => 16,
+        Task::Read => 8,
+        Task::Find(bytes) => units(32, bytes, 8),
+        Task::CompareKeys(bytes) => units(4, bytes, 128),
+        Task::Compare(bytes) => units(1, bytes, 128),
+        Task::Sort(bytes) => units(24, bytes, 16),
+        Task::Return(bytes) | Task::ReturnList(bytes) => units(0, bytes, 8),
+        Task::Rewrite(bytes) => units(0, bytes, 4),
+        Task::Put(bytes) => units(192, bytes, 2),
+        Task::Delete(bytes) => units(64, bytes, 8),
+        Task::EndLease { keys, key_bytes } => units((keys as u64).saturating_add(1).saturating_mul(96), key_bytes, 4).min(MAX_WORK),
+        Task::List(count) => (count as u64).saturating_mul(8),
+        Task::Compact(records) => records.saturating_mul(16).min(MAX_WORK),
+    }
+}
