@@ -1,0 +1,92 @@
+//! Searches for the costliest request of each command, and measures how long it makes another client wait (R19).
+//!
+//! Each kind of data gets a cluster of four real replicas. For each command, `search` finds the size at which one request takes
+//! longest. One client then floods the cluster with that request, and with the smallest, while another puts one key at a time.
+//!
+//! Usage: `cargo bench -p pbft-tests --bench costliest -- [WORD...]`. Only the rows whose names hold every word are measured.
+//! `PBFT_STORE_VERSION` selects another store version than the newest, and `PBFT_BINARIES` other programs.
+
+// A panic ends the benchmark.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+
+mod commands;
+mod data;
+mod flood;
+mod search;
+
+use commands::{COMMANDS, Kind};
+use data::{DATA, Data};
+use flood::{QUESTIONS, flood_with_questions, flood_with_requests, slowest_put};
+use pbft_client::Client;
+use pbft_message::{ClientRole, MembershipOperation};
+use pbft_tests::{Keys, Network, Plan};
+use search::search;
+use std::time::Duration;
+
+const NEWEST_STORE_VERSION: u32 = 3;
+
+/// A cluster that holds one kind of data, and its clients.
+struct Stage {
+    network: Network,
+    writer: Client,
+    reader: Client,
+    bystander: Client,
+}
+
+impl Stage {
+    async fn start(data: Data, store_version: u32) -> Self {
+        let network = Network::started(&Plan { store_version, ..Plan::of(4) }).await;
+        let keys = Keys::generate().unwrap();
+        let add = MembershipOperation::Add { client: keys.client_entry(), role: ClientRole::Read };
+        Client::open(network.operator_home()).unwrap().request(vec![add.encode()]).await.unwrap();
+        let (writer, bystander) = (network.client(0), network.client(1));
+        data.fill(&writer).await;
+        Self { reader: network.client_with(keys), network, writer, bystander }
+    }
+
+    async fn view(&self) -> u64 {
+        self.network.reports(&self.bystander).await.values().map(|report| report.view.0).max().expect("a replica answers")
+    }
+
+    /// The columns for a command: the costliest size, the time of that request alone, and the bystander's slowest put.
+    async fn measure(&self, data: Data, kind: &Kind) -> (String, Duration) {
+        let client = if kind.is_read(data) { &self.reader } else { &self.writer };
+        let (size, time) = search(client, data, kind).await;
+        let mut slowest = Duration::ZERO;
+        for size in [size, 1] {
+            slowest = slowest.max(slowest_put(&self.bystander, flood_with_requests(client, data, kind, size)).await);
+        }
+        (format!("{size} | {} ms", time.as_millis()), slowest)
+    }
+}
+
+#[tokio::main]
+async fn main() {
+    let words: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with("--")).collect();
+    let store_version = std::env::var("PBFT_STORE_VERSION").map_or(NEWEST_STORE_VERSION, |text| text.parse().expect("a number"));
+    println!(
+        "| data | command | costliest size | one request | another client's slowest put | view changes |\n|---|---|---|---|---|---|"
+    );
+    for data in DATA {
+        let is_wanted = |name: &str| words.iter().all(|word| format!("{} {name}", data.name).contains(word));
+        let kinds: Vec<&Kind> =
+            COMMANDS.iter().filter(|kind| kind.needs_leases == data.has_leases && is_wanted(kind.name)).collect();
+        let questions: Vec<_> = QUESTIONS.into_iter().filter(|question| !data.has_leases && is_wanted(question.name())).collect();
+        if kinds.is_empty() && questions.is_empty() {
+            continue;
+        }
+        let stage = Stage::start(data, store_version).await;
+        let mut view = stage.view().await;
+        let mut print = async |name: &str, (columns, slowest): (String, Duration)| {
+            let before = std::mem::replace(&mut view, stage.view().await);
+            println!("| {} | {name} | {columns} | {} ms | {} |", data.name, slowest.as_millis(), view - before);
+        };
+        for question in questions {
+            let slowest = slowest_put(&stage.bystander, flood_with_questions(&stage.reader, data, question)).await;
+            print(question.name(), ("- | -".to_owned(), slowest)).await;
+        }
+        for kind in kinds {
+            print(kind.name, stage.measure(data, kind).await).await;
+        }
+    }
+}
