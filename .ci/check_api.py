@@ -12,11 +12,12 @@ import sys
 from pathlib import Path
 from typing import Any
 
-# The wire, journal, event and strategy enums.
+# The wire, journal, event, strategy, fault and invariant enums.
 EXTENSIBLE: dict[str, set[str]] = {
     "pbft_message": {"Message", "VerifiedMessage", "ClientMessage", "ReplicaMessage", "FetchState", "StateReply"},
     "pbft_protocol": {"Record", "Event"},
     "pbft_byzantine": {"Strategy"},
+    "pbft_simulator": {"Fault", "Invariant"},
 }
 
 # Types that client and service programs build or match. Every enum of pbft_services is frozen too.

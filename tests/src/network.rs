@@ -3,7 +3,7 @@
 use crate::{Links, MAX_WAIT, Plan, free_port, pbft, pbftd, pbftd_with_fail_points, write_toml};
 use pbft_client::{Client, ClientConfig};
 use pbft_localnet::{Keys, Process, Signal, free_ports, write_home, write_replica_home};
-use pbft_message::{Genesis, ReplicaId, ServiceParameters};
+use pbft_message::{Genesis, ReplicaId, ServiceParameters, ServiceSettings};
 use pbft_node::ReplicaConfig;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -41,7 +41,7 @@ impl Network {
         let keys = |count: usize| (0..count).map(|_| Keys::generate().unwrap()).collect::<Vec<_>>();
         let (replica_keys, client_keys) = (keys(plan.replicas as usize), keys(CLIENTS));
         let operator_keys = Keys::generate().unwrap();
-        let genesis = Arc::new(Genesis {
+        let mut genesis = Genesis {
             // Monitoring must show these characters escaped.
             name: "test\u{1b}\u{202e}\n".to_owned(),
             test_network: plan.test_network,
@@ -50,11 +50,12 @@ impl Network {
             replicas: replica_keys.iter().map(Keys::replica_entry).collect(),
             operators: vec![operator_keys.client_entry()],
             clients: client_keys.iter().map(Keys::client_entry).collect(),
-        });
+        };
+        genesis.set_service_settings(ServiceSettings { version: plan.store_version, ..ServiceSettings::default() });
         let addresses: Vec<SocketAddr> = replica_keys.iter().map(|_| free_port()).collect();
         let links = plan.links.map(|seed| Links::start(&addresses, &free_ports(plan.replicas).unwrap(), seed).unwrap());
         let network = Self {
-            genesis,
+            genesis: Arc::new(genesis),
             links,
             processes: BTreeMap::new(),
             starts: 0,

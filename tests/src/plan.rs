@@ -10,6 +10,8 @@ pub struct Plan {
     pub replicas: u32,
     /// The protocol parameters in the genesis.
     pub parameters: Parameters,
+    /// The store's version in the genesis.
+    pub store_version: u32,
     /// Each replica's timeouts.
     pub timing: TimingConfig,
     /// Each replica's resource limits.
@@ -26,6 +28,7 @@ impl Plan {
         Self {
             replicas,
             parameters: Parameters::default(),
+            store_version: 1,
             timing: TimingConfig::default(),
             limits: LimitsConfig::default(),
             links: None,

@@ -1,36 +1,47 @@
-//! Data written by release a0b3830 opens whole. `tests/fixtures/write` says what the archive holds.
+//! Data written by each release opens whole. `tests/fixtures/write` says what the archives hold.
 
 use pbft_localnet::Process;
 use pbft_tests::{eventually, free_port, pbft, pbftd};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 use tempfile::TempDir;
 
-/// An unpacked copy of the archive.
-struct Stored(TempDir);
+const RELEASES: [&str; 2] = ["a0b3830", "89946c9"];
+/// The release and the directory of each network that has a backup and evidence.
+const NETWORKS: [(&str, &str); 3] = [("a0b3830", "."), ("89946c9", "."), ("89946c9", "later")];
+
+/// One network in an unpacked copy of an archive.
+struct Stored {
+    folder: PathBuf,
+    _copy: TempDir,
+}
 
 impl Stored {
-    /// Unpacks the archive, and moves its network to free ports.
-    fn unpack() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/a0b3830.tar.xz");
-        assert!(Command::new("tar").args(["-xJpf", archive]).current_dir(&folder).status().unwrap().success());
-        let addresses = [(); 4].map(|()| free_port());
-        for home in ["replica-0", "replica-1", "replica-2", "replica-3", "client-0", "operator"] {
-            let path = folder.path().join("net").join(home).join("config.toml");
+    /// Unpacks a release's archive, and moves the network in its directory `part` to free ports.
+    fn unpack(release: &str, part: &str) -> Self {
+        let copy = tempfile::tempdir().unwrap();
+        let archive = format!("{}/fixtures/{release}.tar.xz", env!("CARGO_MANIFEST_DIR"));
+        assert!(Command::new("tar").args(["-xJpf", &archive]).current_dir(&copy).status().unwrap().success());
+        let (folder, addresses) = (copy.path().join(part), [(); 4].map(|()| free_port()));
+        let first: toml::Table = fs::read_to_string(folder.join("net/replica-0/config.toml")).unwrap().parse().unwrap();
+        let old = |id: usize| first["replicas"][id].as_str().unwrap();
+        let configs = fs::read_dir(folder.join("net")).unwrap().map(|home| home.unwrap().path().join("config.toml"));
+        for path in configs.filter(|path| path.exists()) {
             // In two passes, because a free port may be one of the old ones.
-            let marked = fs::read_to_string(&path).unwrap().replace("127.0.0.1:1750", "REPLICA-");
+            let marked =
+                (0..4).fold(fs::read_to_string(&path).unwrap(), |text, id| text.replace(old(id), &format!("REPLICA-{id}")));
             let config = (0..4).fold(marked, |text, id| text.replace(&format!("REPLICA-{id}"), &addresses[id].to_string()));
             fs::write(path, config).unwrap();
         }
-        Self(folder)
+        Self { folder, _copy: copy }
     }
 
     /// Runs `pbft` in the folder, and returns its JSON output. The command must succeed.
     fn pbft(&self, arguments: &str) -> Value {
         let mut command = pbft();
-        command.args(arguments.split(' ')).args(["-o", "json"]).current_dir(&self.0);
+        command.args(arguments.split(' ')).args(["-o", "json"]).current_dir(&self.folder);
         let output = command.env("PBFT_HOME", "net/client-0").env("PBFT_TIMEOUT", "90s").output().unwrap();
         assert!(output.status.success(), "pbft {arguments}: {output:?}");
         serde_json::from_slice(&output.stdout).unwrap()
@@ -38,7 +49,7 @@ impl Stored {
 
     /// The output that the release gave.
     fn expected(&self, name: &str) -> Value {
-        serde_json::from_slice(&fs::read(self.0.path().join(format!("expected/{name}.json"))).unwrap()).unwrap()
+        serde_json::from_slice(&fs::read(self.folder.join(format!("expected/{name}.json"))).unwrap()).unwrap()
     }
 
     /// Asserts that a command prints everything that the release printed.
@@ -47,10 +58,16 @@ impl Stored {
         assert!(includes(&actual, &expected), "pbft {arguments}\nprints   {actual}\nexpected {expected}");
     }
 
+    /// Asserts that the running network has the entries that the release listed, with their revisions.
+    fn assert_entries(&self) {
+        let range = self.pbft("range  --all");
+        assert!(includes(&range["kvs"], &self.expected("range")["kvs"]), "{range}");
+    }
+
     /// Starts the replicas.
     fn start(&self) -> Vec<Process> {
         let start = |id| {
-            let home = self.0.path().join(format!("net/replica-{id}"));
+            let home = self.folder.join(format!("net/replica-{id}"));
             Process::spawn(pbftd().args(["start", "--home"]).arg(&home), home.join("log")).unwrap()
         };
         (0..4).map(start).collect()
@@ -72,73 +89,84 @@ fn includes(actual: &Value, expected: &Value) -> bool {
 
 #[test]
 fn the_genesis_journals_and_evidence_read_as_they_did() {
-    let stored = Stored::unpack();
-    stored.assert_output("genesis show net/genesis.toml", "genesis");
-    stored.assert_output("evidence verify proof.evidence --genesis net/genesis.toml", "proof");
-    stored.assert_output("journal verify unused", "journal-unused");
-    for id in 0..4 {
-        stored.assert_output(&format!("journal verify net/replica-{id}"), &format!("journal-replica-{id}"));
+    for (release, part) in NETWORKS {
+        let stored = Stored::unpack(release, part);
+        stored.assert_output("genesis show net/genesis.toml", "genesis");
+        stored.assert_output("evidence verify proof.evidence --genesis net/genesis.toml", "proof");
+        if part == "." {
+            stored.assert_output("journal verify unused", "journal-unused");
+        }
+        for id in 0..4 {
+            stored.assert_output(&format!("journal verify net/replica-{id}"), &format!("journal-replica-{id}"));
+        }
     }
 }
 
 #[tokio::test]
 async fn the_backup_verifies_and_restores() {
-    let stored = Stored::unpack();
-    stored.assert_output("snapshot verify backup.snapshot --genesis net/genesis.toml", "backup");
-    let home = stored.0.path().join("net/replica-2");
-    fs::remove_dir_all(home.join("data")).unwrap();
-    stored.pbft("snapshot restore backup.snapshot --home net/replica-2");
+    for (release, part) in NETWORKS {
+        let stored = Stored::unpack(release, part);
+        stored.assert_output("snapshot verify backup.snapshot --genesis net/genesis.toml", "backup");
+        let home = stored.folder.join("net/replica-2");
+        fs::remove_dir_all(home.join("data")).unwrap();
+        stored.pbft("snapshot restore backup.snapshot --home net/replica-2");
 
-    // No peer is running, so the replica can have its state only from the backup.
-    let replica = Process::spawn(pbftd().args(["start", "--rejoin", "--home"]).arg(&home), home.join("log")).unwrap();
-    eventually("the restored replica is ready", async || replica.log().contains("event=\"ready\"").then_some(())).await;
-    stored.pbft("snapshot save net/replica-2 restored.snapshot");
-    stored.assert_output("snapshot verify restored.snapshot --genesis net/genesis.toml", "backup");
+        // No peer is running, so the replica can have its state only from the backup.
+        let replica = Process::spawn(pbftd().args(["start", "--rejoin", "--home"]).arg(&home), home.join("log")).unwrap();
+        eventually("the restored replica is ready", async || replica.log().contains("event=\"ready\"").then_some(())).await;
+        stored.pbft("snapshot save net/replica-2 restored.snapshot");
+        stored.assert_output("snapshot verify restored.snapshot --genesis net/genesis.toml", "backup");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_homes_start_with_all_their_data_and_accept_writes() {
-    let stored = Stored::unpack();
-    let mut replicas = stored.start();
-    let (range, expected) = (stored.pbft("range  --all"), stored.expected("range"));
-    assert!(includes(&range["kvs"], &expected["kvs"]), "{range}");
-    stored.assert_output("client list --home net/operator", "clients");
-    let evidence = stored.expected("evidence");
-    eventually("the stored evidence is listed", async || includes(&stored.pbft("evidence list"), &evidence).then_some(())).await;
+    for release in RELEASES {
+        let stored = Stored::unpack(release, ".");
+        let mut replicas = stored.start();
+        stored.assert_entries();
+        stored.assert_output("client list --home net/operator", "clients");
+        let evidence = stored.expected("evidence");
+        eventually("the stored evidence is listed", async || includes(&stored.pbft("evidence list"), &evidence).then_some(()))
+            .await;
 
-    // With one replica down, a write needs the votes of all three others. The release's last revision was 42.
-    stored.pbft("status --wait-stable");
-    replicas[0].kill();
-    assert_eq!(stored.pbft("put new value")["revision"], 43);
+        // With one replica down, a write needs the votes of all three others. The release's last revision was 42.
+        stored.pbft("status --wait-stable");
+        replicas[0].kill();
+        assert_eq!(stored.pbft("put new value")["revision"], 43);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn r22_the_released_cluster_evicts_its_liar_and_keeps_its_id_and_data() {
-    let stored = Stored::unpack();
-    let mut replicas = stored.start();
-    stored.pbft("status --wait-stable");
-    replicas[0].kill();
-    let keys = pbft().args("keygen --replica --output new --join net/replica-0".split(' ')).current_dir(&stored.0).output();
-    fs::write(stored.0.path().join("new.toml"), keys.unwrap().stdout).unwrap();
-    assert_eq!(stored.pbft("member replace 0 --with new.toml --home net/operator")["epoch"], 1);
-    let home = stored.0.path().join("new");
-    let _newcomer = Process::spawn(pbftd().args(["start", "--home"]).arg(&home), home.join("log")).unwrap();
-    let is_voting = || matches!(stored.pbft("status")["replicas"][0]["role"].as_str(), Some("primary" | "backup"));
-    eventually("the newcomer votes", async || is_voting().then_some(())).await;
+    for release in RELEASES {
+        let stored = Stored::unpack(release, ".");
+        let mut replicas = stored.start();
+        stored.pbft("status --wait-stable");
+        replicas[0].kill();
+        let keys =
+            pbft().args("keygen --replica --output new --join net/replica-0".split(' ')).current_dir(&stored.folder).output();
+        fs::write(stored.folder.join("new.toml"), keys.unwrap().stdout).unwrap();
+        assert_eq!(stored.pbft("member replace 0 --with new.toml --home net/operator")["epoch"], 1);
+        let home = stored.folder.join("new");
+        let _newcomer = Process::spawn(pbftd().args(["start", "--home"]).arg(&home), home.join("log")).unwrap();
+        let is_voting = || matches!(stored.pbft("status")["replicas"][0]["role"].as_str(), Some("primary" | "backup"));
+        eventually("the newcomer votes", async || is_voting().then_some(())).await;
 
-    replicas[1].kill();
-    assert!(includes(&stored.pbft("range  --all")["kvs"], &stored.expected("range")["kvs"]));
-    assert_eq!(stored.pbft("put new value")["revision"], 43);
-    assert_eq!(stored.pbft("member list")["cluster_id"], stored.expected("genesis")["cluster_id"]);
+        replicas[1].kill();
+        stored.assert_entries();
+        assert_eq!(stored.pbft("put new value")["revision"], 43);
+        assert_eq!(stored.pbft("member list")["cluster_id"], stored.expected("genesis")["cluster_id"]);
+    }
 }
 
 #[test]
 fn the_released_cluster_switches_to_service_version_2_and_keeps_its_values_and_revisions() {
-    let stored = Stored::unpack();
+    let stored = Stored::unpack("a0b3830", ".");
     let mut replicas = stored.start();
     stored.pbft("status --wait-stable");
     assert_eq!(stored.pbft("change version --service 2 --home net/operator")["epoch"], 1);
-    assert!(includes(&stored.pbft("range  --all")["kvs"], &stored.expected("range")["kvs"]));
+    stored.assert_entries();
     assert_eq!(stored.pbft("put new first")["revision"], 43);
     stored.pbft("put new second");
 
@@ -146,7 +174,51 @@ fn the_released_cluster_switches_to_service_version_2_and_keeps_its_values_and_r
     let _replicas = stored.start();
     assert_eq!(stored.pbft("get new --rev 43")["value"], "first");
     assert_eq!(stored.pbft("del new --prefix")["revision"], 45);
-    assert!(includes(&stored.pbft("range  --all")["kvs"], &stored.expected("range")["kvs"]));
+    stored.assert_entries();
     let members = stored.pbft("member list");
     assert_eq!((&members["cluster_id"], &members["service_version"]), (&stored.expected("genesis")["cluster_id"], &2.into()));
+}
+
+#[test]
+fn the_receipt_the_proposals_and_evidence_as_text_read_as_they_did() {
+    let stored = Stored::unpack("89946c9", "later");
+    stored.assert_output("receipt verify colour.receipt --genesis net/genesis.toml", "receipt");
+    stored.assert_output("proposal show proposal.toml --genesis net/genesis.toml", "proposal");
+    let proof = |file: &str| stored.pbft(&format!("evidence verify {file} --genesis net/genesis.toml"))["id"].clone();
+    assert_eq!(proof("proof.txt").as_str().unwrap(), proof("proof.evidence"));
+    let stored = Stored { folder: stored.folder.with_file_name("successor"), ..stored };
+    stored.assert_output("proposal show recovered/proposal.toml --genesis ../later/net/genesis.toml", "proposal");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r22_homes_in_a_later_epoch_keep_their_history_leases_names_and_pending_change() {
+    let stored = Stored::unpack("89946c9", "later");
+    let _replicas = stored.start();
+    stored.assert_entries();
+    let (members, expected) = (stored.pbft("member list"), stored.expected("members"));
+    assert_eq!((&members["configuration"], &members["quota_bytes"]), (&expected["configuration"], &json!(64 << 20)));
+    stored.assert_output("client list --home net/operator", "clients");
+    let evidence = stored.expected("evidence");
+    eventually("the stored evidence is listed", async || includes(&stored.pbft("evidence list"), &evidence).then_some(())).await;
+    assert_eq!(stored.pbft("get colour --rev 3")["value"], "green");
+
+    // The client's earlier requests are far ahead of its clock. A floor that seems learned in the future would be ignored.
+    let floor = stored.folder.join("net/client-1/timestamp-floor");
+    fs::write(&floor, format!("{} 0\n", fs::read_to_string(&floor).unwrap().rsplit_once(' ').unwrap().0)).unwrap();
+    assert_eq!(stored.pbft("put new value --home net/client-1")["revision"], 7);
+    stored.pbft(&format!("lease revoke {}", stored.expected("lease")["lease"].as_str().unwrap()));
+    assert_eq!(stored.pbft("range held --all")["kvs"], json!([]));
+
+    stored.pbft("status --wait-stable");
+    assert_eq!(stored.pbft("proposal submit proposal.toml")["epoch"], 3);
+    let next_key = stored.folder.join("net/replica-1/keys/signing.next.key");
+    eventually("replica 1 switches to the keys that waited", async || (!next_key.exists()).then_some(())).await;
+}
+
+#[test]
+fn r22_the_successor_starts_from_its_initial_state() {
+    let stored = Stored::unpack("89946c9", "successor");
+    let _replicas = stored.start();
+    stored.assert_entries();
+    assert_eq!(stored.pbft("put new value")["revision"], 1_000_000_008);
 }

@@ -1,4 +1,4 @@
-//! The programs of the last release together with this build. `.ci/deep upgrade` builds them and sets `PBFT_RELEASED`.
+//! The programs of a release together with this build. `.ci/deep upgrade` builds each release and sets `PBFT_RELEASED`.
 
 use crate::{OBSERVER, assert_healthy};
 use pbft_tests::{Load, Network, Plan, eventually, pbft};
@@ -18,10 +18,16 @@ fn stdout(command: &mut Command) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+/// Four replicas with the newest store version that the release can run. Version 2 came with wire version 4.
+fn released_plan() -> Plan {
+    let versions: serde_json::Value = serde_json::from_str(&stdout(released("pbft").args(["version", "-o", "json"]))).unwrap();
+    Plan { store_version: if versions["wire_versions"][1].as_u64().unwrap() < 4 { 1 } else { 2 }, ..Plan::of(4) }
+}
+
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the programs of the last release"]
+#[ignore = "needs the programs of a release"]
 async fn the_released_tool_and_example_work_with_this_daemon() {
-    let mut network = Network::started(&Plan::of(4)).await;
+    let mut network = Network::started(&released_plan()).await;
     let home = network.client_home(0);
     let pbft = |arguments: &str| stdout(released("pbft").args(arguments.split(' ')).env("PBFT_HOME", &home).arg("--timeout=90s"));
 
@@ -43,10 +49,10 @@ async fn the_released_tool_and_example_work_with_this_daemon() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the programs of the last release"]
+#[ignore = "needs the programs of a release"]
 async fn a_released_cluster_upgrades_one_replica_at_a_time_under_load() {
     // The short log makes both builds write snapshots and serve state transfers.
-    let mut network = Network::new(&Plan::of(4).with_short_log()).await;
+    let mut network = Network::new(&released_plan().with_short_log()).await;
     for id in network.ids() {
         network.spawn(id, released("pbftd").arg("start"));
     }
@@ -64,16 +70,19 @@ async fn a_released_cluster_upgrades_one_replica_at_a_time_under_load() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the programs of the last release"]
+#[ignore = "needs the programs of a release"]
 async fn r22_a_change_waits_until_every_replica_is_upgraded() {
-    let mut network = Network::new(&Plan::of(4)).await;
+    let plan = released_plan();
+    let mut network = Network::new(&plan).await;
     let last = network.ids()[3];
     network.others(last).into_iter().for_each(|id| network.start(id));
     network.spawn(last, released("pbftd").arg("start"));
     let (operator, client) = (network.operator_home(), network.client_home(0));
+    let next_version = (plan.store_version + 1).to_string();
     let change = |timeout: &str| {
         let mut command = pbft();
-        command.args(["change", "parameters", "max_clients=77", "-o", "json", "--timeout", timeout]).env("PBFT_HOME", &operator);
+        command.args(["change", "version", "--service", &next_version, "-o", "json", "--timeout", timeout]);
+        command.env("PBFT_HOME", &operator);
         serde_json::from_slice::<serde_json::Value>(&command.output().unwrap().stdout).unwrap()
     };
     let put = || stdout(released("pbft").args(["put", "key", "value", "--timeout=90s"]).env("PBFT_HOME", &client));
