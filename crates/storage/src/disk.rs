@@ -2,9 +2,11 @@
 
 mod file;
 mod memory;
+mod overlay;
 
 pub use file::{DiskWork, FileDisk, LockError};
 pub use memory::{MemoryDisk, Unsynced};
+pub use overlay::Overlay;
 
 use std::io;
 

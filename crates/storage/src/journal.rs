@@ -1,6 +1,7 @@
 //! The write-ahead journal. A replica's votes are made durable here, in order, before they are sent (R15).
 
 mod compaction;
+mod end;
 mod error;
 mod frame;
 mod recovery;
@@ -8,11 +9,13 @@ mod segment;
 #[cfg(test)]
 mod tests;
 
+pub use end::END_FILE;
 pub use error::{CreateError, JournalError, OpenError};
 pub use segment::is_segment;
 
 use crate::{Disk, DiskError, Identity};
 use compaction::PendingCompaction;
+use end::{End, EndFile};
 use frame::{Chain, FrameKey};
 use pbft_crypto::Digest;
 use recovery::{Recovered, Scan};
@@ -36,7 +39,8 @@ const ZERO_FILL_BYTES: usize = 1 << 20;
 /// The disk is assumed to write each sector atomically. Recovery can then distinguish a frame torn by a crash from an
 /// acknowledged frame that was corrupted later, unless the corruption consists of zeros at the end of the journal. A last frame
 /// with zeroed sectors looks torn, and trailing frames that are all zeros look as if they were never written. Call
-/// [`seal`](Self::seal) when idle, so that the last frame holds no records.
+/// [`seal`](Self::seal) when idle: the frames before a seal are protected from both. A missing file is always detected, because
+/// the [end file](END_FILE) names the newest segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Journal<D> {
     disk: D,
@@ -58,6 +62,8 @@ pub struct Journal<D> {
     preallocated: u64,
     /// A disk operation has failed, and all further writes are refused.
     poisoned: bool,
+    end_file: EndFile,
+    is_compacted: bool,
 }
 
 /// A partly written last frame, left by a crash. It was never acknowledged, and opening the journal discards it.
@@ -97,11 +103,35 @@ pub struct Summary {
     pub torn: Option<TornTail>,
 }
 
+/// A journal's summary, and what its files prove about the records that it lacks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Inspection {
+    /// The journal's contents.
+    pub summary: Summary,
+    /// Whether a compaction has discarded earlier records.
+    pub is_compacted: bool,
+    /// Whether the [end file](END_FILE) confirms that the newest segment is the last. It does not if a release without that file
+    /// wrote the segment. A later one may then be missing unnoticed.
+    pub is_end_recorded: bool,
+}
+
 impl<D: Disk> Journal<D> {
     /// Reads any replica's journal without modifying it, and calls `on_record` for each live record in order. On an error,
     /// `on_record` has seen the records before the damage.
-    pub fn read(mut disk: D, on_record: impl FnMut(Location<'_>, &[u8])) -> Result<Summary, OpenError> {
-        recovery::recover(&mut disk, None, on_record).map(Recovered::summary)
+    pub fn read(disk: D, on_record: impl FnMut(Location<'_>, &[u8])) -> Result<Summary, OpenError> {
+        Self::inspect(disk, on_record).map(|inspection| inspection.summary)
+    }
+
+    /// Like [`read`](Self::read), with a fuller result.
+    pub fn inspect(mut disk: D, on_record: impl FnMut(Location<'_>, &[u8])) -> Result<Inspection, OpenError> {
+        recovery::recover(&mut disk, None, on_record).map(Recovered::inspection)
+    }
+
+    /// Reads what is left of a journal that may be damaged: each segment, even an obsolete one, up to its first invalid frame.
+    /// Returns the owner. The records may have gaps, so use only those that carry their own proof.
+    pub fn read_remains(mut disk: D, on_record: impl FnMut(Location<'_>, &[u8])) -> Result<Identity, OpenError> {
+        recovery::read_remains(&mut disk, on_record)
     }
 
     /// Durably creates the journal of a new replica. Fails if a journal exists.
@@ -119,7 +149,9 @@ impl<D: Disk> Journal<D> {
         let marker = marker.as_bytes().first_chunk().copied().unwrap_or_default();
         let sector = segment::SECTOR as u64;
         let size = segment_size.max(sector).checked_next_multiple_of(sector).unwrap_or(SEGMENT_SIZE);
-        let header = Header { compaction_frames: Some(0), number: 1, size, default_size: size, chain, identity: *identity, marker };
+        let (compaction_frames, identity) = (Some(0), *identity);
+        let header = Header { compaction_frames, number: 1, size, default_size: size, has_end_file: true, chain, identity, marker };
+        End::new(&header, chain.counter).create(&mut disk)?;
         zero_fill(&mut disk, &segment::temporary_name(1), &mut 0, size)?;
         finish_segment(&mut disk, &header)?;
         Ok(Self {
@@ -135,6 +167,8 @@ impl<D: Disk> Journal<D> {
             sealed: true,
             preallocated: 0,
             poisoned: false,
+            end_file: EndFile::Current,
+            is_compacted: false,
         })
     }
 
@@ -148,6 +182,9 @@ impl<D: Disk> Journal<D> {
             Header { compaction_frames: Some(0), number: newest.number.saturating_add(1), chain, identity: *identity, ..newest };
         zero_fill(&mut disk, &segment::temporary_name(header.number), &mut 0, header.size)?;
         finish_segment(&mut disk, &header)?;
+        if header.has_end_file {
+            End::new(&header, chain.counter).write(&mut disk)?;
+        }
         (oldest..header.number).try_for_each(|number| disk.remove(&segment::name(number)))
     }
 
@@ -161,7 +198,7 @@ impl<D: Disk> Journal<D> {
         on_record: impl FnMut(Location<'_>, &[u8]),
     ) -> Result<(Self, Option<TornTail>), OpenError> {
         let recovered = recovery::recover(&mut disk, Some(identity), on_record)?;
-        let Recovered { oldest, newest, scan, torn, leftovers } = recovered;
+        let Recovered { oldest, newest, scan, torn, leftovers, recorded_end, is_compacted } = recovered;
         if let Some(torn) = &torn {
             disk.write_at(&torn.file, torn.offset, &vec![0; torn.bytes as usize])?;
         }
@@ -197,6 +234,8 @@ impl<D: Disk> Journal<D> {
             sealed,
             preallocated,
             poisoned,
+            end_file: if recorded_end.is_some() { EndFile::Inherited } else { EndFile::Absent },
+            is_compacted,
         };
         Ok((journal, torn))
     }
@@ -208,6 +247,7 @@ impl<D: Disk> Journal<D> {
             return Ok(());
         }
         self.unless_poisoned(|journal| {
+            journal.take_over_end_file()?;
             let before = journal.bytes_since_compaction;
             journal.write_frame(records)?;
             journal.remove_obsolete_if_due(before)?;
@@ -215,8 +255,8 @@ impl<D: Disk> Journal<D> {
         })
     }
 
-    /// Appends an empty frame if the last frame holds committed records, so that later corruption of those records cannot be
-    /// mistaken for a torn tail. Meant for idle periods, so it also removes one obsolete segment.
+    /// If the last frame holds committed records, names it in the end file and appends an empty frame. Later corruption of those
+    /// records then cannot be mistaken for a torn tail. Meant for idle periods, so it also removes one obsolete segment.
     pub fn seal(&mut self) -> Result<(), JournalError> {
         if !self.obsolete.is_empty() {
             self.unless_poisoned(|journal| journal.remove_obsolete(1))?;
@@ -224,7 +264,15 @@ impl<D: Disk> Journal<D> {
         if self.sealed {
             return Ok(());
         }
-        self.unless_poisoned(|journal| journal.write_frame::<&[u8]>(&[]))
+        self.unless_poisoned(|journal| {
+            journal.record_end()?;
+            journal.write_frame::<&[u8]>(&[])
+        })
+    }
+
+    /// Whether a compaction has discarded earlier records.
+    pub const fn is_compacted(&self) -> bool {
+        self.is_compacted
     }
 
     /// The bytes written after the compaction point's records, or since creation if the journal was never compacted.
@@ -282,7 +330,8 @@ impl<D: Disk> Journal<D> {
         let size = self.segment.default_size.max(needed).max(self.preallocated);
         self.preallocate(size)?;
         let number = self.segment.number.saturating_add(1);
-        Ok(Header { compaction_frames: None, number, size, chain: self.chain, ..self.segment.clone() })
+        let has_end_file = self.segment.has_end_file || self.end_file == EndFile::Current;
+        Ok(Header { compaction_frames: None, number, size, has_end_file, chain: self.chain, ..self.segment.clone() })
     }
 
     /// Preallocates the next segment gradually while the second half of this one fills, so that no commit waits for all of it. A
@@ -332,7 +381,7 @@ impl<D: Disk> Journal<D> {
         self.end = end;
         self.preallocated = 0;
         self.sealed = true;
-        Ok(())
+        self.record_end()
     }
 }
 

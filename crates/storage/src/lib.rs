@@ -18,9 +18,11 @@ mod snapshots;
 
 pub use compat::*;
 pub use damage::Damage;
-pub use disk::{Disk, DiskError, DiskWork, FileDisk, LockError, MemoryDisk, Unsynced};
+pub use disk::{Disk, DiskError, DiskWork, FileDisk, LockError, MemoryDisk, Overlay, Unsynced};
 pub use fail_point::fail_point;
 pub use fetched::FetchedChunks;
 pub use identity::Identity;
-pub use journal::{CreateError, Journal, JournalError, Location, OpenError, SEGMENT_SIZE, Summary, TornTail, is_segment};
+pub use journal::{
+    CreateError, END_FILE, Inspection, Journal, JournalError, Location, OpenError, SEGMENT_SIZE, Summary, TornTail, is_segment,
+};
 pub use snapshots::{Snapshot, SnapshotError, SnapshotReader, Snapshots, is_snapshot, write_backup, write_snapshot};

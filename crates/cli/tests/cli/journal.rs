@@ -149,3 +149,19 @@ fn crc32c(bytes: &[u8]) -> u32 {
     let step = |crc: u32, _| if crc & 1 == 1 { crc >> 1 ^ 0x82F6_3B78 } else { crc >> 1 };
     !bytes.iter().fold(u32::MAX, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), step))
 }
+
+#[test]
+fn a_missing_oldest_middle_or_newest_segment_is_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let large = [Record::Body(vec![1; 40 << 10].into())];
+    let home = home(folder.path(), &[&large, &large, &large]);
+    let (code, found) = verify(&home);
+    assert_eq!((code, &found["segments"], &found["end_recorded"]), (0, &json!(3), &json!(true)));
+    for file in [FILE, "journal-00000002.log", "journal-00000003.log"] {
+        let (path, aside) = (home.join("data").join(file), home.join("aside"));
+        fs::rename(&path, &aside).unwrap();
+        let (code, found) = verify(&home);
+        assert_eq!((code, &found["ok"], &found["damage"]["file"]), (1, &json!(false), &json!(file)));
+        fs::rename(aside, path).unwrap();
+    }
+}

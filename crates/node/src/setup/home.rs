@@ -7,7 +7,7 @@ use pbft_crypto::{Digest, KeyFileError, PublicKey, SecretKey};
 use pbft_files::{Limit, ReadError, create_directory, parse_toml, read_text, read_toml};
 use pbft_message::{Genesis, GenesisError, ReplicaId};
 use pbft_network::NetworkConfig;
-use pbft_storage::{CreateError, FileDisk, Identity, Journal, LockError, SEGMENT_SIZE, is_segment, is_snapshot};
+use pbft_storage::{CreateError, END_FILE, FileDisk, Identity, Journal, LockError, SEGMENT_SIZE, is_segment, is_snapshot};
 use serde::Deserialize;
 use std::fs;
 use std::io;
@@ -189,7 +189,7 @@ impl Home {
             let name = entry.file_name();
             let is_journal = is_segment(&name.to_string_lossy());
             found |= is_journal;
-            if is_journal || is_snapshot(&name.to_string_lossy()) {
+            if is_journal || name == END_FILE || is_snapshot(&name.to_string_lossy()) {
                 let file = fs::OpenOptions::new().read(true).write(true).open(entry.path());
                 file.map_err(|error| unreadable(&entry.path(), error))?;
             }

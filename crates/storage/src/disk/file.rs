@@ -87,6 +87,16 @@ impl FileDisk {
         Ok(Self::new(opened))
     }
 
+    /// Checks that [`open`](Self::open) could write the lock file, if there is one. Takes no lock and changes nothing.
+    pub fn check_lock_file(directory: &Path) -> Result<(), LockError> {
+        match OpenOptions::new().write(true).open(directory.join(LOCK)) {
+            Err(source) if source.kind() != io::ErrorKind::NotFound => {
+                Err(LockError::Io { directory: directory.to_owned(), source })
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The id of the process that holds the exclusive lock, if any. Fails with `Locked` if the lock is held but the id is
     /// unknown.
     pub fn holder(directory: &Path) -> Result<Option<u32>, LockError> {

@@ -79,6 +79,7 @@ impl<D: Disk> Journal<D> {
         self.disk.write_at(&file, 0, &header.encode())?;
         self.disk.sync(&file)?;
         self.bytes_since_compaction = self.bytes_since_compaction.saturating_sub(bytes);
+        self.is_compacted = true;
         // Also remove all segments left from the previous compaction, so that they cannot pile up.
         let left = self.obsolete.clone().count();
         self.obsolete.end = header.number;

@@ -1,5 +1,6 @@
 //! Errors from creating, opening and writing a journal.
 
+use super::END_FILE;
 use crate::{Damage, DiskError, Identity};
 
 /// An error creating a journal.
@@ -71,10 +72,10 @@ pub enum OpenError {
         /// The version that this program reads and writes.
         supported: u32,
     },
-    /// A required segment is missing.
-    #[error("{file} is missing: the votes recorded in it are lost. {ADVICE}")]
+    /// A required segment, or the [end file](END_FILE), is missing.
+    #[error("{file} is missing: {}. {ADVICE}", consequence(file))]
     MissingSegment {
-        /// The missing segment's file name.
+        /// The missing file's name.
         file: String,
     },
     /// A frame or segment is valid in itself but does not continue the hash chain.
@@ -98,6 +99,10 @@ pub enum OpenError {
     /// The disk failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
+}
+
+fn consequence(missing: &str) -> &'static str {
+    if missing == END_FILE { "the journal's newest votes may be lost too" } else { "the votes recorded in it are lost" }
 }
 
 const ADVICE: &str = "Keep the directory as it is for examination, check the disk, and do not restore an older copy: \

@@ -5,11 +5,14 @@
 //! follows it. Frames are written over zeros, so a torn frame still has a sector of zeros, which a complete frame never has. Any
 //! other invalid frame is corruption of acknowledged data, and the journal is refused.
 //!
+//! The end file shows whether the journal once reached further than its files do now.
+//!
 //! This module only reads. `Journal::open` discards the torn tail and removes leftover files.
 
+use super::end::End;
 use super::frame::{self, Chain, Frame, FrameKey};
 use super::segment::{self, Header};
-use super::{Location, OpenError, Summary, TornTail};
+use super::{Inspection, Location, OpenError, Summary, TornTail};
 use crate::fields::HeaderError;
 use crate::{Damage, Disk, Identity};
 use std::ops::Range;
@@ -21,13 +24,19 @@ pub struct Recovered {
     pub scan: Scan,
     pub torn: Option<TornTail>,
     pub leftovers: Vec<String>,
+    pub recorded_end: Option<End>,
+    pub is_compacted: bool,
 }
 
 impl Recovered {
-    pub fn summary(self) -> Summary {
+    pub fn inspection(self) -> Inspection {
         let segments = self.newest.number.saturating_sub(self.oldest).saturating_add(1);
         let Scan { frames, records, bytes, .. } = self.scan;
-        Summary { identity: self.newest.identity, segments, frames, records, bytes, torn: self.torn }
+        Inspection {
+            summary: Summary { identity: self.newest.identity, segments, frames, records, bytes, torn: self.torn },
+            is_compacted: self.is_compacted,
+            is_end_recorded: self.recorded_end.is_some_and(|end| end.segment == self.newest.number),
+        }
     }
 }
 
@@ -38,10 +47,21 @@ pub fn recover(
     identity: Option<&Identity>,
     mut on_record: impl FnMut(Location<'_>, &[u8]),
 ) -> Result<Recovered, OpenError> {
+    // The end file comes first, so that a running replica cannot move it beyond the segments that are read.
+    let end_file = End::read_file(disk)?;
     let files = disk.list()?;
-    let live = live_segments(disk, identity, &files)?;
-    let (Some(first), Some(newest)) = (live.first(), live.last().cloned()) else { return Err(OpenError::Empty) };
-    let oldest = first.number;
+    let numbers = segment_numbers(&files);
+    let newest = read_header(disk, identity, *numbers.last().ok_or(OpenError::Empty)?)?;
+    let recorded_end = End::of_journal(end_file.as_deref(), &newest);
+    let lost = recorded_end.as_ref().ok().copied().flatten().filter(|end| end.segment > newest.number);
+    let lost = lost.map(|_| OpenError::MissingSegment { file: segment::name(newest.number.saturating_add(1)) });
+    let live = match live_segments(disk, &newest.identity, &numbers) {
+        Ok(live) => live,
+        // If the compaction point was the newest segment, the gap among the obsolete ones is not the cause.
+        Err(error) => return Err(lost.unwrap_or(error)),
+    };
+    let first = live.first().ok_or(OpenError::Empty)?;
+    let (oldest, is_compacted) = (first.number, first.chain.counter > 1);
     if let Some(other) = live.iter().find(|header| header.marker != first.marker) {
         return Err(OpenError::BrokenChain { file: segment::name(other.number), offset: 0 });
     }
@@ -57,24 +77,49 @@ pub fn recover(
             None => torn = scan.torn_tail(header, &bytes)?,
         }
     }
+    lost.map_or(Ok(()), Err)?;
+    let recorded_end = recorded_end?;
+    if recorded_end.is_some_and(|end| end.counter > scan.chain.counter) {
+        return Err(scan.damaged(&newest, Damage::Frame));
+    }
     let is_leftover = |file: &&String| segment::is_temporary(file) || segment::number(file).is_some_and(|number| number < oldest);
     let leftovers = files.iter().filter(is_leftover).cloned().collect();
-    Ok(Recovered { oldest, newest, scan, torn, leftovers })
+    Ok(Recovered { oldest, newest, scan, torn, leftovers, recorded_end, is_compacted })
+}
+
+/// Calls `on_record` for the records at the start of each readable segment, oldest first. Returns the newest one's owner.
+pub fn read_remains(disk: &mut impl Disk, mut on_record: impl FnMut(Location<'_>, &[u8])) -> Result<Identity, OpenError> {
+    let mut owner = Err(OpenError::Empty);
+    for number in segment_numbers(&disk.list()?) {
+        let read = read_header(disk, None, number).and_then(|header| {
+            let bytes = disk.read_at(&segment::name(number), 0, header.size)?;
+            // Damage only ends this segment.
+            let _ = Scan::new(&header).read_frames(&header, &bytes, &mut on_record);
+            Ok(header.identity)
+        });
+        if read.is_ok() || owner.is_err() {
+            owner = read;
+        }
+    }
+    owner
+}
+
+/// The numbers of the segments among `files`, in ascending order.
+fn segment_numbers(files: &[String]) -> Vec<u64> {
+    let mut numbers: Vec<u64> = files.iter().filter_map(|file| segment::number(file)).collect();
+    numbers.sort_unstable();
+    numbers
 }
 
 /// The headers from the newest compaction point to the newest segment, in ascending order. Older segments are leftovers.
-fn live_segments(disk: &mut impl Disk, identity: Option<&Identity>, files: &[String]) -> Result<Vec<Header>, OpenError> {
-    let mut numbers: Vec<u64> = files.iter().filter_map(|file| segment::number(file)).collect();
-    numbers.sort_unstable();
-    let Some(newest) = numbers.last().copied() else { return Err(OpenError::Empty) };
+fn live_segments(disk: &mut impl Disk, owner: &Identity, numbers: &[u64]) -> Result<Vec<Header>, OpenError> {
     let mut live: Vec<Header> = Vec::new();
-    let mut expected = newest;
-    for number in numbers.into_iter().rev() {
+    let mut expected = *numbers.last().ok_or(OpenError::Empty)?;
+    for number in numbers.iter().copied().rev() {
         if number != expected {
             break;
         }
-        let owner = identity.or(live.first().map(|newest| &newest.identity));
-        let header = read_header(disk, owner, number)?;
+        let header = read_header(disk, Some(owner), number)?;
         let is_compaction_point = header.compaction_frames.is_some();
         live.push(header);
         if is_compaction_point {

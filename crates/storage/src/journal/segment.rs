@@ -7,6 +7,9 @@
 //! | chain 32 | cluster id 32 | owner's public key 32 | marker 16 | crc32c u32 | zeros to the end of the sector
 //! ```
 //!
+//! The default size is a multiple of the sector size, and its lowest bit says that the journal has an end file. Releases that know
+//! no end file refuse any new field or flag, but accept an odd size and pass it on to their segments.
+//!
 //! In every format version the magic and the version come first, and the first 168 bytes end with their checksum.
 //!
 //! A segment gets its final name only after its header and any compaction frames are durable. The header is rewritten once if the
@@ -24,6 +27,7 @@ const FIELDS: usize = 168;
 pub const FORMAT: u32 = 2;
 const MAGIC: &[u8; 8] = b"PBFTJRNL";
 const COMPACTION_POINT_FLAG: u32 = 1;
+const END_FILE_BIT: u64 = 1;
 
 /// The header of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +41,8 @@ pub struct Header {
     pub size: u64,
     /// The length in bytes of new segments, unless their content needs more.
     pub default_size: u64,
+    /// The journal had a durable end file when the segment was created, so a missing one has been lost.
+    pub has_end_file: bool,
     /// The state of the hash chain before the segment's first frame.
     pub chain: Chain,
     pub identity: Identity,
@@ -51,7 +57,8 @@ impl Header {
         let flags = if self.compaction_frames.is_some() { COMPACTION_POINT_FLAG } else { 0 };
         out.extend_from_slice(&flags.to_le_bytes());
         out.extend_from_slice(&self.compaction_frames.unwrap_or(0).to_le_bytes());
-        for field in [self.number, self.size, self.default_size, self.chain.counter] {
+        let default_size = self.default_size | if self.has_end_file { END_FILE_BIT } else { 0 };
+        for field in [self.number, self.size, default_size, self.chain.counter] {
             out.extend_from_slice(&field.to_le_bytes());
         }
         out.extend_from_slice(self.chain.digest.as_bytes());
@@ -82,11 +89,13 @@ impl Header {
 
     fn decode_fields(fields: &mut FieldReader<'_>) -> Option<Self> {
         let (flags, compaction_frames) = (fields.u32()?, fields.u32()?);
+        let (number, size, default_size) = (fields.u64()?, fields.u64()?, fields.u64()?);
         Some(Self {
             compaction_frames: (flags == COMPACTION_POINT_FLAG).then_some(compaction_frames),
-            number: fields.u64()?,
-            size: fields.u64()?,
-            default_size: fields.u64()?,
+            number,
+            size,
+            default_size: default_size & !END_FILE_BIT,
+            has_end_file: default_size & END_FILE_BIT != 0,
             chain: Chain { counter: fields.u64()?, digest: fields.digest()? },
             identity: Identity::decode(fields)?,
             marker: fields.array()?,

@@ -3,6 +3,7 @@
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::panic, clippy::unwrap_used, reason = "tests")]
 
 mod damage;
+mod end;
 mod full;
 mod obsolete;
 mod torn;
@@ -76,8 +77,8 @@ fn keep_first_sectors(mut sectors: usize) -> impl FnMut(Unsynced<'_>) -> bool {
     }
 }
 
-/// Lets `operations` disk operations succeed and fails the next. A commit is a write and a sync. Starting a new segment adds 4
-/// operations before those, or 7 if the segment was not preallocated.
+/// Lets `operations` disk operations succeed and fails the next. A commit is a write and a sync. Starting a new segment adds 6
+/// operations before those, or 9 if the segment was not preallocated.
 fn fail_after(journal: &mut Journal<MemoryDisk>, operations: u64) {
     let disk = journal.disk_mut();
     disk.fail_at(disk.operations() + operations);
@@ -173,7 +174,7 @@ fn r16_a_journal_is_created_once_and_an_empty_directory_is_refused() {
 
 #[test]
 fn r16_an_interrupted_create_leaves_an_empty_directory_or_an_empty_journal() {
-    for operation in 0..7 {
+    for operation in 0..11 {
         for kept in [0, 1, usize::MAX] {
             let mut disk = MemoryDisk::default();
             disk.fail_at(operation);
@@ -291,7 +292,7 @@ fn r15_a_crash_at_any_operation_of_a_commit_loses_nothing_that_was_acknowledged(
                 }
             },
         );
-        rotations += u64::from(operations == 6);
+        rotations += u64::from(operations == 8);
     }
     assert!(rotations >= 2);
 }
@@ -332,7 +333,7 @@ fn compaction_replaces_all_records_and_removes_the_older_segments() {
     let mut journal = committed(12);
     journal.compact(&groups(5..8)).unwrap();
     let number = journal.segment.number;
-    assert_eq!(journal.disk_mut().list().unwrap(), [segment::name(number)]);
+    assert_eq!(journal.disk_mut().list().unwrap(), [END_FILE.to_owned(), segment::name(number)]);
     journal.commit(&group(20)).unwrap();
     (0..3).for_each(|_| journal.compact(&[groups(5..8), group(20)].concat()).unwrap());
     journal.commit(&group(21)).unwrap();
@@ -372,7 +373,7 @@ fn r15_a_crash_at_any_operation_of_a_compaction_leaves_the_old_or_the_compacted_
                 found[which.unwrap_or_else(|| panic!("{records:?}"))] = true;
                 assert_eq!(torn, None);
                 let files = journal.disk_mut().list().unwrap();
-                assert_eq!(files, (journal.obsolete.start..=journal.segment.number).map(segment::name).collect::<Vec<_>>());
+                assert_eq!(files[1..], (journal.obsolete.start..=journal.segment.number).map(segment::name).collect::<Vec<_>>());
                 journal.compact(&new).unwrap();
                 journal.commit(&group(9)).unwrap();
                 assert_eq!(after_crash(journal.into_disk(), |_| false).unwrap().0, [new.clone(), group(9)].concat());

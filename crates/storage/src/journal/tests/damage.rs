@@ -17,7 +17,7 @@ fn r15_zeroed_frames_at_the_end_of_an_older_segment_are_refused() {
 fn r15_a_missing_segment_is_refused_by_name() {
     let journal = committed(12);
     let newest = journal.segment.number;
-    for missing in 1..newest {
+    for missing in 1..=newest {
         let mut disk = journal.disk.clone();
         disk.remove(&segment::name(missing)).unwrap();
         let error = open(disk).map(|_| ()).unwrap_err();

@@ -23,7 +23,7 @@ fn r15_a_commit_on_a_full_disk_changes_nothing_and_succeeds_once_space_is_freed(
         let fits = if free_bytes == SEGMENT { 9 } else { 5 };
         assert_eq!(commit, fits, "commits succeed until the segments are full");
         assert!(is_full(journal.commit(&group(commit))), "commits fail while the disk is full");
-        assert!(journal.disk.list().unwrap().iter().all(|file| segment::number(file).is_some()), "a partial segment was left");
+        assert!(journal.disk.list().unwrap().iter().all(|file| !segment::is_temporary(file)), "a partial segment was left");
         assert_eq!(after_crash(journal.disk.clone(), |_| false).unwrap(), (groups(1..commit), None));
         journal.disk.set_capacity(None);
         journal.commit(&group(commit)).unwrap();
