@@ -15,7 +15,7 @@ pub use verify::{InvalidBackup, read_service_state, replay_backup, verify_backup
 use pbft_message::{Invalid, SequenceNumber, codec};
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_protocol::execution::{InstallError, OutOfOrder, SavedStateError};
-use pbft_storage::{Disk, Identity, Journal, JournalError, OpenError, SnapshotError};
+use pbft_storage::{Disk, Inspection, Journal, JournalError, OpenError, SnapshotError};
 
 /// An error creating, verifying or restoring a backup.
 #[derive(Debug, thiserror::Error)]
@@ -74,15 +74,15 @@ pub(crate) const fn broken_chain() -> BackupError {
     BackupError::SavedState(SavedStateError::Certificate(Invalid::BadCertificate))
 }
 
-pub(crate) fn read_records<D: Disk>(disk: D) -> Result<(Identity, Vec<Record>), BackupError> {
+pub(crate) fn read_records<D: Disk>(disk: D) -> Result<(Inspection, Vec<Record>), BackupError> {
     let mut records = Vec::new();
     let mut undecoded = None;
-    let summary = Journal::read(disk, |location, bytes| match codec::decode::<Record>(bytes) {
+    let journal = Journal::inspect(disk, |location, bytes| match codec::decode::<Record>(bytes) {
         Ok(record) => records.push(record),
         Err(_) => drop(undecoded.get_or_insert((location.file.to_owned(), location.offset))),
     })?;
     match undecoded {
         Some((file, offset)) => Err(BackupError::Record { file, offset }),
-        None => Ok((summary.identity, records)),
+        None => Ok((journal, records)),
     }
 }

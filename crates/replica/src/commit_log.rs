@@ -3,8 +3,8 @@
 use crate::backup::CommittedBatch;
 use pbft_crypto::Digest;
 use pbft_message::{
-    Authenticator, Batch, CommitCertificate, NULL_DIGEST, PreparedCertificate, Proposal, SequenceNumber, StableCertificate,
-    Verified, View,
+    Authenticator, Batch, CommitCertificate, NULL_DIGEST, PreparedCertificate, Proposal, ReplicaId, SequenceNumber, SignatureList,
+    StableCertificate, Verified, View,
 };
 use pbft_protocol::agreement::Record;
 use pbft_protocol::execution::Ordered;
@@ -30,7 +30,13 @@ impl CommitLog {
                     }
                 }
                 Record::Committed(certificate) => log.committed.entry(certificate.sequence).or_default().push(certificate.clone()),
-                Record::Stable(certificate) => drop(log.stable.insert(certificate.sequence, certificate.clone())),
+                Record::Stable(certificate) => {
+                    // A forged certificate in one source must not displace a valid one from another.
+                    let known = log.stable.get(&certificate.sequence);
+                    if known.is_none_or(|known| known != certificate && authenticator.verify_stable(certificate.clone()).is_ok()) {
+                        log.stable.insert(certificate.sequence, certificate.clone());
+                    }
+                }
                 Record::Prepared(certificate) => log.prepared.entry(certificate.sequence).or_default().push(certificate.clone()),
                 _ => {}
             }
@@ -56,6 +62,15 @@ impl CommitLog {
         let digest = valid.max_by_key(|certificate| certificate.view)?.digest;
         let body = self.bodies.get(&digest).cloned();
         (body.is_some() || digest == NULL_DIGEST).then_some(Ordered { view: View(0), sequence, body })
+    }
+
+    /// Whether a valid certificate above `sequence` holds a commit or a checkpoint of `replica`.
+    pub fn has_vote_above(&self, replica: ReplicaId, sequence: SequenceNumber, authenticator: &Authenticator) -> bool {
+        let has_signed = |signatures: &SignatureList| signatures.iter().any(|(signer, _)| *signer == replica);
+        let mut committed = self.committed.range(sequence.next()..).flat_map(|(_, certificates)| certificates);
+        let mut stable = self.stable.range(sequence.next()..).map(|(_, certificate)| certificate);
+        committed.any(|one| has_signed(&one.commits) && authenticator.verify_committed(one.clone()).is_ok())
+            || stable.any(|one| has_signed(&one.checkpoints) && authenticator.verify_stable(one.clone()).is_ok())
     }
 
     /// The highest sequence number with a valid certificate of any kind.

@@ -36,13 +36,13 @@ pub fn hand_off_records(chain: &Chain, epoch: Epoch) -> impl Iterator<Item = Rec
     chain.since(epoch).iter().map(|hand_off| Record::HandOff(Box::new(hand_off.clone())))
 }
 
-/// Reads a journal's owner and its unverified hand-offs, without changing it.
+/// Reads a journal's owner and its unverified hand-offs, without changing it. A damaged journal gives those that are left.
 pub fn read_hand_offs<D: Disk>(disk: D) -> Result<(Identity, Vec<HandOff>), OpenError> {
     let mut hand_offs = Vec::new();
-    let summary = Journal::read(disk, |_, bytes| {
+    let owner = Journal::read_remains(disk, |_, bytes| {
         hand_offs.extend(codec::decode(bytes).ok().as_ref().and_then(hand_off_in).cloned());
     })?;
-    Ok((summary.identity, hand_offs))
+    Ok((owner, hand_offs))
 }
 
 /// The records of one epoch.

@@ -22,6 +22,7 @@ mod epoch_log;
 mod execution;
 mod forensics;
 mod journal;
+mod needed_snapshot;
 mod operator;
 mod rate_limiter;
 mod reads;
@@ -48,6 +49,7 @@ pub use epoch_log::{EpochCursor, read_hand_offs};
 pub use execution::{EpochNotice, Execution, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, executor_command};
 pub use forensics::keep_for_forensics;
 pub use journal::{GROUP_BYTES, JournalWriter};
+pub use needed_snapshot::NeededSnapshot;
 pub use operator::{RejoinError, RepairError, create_learner, repair};
 pub use reads::{ArrivedRead, MAX_WAITING_READS, Reads};
 pub use reclaim::ReclaimPolicy;
@@ -55,6 +57,8 @@ pub use recovery::{RecordLocation, Recovered, RecoveryError, recover, recover_wi
 pub use routing::{Route, route};
 pub use service_queries::{MAX_QUESTION_BYTES, MAX_WAITING_QUERIES, ServiceQueries, ServiceQuery};
 pub use snapshots::{SnapshotPolicy, choose_snapshot, save_snapshot, save_snapshot_with};
-pub use successor::{INITIAL_STATE_FILE, InitialStateError, Loss, Salvage, Salvaged, load_initial_state, write_initial_state};
+pub use successor::{
+    Doubt, INITIAL_STATE_FILE, InitialStateError, Loss, Salvage, Salvaged, load_initial_state, write_initial_state,
+};
 pub use throttle::Throttle;
 pub use token_bucket::Bucket;

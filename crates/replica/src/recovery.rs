@@ -1,6 +1,7 @@
 //! Startup: rebuilds a replica from its journal and its newest snapshot.
 
 use crate::epoch_log::{EpochCursor, carry_over, extend_chain, hand_off_in, hand_off_records, replay_ended_epochs};
+use crate::needed_snapshot::NeededSnapshot;
 use crate::snapshots::choose_snapshot;
 use pbft_message::{Authenticator, Chain, Epoch, Invalid, Signer, codec};
 use pbft_protocol::Now;
@@ -89,7 +90,8 @@ pub struct Recovered<D, S> {
     pub replica: Replica,
     /// The torn tail that was discarded from the journal.
     pub torn: Option<TornTail>,
-    /// The error of a corrupt snapshot that was skipped. Journal replay or a state transfer makes up for it.
+    /// The error of a corrupt snapshot that was skipped, or of a missing one that the journal needs. Journal replay or a state
+    /// transfer makes up for it.
     pub damaged: Option<SnapshotError>,
 }
 
@@ -129,6 +131,7 @@ pub fn recover_with<D: Disk, S: Service>(
     let mut snapshots = Snapshots::open(snapshot_disk, identity)?;
     let genesis = config.authenticator.chain().head().genesis().clone();
     let (snapshot, damaged) = choose_snapshot(&mut snapshots)?;
+    let damaged = damaged.or_else(|| NeededSnapshot::of(&records).missing(journal.is_compacted(), snapshot.as_ref()));
     let chain = extend_chain(config.authenticator.chain(), &records).map_err(|_| broken_chain(&records, &locations))?;
     // A snapshot with invalid hand-offs is reported below.
     let chain = snapshot.as_ref().and_then(|snapshot| chain.extend(&saved_hand_offs(&snapshot.header)).ok()).unwrap_or(chain);

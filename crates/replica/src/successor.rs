@@ -5,6 +5,8 @@
 
 mod initial_state;
 mod salvage;
+mod witness;
 
 pub use initial_state::{INITIAL_STATE_FILE, InitialStateError, load_initial_state, write_initial_state};
 pub use salvage::{Loss, Salvage, Salvaged};
+pub use witness::Doubt;

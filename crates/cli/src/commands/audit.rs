@@ -4,12 +4,12 @@ use super::data::open_to_read;
 use super::evidence::{Item, Proof, file, print_items};
 use crate::client_home::read_genesis;
 use crate::failure::Failure;
-use crate::output::{FormatOption, escape_path, print_stderr, print_text};
+use crate::output::{FormatOption, escape_path, print_stderr, print_text, print_warning};
 use pbft_crypto::Digest;
 use pbft_message::{Authenticator, Chain, Epoch, codec};
 use pbft_node::ExitCode;
 use pbft_protocol::agreement::Record;
-use pbft_replica::{Audit, EpochCursor, read_hand_offs};
+use pbft_replica::{Audit, EpochCursor, NeededSnapshot, read_hand_offs};
 use pbft_storage::Journal;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -62,6 +62,8 @@ struct Source {
     records: u64,
     /// Location and kind of the damage, or `None` if the journal is intact.
     damage: Option<String>,
+    /// A snapshot that the journal needs is missing or damaged. Snapshots hold no votes, so the audit is complete without it.
+    warning: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -134,10 +136,11 @@ impl Output {
 /// recorded and the records before it are used. Fails only if the directory cannot be opened.
 fn read(directory: &Path, chain: &Chain, audits: &mut [Audit]) -> Result<Source, Failure> {
     let mut cursor = EpochCursor::default();
-    let (mut undecoded, mut records) = (None, 0_u64);
-    let read = Journal::read(open_to_read(directory)?, |place, bytes| match codec::decode::<Record>(bytes) {
+    let (mut undecoded, mut records, mut needed) = (None, 0_u64, NeededSnapshot::default());
+    let read = Journal::inspect(open_to_read(directory)?, |place, bytes| match codec::decode::<Record>(bytes) {
         Ok(record) => {
             records = records.saturating_add(1);
+            needed.read(&record);
             let (epoch, record) = match record {
                 Record::PastEvidence(epoch, evidence) => (epoch, Record::Evidence(evidence)),
                 record => (cursor.advance(&record), record),
@@ -146,19 +149,21 @@ fn read(directory: &Path, chain: &Chain, audits: &mut [Audit]) -> Result<Source,
         }
         Err(_) => drop(undecoded.get_or_insert_with(|| format!("{}, offset {}", place.file, place.offset))),
     });
-    let summary = match read {
-        Ok(summary) => summary,
+    let journal = match read {
+        Ok(journal) => journal,
         Err(error) => {
             let damage = Some(error.to_string());
-            return Ok(Source { directory: directory.to_owned(), replica: None, records, damage });
+            return Ok(Source { directory: directory.to_owned(), replica: None, records, damage, warning: None });
         }
     };
+    let warning = needed.check(open_to_read(directory)?, &journal).err().map(|error| error.to_string());
+    let summary = journal.summary;
     let foreign = (summary.identity.cluster != chain.cluster_id())
         .then(|| format!("this journal is from another cluster and was ignored: it belongs to {}", summary.identity));
     let undecoded = undecoded.map(|at| format!("{at}: the record does not decode; it was written by another version, or altered"));
     let damage = foreign.or(undecoded);
     let owner = chain.head().history().find_map(|configuration| configuration.replica_with(summary.identity.owner));
-    Ok(Source { directory: directory.to_owned(), replica: owner.map(|id| id.0), records, damage })
+    Ok(Source { directory: directory.to_owned(), replica: owner.map(|id| id.0), records, damage, warning })
 }
 
 fn show(output: &Output) {
@@ -166,6 +171,9 @@ fn show(output: &Output) {
     let (journals, statements) = (output.journals.len(), output.statements);
     print_text(&format!("{journals} journals, {records} records, {statements} distinct statements"));
     for source in &output.journals {
+        if let Some(warning) = &source.warning {
+            print_warning(&format!("{}: {warning}", source.directory.display()));
+        }
         if let Some(damage) = &source.damage {
             print_stderr(&format!(
                 "pbft: {}: {damage}. Any records before that point were read; ask for another copy.",

@@ -4,11 +4,11 @@ use super::contents::{BackupContents, CommittedBatch};
 use super::{BackupError, broken_chain, read_records};
 use crate::commit_log::CommitLog;
 use crate::epoch_log::{extend_chain, records_in};
-use crate::snapshots::choose_snapshot;
+use crate::needed_snapshot::NeededSnapshot;
 use pbft_message::{Authenticator, Epoch, SequenceNumber, StableCertificate};
 use pbft_protocol::execution::{Executor, FrozenState, InstalledState, saved_hand_offs};
 use pbft_protocol::service::Service;
-use pbft_storage::{Disk, Identity, Snapshots, write_backup};
+use pbft_storage::{Disk, Identity, write_backup};
 
 /// A replica's newest stable state and the batches that it has committed since, ready to be written.
 #[derive(Debug)]
@@ -20,7 +20,8 @@ pub struct Backup {
 }
 
 impl Backup {
-    /// Loads the newest intact snapshot and replays the journal on top of it, up to the first batch that the journal lacks.
+    /// Loads the newest intact snapshot and replays the journal on top of it, up to the first batch that the journal lacks. Fails
+    /// if a file that the journal needs is missing or damaged.
     ///
     /// `service` must be in its initial state. The two disks are handles to the same directory.
     pub fn extract<D: Disk, S: Service>(
@@ -28,18 +29,18 @@ impl Backup {
         service: S,
         authenticator: &Authenticator,
     ) -> Result<Self, BackupError> {
-        let (owner, records) = read_records(journal_disk)?;
+        let (journal, records) = read_records(journal_disk)?;
+        let owner = journal.summary.identity;
         let mut chain = extend_chain(authenticator.chain(), &records).map_err(|_| broken_chain())?;
         let genesis = chain.head().genesis().clone();
-        let mut executor = match choose_snapshot(&mut Snapshots::of(snapshot_disk, &owner))? {
-            (Some(snapshot), _) => {
+        let mut executor = match NeededSnapshot::of(&records).load(snapshot_disk, &journal)? {
+            Some(snapshot) => {
                 chain = chain.extend(&saved_hand_offs(&snapshot.header)).map_err(|_| broken_chain())?;
                 let saved =
                     InstalledState::from_saved(&snapshot.header, snapshot.chunks, &authenticator.with_chain(chain.clone()))?;
                 Executor::restore(genesis, service, saved)?
             }
-            (None, Some(damaged)) => return Err(damaged.into()),
-            (None, None) => Executor::new(genesis, service),
+            None => Executor::new(genesis, service),
         };
         let mut newest_commit = chain.start();
         let mut batches = Vec::new();

@@ -1,19 +1,21 @@
 //! Rebuilds the newest state of a lost cluster from the surviving journals and backups.
 
 use super::initial_state::state_root;
+use super::witness::{Doubt, Witness, cross_check};
 use crate::backup::{BackupError, InvalidBackup, broken_chain, read_backup, read_records};
 use crate::commit_log::CommitLog;
-use crate::epoch_log::{EpochCursor, extend_chain};
+use crate::epoch_log::{EpochCursor, extend_chain, hand_off_in};
+use crate::needed_snapshot::NeededSnapshot;
 use crate::snapshots::choose_snapshot;
-use pbft_crypto::PublicKey;
 use pbft_message::{
-    Authenticator, Chain, ClientEntry, ClientId, ClientRole, ClientStatus, Epoch, Genesis, ReplicaEntry, SequenceNumber, Succession,
+    Authenticator, Chain, ClientEntry, ClientId, ClientRole, ClientStatus, Epoch, Genesis, ReplicaEntry, SequenceNumber,
+    Succession, codec,
 };
 use pbft_protocol::agreement::Record;
 use pbft_protocol::execution::{Executor, InstalledState, saved_hand_offs};
 use pbft_protocol::service::Service;
-use pbft_storage::{Disk, SnapshotError, SnapshotReader, Snapshots};
-use std::collections::{BTreeMap, BTreeSet};
+use pbft_storage::{Disk, Identity, Journal, Snapshot, SnapshotError, SnapshotReader, Snapshots, is_snapshot};
+use std::collections::BTreeMap;
 
 /// Collects the surviving data of a cluster. No source is trusted: every state and batch needs its certificate.
 #[derive(Debug)]
@@ -21,8 +23,8 @@ pub struct Salvage {
     chain: Chain,
     newest: Option<InstalledState>,
     records: BTreeMap<Epoch, Vec<Record>>,
-    /// The owner and the last epoch of each journal that holds all its votes.
-    voters: BTreeSet<(PublicKey, Epoch)>,
+    /// One entry for each data directory.
+    witnesses: Vec<Result<Witness, Doubt>>,
 }
 
 /// The rebuilt state.
@@ -39,6 +41,10 @@ pub struct Salvaged<S> {
     pub operators: Vec<ClientEntry>,
     /// The extent of the recovered state, and of the possible loss.
     pub loss: Loss,
+    /// For each call of [`Salvage::add_data`], in order: the reason why that journal is not among [`Loss::journals`], if any.
+    pub doubts: Vec<Option<Doubt>>,
+    /// The cluster's time at the last recovered batch, in microseconds since 1970.
+    pub time: u64,
 }
 
 /// The extent of a salvaged state.
@@ -51,7 +57,7 @@ pub struct Loss {
     pub prepared_only: u64,
     /// The highest sequence number for which any source has a certificate. If it is above `recovered`, those between are lost.
     pub highest_seen: SequenceNumber,
-    /// The number of journals of the newest epoch's voting replicas.
+    /// The number of journals of the newest epoch's voting replicas about which there is no [`Doubt`].
     pub journals: usize,
     /// The number of them among which every acknowledged write must appear, provided that they are honest and current.
     pub journals_needed: usize,
@@ -69,31 +75,67 @@ impl Loss {
 impl Salvage {
     /// Starts with the lost cluster's genesis and any known hand-offs.
     pub const fn new(chain: Chain) -> Self {
-        Self { chain, newest: None, records: BTreeMap::new(), voters: BTreeSet::new() }
+        Self { chain, newest: None, records: BTreeMap::new(), witnesses: Vec::new() }
     }
 
     /// Adds a replica's data directory. The two disks are handles to it.
-    pub fn add_data<D: Disk>(&mut self, (journal_disk, snapshot_disk): (D, D)) -> Result<(), BackupError> {
-        let (owner, records) = read_records(journal_disk)?;
-        if owner.cluster != self.chain.cluster_id() {
-            return Err(SnapshotError::Foreign { file: "the journal".to_owned(), found: owner }.into());
+    ///
+    /// An error names a file that is damaged, missing or foreign. What the other files prove is added nevertheless.
+    pub fn add_data<D: Disk>(&mut self, (mut journal_disk, snapshot_disk): (D, D)) -> Result<(), BackupError> {
+        let read = read_records(&mut journal_disk).and_then(|(journal, records)| {
+            self.check_cluster(journal.summary.identity)?;
+            self.chain = extend_chain(&self.chain, &records).map_err(|_| broken_chain())?;
+            Ok((journal, records))
+        });
+        let (journal, records) = match read {
+            Ok(read) => read,
+            Err(error) => {
+                self.witnesses.push(Err(Doubt::Damaged));
+                self.add_remains(journal_disk, snapshot_disk);
+                return Err(error);
+            }
+        };
+        self.witnesses.push(Witness::new(&journal, &records, &self.chain));
+        let needed = NeededSnapshot::of(&records);
+        self.add_records(records);
+        let (snapshot, damaged) = choose_snapshot(&mut Snapshots::of(snapshot_disk, &journal.summary.identity))?;
+        let missing = needed.missing(journal.is_compacted, snapshot.as_ref());
+        snapshot.map(|snapshot| self.add_snapshot(snapshot)).transpose()?;
+        damaged.or(missing).map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    /// Adds the readable records and the newest valid snapshot of a directory whose journal is not intact.
+    fn add_remains<D: Disk>(&mut self, journal_disk: D, mut snapshot_disk: D) {
+        let mut records = Vec::new();
+        let owner = Journal::read_remains(journal_disk, |_, bytes| records.extend(codec::decode::<Record>(bytes)));
+        if owner.is_ok_and(|owner| self.check_cluster(owner).is_ok()) {
+            for hand_off in records.iter().filter_map(hand_off_in) {
+                self.chain = self.chain.extend(std::slice::from_ref(hand_off)).unwrap_or_else(|_| self.chain.clone());
+            }
+            self.add_records(records);
         }
-        self.chain = extend_chain(&self.chain, &records).map_err(|_| broken_chain())?;
-        if let (Some(snapshot), _) = choose_snapshot(&mut Snapshots::of(snapshot_disk, &owner))? {
-            self.chain = self.chain.extend(&saved_hand_offs(&snapshot.header)).map_err(|_| broken_chain())?;
-            let authenticator = Authenticator::for_chain(self.chain.clone());
-            self.offer(InstalledState::from_saved(&snapshot.header, snapshot.chunks, &authenticator)?);
+        // Without a journal the owner is unknown, but any replica's snapshot is a backup.
+        for file in snapshot_disk.list().unwrap_or_default().iter().rev().filter(|file| is_snapshot(file)) {
+            if SnapshotReader::open(&mut snapshot_disk, file).is_ok_and(|reader| self.add_backup(reader).is_ok()) {
+                break;
+            }
         }
-        let mut cursor = EpochCursor::default();
-        let last_epoch = records.iter().fold(Epoch(0), |_, record| cursor.advance(record));
-        // The journal of a replaced replica holds the hand-off, but nothing after it.
-        let last_record = records.iter().rfind(|record| !matches!(record, Record::Stable(_)));
-        let is_retired = matches!(last_record, Some(Record::HandOff(_))) && self.chain.head().replica_with(owner.owner).is_none();
-        if !is_retired && !records.iter().any(|record| matches!(record, Record::Learner | Record::Halted(_))) {
-            self.voters.insert((owner.owner, last_epoch));
-        }
+    }
+
+    fn check_cluster(&self, owner: Identity) -> Result<(), SnapshotError> {
+        let is_foreign = owner.cluster != self.chain.cluster_id();
+        if is_foreign { Err(SnapshotError::Foreign { file: "the journal".to_owned(), found: owner }) } else { Ok(()) }
+    }
+
+    fn add_records(&mut self, records: Vec<Record>) {
         let mut cursor = EpochCursor::default();
         records.into_iter().for_each(|record| self.records.entry(cursor.advance(&record)).or_default().push(record));
+    }
+
+    fn add_snapshot(&mut self, snapshot: Snapshot) -> Result<(), BackupError> {
+        self.chain = self.chain.extend(&saved_hand_offs(&snapshot.header)).map_err(|_| broken_chain())?;
+        let authenticator = Authenticator::for_chain(self.chain.clone());
+        self.offer(InstalledState::from_saved(&snapshot.header, snapshot.chunks, &authenticator)?);
         Ok(())
     }
 
@@ -120,15 +162,17 @@ impl Salvage {
     /// Installs the newest certified state, and executes each later batch that has a commit certificate or, failing that, a
     /// prepared certificate: the one from the highest view, as a view change would choose. `service` must be in its initial state.
     pub fn finish<S: Service>(self, service: S) -> Result<Salvaged<S>, BackupError> {
-        let Self { chain, newest, records, voters } = self;
+        let Self { chain, newest, records, witnesses } = self;
         let mut executor = Executor::new(chain.head().genesis().clone(), service);
         newest.map(|state| executor.install(state)).transpose()?;
         let (mut prepared_only, mut highest_seen) = (0_u64, chain.start().max(executor.executed()));
+        let (mut time, mut doubts) = (executor.local().state.time, Vec::new());
         for epoch in (chain.after(executor.executed()).epoch().0..=chain.epoch().0).map(Epoch) {
             let Some(authenticator) = chain.up_to(epoch).map(Authenticator::for_chain) else { break };
             let mut log = CommitLog::new(records.get(&epoch).into_iter().flatten(), &authenticator);
             if epoch == chain.epoch() {
                 highest_seen = highest_seen.max(log.highest_certified(&authenticator));
+                doubts = cross_check(&witnesses, &chain, &records, &log);
             }
             executor.enter_epoch(epoch);
             while executor.configuration().epoch() == epoch && !executor.has_ended_epoch() {
@@ -139,6 +183,7 @@ impl Salvage {
                     break;
                 };
                 prepared_only = prepared_only.saturating_add((!is_committed).into());
+                time = time.max(ordered.body.as_ref().map_or(0, |batch| batch.time()));
                 executor.execute(&ordered)?;
             }
         }
@@ -146,10 +191,7 @@ impl Salvage {
         let end = executor.end_of_epoch().filter(|_| executor.configuration() == chain.head());
         let highest_seen = end.map_or(highest_seen, |end| end.min(highest_seen));
         let members = chain.head().amended();
-        let current_id = |(key, _): (PublicKey, Epoch)| chain.head().replica_with(*chain.lineage(key).last()?);
-        // A journal that never reached the newest epoch holds none of its votes.
-        let journals = voters.into_iter().filter(|(_, epoch)| *epoch == chain.epoch()).filter_map(current_id);
-        let journals = journals.collect::<BTreeSet<_>>().len();
+        let journals = doubts.iter().filter(|doubt| doubt.is_none()).count();
         let journals_needed = members.replica_count().saturating_sub(members.quorum()).saturating_add(1);
         let ends_epoch = end.is_some_and(|end| end <= executor.executed());
         let loss = Loss { recovered: executor.executed(), prepared_only, highest_seen, journals, journals_needed, ends_epoch };
@@ -163,7 +205,7 @@ impl Salvage {
             ClientEntry { transport_key: rotated.unwrap_or(entry.transport_key), ..*entry }
         };
         let (clients, operators) = (statuses.iter().filter_map(client).collect(), members.operators.iter().map(operator).collect());
-        Ok(Salvaged { service: executor.into_service(), chain, clients, operators, loss })
+        Ok(Salvaged { service: executor.into_service(), chain, clients, operators, loss, doubts, time })
     }
 }
 

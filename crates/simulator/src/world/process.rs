@@ -165,7 +165,11 @@ impl Process {
         let (config, signer) = (self.config.clone(), self.signer.clone());
         let verify = |records| verify_records(&self.config.authenticator, records);
         let recovered = recover(disks, &self.identity, service, config, signer, self.now(at), verify)?;
-        let Recovered { journal, snapshots, fetched, executor, mut replica, .. } = recovered;
+        let Recovered { journal, snapshots, fetched, executor, mut replica, damaged, .. } = recovered;
+        // No crash or full disk may look like a damaged or missing snapshot.
+        if let Some(error) = damaged.filter(|_| self.correct) {
+            return Err(error.into());
+        }
         let others = genesis.replica_ids().filter(|id| *id != self.id).collect();
         let mut execution = Execution::new(executor, others, fetched, plan.transfer_bytes_per_second);
         replica.set_min_bandwidth(plan.min_bandwidth);

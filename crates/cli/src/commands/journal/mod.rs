@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use pbft_message::codec;
 use pbft_node::ExitCode;
 use pbft_protocol::agreement::Record;
-use pbft_storage::{Journal, Location, OpenError, Summary};
+use pbft_storage::{Inspection, Journal, Location, OpenError};
 use serde::Serialize;
 use std::path::Path;
 
@@ -22,12 +22,12 @@ pub struct JournalCommand {
 
 #[derive(clap::Subcommand)]
 enum JournalSubcommand {
-    /// Check that the journal is intact, and summarise its contents.
+    /// Check that the journal is intact and that no file of it, or snapshot that it needs, is missing.
     ///
-    /// Signatures are not checked here; the replica checks them when it starts.
+    /// Signatures are not checked here; `pbftd check` and every start check them. An old copy of a whole directory is intact too.
     ///
-    /// Exit code 0 if the replica can resume from the journal, 1 if acknowledged records are damaged or missing (the output
-    /// gives the location).
+    /// Exit code 0 if the replica can resume from its data, 1 if acknowledged records or the snapshot are damaged or missing (the
+    /// output gives the location).
     #[command(after_help = "Examples:\n  pbft journal verify net/replica-0\n  pbft journal verify net/replica-0/data -o json")]
     Verify(verify::Verify),
     /// Print the records, oldest first, as one JSON object per line with the segment file and offset.
@@ -59,9 +59,9 @@ struct Damage {
 }
 
 /// Calls `on_record` for each record of a journal. The inner result is the journal's summary, or the first damage found.
-fn read(directory: &Path, mut on_record: impl FnMut(Location<'_>, &Record)) -> Result<Result<Summary, Damage>, Failure> {
+fn read(directory: &Path, mut on_record: impl FnMut(Location<'_>, &Record)) -> Result<Result<Inspection, Damage>, Failure> {
     let mut undecodable = None;
-    let read = Journal::read(open_to_read(directory)?, |location, bytes| match codec::decode::<Record>(bytes) {
+    let read = Journal::inspect(open_to_read(directory)?, |location, bytes| match codec::decode::<Record>(bytes) {
         Ok(record) if undecodable.is_none() => on_record(location, &record),
         Ok(_) => {}
         Err(error) => {
@@ -76,7 +76,7 @@ fn read(directory: &Path, mut on_record: impl FnMut(Location<'_>, &Record)) -> R
     let damaged =
         |file: &String, offset, error: &OpenError| Ok(Err(Damage { file: file.clone(), offset, reason: error.to_string() }));
     match read {
-        Ok(summary) => Ok(Ok(summary)),
+        Ok(journal) => Ok(Ok(journal)),
         Err(error) => match &error {
             OpenError::Damaged { file, offset, .. } | OpenError::BrokenChain { file, offset } => {
                 damaged(file, Some(*offset), &error)

@@ -1,12 +1,15 @@
 //! `pbft journal verify`: checks a journal for damage and summarises it.
 
 use super::{Damage, read, record};
+use crate::commands::data::open_to_read;
 use crate::failure::Failure;
 use crate::output::{FormatOption, by_ok, print_text};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_node::ExitCode;
-use pbft_storage::{Summary, TornTail};
+use pbft_replica::NeededSnapshot;
+use pbft_storage::{Inspection, SnapshotError, TornTail};
 use serde::Serialize;
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 #[derive(clap::Args)]
@@ -38,6 +41,8 @@ struct Content {
     frames: u64,
     bytes: u64,
     torn_tail: Option<Torn>,
+    /// Whether the newest segment is known to be the last. Earlier releases did not record that.
+    end_recorded: bool,
 }
 
 /// A write that a crash cut short. It was never acknowledged, and the replica removes it when it starts.
@@ -48,8 +53,8 @@ struct Torn {
     bytes: u64,
 }
 
-impl From<Summary> for Content {
-    fn from(summary: Summary) -> Self {
+impl From<Inspection> for Content {
+    fn from(Inspection { summary, is_end_recorded, .. }: Inspection) -> Self {
         let torn = summary.torn.map(|TornTail { file, offset, bytes }| Torn { file, offset, bytes });
         Self {
             cluster_id: summary.identity.cluster,
@@ -58,6 +63,7 @@ impl From<Summary> for Content {
             frames: summary.frames,
             bytes: summary.bytes,
             torn_tail: torn,
+            end_recorded: is_end_recorded,
         }
     }
 }
@@ -68,29 +74,47 @@ impl Verify {
     }
 
     fn verify(&self) -> Result<Output, Failure> {
-        let (mut records, mut newest_view) = (0u64, None);
+        let (mut records, mut newest_view, mut needed) = (0u64, None, NeededSnapshot::default());
         let read = read(&self.directory, |_, record| {
             records = records.saturating_add(1);
+            needed.read(record);
             newest_view = newest_view.max(record::view(record).map(|view| view.0));
         })?;
         let (content, damage) = match read {
-            Ok(summary) => (Some(summary.into()), None),
+            Ok(journal) => {
+                let damage = needed.check(open_to_read(&self.directory)?, &journal).err().map(snapshot_damage).transpose()?;
+                (Some(journal.into()), damage)
+            }
             Err(damage) => (None, Some(damage)),
         };
         Ok(Output { ok: damage.is_none(), records, newest_view, content, damage })
     }
 }
 
+fn snapshot_damage(error: SnapshotError) -> Result<Damage, Failure> {
+    let (file, offset) = match &error {
+        SnapshotError::Damaged { file, offset, .. } => (file, Some(*offset)),
+        SnapshotError::Foreign { file, .. } => (file, None),
+        SnapshotError::Disk(missing) if missing.source.kind() == ErrorKind::NotFound => (&missing.file, None),
+        SnapshotError::Format { .. } => return Err(Failure::new(ExitCode::Configuration, "Format", error)),
+        _ => return Err(Failure::io(error)),
+    };
+    Ok(Damage { file: file.clone(), offset, reason: error.to_string() })
+}
+
 fn show(output: &Output) {
     let view = output.newest_view.map_or_else(String::new, |view| format!(", newest view {view}"));
     if let Some(damage) = &output.damage {
         print_text(&format!("DAMAGED: {}", damage.reason));
-        print_text(&format!("{} records before the damage{view}", output.records));
     }
-    let Some(content) = &output.content else { return };
+    let Some(content) = &output.content else { return print_text(&format!("{} records before the damage{view}", output.records)) };
     let Content { segments, frames, bytes, .. } = content;
-    print_text(&format!("intact: replica {} of cluster {}", content.replica_key, content.cluster_id));
+    let verdict = if output.ok { "intact" } else { "only a snapshot is affected, so the replica can still start" };
+    print_text(&format!("{verdict}: replica {} of cluster {}", content.replica_key, content.cluster_id));
     print_text(&format!("{segments} segments, {frames} frames, {} records, {bytes} bytes{view}", output.records));
+    if !content.end_recorded {
+        print_text("its end is not recorded, as with earlier releases: if a newer segment is missing, only the peers can tell");
+    }
     if let Some(Torn { file, offset, bytes }) = &content.torn_tail {
         print_text(&format!(
             "torn tail, never acknowledged: {file}, offset {offset}, {bytes} bytes; the replica removes it at startup"

@@ -13,7 +13,7 @@ use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
 use pbft_replica::{Backup, BackupError, INITIAL_STATE_FILE, load_initial_state};
 use pbft_services::{kv::KeyValueStore, null::NullService};
-use pbft_storage::{FileDisk, Journal, LockError};
+use pbft_storage::{Disk, FileDisk, Journal, LockError, is_snapshot};
 use serde::Serialize;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -124,8 +124,10 @@ fn newest(home: &Path, disk: FileDisk, genesis: &Arc<Genesis>) -> Result<Backup,
     }
 }
 
-fn extract(home: &Path, disk: FileDisk, genesis: &Arc<Genesis>, mut service: impl Service) -> Result<Backup, Failure> {
-    if home.join(INITIAL_STATE_FILE).exists() {
+fn extract(home: &Path, mut disk: FileDisk, genesis: &Arc<Genesis>, mut service: impl Service) -> Result<Backup, Failure> {
+    // Without a snapshot, a successor's batches are replayed on its initial state.
+    let has_snapshot = disk.list().map_err(Failure::io)?.iter().any(|file| is_snapshot(file));
+    if !has_snapshot || home.join(INITIAL_STATE_FILE).exists() {
         let folder = FileDisk::open_unlocked_to_read(home).map_err(Failure::io)?;
         load_initial_state(folder, genesis, &mut service).map_err(Failure::configuration)?;
     }

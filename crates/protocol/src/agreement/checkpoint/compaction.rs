@@ -68,6 +68,10 @@ impl Replica {
         if without_gap != frontier.above(snapshot) {
             return None;
         }
+        // Readers find the snapshot that a journal needs from its first batch, or else from its stable checkpoint.
+        if frontier <= snapshot && snapshot < self.log.low() {
+            return None;
+        }
         let mut bodies: BTreeSet<Digest> = replayed.iter().map(|(_, committed)| committed.certificate.digest).collect();
         for (_, slot) in self.log.slots() {
             bodies.extend(slot.accepted().map(|header| header.digest));

@@ -1,5 +1,8 @@
 //! `pbft recover`: builds the successor of a cluster that has lost more than f replicas (R22).
 
+mod loss;
+mod revision;
+
 use super::data::open_to_read;
 use super::genesis::write_finalised;
 use super::member::read_entry;
@@ -10,6 +13,7 @@ use crate::membership::describe::reset_settings;
 use crate::membership::proposal::{Proposal, Subject, refusal};
 use crate::output::{FormatOption, escape_path, print_text, print_warning};
 use crate::testnet::make_folder;
+use loss::Source;
 use pbft_crypto::{Digest, key_path, read_secret_key};
 use pbft_message::{Approval, Chain, ChangeError, ClientId, ClientRole, Genesis, ReplicaEntry};
 use pbft_node::ExitCode;
@@ -17,6 +21,7 @@ use pbft_protocol::service::Service;
 use pbft_replica::{INITIAL_STATE_FILE, Loss, Salvage, Salvaged, load_initial_state, write_initial_state};
 use pbft_services::{kv::KeyValueStore, null::NullService};
 use pbft_storage::FileDisk;
+use revision::{LostStore, Start};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
@@ -42,9 +47,10 @@ pub struct Recover {
     /// A directory with the lost cluster's genesis.toml. If it is an operator's home, that operator signs.
     #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
     home: PathBuf,
-    /// Added to the store's revision, so that no revision of a lost write is issued again.
-    #[arg(long, value_name = "NUMBER", default_value_t = 1_000_000_000, value_parser = clap::value_parser!(u64).range(..=1 << 48))]
-    revision_margin: u64,
+    /// Raise the store's revision by exactly this much. By default it jumps to the current time in microseconds, which is above
+    /// every revision that the lost cluster or another successor has issued. With this option, ensuring that is up to you.
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(..=1 << 53))]
+    revision_margin: Option<u64>,
     #[command(flatten)]
     format: FormatOption,
 }
@@ -58,10 +64,16 @@ struct Output {
     sequence: u64,
     prepared_only: u64,
     highest_seen: u64,
-    /// Whether no acknowledged write is lost, provided that the journals are honest and current.
+    /// Whether no acknowledged write is lost, provided that `journals_needed` of the counted journals are honest and current.
     complete: bool,
+    /// The number of counted journals: those that may hold all of a current replica's votes.
+    journals: usize,
+    journals_needed: usize,
+    sources: Vec<Source>,
     /// The store's last recovered revision, and the one at which the successor starts.
     revisions: Option<[u64; 2]>,
+    /// The reason why the successor may issue revisions that were issued before.
+    revision_warning: Option<&'static str>,
     /// The clients that the successor's operators must add again.
     read_only_clients: Vec<ClientId>,
     proposal: PathBuf,
@@ -85,45 +97,56 @@ impl Recover {
         let genesis = chain.head().genesis().clone();
         match genesis.service.name.as_str() {
             "kv" => {
-                let mut salvaged = self.salvage(chain, KeyValueStore::new(&genesis.service))?;
-                let last = salvaged.service.revision();
-                salvaged.service.skip_revisions(self.revision_margin);
-                self.write(&salvaged, replicas, Some([last, salvaged.service.revision()]))
+                let (mut salvaged, sources) = self.salvage(chain, KeyValueStore::new(&genesis.service))?;
+                let lost = LostStore { revision: salvaged.service.revision(), time: salvaged.time };
+                let Start { revision, warning } = revision::choose(lost, self.revision_margin, revision::now())?;
+                salvaged.service.skip_revisions(revision.saturating_sub(lost.revision));
+                let output = self.write((salvaged, sources), replicas)?;
+                Ok(Output { revisions: Some([lost.revision, revision]), revision_warning: warning, ..output })
             }
-            "null" => self.write(&self.salvage(chain, NullService)?, replicas, None),
+            "null" => self.write(self.salvage(chain, NullService)?, replicas),
             other => {
                 Err(Failure::configuration(format!("only kv and null are built in: recover {other:?} with pbft_replica::Salvage")))
             }
         }
     }
 
-    /// Reads all sources. A bad one is skipped with a warning, so that a faulty replica cannot block the recovery.
-    fn salvage<S: Service>(&self, chain: Chain, mut service: S) -> Result<Salvaged<S>, Failure> {
+    /// Reads all sources. A bad one gives a warning and what is valid in it, so that a faulty replica cannot block the recovery.
+    fn salvage<S: Service>(&self, chain: Chain, mut service: S) -> Result<(Salvaged<S>, Vec<Source>), Failure> {
         let genesis = chain.head().genesis().clone();
-        let (mut salvage, mut usable) = (Salvage::new(chain), 0_usize);
-        for source in &self.sources {
-            let added = if source.is_dir() {
-                match open_to_read(source) {
+        let (mut salvage, mut sources, mut directories) = (Salvage::new(chain), Vec::new(), Vec::new());
+        for path in &self.sources {
+            let added = if path.is_dir() {
+                match open_to_read(path) {
                     // A running replica's data is good, and would be missed.
                     Err(failure) if failure.code == "Locked" => return Err(failure),
-                    opened => opened.and_then(|disk| salvage.add_data((disk.share(), disk)).map_err(snapshot::failure)),
+                    opened => opened.and_then(|disk| {
+                        directories.push(sources.len());
+                        salvage.add_data((disk.share(), disk)).map_err(snapshot::failure)
+                    }),
                 }
             } else {
-                source.metadata().map_err(|error| Failure::io(format!("cannot read {}: {error}", source.display())))?;
-                snapshot::open(source).and_then(|file| salvage.add_backup(file).map_err(snapshot::invalid))
+                path.metadata().map_err(|error| Failure::io(format!("cannot read {}: {error}", path.display())))?;
+                snapshot::open(path).and_then(|file| salvage.add_backup(file).map_err(snapshot::invalid))
             };
-            match added {
-                Ok(()) => usable = usable.saturating_add(1),
-                Err(failure) => print_warning(&format!("{} is not used: {failure}", source.display())),
+            let damage = added.err().map(|failure| failure.to_string());
+            if let Some(damage) = &damage {
+                let extent = if path.is_dir() { "is used only as far as it is valid" } else { "is not used" };
+                print_warning(&format!("{} {extent}: {damage}", path.display()));
             }
-        }
-        if usable == 0 {
-            return Err(Failure::new(ExitCode::No, "Invalid", "none of the sources is usable"));
+            sources.push(Source { path: path.clone(), counted: false, reason: None, damage });
         }
         if !salvage.has_state() {
             self.load_initial(&genesis, &mut service)?;
         }
-        salvage.finish(service).map_err(snapshot::failure)
+        let salvaged = salvage.finish(service).map_err(snapshot::failure)?;
+        if salvaged.loss.recovered.0 == 0 && sources.iter().all(|source| source.damage.is_some()) {
+            return Err(Failure::new(ExitCode::No, "Invalid", "none of the sources is usable"));
+        }
+        for (index, doubt) in directories.into_iter().zip(&salvaged.doubts) {
+            sources.get_mut(index).into_iter().for_each(|source| source.judge(*doubt));
+        }
+        Ok((salvaged, sources))
     }
 
     /// Loads the initial state if the lost cluster was itself a successor.
@@ -135,9 +158,8 @@ impl Recover {
 
     fn write<S: Service>(
         &self,
-        salvaged: &Salvaged<S>,
+        (salvaged, sources): (Salvaged<S>, Vec<Source>),
         replicas: Vec<ReplicaEntry>,
-        revisions: Option<[u64; 2]>,
     ) -> Result<Output, Failure> {
         let (chain, loss) = (&salvaged.chain, salvaged.loss);
         let mut keys = replicas.iter().flat_map(|entry| [entry.signing_key, entry.transport_key]);
@@ -167,7 +189,11 @@ impl Recover {
             prepared_only: loss.prepared_only,
             highest_seen: loss.highest_seen.0,
             complete: loss.is_complete(),
-            revisions,
+            journals: loss.journals,
+            journals_needed: loss.journals_needed,
+            sources,
+            revisions: None,
+            revision_warning: None,
             read_only_clients: read_only.map(|(entry, _)| entry.signing_key).collect(),
             proposal: file,
             genesis: is_approved.then(|| write_successor(&proposal, chain, &self.output)).transpose()?.map(|(genesis, _)| genesis),
@@ -177,12 +203,12 @@ impl Recover {
 
     fn show(&self, output: &Output) {
         print_text(&format!("Recovered the writes up to sequence number {}.", output.sequence));
-        describe_loss(&output.loss).iter().for_each(|line| print_text(line));
+        loss::describe(&output.loss, &output.sources).iter().for_each(|line| print_text(line));
         if let Some([last, first]) = output.revisions {
-            print_text(&format!(
-                "Entries keep their revisions. The store's revision jumps by {}, from {last} to {first}.",
-                self.revision_margin
-            ));
+            print_text(&format!("Entries keep their revisions. The store's revision jumps from {last} to {first}."));
+        }
+        if let Some(reason) = output.revision_warning {
+            print_text(&format!("Revisions and fencing tokens MAY REPEAT if the cluster is recovered more than once: {reason}."));
         }
         for client in &output.read_only_clients {
             print_text(&format!("Add the read-only client {client} to the successor with pbft client add --role read."));
@@ -195,38 +221,12 @@ impl Recover {
             ));
         }
         print_text(&format!(
-            "- Make sure that no old replica runs again.\n\
+            "- Make sure that no old replica, and no successor built before this one, ever runs again.\n\
              - Copy {folder}/genesis.toml and {folder}/{INITIAL_STATE_FILE} into each new replica's home, write its config.toml, and start it.\n\
              - In each client's and operator's home, replace genesis.toml, delete hand-offs, and list the new addresses in config.toml.\n  \
              Before that, pbft proposal show {proposal} --home HOME proves to its owner that the operators chose this successor."
         ));
     }
-}
-
-fn describe_loss(loss: &Loss) -> Vec<String> {
-    let Loss { recovered, prepared_only, highest_seen, journals, journals_needed, .. } = *loss;
-    let mut lines = Vec::new();
-    if prepared_only > 0 {
-        lines.push(format!("The last {prepared_only} batches include some whose clients may never have got an answer."));
-    }
-    if highest_seen > recovered {
-        lines.push(format!(
-            "LOST: the cluster reached at least sequence number {highest_seen}, but no source has the batch after {recovered}."
-        ));
-    }
-    lines.push(if loss.is_complete() {
-        format!("No acknowledged write is lost, provided that the {journals} journals are honest and were not restored from copies.")
-    } else if loss.ends_epoch {
-        "MAY BE LOST: a change took effect at that point, and no source holds anything of the epoch after it.".to_owned()
-    } else if journals < journals_needed {
-        format!(
-            "MAY BE LOST: any write acknowledged after that. Ruling this out takes the journals of {journals_needed} voting replicas, and \
-             {journals} were given."
-        )
-    } else {
-        "Any write acknowledged after that is lost too.".to_owned()
-    });
-    lines
 }
 
 /// Writes the successor's `genesis.toml` into `folder` if k operators have signed. Returns the file and the new cluster id.
