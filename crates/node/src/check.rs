@@ -1,22 +1,39 @@
 //! `pbftd check`: finds what would stop a start, without changing the home or disturbing a running replica.
 
+use crate::clock::Clock;
 use crate::error::RunError;
 use crate::setup::home::{Home, HomeError};
 use crate::setup::membership::was_admitted;
 use crate::setup::warnings::{config_warnings, genesis_warnings};
+use crate::startup::{check_limits, recover_replica, verification_pool};
 use crate::telemetry::http::HttpError;
-use pbft_crypto::Digest;
+use pbft_message::Chain;
 use pbft_network::BindError;
-use pbft_replica::{RecoveryError, choose_snapshot};
-use pbft_storage::{Disk, FileDisk, Identity, Journal, LockError, OpenError, Snapshots, is_segment};
+use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
+use pbft_services::kv::KeyValueStore;
+use pbft_services::null::NullService;
+use pbft_storage::{FileDisk, Identity, LockError, Overlay};
 use rustix::fs::{Access, access};
 use std::io::ErrorKind;
 use std::net::{TcpListener, UdpSocket};
+use std::sync::Arc;
 
 /// Returns the error that starting a replica from this home would give, or else a list of warnings.
 ///
-/// Any service name is accepted, because the caller supplies the service. The data and ports of a running replica are not examined.
+/// Any service name is accepted, because the caller supplies the service. Use [`check_with`] to let that service examine the saved
+/// state too. The data and ports of a running replica are not examined.
 pub fn check(home: &Home) -> Result<Vec<String>, RunError> {
+    match home.genesis.service.name.as_str() {
+        "kv" => check_with(home, KeyValueStore::new(&home.genesis.service)),
+        "null" => check_with(home, NullService),
+        _ => check_with(home, UnknownService::default()),
+    }
+}
+
+/// Like [`check`], for a replica of `service`, which must be in its initial state.
+///
+/// It recovers the replica as a start does, and so takes as much time and memory. All changes to the data stay in memory.
+pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>, RunError> {
     home.check_data()?;
     let config = home.path.join("config.toml");
     if let Some(address) = home.config.repeated_address() {
@@ -27,10 +44,14 @@ pub fn check(home: &Home) -> Result<Vec<String>, RunError> {
     if let Some(reason) = home.config_problem() {
         return Err(HomeError::Config { path: config, reason }.into());
     }
-    let chain = if home.is_founder() { home.chain_in_file()? } else { home.chain()? };
+    // A start reads these too, and stops if they are malformed.
+    home.network()?;
+    home.next_keys()?;
+    let (chain, owner) = home.read_membership(home.chain_in_file()?);
     if !was_admitted(&chain, home.signing_key.public()) {
         return Err(home.not_a_member("a new member fetches that change when it first starts").into());
     }
+    let identity = home.identity_in(&chain, owner);
     let mut warnings = Vec::new();
     for (file, found) in
         [(config, config_warnings(&home.config)), (home.path.join("genesis.toml"), genesis_warnings(&home.genesis))]
@@ -38,35 +59,25 @@ pub fn check(home: &Home) -> Result<Vec<String>, RunError> {
         warnings.extend(found.into_iter().map(|warning| format!("{}: {warning}", file.display())));
     }
     let is_running = matches!(FileDisk::holder(&home.data()), Ok(Some(_)) | Err(LockError::Locked { .. }));
-    if !is_running {
-        warnings.extend(check_storage(home)?);
+    if is_running {
+        home.load_initial_state(&identity, &mut service)?;
+        check_limits(home, &chain)?;
+    } else {
+        warnings.extend(try_recovery(home, (chain, identity), service)?);
         warnings.extend(check_ports(home)?);
     }
     Ok(warnings)
 }
 
-/// Reads the journal and the newest snapshot, without taking the lock that a start needs. Returns a warning for a damaged snapshot.
-fn check_storage(home: &Home) -> Result<Option<String>, RunError> {
+/// Recovers the replica without the lock that a start needs. Returns a warning for a damaged or missing snapshot.
+fn try_recovery<S: Service>(home: &Home, (chain, identity): (Chain, Identity), service: S) -> Result<Option<String>, RunError> {
     let path = home.data();
-    let lock_error = |error| RunError::Home(HomeError::Lock(error));
-    access(&path, Access::WRITE_OK).map_err(|error| lock_error(LockError::Io { directory: path.clone(), source: error.into() }))?;
-    let mut disk = FileDisk::open_unlocked_to_read(&path).map_err(lock_error)?;
-    let identity = home.data_identity()?;
-    let failed = |error| RunError::from_recovery(path.clone(), error);
-    check_journal(&mut disk, &identity).map_err(|error| failed(RecoveryError::Journal(error)))?;
-    let (_, damaged) =
-        choose_snapshot(&mut Snapshots::of(disk, &identity)).map_err(|error| failed(RecoveryError::Snapshot(error)))?;
-    Ok(damaged.map(|error| format!("{}: {error}; the replica will recover from an older state", path.display())))
-}
-
-fn check_journal(disk: &mut FileDisk, identity: &Identity) -> Result<(), OpenError> {
-    let summary = Journal::read(disk.share(), |_, _| {})?;
-    let is_unbound = summary.identity == Identity { cluster: Digest::ZERO, ..*identity } && summary.records == 0;
-    if summary.identity == *identity || is_unbound {
-        return Ok(());
-    }
-    let file = disk.list()?.into_iter().rfind(|file| is_segment(file)).unwrap_or_default();
-    Err(OpenError::Foreign { file, found: summary.identity })
+    let writable = access(&path, Access::WRITE_OK).map_err(|error| LockError::Io { directory: path.clone(), source: error.into() });
+    writable.and_then(|()| FileDisk::check_lock_file(&path)).map_err(HomeError::Lock)?;
+    let disk = FileDisk::open_unlocked_to_read(&path).map_err(HomeError::Lock)?;
+    let disks = (Overlay::new(disk.share()), Overlay::new(disk.share()), Overlay::new(disk));
+    let recovered = recover_replica((home, &identity, disks), service, chain, Clock::start(), &verification_pool()?)?;
+    Ok(recovered.damaged.map(|error| format!("{}: {error}; the replica will recover from an older state", path.display())))
 }
 
 /// Opens and closes each port. One that is in use gives only a warning, because it may be free by the time of the start.
@@ -86,4 +97,39 @@ fn check_ports(home: &Home) -> Result<Vec<String>, RunError> {
         Err(source) => return Err(HttpError::Socket { address, source }.into()),
     }
     Ok(warnings)
+}
+
+/// Stands in for a service that this program does not contain. It accepts any state and any version.
+#[derive(Clone, Copy, Debug, Default)]
+struct UnknownService {
+    chunks: u32,
+}
+
+impl Service for UnknownService {
+    fn execute(&mut self, _context: &Context, _operation: &[u8]) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn snapshot(&self) -> Arc<dyn Snapshot> {
+        Arc::new(*self)
+    }
+
+    fn max_version(&self) -> u32 {
+        u32::MAX
+    }
+
+    fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
+        self.chunks = u32::try_from(chunks.len()).unwrap_or(u32::MAX);
+        Ok(())
+    }
+}
+
+impl Snapshot for UnknownService {
+    fn chunk_count(&self) -> u32 {
+        self.chunks
+    }
+
+    fn chunk(&self, _index: u32) -> Vec<u8> {
+        Vec::new()
+    }
 }

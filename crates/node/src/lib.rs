@@ -10,8 +10,8 @@
 //! The entry point is [`run()`]. It takes a [`Home`], a service and, for Byzantine replicas in test networks, an
 //! [`Outbound`](pbft_protocol::Outbound) hook.
 //!
-//! `lifecycle`, `run` and `threads` wire the folders together. Each folder imports only from those after it: `epoch`, `ingress`,
-//! `pipeline`, `telemetry`, `shared`, `setup`.
+//! `lifecycle`, `run`, `startup` and `threads` wire the folders together. Each folder imports only from those after it: `epoch`,
+//! `ingress`, `pipeline`, `telemetry`, `shared`, `setup`.
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 
@@ -27,6 +27,7 @@ mod pipeline;
 mod run;
 mod setup;
 mod shared;
+mod startup;
 mod telemetry;
 mod threads;
 
@@ -34,7 +35,7 @@ mod threads;
 pub const VERSION: &str =
     if cfg!(pbft_fail_points) { concat!(env!("CARGO_PKG_VERSION"), "+fail-points") } else { env!("CARGO_PKG_VERSION") };
 
-pub use check::check;
+pub use check::{check, check_with};
 pub use error::RunError;
 pub use escape::{escape, escape_json, escape_lines};
 pub use exit::ExitCode;

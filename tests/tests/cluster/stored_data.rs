@@ -13,14 +13,14 @@ const RELEASES: [&str; 2] = ["a0b3830", "89946c9"];
 const NETWORKS: [(&str, &str); 3] = [("a0b3830", "."), ("89946c9", "."), ("89946c9", "later")];
 
 /// One network in an unpacked copy of an archive.
-struct Stored {
-    folder: PathBuf,
+pub struct Stored {
+    pub folder: PathBuf,
     _copy: TempDir,
 }
 
 impl Stored {
     /// Unpacks a release's archive, and moves the network in its directory `part` to free ports.
-    fn unpack(release: &str, part: &str) -> Self {
+    pub fn unpack(release: &str, part: &str) -> Self {
         let copy = tempfile::tempdir().unwrap();
         let archive = format!("{}/fixtures/{release}.tar.xz", env!("CARGO_MANIFEST_DIR"));
         assert!(Command::new("tar").args(["-xJpf", &archive]).current_dir(&copy).status().unwrap().success());
@@ -39,7 +39,7 @@ impl Stored {
     }
 
     /// Runs `pbft` in the folder, and returns its JSON output. The command must succeed.
-    fn pbft(&self, arguments: &str) -> Value {
+    pub fn pbft(&self, arguments: &str) -> Value {
         let mut command = pbft();
         command.args(arguments.split(' ')).args(["-o", "json"]).current_dir(&self.folder);
         let output = command.env("PBFT_HOME", "net/client-0").env("PBFT_TIMEOUT", "90s").output().unwrap();
@@ -65,12 +65,36 @@ impl Stored {
     }
 
     /// Starts the replicas.
-    fn start(&self) -> Vec<Process> {
-        let start = |id| {
-            let home = self.folder.join(format!("net/replica-{id}"));
-            Process::spawn(pbftd().args(["start", "--home"]).arg(&home), home.join("log")).unwrap()
-        };
-        (0..4).map(start).collect()
+    pub fn start(&self) -> Vec<Process> {
+        (0..4).map(|id| self.start_home(&format!("net/replica-{id}"))).collect()
+    }
+
+    /// Starts the replica of one home.
+    pub fn start_home(&self, home: &str) -> Process {
+        let home = self.folder.join(home);
+        Process::spawn(pbftd().args(["start", "--home"]).arg(&home), home.join("log")).unwrap()
+    }
+
+    /// Replaces the file or directory `to` by a copy of `from`, and returns its path.
+    pub fn copy(&self, from: &str, to: &str) -> PathBuf {
+        let succeeds = |command: &mut Command| command.current_dir(&self.folder).status().unwrap().success();
+        assert!(succeeds(Command::new("rm").args(["-rf", to])) && succeeds(Command::new("cp").args(["-Rp", from, to])));
+        self.folder.join(to)
+    }
+
+    /// Runs a command line of `pbft` or `pbftd` in the folder. Returns the exit code and all output.
+    pub fn run(&self, line: &str) -> (i32, String) {
+        let (program, arguments) = line.split_once(' ').unwrap();
+        let mut command = if program == "pbftd" { pbftd() } else { pbft() };
+        let output = command.args(arguments.split(' ')).current_dir(&self.folder).output().unwrap();
+        (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    }
+
+    /// Asserts that a command line exits with `code` and prints `words`.
+    #[track_caller]
+    pub fn assert_exit(&self, line: &str, code: i32, words: &str) {
+        let (found, output) = self.run(line);
+        assert!(found == code && output.contains(words), "{line}: expected {code} and {words:?}, found {found}: {output}");
     }
 }
 

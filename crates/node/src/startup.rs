@@ -1,0 +1,69 @@
+//! The steps of a start that read the home. `pbftd check` runs the same steps on a disk that keeps its changes in memory.
+
+use crate::clock::Clock;
+use crate::error::RunError;
+use crate::setup::home::{Home, HomeError};
+use crate::setup::recovery;
+use pbft_message::{Authenticator, Chain, Signer};
+use pbft_protocol::agreement::Config;
+use pbft_protocol::service::Service;
+use pbft_replica::{Recovered, recover_with};
+use pbft_storage::{Disk, Identity, Journal};
+use rayon::{ThreadPool, ThreadPoolBuilder};
+use std::io;
+
+/// Creates the verification pool: one thread per CPU, named `pbft-verify-N`.
+pub fn verification_pool() -> Result<ThreadPool, RunError> {
+    let pool = ThreadPoolBuilder::new().thread_name(|number| format!("pbft-verify-{number}")).build();
+    pool.map_err(|error| RunError::Thread(io::Error::other(error)))
+}
+
+/// Recovers the core and the executor from the initial state, the journal and the newest snapshot, and checks that this build and
+/// its settings can run the epoch found there. `disks` are three handles to the data directory.
+pub fn recover_replica<D: Disk, S: Service>(
+    (home, identity, mut disks): (&Home, &Identity, (D, D, D)),
+    mut service: S,
+    chain: Chain,
+    clock: Clock,
+    pool: &ThreadPool,
+) -> Result<Recovered<D, S>, RunError> {
+    home.load_initial_state(identity, &mut service)?;
+    Journal::bind(&mut disks.0, identity).map_err(|source| RunError::Disk { path: home.data(), source })?;
+    let signer = Signer::new(home.config.replica, *chain.head().domain(), home.signing_key.clone());
+    let authenticator = Authenticator::for_chain(chain);
+    let config = Config { authenticator, timing: home.config.timing.timing(), limits: home.config.limits.limits() };
+    tracing::info!(event = "recovering", data = %home.data().display(), "reading the journal and the newest snapshot");
+    let verify = |authenticator: &Authenticator, records| pool.install(|| recovery::verify(authenticator, records));
+    let recovered = recover_with(disks, identity, service, config, signer, clock.now(), verify);
+    let recovered = recovered.map_err(|error| RunError::from_recovery(home.data(), error))?;
+    log_findings(&recovered);
+    check_limits(home, recovered.replica.chain())?;
+    let unsupported = |reason| HomeError::Config { path: home.path.clone(), reason };
+    recovered.executor.check_versions().map_err(|error| unsupported(error.to_string()))?;
+    Ok(recovered)
+}
+
+/// Checks the limits in `config.toml` against the parameters of the newest epoch.
+pub fn check_limits(home: &Home, chain: &Chain) -> Result<(), HomeError> {
+    let problem = home.config.limits.problem(&chain.head().amended().parameters);
+    problem.map_or(Ok(()), |reason| Err(HomeError::Config { path: home.path.join("config.toml"), reason }))
+}
+
+fn log_findings<D, S>(recovered: &Recovered<D, S>) {
+    if let Some(torn) = &recovered.torn {
+        tracing::warn!(
+            event = "torn_tail",
+            file = torn.file,
+            offset = torn.offset,
+            bytes = torn.bytes,
+            "truncated a torn write at the end of the journal; it was never acknowledged"
+        );
+    }
+    if let Some(damaged) = &recovered.damaged {
+        tracing::error!(
+            event = "damaged_snapshot",
+            error = %damaged,
+            "a snapshot is damaged or missing, check the disk: recovering from an older state, using the journal or state transfer"
+        );
+    }
+}

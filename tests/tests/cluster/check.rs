@@ -1,0 +1,120 @@
+//! `pbftd check` refuses each home that a start refuses, with the same message and exit code, and changes no home.
+
+use crate::stored_data::Stored;
+use pbft_crypto::Digest;
+use pbft_message::{Checkpoint, SequenceNumber, Signer, codec};
+use pbft_node::{Home, initialise_data};
+use pbft_protocol::agreement::Record;
+use pbft_storage::{FileDisk, Journal, Snapshots};
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+/// The size and modification time of everything below `path`.
+fn listing(path: &Path) -> BTreeMap<PathBuf, (u64, SystemTime)> {
+    let metadata = fs::metadata(path).unwrap();
+    let inside = fs::read_dir(path).into_iter().flatten().flat_map(|entry| listing(&entry.unwrap().path()));
+    inside.chain([(path.to_owned(), (metadata.len(), metadata.modified().unwrap()))]).collect()
+}
+
+fn edit(file: PathBuf, change: impl FnOnce(String) -> String) {
+    fs::write(&file, change(fs::read_to_string(&file).unwrap())).unwrap();
+}
+
+fn append_record(home: &Path, record: &[u8]) {
+    let identity = Home::load(home).unwrap().data_identity().unwrap();
+    let (mut journal, _) = Journal::open(FileDisk::open(&home.join("data")).unwrap(), &identity, |_, _| {}).unwrap();
+    journal.commit(&[record]).unwrap();
+}
+
+/// Appends a record that is signed for the first epoch to a journal that has left it.
+fn append_invalid_signature(path: &Path) {
+    let home = Home::load(path).unwrap();
+    let (replica, domain) = (home.config.replica, *home.chain().unwrap().head().history().last().unwrap().domain());
+    let checkpoint = Checkpoint { sequence: SequenceNumber(640), digest: Digest::ZERO, replica };
+    let signed = Signer::new(replica, domain, home.signing_key).sign(checkpoint);
+    append_record(path, &codec::encode(&Record::Checkpoint(signed.into_inner())));
+}
+
+/// Changes the state in the newest snapshot, and gives the file valid checksums.
+fn forge_snapshot(home: &Path) {
+    let identity = Home::load(home).unwrap().data_identity().unwrap();
+    let mut snapshots = Snapshots::open(FileDisk::open(&home.join("data")).unwrap(), &identity).unwrap();
+    let mut snapshot = snapshots.load_newest().unwrap().unwrap();
+    snapshot.chunks[0].push(0);
+    snapshots.save(snapshot.sequence, &snapshot.header, snapshot.chunks).unwrap();
+}
+
+fn replace_journal(home: &Path) {
+    fs::remove_dir_all(home.join("data")).unwrap();
+    initialise_data(home, Digest::ZERO, Home::load(home).unwrap().signing_key.public()).unwrap();
+}
+
+fn require_newer_store(home: &Path) {
+    edit(home.join("genesis.toml"), |text| text.replace("(store 2,", "(store 99,"));
+    replace_journal(home);
+}
+
+fn replace_by_directory(file: PathBuf) {
+    fs::remove_file(&file).unwrap();
+    fs::create_dir(file).unwrap();
+}
+
+const FOUNDER: &str = "net/replica-1";
+const ROTATED: &str = "net/replica-2";
+const SUCCESSOR: &str = "../successor/net/replica-0";
+
+/// A valid home, a change that breaks it, and words of the resulting error.
+type Case = (&'static str, fn(&Path), &'static str);
+
+const CASES: [Case; 14] = [
+    (SUCCESSOR, |home| fs::remove_file(home.join("initial-state")).unwrap(), "the file that pbft recover wrote"),
+    (SUCCESSOR, |home| fs::write(home.join("initial-state"), "").unwrap(), "initial-state, offset 0"),
+    (SUCCESSOR, |home| _ = fs::copy(home.join("../backup.snapshot"), home.join("initial-state")).unwrap(), "not the state"),
+    (FOUNDER, |home| edit(home.join("config.toml"), |text| text + "[network]\nmin_bandwidth = true\n"), "config.toml"),
+    (FOUNDER, |home| fs::write(home.join("keys/signing.next.key"), "text").unwrap(), "signing.next.key"),
+    (FOUNDER, |home| fs::write(home.join("hand-offs"), "text").unwrap(), "hand-offs"),
+    (FOUNDER, |home| append_record(home, &[0xff; 9]), "does not decode"),
+    (FOUNDER, append_invalid_signature, "written under another genesis, or altered"),
+    (FOUNDER, forge_snapshot, "Move it away"),
+    (FOUNDER, require_newer_store, "upgrade it first"),
+    (FOUNDER, |home| replace_by_directory(home.join("data/LOCK")), "cannot open and lock"),
+    (FOUNDER, |home| fs::write(home.join("data/journal-00000099.log"), "text").unwrap(), "journal-00000099.log, offset 0"),
+    (ROTATED, |home| fs::write(home.join("data/journal-00000099.log"), "text").unwrap(), "journal-00000099.log, offset 0"),
+    (ROTATED, forge_snapshot, "Move it away"),
+];
+
+#[test]
+fn check_and_start_refuse_the_same_homes_in_the_same_words() {
+    let stored = Stored::unpack("89946c9", "later");
+    for (valid, damage, words) in CASES {
+        let home = stored.copy(valid, "home");
+        stored.copy(&format!("{FOUNDER}/config.toml"), "home/config.toml");
+        edit(home.join("config.toml"), |text| text.replace("replica = 1", &format!("replica = {}", &valid[valid.len() - 1..])));
+        damage(&home);
+        let before = listing(&home);
+        let (code, message) = stored.run("pbftd check --home home");
+        assert!(code != 0 && message.contains(words), "{words}: exit code {code}: {message}");
+        assert_eq!(listing(&home), before, "{words}");
+        stored.assert_exit("pbftd start --home home", code, &message);
+    }
+}
+
+#[test]
+fn check_passes_and_leaves_alone_the_homes_that_a_start_would_tidy() {
+    let stored = Stored::unpack("89946c9", "later");
+    let leave_files = |home: &Path| {
+        for file in ["journal-00000001.log", "journal-00000011.tmp", "snapshot-1.bin.tmp", "transfer-00000000000000000001.bin"] {
+            fs::write(home.join("data").join(file), "left over").unwrap();
+        }
+    };
+    let changes: [fn(&Path); 3] = [leave_files, replace_journal, |home| fs::remove_file(home.join("data/LOCK")).unwrap()];
+    for (valid, change) in [ROTATED, FOUNDER, SUCCESSOR].into_iter().zip(changes) {
+        let home = stored.copy(valid, "home");
+        change(&home);
+        let before = listing(&home);
+        stored.assert_exit("pbftd check --home home", 0, "home is");
+        assert_eq!(listing(&home), before);
+    }
+}

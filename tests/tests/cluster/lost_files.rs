@@ -1,0 +1,189 @@
+//! Every tool notices a lost file of a data directory, and `pbft recover` claims only what its sources show.
+
+use crate::start::{CONFIGURATION, IO, NO};
+use crate::stored_data::Stored;
+use pbft_localnet::Process;
+use pbft_node::{Home, rejoin};
+use pbft_storage::{END_FILE, is_segment, is_snapshot};
+use pbft_tests::eventually;
+use serde_json::{Value, json};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// The files in a home's data directory whose names match, in ascending order.
+fn files(home: &Path, matches: fn(&str) -> bool) -> Vec<PathBuf> {
+    let mut files: Vec<PathBuf> = fs::read_dir(home.join("data")).unwrap().map(|entry| entry.unwrap().path()).collect();
+    files.retain(|file| matches(file.file_name().unwrap().to_str().unwrap()));
+    files.sort();
+    files
+}
+
+fn remove(home: &Path, matches: fn(&str) -> bool) {
+    files(home, matches).iter().for_each(|file| fs::remove_file(file).unwrap());
+}
+
+/// Zeroes the newest segment from its last frame with records on. The seal after that frame takes one sector.
+fn zero_tail(home: &Path) {
+    let newest = files(home, is_segment).pop().unwrap();
+    let mut bytes = fs::read(&newest).unwrap();
+    let seal = bytes.iter().rposition(|byte| *byte != 0).unwrap() / 512 * 512;
+    bytes[seal - 512..].fill(0);
+    fs::write(newest, bytes).unwrap();
+}
+
+/// Runs `pbft recover` into the new directory `output`, for the replicas in `new-0` to `new-3`.
+fn recover(stored: &Stored, sources: &str, output: &str) -> Value {
+    for name in (0..4).map(|id| format!("new-{id}")).filter(|name| !stored.folder.join(name).exists()) {
+        let keys = stored.pbft(&format!("keygen --replica --output {name}"));
+        fs::write(stored.folder.join(format!("{name}.toml")), keys.to_string()).unwrap();
+    }
+    let replicas = "--replica new-0.toml --replica new-1.toml --replica new-2.toml --replica new-3.toml";
+    stored.pbft(&format!("recover {sources} {replicas} --output {output} --home net/operator"))
+}
+
+/// Asserts that `recover` does not count `source` beside replica 1, for a reason with these words. Returns its output.
+#[track_caller]
+fn assert_not_counted(stored: &Stored, source: &str, words: &str) -> Value {
+    let output = recover(stored, &format!("net/replica-1 {source}"), "output");
+    fs::remove_dir_all(stored.folder.join("output")).unwrap();
+    assert_eq!(
+        (&output["complete"], &output["journals"], &output["sources"][1]["counted"]),
+        (&json!(false), &json!(1), &json!(false))
+    );
+    assert!(output["sources"][1]["reason"].as_str().unwrap().contains(words), "{output}");
+    output
+}
+
+fn drain(stored: &Stored, ids: &[usize]) {
+    ids.iter().for_each(|id| drop(stored.pbft(&format!("drain --home net/replica-{id}"))));
+}
+
+/// A stopped network that this build has written. `old-3` is a copy of replica 3 from before its last votes. Also returns the last
+/// revision.
+async fn stopped_network() -> (Stored, Value) {
+    let stored = Stored::unpack("89946c9", "later");
+    let mut replicas = stored.start();
+    // Only a segment that was begun after this build's first commit requires the end file.
+    for _ in 0..2 {
+        let newest = || files(&stored.folder.join("net/replica-3"), is_segment).pop();
+        let before = newest();
+        let write = || (stored.pbft("put filler value"), stored.pbft("status --wait-stable"));
+        eventually("replica 3 begins a segment", async || Some(write()).filter(|_| newest() != before)).await;
+    }
+    drain(&stored, &[3]);
+    stored.copy("net/replica-3", "old-3");
+    replicas[3] = stored.start_home("net/replica-3");
+    stored.pbft("status --wait-stable");
+    // The write now needs replica 3's votes.
+    replicas[2].kill();
+    let revision = stored.pbft("put last acknowledged")["revision"].clone();
+    drain(&stored, &[3, 0, 1]);
+    (stored, revision)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r22_lost_files_are_noticed_by_every_tool_and_only_sound_journals_count_for_a_recovery() {
+    let (stored, revision) = stopped_network().await;
+    let whole = recover(&stored, "net/replica-1 net/replica-3", "whole");
+    assert_eq!((&whole["complete"], &whole["journals"], &whole["revisions"][0]), (&json!(true), &json!(2), &revision), "{whole}");
+
+    assert_not_counted(&stored, "net/replica-1/data", "a second copy");
+    assert_not_counted(&stored, "old-3", "an old or truncated copy");
+    assert_not_counted(&stored, "net/replica-0", "has lied");
+    let learner = stored.copy("net/replica-3", "learner");
+    remove(&learner, is_segment);
+    rejoin(&Home::load(&learner).unwrap()).unwrap();
+    assert_not_counted(&stored, "learner", "stopped voting");
+
+    let losses: [(fn(&Path), &str, i32); 3] = [
+        (|home| remove(home, is_segment), "holds no journal", CONFIGURATION),
+        (|home| remove(home, |file| file == END_FILE), "end-of-journal is missing", NO),
+        (zero_tail, "a frame that was acknowledged is not valid", NO),
+    ];
+    for (lose, words, code) in losses {
+        lose(&stored.copy("old-3", "broken"));
+        stored.assert_exit("pbft journal verify broken", code, words);
+        stored.assert_exit("pbft snapshot save broken file", code, words);
+        stored.assert_exit("pbft audit broken --genesis net/genesis.toml", IO, words);
+        stored.assert_exit("pbftd check --home broken", CONFIGURATION, words);
+        stored.assert_exit("pbftd start --home broken", CONFIGURATION, words);
+        let output = assert_not_counted(&stored, "broken", "damaged");
+        assert!(output["sources"][1]["damage"].as_str().unwrap().contains(words), "{output}");
+    }
+
+    // A damaged directory still supplies all that is valid in it.
+    remove(&stored.copy("net/replica-1", "broken"), |file| file == END_FILE);
+    assert_eq!(recover(&stored, "broken", "from-remains")["revisions"][0], revision);
+    remove(&stored.folder.join("broken"), is_segment);
+    assert!(recover(&stored, "broken", "from-snapshot")["revisions"][0].as_u64().unwrap() > 6);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r09_a_lost_snapshot_is_noticed_by_every_tool_and_is_fetched_again() {
+    let stored = Stored::unpack("89946c9", "later");
+    let home = stored.folder.join("net/replica-1");
+    let [older, needed] = files(&home, is_snapshot).try_into().unwrap();
+    fs::remove_file(&needed).unwrap();
+    let words = format!("cannot find {}", needed.file_name().unwrap().display());
+    for has_older in [true, false] {
+        if !has_older {
+            fs::remove_file(&older).unwrap();
+        }
+        stored.assert_exit("pbft journal verify net/replica-1", NO, &words);
+        stored.assert_exit("pbft snapshot save net/replica-1 file", IO, &words);
+        stored.assert_exit("pbft audit net/replica-1 --genesis net/genesis.toml", NO, &words);
+        stored.assert_exit("pbftd check --home net/replica-1", 0, &words);
+        let output = recover(&stored, "net/replica-1 net/replica-3", &format!("output-{has_older}"));
+        assert!(output["sources"][0]["damage"].as_str().unwrap().contains(&words), "{output}");
+    }
+    let replicas = stored.start();
+    let has_logged = |text: &str| replicas[1].log().contains(text);
+    eventually("the state is fetched and saved", async || (has_logged(&words) && has_logged("event=\"snapshot\"")).then_some(()))
+        .await;
+    drain(&stored, &[1]);
+    stored.pbft("journal verify net/replica-1");
+}
+
+#[test]
+fn r22_journals_of_earlier_releases_supply_their_writes_but_cannot_show_that_none_is_lost() {
+    let stored = Stored::unpack("89946c9", "later");
+    assert_eq!(stored.pbft("journal verify net/replica-1")["end_recorded"], false);
+    let output = recover(&stored, "net/replica-1 net/replica-3", "output");
+    assert_eq!((&output["complete"], &output["journals"], &output["revisions"][0]), (&json!(false), &json!(0), &json!(6)));
+    assert!(output["sources"][0]["reason"].as_str().unwrap().contains("an earlier release"), "{output}");
+}
+
+#[test]
+fn r22_no_revision_is_issued_twice_however_often_a_cluster_is_recovered() {
+    let stored = Stored::unpack("89946c9", "later");
+    let first_revision = |output: Value| output["revisions"][1].as_u64().unwrap();
+    let clock = u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_micros()).unwrap();
+    let first = first_revision(recover(&stored, "backup.snapshot", "first"));
+    assert!((clock..1 << 53).contains(&first));
+
+    stored.copy("net/client-0", "client");
+    fs::remove_file(stored.folder.join("client/hand-offs")).unwrap();
+    stored.copy("first/genesis.toml", "client/genesis.toml");
+    let start = |id| {
+        for (folder, file) in [("first", "genesis.toml"), ("first", "initial-state"), (&format!("net/replica-{id}"), "config.toml")]
+        {
+            stored.copy(&format!("{folder}/{file}"), &format!("new-{id}/{file}"));
+        }
+        stored.start_home(&format!("new-{id}"))
+    };
+    let mut replicas: Vec<Process> = (0..4).map(start).collect();
+    let issued = stored.pbft("put token value --home client")["revision"].as_u64().unwrap();
+    assert_eq!(issued, first + 1);
+    assert_eq!(stored.pbft(&format!("get token --rev {issued} --home client"))["value"], "value");
+    replicas.iter_mut().for_each(Process::kill);
+    (0..4).for_each(|id| fs::rename(stored.folder.join(format!("new-{id}")), stored.folder.join(format!("lost-{id}"))).unwrap());
+
+    // The old backup knows nothing of the first successor, and the first successor nothing of the second.
+    let second = first_revision(recover(&stored, "backup.snapshot", "second"));
+    stored.copy("first/genesis.toml", "net/operator/genesis.toml");
+    fs::remove_file(stored.folder.join("net/operator/hand-offs")).unwrap();
+    let third = recover(&stored, "lost-0 lost-1 lost-2 lost-3", "third");
+    assert_eq!((&third["revisions"][0], &third["complete"]), (&json!(issued), &json!(true)));
+    assert!(issued < second && second < first_revision(third));
+}
