@@ -96,7 +96,8 @@ async fn r22_lost_files_are_noticed_by_every_tool_and_only_sound_journals_count_
     rejoin(&Home::load(&learner).unwrap()).unwrap();
     assert_not_counted(&stored, "learner", "stopped voting");
 
-    let losses: [(fn(&Path), &str, i32); 3] = [
+    type Loss = (fn(&Path), &'static str, i32);
+    let losses: [Loss; 3] = [
         (|home| remove(home, is_segment), "holds no journal", CONFIGURATION),
         (|home| remove(home, |file| file == END_FILE), "end-of-journal is missing", NO),
         (zero_tail, "a frame that was acknowledged is not valid", NO),
@@ -105,7 +106,8 @@ async fn r22_lost_files_are_noticed_by_every_tool_and_only_sound_journals_count_
         lose(&stored.copy("old-3", "broken"));
         stored.assert_exit("pbft journal verify broken", code, words);
         stored.assert_exit("pbft snapshot save broken file", code, words);
-        stored.assert_exit("pbft audit broken --genesis net/genesis.toml", IO, words);
+        // Any records that are left hold the evidence against replica 0.
+        stored.assert_exit("pbft audit broken --genesis net/genesis.toml", if code == NO { NO } else { IO }, words);
         stored.assert_exit("pbftd check --home broken", CONFIGURATION, words);
         stored.assert_exit("pbftd start --home broken", CONFIGURATION, words);
         let output = assert_not_counted(&stored, "broken", "damaged");

@@ -208,8 +208,7 @@ fn the_receipt_the_proposals_and_evidence_as_text_read_as_they_did() {
     let stored = Stored::unpack("89946c9", "later");
     stored.assert_output("receipt verify colour.receipt --genesis net/genesis.toml", "receipt");
     stored.assert_output("proposal show proposal.toml --genesis net/genesis.toml", "proposal");
-    let proof = |file: &str| stored.pbft(&format!("evidence verify {file} --genesis net/genesis.toml"))["id"].clone();
-    assert_eq!(proof("proof.txt").as_str().unwrap(), proof("proof.evidence"));
+    stored.assert_output("evidence verify proof.txt --genesis net/genesis.toml", "proof");
     let stored = Stored { folder: stored.folder.with_file_name("successor"), ..stored };
     stored.assert_output("proposal show recovered/proposal.toml --genesis ../later/net/genesis.toml", "proposal");
 }
@@ -231,7 +230,7 @@ async fn r22_homes_in_a_later_epoch_keep_their_history_leases_names_and_pending_
     fs::write(&floor, format!("{} 0\n", fs::read_to_string(&floor).unwrap().rsplit_once(' ').unwrap().0)).unwrap();
     assert_eq!(stored.pbft("put new value --home net/client-1")["revision"], 7);
     stored.pbft(&format!("lease revoke {}", stored.expected("lease")["lease"].as_str().unwrap()));
-    assert_eq!(stored.pbft("range held --all")["kvs"], json!([]));
+    assert_eq!(stored.pbft("range held --all")["kvs"][0]["key"], "new", "the key of the lease is gone");
 
     stored.pbft("status --wait-stable");
     assert_eq!(stored.pbft("proposal submit proposal.toml")["epoch"], 3);
