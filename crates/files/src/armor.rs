@@ -20,7 +20,7 @@ pub fn encode(label: &str, bytes: &[u8]) -> String {
 /// other character that is not base64.
 pub fn decode(label: &str, text: &str) -> Result<Vec<Vec<u8>>, ReadError> {
     let (begin, end, text) = (format!("BEGIN {label}"), format!("END {label}"), unescape(text));
-    let (mut rest, mut blocks) = (text.as_str(), Vec::new());
+    let (mut rest, mut blocks) = (&*text, Vec::new());
     loop {
         let invalid = |problem: String| {
             let place = if blocks.is_empty() { String::new() } else { format!(" in block {}", blocks.len().saturating_add(1)) };
@@ -59,8 +59,10 @@ fn quote_prefix(before: &str) -> String {
 }
 
 fn decode_body(body: &str, quote_prefix: &str) -> Option<Vec<u8>> {
-    let mut digits = without_tags(body).replace(quote_prefix, "");
-    digits.retain(is_base64);
+    let body = without_tags(body);
+    let mut digits = String::with_capacity(body.len());
+    digits.extend(body.split(quote_prefix).flat_map(str::chars).filter(|character| is_base64(*character)));
+    drop(body);
     BASE64.decode(digits).ok()
 }
 

@@ -1,8 +1,12 @@
 //! Parses TOML, and reports a mistake in one printable line.
 
+use crate::outline::{Outline, PIECE_BYTES};
+use crate::pieces::{self, Mistake};
 use crate::{Limit, ReadError, hint, read_text};
 use serde::de::DeserializeOwned;
+use std::ops::Range;
 use std::path::Path;
+use toml::de::DeTable;
 
 /// Maximum length of a parser's message, which may quote a value of any size.
 const MAX_MESSAGE_CHARS: usize = 400;
@@ -12,13 +16,41 @@ pub fn read_toml<T: DeserializeOwned>(path: &Path, limit: Limit) -> Result<T, Re
     parse_toml(&read_text(path, limit)?)
 }
 
-/// Parses a TOML document.
+/// Parses a TOML document. A large one is parsed in pieces, so that it needs little more memory than the text and the result.
 pub fn parse_toml<T: DeserializeOwned>(text: &str) -> Result<T, ReadError> {
-    toml::from_str(text).map_err(|error| ReadError::Invalid(toml_mistake(text, &error)))
+    if text.len() <= PIECE_BYTES {
+        return toml::from_str(text).map_err(|error| ReadError::Invalid(toml_mistake(text, &error)));
+    }
+    pieces::deserialize(text, &Outline::of(text)?).map_err(|mistake| ReadError::Invalid(describe(text, &mistake)))
+}
+
+/// The place of a list in a TOML document, as byte offsets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListPlace {
+    /// The list's name.
+    pub name: Range<usize>,
+    /// Its square brackets and all between them, if it is written as `name = [...]`.
+    pub brackets: Range<usize>,
+    /// The end of its last item, if it is written in that way and has one.
+    pub last_item_end: Option<usize>,
+}
+
+/// Finds a list that is outside all tables, so that a caller can edit the text. Returns `None` if there is none.
+pub fn find_toml_list(text: &str, name: &str) -> Option<ListPlace> {
+    let outline = Outline::of(text).ok()?;
+    let document = DeTable::parse(&outline.text).ok()?;
+    let (name, list) = document.get_ref().iter().find(|(found, _)| found.get_ref() == name)?;
+    let last_item_end = list.get_ref().as_array()?.last().map(|item| outline.locate_range(&item.span()).end);
+    Some(ListPlace { name: outline.locate_range(&name.span()), brackets: outline.locate_range(&list.span()), last_item_end })
 }
 
 /// Formats a TOML error as one line, with its position in `text`.
 pub fn toml_mistake(text: &str, error: &toml::de::Error) -> String {
+    let position = error.span().map(|span| span.start);
+    describe(text, &Mistake { error: error.clone(), position, is_syntax: DeTable::parse(text).is_err() })
+}
+
+fn describe(text: &str, Mistake { error, position, is_syntax }: &Mistake) -> String {
     if text.trim().is_empty() {
         return "it is empty".to_owned();
     }
@@ -26,12 +58,12 @@ pub fn toml_mistake(text: &str, error: &toml::de::Error) -> String {
         return "it looks like JSON, but must be TOML, with lines such as name = \"value\"".to_owned();
     }
     let message = error.message();
-    let Some(before) = error.span().and_then(|span| text.get(..span.start)) else { return printable(message) };
+    let Some(before) = position.and_then(|position| text.get(..position)) else { return printable(message) };
     let index = before.matches('\n').count();
     let start = before.rsplit('\n').next().unwrap_or_default();
-    let line = text.lines().nth(index).unwrap_or_default();
+    let line = text.lines().nth(index).filter(|line| *is_syntax && line.len() <= PIECE_BYTES);
     let setting = hint::assignment(start).map(|(name, _)| format!("{name}: ")).unwrap_or_default();
-    let hint = hint::for_value(message).or_else(|| hint::for_toml_syntax(line).filter(|_| toml::de::DeTable::parse(text).is_err()));
+    let hint = hint::for_value(message).or_else(|| hint::for_toml_syntax(line?));
     located_mistake(index.saturating_add(1), start.chars().count().saturating_add(1), &format!("{setting}{message}"), hint)
 }
 
@@ -107,5 +139,30 @@ mod tests {
             assert!(message.starts_with("line 2, column ") && message.contains(words), "{line}: {message}");
         }
         assert!(parse_toml::<Settings>("{\"count\": 4}").unwrap_err().to_string().contains("looks like JSON"));
+    }
+
+    #[test]
+    fn a_large_document_gives_the_same_messages() {
+        let padding = format!("#{}\n", "-".repeat(PIECE_BYTES));
+        for line in ["count = 1,024", "count = \"4\"", "timeout = 500", "nmae = 1", "name = “a”"] {
+            let message = |start: &str| parse_toml::<Settings>(&format!("{start}{line}\n")).unwrap_err().to_string();
+            assert_eq!(message(&padding), message("#\n"));
+        }
+    }
+
+    #[test]
+    fn a_document_that_would_need_too_much_memory_is_refused() {
+        for (text, words) in [
+            (format!("a = [{}]", "1,".repeat(2_100_002)), "2100000 items in lists"),
+            (format!("a = [[{}]]", "1,".repeat(1 << 17)), "262144 words"),
+            ("[a]\n".repeat(1 << 17), "262144 words"),
+            (format!("name = '{}'", "a".repeat(32 << 20)), "32 MiB outside"),
+            (format!("a = {}", "[".repeat(1 << 17)), "line 1"),
+            (format!("a = {}", "{a=".repeat(1 << 16)), "line 1"),
+            (format!("{}a = 1", "a.".repeat(1 << 16)), "recursion"),
+        ] {
+            let message = parse_toml::<Settings>(&text).unwrap_err().to_string();
+            assert!(message.contains(words), "{message}");
+        }
     }
 }

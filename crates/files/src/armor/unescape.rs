@@ -1,16 +1,18 @@
 //! Undoes the escapes that mail adds to a text: quoted-printable, and HTML's character references and tags.
 
+use std::borrow::Cow;
+
 /// The longest character reference that is recognised, such as `&#x0002B;`.
 const MAX_REFERENCE_BYTES: usize = 10;
 
 /// Decodes quoted-printable, and then character references. A block has no `=` or `&` of its own, so this cannot damage one.
-pub fn unescape(text: &str) -> String {
-    replace_escapes(&replace_escapes(text, '=', quoted_printable), '&', character_reference)
+pub fn unescape(text: &str) -> Cow<'_, str> {
+    replace_escapes(replace_escapes(text.into(), '=', quoted_printable), '&', character_reference)
 }
 
 /// Replaces HTML tags with line breaks. In prose, a `<` can be taken for a tag, so markers must be found first.
-pub fn without_tags(text: &str) -> String {
-    replace_escapes(text, '<', |rest| {
+pub fn without_tags(text: &str) -> Cow<'_, str> {
+    replace_escapes(text.into(), '<', |rest| {
         let (tag, after) = rest.split_once('>')?;
         tag.starts_with(|first: char| first.is_ascii_alphabetic() || first == '/').then_some((Some('\n'), after))
     })
@@ -20,15 +22,19 @@ pub fn without_tags(text: &str) -> String {
 type Decoded<'a> = Option<(Option<char>, &'a str)>;
 
 /// `decode` gets the text from each `mark` to the next. A mark that starts no escape stays.
-fn replace_escapes(text: &str, mark: char, decode: fn(&str) -> Decoded<'_>) -> String {
-    let mut parts = text.split(mark);
-    let mut plain = parts.next().unwrap_or_default().to_owned();
+fn replace_escapes<'a>(text: Cow<'a, str>, mark: char, decode: fn(&str) -> Decoded<'_>) -> Cow<'a, str> {
+    // The text may have hundreds of megabytes, so it is copied only if necessary, into a buffer that never grows.
+    if !text.contains(mark) {
+        return text;
+    }
+    let (mut parts, mut plain) = (text.split(mark), String::with_capacity(text.len()));
+    plain.push_str(parts.next().unwrap_or_default());
     for part in parts {
         let (character, rest) = decode(part).unwrap_or((Some(mark), part));
         plain.extend(character);
         plain.push_str(rest);
     }
-    plain
+    plain.into()
 }
 
 fn quoted_printable(text: &str) -> Decoded<'_> {

@@ -2,9 +2,9 @@
 
 use crate::failure::Failure;
 use crate::public_keys::PublicKeys;
+use pbft_files::{ListPlace, find_toml_list};
 use pbft_message::{Genesis, Parameters, ServiceParameters};
 use std::path::Path;
-use toml::de::DeTable;
 
 /// The first line of a new draft.
 const DRAFT_HEADER: &str = "# Draft genesis: add members with pbft genesis add, edit the rest, then run pbft genesis finalise.";
@@ -48,24 +48,23 @@ pub fn may_be_finalised(text: &str, genesis: &Genesis) -> bool {
 
 /// Adds a member at the end of `list`. Returns `None` if the text has no such list.
 pub fn with_member(text: &str, list: &str, keys: PublicKeys) -> Option<String> {
-    let document = DeTable::parse(text).ok()?;
-    let (name, value) = document.get_ref().iter().find(|(name, _)| name.get_ref() == list)?;
+    let ListPlace { name, brackets, last_item_end } = find_toml_list(text, list)?;
     let mut edited = text.to_owned();
-    if text.get(name.span().end..)?.trim_start().starts_with('=') {
+    if text.get(name.end..)?.trim_start().starts_with('=') {
         // The list is written as `list = [...]`.
         let PublicKeys { signing_key, transport_key } = keys;
         let entry = format!("{{ signing_key = \"{signing_key}\", transport_key = \"{transport_key}\" }}");
-        if let Some(last) = value.get_ref().as_array()?.last() {
-            edited.insert_str(last.span().end, &format!(", {entry}"));
+        if let Some(end) = last_item_end {
+            edited.insert_str(end, &format!(", {entry}"));
             return Some(edited);
         }
-        if text.get(value.span())?.contains('#') {
-            edited.insert_str(value.span().start.saturating_add(1), &entry);
+        if text.get(brackets.clone())?.contains('#') {
+            edited.insert_str(brackets.start.saturating_add(1), &entry);
             return Some(edited);
         }
-        let rest = text.get(value.span().end..)?;
+        let rest = text.get(brackets.end..)?;
         let rest = rest.strip_prefix("\r\n").or_else(|| rest.strip_prefix('\n')).unwrap_or(rest);
-        edited = [text.get(..name.span().start)?, rest].concat();
+        edited = [text.get(..name.start)?, rest].concat();
     }
     let table = format!("{}\n[[{list}]]\n{keys}\n", if edited.ends_with('\n') { "" } else { "\n" });
     Some(edited + &if text.contains("\r\n") { table.replace('\n', "\r\n") } else { table })

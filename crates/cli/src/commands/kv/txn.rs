@@ -8,8 +8,9 @@ use crate::output::{by_ok, print_stderr, print_text};
 use pbft_message::Blob;
 use pbft_node::ExitCode;
 use pbft_services::kv::{Compare, KvResult, Operation, RangeEnd, Relation, Step, StepResult, Target};
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde::de::{Error, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
+use std::fmt;
 use std::path::PathBuf;
 
 /// Run a conditional transaction.
@@ -54,8 +55,39 @@ struct CompareInput {
     key_base64: Option<String>,
     target: TargetInput,
     op: RelationInput,
-    value: Option<Value>,
+    value: Option<OperandInput>,
     value_base64: Option<String>,
+}
+
+/// The value in a comparison. A general JSON value could take a hundred times the memory of its text before it is refused.
+#[derive(Debug)]
+enum OperandInput {
+    Text(String),
+    Number(u64),
+}
+
+impl<'de> Deserialize<'de> for OperandInput {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(OperandVisitor)
+    }
+}
+
+struct OperandVisitor;
+
+impl Visitor<'_> for OperandVisitor {
+    type Value = OperandInput;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a string, or a whole number, 0 or more")
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<OperandInput, E> {
+        Ok(OperandInput::Number(number))
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<OperandInput, E> {
+        Ok(OperandInput::Text(text.to_owned()))
+    }
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -200,7 +232,7 @@ impl CompareInput {
 
     fn bytes(&self) -> Result<Blob, Failure> {
         let text = match &self.value {
-            Some(Value::String(text)) => Some(text.as_str()),
+            Some(OperandInput::Text(text)) => Some(text.as_str()),
             None => None,
             Some(_) => return Err(usage("the value of a comparison with target value must be a string")),
         };
@@ -208,7 +240,10 @@ impl CompareInput {
     }
 
     fn number(&self) -> Result<u64, Failure> {
-        let number = self.value.as_ref().and_then(|value| value.as_u64().or_else(|| value.as_str()?.parse().ok()));
+        let number = self.value.as_ref().and_then(|value| match value {
+            OperandInput::Number(number) => Some(*number),
+            OperandInput::Text(text) => text.parse().ok(),
+        });
         number.ok_or_else(|| usage("the value of a comparison with a version or revision must be a number, 0 or more"))
     }
 }
@@ -292,6 +327,7 @@ mod tests {
             (r#"{"success": [{"op": "range", "key": "a", "all": true, "prefix": true}]}"#, "only one of"),
             (r#"{"compare": [{"key": "a", "target": "version", "op": "=", "value": "x"}]}"#, "must be a number"),
             (r#"{"compare": [{"key": "a", "target": "value", "op": "=", "value": 1}]}"#, "must be a string"),
+            (r#"{"compare": [{"key": "a", "target": "value", "op": "=", "value": [{}]}]}"#, "expected a string, or a whole number"),
             (r#"{"compare": [{"key": "a", "target": "value", "op": "=", "value_base64": "?"}]}"#, "not valid base64"),
         ] {
             let failure = parse(text).unwrap_err();
