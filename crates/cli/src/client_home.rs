@@ -7,6 +7,8 @@ use pbft_crypto::read_secret_key;
 use pbft_files::{Limit, address_mistake, duration};
 use pbft_message::{Chain, Genesis, Timestamp};
 use pbft_node::ExitCode;
+use pbft_replica::read_hand_offs;
+use pbft_storage::FileDisk;
 use serde::de::DeserializeOwned;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -203,6 +205,18 @@ pub fn known_chain(file: Option<&Path>, home: Option<&Path>) -> Result<Chain, Fa
     let chain = Chain::new(Arc::new(find_genesis(file, home)?));
     let Some(path) = home.filter(|_| file.is_none()).map(|home| home.join(Chain::FILE)) else { return Ok(chain) };
     chain.extend_from_file(&path).map_err(|error| Failure::configuration(format!("{}: {error}", path.display())))
+}
+
+/// The longest chain that a home's files prove. A replica keeps its hand-offs in its journal, which adds none if it is unreadable.
+pub fn local_chain(home: &Path) -> Result<Chain, Failure> {
+    let known = known_chain(None, Some(home))?;
+    let journal = FileDisk::open_unlocked_to_read(&home.join("data")).ok().and_then(|disk| read_hand_offs(disk).ok());
+    Ok(journal.and_then(|(_, hand_offs)| known.extend(&hand_offs).ok()).unwrap_or(known))
+}
+
+/// Warns that a command went on with the hand-offs that it had, because `cause` kept it from checking for newer ones.
+pub fn warn_of_stale_chain(chain: &Chain, cause: &str) {
+    print_warning(&format!("this may be out of date: epoch {} is the last that this home knows of ({cause})", chain.epoch().0));
 }
 
 /// Reads a TOML file; the error names the line.

@@ -1,9 +1,9 @@
 //! Messages between clients and replicas.
 
 use crate::{
-    Attestation, Blob, Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence, HandOff, LinkReport,
-    QUERY_VERSION, READ_VERSION, RECEIPT_VERSION, Read, ReadAnswer, ReplicaReport, Request, SequenceNumber, Signed, Timestamp,
-    View,
+    ADDRESS_VERSION, Attestation, Blob, Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence, HandOff,
+    LinkReport, QUERY_VERSION, READ_VERSION, RECEIPT_VERSION, Read, ReadAnswer, ReplicaReport, Request, SequenceNumber, Signed,
+    Timestamp, View,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -85,6 +85,11 @@ pub enum ClientMessage {
     },
     /// Asks for the results of read-only operations, without ordering (R21).
     Read(Read),
+    /// Asks for the addresses at which replicas reach each other, which a new replica needs.
+    Addresses {
+        /// A query id, echoed in the answer.
+        query: u64,
+    },
 }
 
 impl ClientMessage {
@@ -96,6 +101,7 @@ impl ClientMessage {
             Self::ServiceQuery { .. } => QUERY_VERSION,
             Self::Attest { .. } => RECEIPT_VERSION,
             Self::Read(_) => READ_VERSION,
+            Self::Addresses { .. } => ADDRESS_VERSION,
             _ => 1,
         }
     }
@@ -191,6 +197,22 @@ pub enum ReplicaMessage {
     },
     /// Answer to [`ClientMessage::Read`].
     Read(ReadAnswer),
+    /// Answer to [`ClientMessage::Addresses`].
+    Addresses {
+        /// The query id.
+        query: u64,
+        /// The addresses.
+        addresses: PeerAddresses,
+    },
+}
+
+/// The addresses in a replica's `config.toml`. They are only hints, because every connection checks its peer's key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerAddresses {
+    /// The `host:port` of every replica of the genesis, in order of replica id.
+    pub replicas: Vec<String>,
+    /// Whether this replica serves clients on a separate port.
+    pub has_client_port: bool,
 }
 
 /// A replica's reply to an ordered request (R2). Two replies match if all fields but `view` are equal.

@@ -7,13 +7,16 @@ use std::ops::RangeInclusive;
 
 /// The wire versions that this build supports. Two peers use their highest common version, which allows rolling upgrades.
 /// Signatures always use the epoch's protocol version.
-pub const WIRE_VERSIONS: RangeInclusive<u16> = 1..=if cfg!(pbft_next_wire) { 6 } else { 5 };
+pub const WIRE_VERSIONS: RangeInclusive<u16> = 1..=if cfg!(pbft_next_wire) { 7 } else { 6 };
 
 /// The wire version that adds service queries, quotas and clock reports (R25, R26).
 pub const QUERY_VERSION: u16 = 4;
 
 /// The wire version that adds attestations (R27).
 pub const RECEIPT_VERSION: u16 = 5;
+
+/// The wire version that adds the query for the replicas' addresses.
+pub const ADDRESS_VERSION: u16 = 6;
 
 /// The ALPN protocol names with which the TLS handshake negotiates the wire version, highest first.
 pub fn alpn() -> Vec<Vec<u8>> {

@@ -39,7 +39,7 @@ pub use batch::{Batch, InvalidBatch, NULL_DIGEST, batch_digest};
 pub use blob::Blob;
 pub use blobs::Blobs;
 pub use certificate::{CommitCertificate, PreparedCertificate, SignatureList, StableCertificate};
-pub use client::{CHECKPOINT_QUERY, ClientMessage, Outcome, ReplicaMessage, Reply, RequestRefusal, RequestState};
+pub use client::{CHECKPOINT_QUERY, ClientMessage, Outcome, PeerAddresses, ReplicaMessage, Reply, RequestRefusal, RequestState};
 pub use compat::*;
 pub use epoch::{
     Address, Amendment, Approval, Chain, ChainError, Change, ChangeError, ClusterAction, ClusterOperation, Configuration,
@@ -48,7 +48,7 @@ pub use epoch::{
 };
 pub use evidence::{Evidence, EvidenceKind, Lie};
 pub use genesis::{ClientEntry, Genesis, GenesisError, Parameters, ReplicaEntry, ServiceParameters};
-pub use hello::{Hello, HelloRefused, QUERY_VERSION, RECEIPT_VERSION, Role, WIRE_VERSIONS, alpn};
+pub use hello::{ADDRESS_VERSION, Hello, HelloRefused, QUERY_VERSION, RECEIPT_VERSION, Role, WIRE_VERSIONS, alpn};
 pub use ids::{ClientId, Epoch, ReplicaId, SequenceNumber, Timestamp, View};
 pub use membership::{ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
 pub use plan::{NewViewPlan, TooManyFaults};

@@ -1,6 +1,6 @@
 //! `pbft keygen`: generates the signing and transport keys of a replica or client.
 
-use super::join::HomeFiles;
+use super::join::{HomeFiles, Listen};
 use crate::failure::Failure;
 use crate::output::{FormatOption, escape_path, print_stderr, print_text};
 use crate::public_keys::PublicKeys;
@@ -35,6 +35,9 @@ pub struct Keygen {
     /// With --replica and --join: the address to listen on. By default, that of the replica whose home is copied.
     #[arg(long, value_name = "IP:PORT", requires_all = ["replica", "join"])]
     listen: Option<SocketAddr>,
+    /// With --replica and --join: the separate address for clients. By default it follows the example of the other replicas.
+    #[arg(long, value_name = "IP:PORT", requires_all = ["replica", "join"])]
+    listen_clients: Option<SocketAddr>,
     /// Generate the insecure, publicly known development keys with this number. Only test networks accept them.
     #[arg(long, value_name = "NUMBER")]
     development: Option<u32>,
@@ -73,7 +76,9 @@ impl Keygen {
                 format!("{} exists: a journal is only created together with a new key; choose another folder", data.display());
             return Err(Failure::new(ExitCode::Io, "Exists", message));
         }
-        let home = self.join.as_deref().map(|like| HomeFiles::read(like, self.replica, self.listen)).transpose()?;
+        let listen = Listen { replicas: self.listen, clients: self.listen_clients };
+        let derive = |like| if self.replica { HomeFiles::for_replica(like, listen) } else { HomeFiles::for_client(like) };
+        let home = self.join.as_deref().map(derive).transpose()?;
         make_folder(&folder)?;
         home.map(|home| home.write(&self.output)).transpose()?;
         for (file, key) in files.iter().zip([&signing, &transport]) {

@@ -5,8 +5,8 @@ use crate::ClientError;
 use crate::query_wait::QueryWait;
 use pbft_crypto::Signature;
 use pbft_message::{
-    Chain, ChangeError, ClientMessage, ClusterAction, ClusterOperation, Epoch, Evidence, Genesis, Ready, ReplicaId, ReplicaMessage,
-    SignatureList,
+    Chain, ChangeError, ClientMessage, ClusterAction, ClusterOperation, Epoch, Evidence, Genesis, PeerAddresses, Ready, ReplicaId,
+    ReplicaMessage, SignatureList,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -71,6 +71,16 @@ impl Client {
     pub async fn apply(&self, action: ClusterAction, ready: SignatureList) -> Result<bool, ClientError> {
         let accepted = self.request(vec![ClusterOperation::Apply { action, ready }.encode()]).await?;
         Ok(accepted.results.first().is_some_and(|result| **result == *ClusterOperation::DONE))
+    }
+
+    /// The addresses at which each replica reaches the others, unverified. A replica before wire version 6 gives an empty list.
+    pub async fn peer_addresses(&self, time: Duration) -> BTreeMap<ReplicaId, PeerAddresses> {
+        let extract = |message| match message {
+            ReplicaMessage::Addresses { addresses, .. } => Some(addresses),
+            _ => None,
+        };
+        let wait = QueryWait::Scaled { max: time, quorum: self.members().weak_quorum() };
+        self.gather(|query| ClientMessage::Addresses { query }, extract, wait).await
     }
 
     /// The unverified evidence from earlier epochs that each replica holds, with its epoch.

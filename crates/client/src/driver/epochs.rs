@@ -2,7 +2,7 @@
 
 use super::Driver;
 use pbft_crypto::PublicKey;
-use pbft_message::{Blob, Chain, ChangeError, ClientMessage, Epoch, HandOff, ReplicaMessage};
+use pbft_message::{Blob, Chain, ChangeError, ClientMessage, Epoch, HandOff, PeerAddresses, ReplicaMessage};
 
 /// The id of the driver's own queries. It is above all those of the handles.
 const OWN_QUERY: u64 = u64::MAX - 1;
@@ -57,6 +57,7 @@ pub(super) fn answer_of_older_build(message: &ClientMessage) -> Option<ReplicaMe
     match *message {
         ClientMessage::HandOffs { query, .. } => Some(ReplicaMessage::HandOffs { query, hand_offs: Vec::new() }),
         ClientMessage::PastEvidence { query } => Some(ReplicaMessage::PastEvidence { query, evidence: Vec::new() }),
+        ClientMessage::Addresses { query } => Some(ReplicaMessage::Addresses { query, addresses: PeerAddresses::default() }),
         ClientMessage::ServiceQuery { query, .. } => Some(ReplicaMessage::ServiceAnswer { query, answer: Blob::default() }),
         ClientMessage::Ready { query, .. } => {
             let objection = ChangeError::Unsupported("it runs a build without membership changes: upgrade it first".to_owned());

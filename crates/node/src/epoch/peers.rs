@@ -7,7 +7,8 @@ use crate::setup::transport::settings;
 use crate::shared::Shared;
 use crate::shared::roster::Roster;
 use pbft_crypto::PublicKey;
-use pbft_network::{Class, Dial, Endpoint};
+use pbft_message::Address;
+use pbft_network::{Class, Dial, Endpoint, Settings};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +16,22 @@ use tokio::time::sleep;
 
 /// A removed replica stays connected for this long, so that it receives the confirmation of the hand-off.
 const LEAVER_GRACE: Duration = Duration::from_secs(2);
+
+/// The settings with which the replica opens its ports. If the operators announced one address for replicas and clients, no client
+/// would ever dial a separate port, so the replica serves both on `listen`.
+pub fn listening_settings(home: &Home, roster: &Roster) -> Settings {
+    let mut settings = settings(home, roster.members());
+    if let Some(Address::Announced { replicas, clients }) = roster.chain.head().addresses().get(roster.own.0 as usize)
+        && replicas == clients
+        && settings.listen_clients.take().is_some()
+    {
+        tracing::warn!(
+            event = "doubtful_setting",
+            "listen_clients is ignored, because the change that admitted this replica had no --client-address: clients use listen"
+        );
+    }
+    settings
+}
 
 /// The dials to the other replicas.
 pub struct Peers {

@@ -27,6 +27,11 @@ impl Queries {
         self.sender.answer(connection, &ReplicaMessage::Links { query, report: self.inspector.link_report() });
     }
 
+    /// Sends the addresses at which this replica reaches the others. Returns their size in bytes.
+    pub fn addresses(&self, connection: ConnectionId, query: u64) -> usize {
+        self.send(connection, &ReplicaMessage::Addresses { query, addresses: self.inspector.addresses.clone() })
+    }
+
     /// Sends as much of the held evidence as fits in one message. Returns its size in bytes.
     pub fn evidence(&self, connection: ConnectionId, query: u64) -> usize {
         let evidence = self.fitting(&self.shared.evidence());

@@ -7,7 +7,7 @@ use crate::telemetry::disk_monitor::DiskMonitor;
 use crate::telemetry::queue_gauge::QueueGauge;
 use crate::telemetry::readiness::{PEER_TIMEOUT, ReadinessInputs, Unready};
 use pbft_crypto::PublicKey;
-use pbft_message::{Chain, Genesis, ReplicaId};
+use pbft_message::{Chain, Genesis, PeerAddresses, ReplicaId};
 use pbft_network::{Class, Endpoint, Usage};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::agreement::NonVotingReason;
@@ -21,6 +21,7 @@ pub struct Inspector {
     pub(super) shared: Arc<Shared>,
     pub(super) clock: Clock,
     pub disk: DiskMonitor,
+    pub addresses: PeerAddresses,
     pub(super) started_at: SystemTime,
     pub(super) client_connections: usize,
     pub(super) base_timeout: Duration,
@@ -44,6 +45,10 @@ impl Inspector {
             shared,
             clock,
             disk: DiskMonitor::default(),
+            addresses: PeerAddresses {
+                replicas: home.config.replicas.clone(),
+                has_client_port: home.config.listen_clients.is_some(),
+            },
             started_at: SystemTime::now(),
             client_connections: home.config.limits.client_connections,
             base_timeout: home.config.timing.base_timeout,

@@ -2,6 +2,7 @@
 
 use super::{AS_OPERATOR, assert_value, new_replica, rotate, signing_keys, wait_for_epoch};
 use crate::harness::{Network, eventually};
+use pbft_localnet::free_ports;
 use pbft_node::Home;
 use pbft_storage::is_segment;
 use serde_json::json;
@@ -33,6 +34,29 @@ fn r22_replacing_a_replica_cures_a_lost_disk() {
     fs::rename(network.folder().join("new/data"), network.home(3).join("data")).unwrap();
     let devnet = network.line("devnet --home net");
     assert_eq!((devnet.code, devnet.stderr.contains("whose replicas have changed")), (6, true), "{devnet:?}");
+}
+
+#[test]
+fn r22_a_replica_joins_from_a_clients_home_when_clients_have_their_own_ports() {
+    let mut candidates = std::iter::repeat_with(|| free_ports(4).unwrap());
+    let base_port = candidates.find(|ports| ports[0].port() + 3 == ports[3].port()).unwrap()[0].port().to_string();
+    let mut network = Network::start_with(None, &["--client-base-port", &base_port]);
+    let old = Home::read_config(&network.home(3)).unwrap();
+    network.kill(3);
+
+    network.redirect(&format!("keygen --replica --output new --join net/client-0 --listen {}", old.listen), "new.toml");
+    let new = Home::read_config(&network.folder().join("new")).unwrap();
+    assert_eq!((new.replicas, new.listen_clients), (old.replicas, old.listen_clients));
+    network.succeed(&format!("member replace 3 --with new.toml {AS_OPERATOR}"));
+    network.start_home("new");
+    wait_for_epoch(&network, 1, 4);
+
+    // This change announces one address, so the replica must serve clients on it.
+    let address = new_replica(&network, "fifth");
+    network.succeed(&format!("member add fifth.toml --address {address} {AS_OPERATOR}"));
+    network.start_home("fifth");
+    wait_for_epoch(&network, 2, 5);
+    assert_eq!(network.line("keygen --output client --join net/replica-0").code, 2);
 }
 
 #[test]
