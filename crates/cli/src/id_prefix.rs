@@ -7,8 +7,8 @@ use pbft_node::ExitCode;
 use std::fmt::Display;
 use std::str::FromStr;
 
-/// Fewest digits of a client's key. With fewer, a typing mistake could select another client.
-const MIN_CLIENT_DIGITS: usize = 8;
+/// Fewest digits of a signing key. With fewer, a typing mistake could select another member.
+pub const MIN_KEY_DIGITS: usize = 8;
 const KEY_DIGITS: usize = 64;
 
 /// Returns the item whose id starts with `prefix`, or `None` if there is none. Fails if different ids do.
@@ -48,10 +48,8 @@ impl FromStr for ClientArgument {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let digits = normalise(text);
-        if !(MIN_CLIENT_DIGITS..=KEY_DIGITS).contains(&digits.len()) || !digits.chars().all(|char| char.is_ascii_hexdigit()) {
-            return Err(format!(
-                "expected a signing key: {KEY_DIGITS} hexadecimal digits, or at least the first {MIN_CLIENT_DIGITS}"
-            ));
+        if !(MIN_KEY_DIGITS..=KEY_DIGITS).contains(&digits.len()) || !digits.chars().all(|char| char.is_ascii_hexdigit()) {
+            return Err(format!("expected a signing key: {KEY_DIGITS} hexadecimal digits, or at least the first {MIN_KEY_DIGITS}"));
         }
         if digits.len() < KEY_DIGITS {
             return Ok(Self::Prefix(digits));

@@ -112,6 +112,11 @@ pub fn record_write_error(result: io::Result<()>) {
     }
 }
 
+/// Whether a write to standard output has failed.
+pub fn is_output_lost() -> bool {
+    STDOUT_ERROR.get().is_some()
+}
+
 /// Returns the final exit code. Lost output turns exit codes 0 and 1 into an I/O error; other failures take precedence.
 pub fn end(code: ExitCode) -> ExitCode {
     match STDOUT_ERROR.get() {

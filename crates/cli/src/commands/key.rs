@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use crate::output::{FormatOption, escape_path, print_stderr, print_text};
 use crate::public_keys::{PREDECESSOR_COMMENT, PublicKeys};
 use crate::testnet::random_key;
-use pbft_crypto::{key_path, read_secret_key, write_secret_key};
+use pbft_crypto::{PublicKey, key_path, read_secret_key, write_secret_key};
 use pbft_files::sync_directory;
 use pbft_node::{ExitCode, Home, NEXT_KEY_FILES};
 use serde::Serialize;
@@ -145,7 +145,10 @@ impl RotateTransport {
     fn finish(self, home: &Path) -> Result<Output, Failure> {
         let (next, file) = (home.join("keys").join(NEXT_KEY), home.join("keys/transport.key"));
         if !next.exists() {
-            let message = format!("{} does not exist: run this command without --finish first", next.display());
+            let message = format!(
+                "{} does not exist: either the rotation is already done, or run this command without --finish first",
+                next.display()
+            );
             return Err(Failure::new(ExitCode::Io, "NotBegun", message));
         }
         check_next_key(&self.client)?;
@@ -153,6 +156,11 @@ impl RotateTransport {
         replaced.map_err(|error| Failure::io(format!("cannot replace {}: {error}", file.display())))?;
         output(home, file, true)
     }
+}
+
+/// Whether `key` is the transport key that this home is rotating to.
+pub fn is_next_key(home: &Path, key: PublicKey) -> bool {
+    read_secret_key(&home.join("keys").join(NEXT_KEY)).is_ok_and(|next| next.public() == key)
 }
 
 /// Checks that a quorum accepts connections with this home's new transport key.

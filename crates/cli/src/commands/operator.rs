@@ -66,7 +66,9 @@ fn find(argument: &ClientArgument, current: &Configuration) -> Result<ClientId, 
     match argument {
         ClientArgument::Key(operator) => Ok(*operator),
         ClientArgument::Prefix(prefix) => {
-            let operators = current.amended().operators.iter().map(|entry| entry.signing_key);
+            // Former operators count too, so that a repeated removal is recognised.
+            let operators =
+                current.history().flat_map(|configuration| &configuration.amended().operators).map(|entry| entry.signing_key);
             let message = format!("no operator's signing key begins with {prefix}: see pbft member list");
             find_by_prefix(operators, |key| *key, prefix)?.ok_or_else(|| Failure::new(ExitCode::Refused, "NotAnOperator", message))
         }

@@ -1,13 +1,12 @@
 //! `pbft proposal`: shows, signs and submits a proposed change (R22).
 
 use super::recover::write_successor;
-use crate::client_home::{ClientOptions, known_chain};
+use crate::client_home::{ClientOptions, known_chain, read_genesis};
 use crate::failure::Failure;
 use crate::membership::describe::Description;
 use crate::membership::proposal::{Proposal, Subject, refusal};
 use crate::membership::propose::Outcome;
-use crate::membership::submit::submit_change;
-use crate::output::{FormatOption, escape_path, print_stderr, print_text};
+use crate::output::{FormatOption, escape_path, print_text};
 use pbft_crypto::{Digest, key_path, read_secret_key};
 use pbft_files::parent_directory;
 use pbft_message::{Approval, Chain, ChangeError, ClientId, SignedChange};
@@ -140,7 +139,7 @@ impl Submit {
                     print_text(&format!("Wrote {}, the genesis of cluster {}.", escape_path(&done.genesis), done.cluster_id));
                 })
             }
-            Ok(proposal) => format.end(self.change(proposal).map(|outcome| (outcome, ExitCode::Yes)), Outcome::print),
+            Ok(proposal) => Outcome::report(self.change(proposal), &self.client),
         }
     }
 
@@ -167,16 +166,23 @@ impl Submit {
             let description = Description::of(&proposal.subject, &chain)?;
             let Subject::Change(change) = proposal.subject else { return Err(refusal(&ChangeError::NotReady)) };
             let signed = SignedChange { change, approvals: proposal.approvals };
-            submit_change(&cluster.client, signed, self.force, cluster.timeout, |step| print_stderr(&format!("pbft: {step}")))
-                .await?;
-            Ok(Outcome::new(&chain, description, None))
+            Outcome::of_submission((&cluster, &self.client), signed, &chain, description, self.force).await
         })
     }
 
     fn succeed(&self, proposal: &Proposal) -> Result<Succeeded, Failure> {
         let chain = proposal.chain(&known_chain(None, Some(&self.client.home))?)?;
         let folder = self.files.first().map_or(Path::new("."), |file| parent_directory(file));
-        let (genesis, cluster_id) = write_successor(proposal, &chain, folder)?;
+        let (genesis, cluster_id) = write_successor(proposal, &chain, folder).or_else(|failure| {
+            // An earlier run may have written the same genesis.
+            let file = folder.join("genesis.toml");
+            match (&proposal.subject, failure.code) {
+                (Subject::Succession(succession), "Exists") if read_genesis(&file).as_ref() == Ok(&succession.successor) => {
+                    Ok((file, succession.successor.cluster_id()))
+                }
+                _ => Err(failure),
+            }
+        })?;
         Ok(Succeeded { ok: true, cluster_id, genesis })
     }
 }
@@ -205,5 +211,6 @@ impl Shown {
             self.signatures_required
         ));
         self.signed_by.iter().for_each(|operator| print_text(&format!("  {operator}")));
+        print_text(&format!("Checked offline: the proposal is stale if the cluster has left epoch {}.", self.epoch));
     }
 }

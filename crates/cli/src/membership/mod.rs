@@ -3,4 +3,5 @@
 pub mod describe;
 pub mod proposal;
 pub mod propose;
+pub mod repeat;
 pub mod submit;

@@ -1,5 +1,6 @@
 //! The proposal file: a change or a succession, its signatures, and the hand-offs that let an offline machine check it.
 
+use super::repeat::newest_change;
 use crate::failure::Failure;
 use crate::files::write_failure;
 use base64::Engine;
@@ -64,6 +65,12 @@ struct Document {
     signatures: Vec<Approval>,
 }
 
+/// The one setting that every format of the file has.
+#[derive(Deserialize)]
+struct Version {
+    format: Option<i64>,
+}
+
 impl Proposal {
     /// An unsigned proposal for the newest epoch of `chain`.
     pub fn new(subject: Subject, chain: &Chain) -> Self {
@@ -80,8 +87,7 @@ impl Proposal {
         if text.contains("ed25519-secret:") || text.contains("PRIVATE KEY-----") {
             return Err("it holds a secret key, not a proposal".to_owned());
         }
-        let table: toml::Table = parse_toml(text).map_err(|error| error.to_string())?;
-        match table.get("format").and_then(toml::Value::as_integer) {
+        match parse_toml::<Version>(text).map_err(|error| error.to_string())?.format {
             None => return Err("it is not a proposal: pbft member, operator, change and recover write those".to_owned()),
             Some(format) if format != i64::from(FORMAT) => {
                 return Err(format!("it has format {format}: use the pbft that wrote it"));
@@ -94,8 +100,11 @@ impl Proposal {
         Ok(Self { subject, approvals: signatures, hand_offs })
     }
 
-    /// Writes a new file. No existing one is replaced, because it may hold signatures.
+    /// Writes a new file, unless it holds this proposal already. No file is replaced, because it may hold signatures.
     pub fn create(&self, path: &Path) -> Result<(), Failure> {
+        if path.is_file() && Self::read(path).is_ok_and(|existing| existing.subject == self.subject) {
+            return Ok(());
+        }
         NEW.write(path, self.text()?.as_bytes()).map_err(|error| write_failure(path, &error))
     }
 
@@ -127,6 +136,10 @@ impl Proposal {
             return Err(refusal(&ChangeError::OtherCluster(cluster)));
         }
         let chain = known.extend(&self.hand_offs).map_err(|error| Failure::new(ExitCode::Refused, "InvalidChange", error))?;
+        if newest_change(&chain, |made| matches!(&self.subject, Subject::Change(change) if change == made)).is_some() {
+            let message = format!("already done: this proposal took effect, and started epoch {}", epoch.0.saturating_add(1));
+            return Err(Failure::new(ExitCode::Refused, "StaleProposal", message));
+        }
         if (epoch, configuration) != (chain.epoch(), chain.head().digest()) {
             return Err(refusal(&ChangeError::Stale { proposed: epoch, current: chain.epoch() }));
         }

@@ -2,11 +2,12 @@
 
 use super::describe::Description;
 use super::proposal::{Proposal, Subject, refusal};
-use super::submit::submit_change;
-use crate::client_home::{ClientOptions, Cluster, load_client_home};
+use super::repeat::{Intent, Removals, Stage};
+use super::submit::{MadeBy, submit_change};
+use crate::client_home::{ClientOptions, Cluster, load_client_home, warn_of_stale_chain};
 use crate::failure::Failure;
-use crate::output::{Format, escape_path, print_stderr, print_text, print_warning};
-use pbft_message::{Amendment, Chain, ChangeError, Configuration, SignedChange};
+use crate::output::{Format, escape_path, is_output_lost, print_stderr, print_text, print_warning};
+use pbft_message::{Amendment, Chain, Change, ChangeError, Configuration, SignedChange};
 use pbft_node::ExitCode;
 use serde::Serialize;
 use std::path::PathBuf;
@@ -31,6 +32,8 @@ pub struct Outcome {
     ok: bool,
     /// Whether the change has taken effect.
     applied: bool,
+    /// Whether an earlier command made the change.
+    already_done: bool,
     /// The epoch that the change starts.
     epoch: u64,
     /// The file that was written, if the change still needs signatures.
@@ -38,16 +41,57 @@ pub struct Outcome {
     signatures_required: u32,
     #[serde(flatten)]
     description: Description,
+    /// The change, if this command made it.
+    #[serde(skip)]
+    made: Option<Change>,
 }
 
 impl Outcome {
-    pub fn new(chain: &Chain, description: Description, proposal: Option<PathBuf>) -> Self {
+    fn new(chain: &Chain, description: Description, proposal: Option<PathBuf>) -> Self {
         let (epoch, signatures_required) = (chain.epoch().0.saturating_add(1), chain.head().threshold());
-        Self { ok: true, applied: proposal.is_none(), epoch, proposal, signatures_required, description }
+        let applied = proposal.is_none();
+        Self { ok: true, applied, already_done: false, epoch, proposal, signatures_required, description, made: None }
     }
 
-    pub fn print(&self) {
+    /// The outcome of a command that repeats `change`.
+    fn of_repeat(change: Change, chain: &Chain) -> Result<Self, Failure> {
+        let before = chain.up_to(change.epoch).unwrap_or_else(|| chain.clone());
+        let description = Description { warnings: Vec::new(), ..Description::of(&Subject::Change(change), &before)? };
+        Ok(Self { already_done: true, ..Self::new(&before, description, None) })
+    }
+
+    /// Submits a change to the newest epoch of `chain`.
+    pub async fn of_submission(
+        (cluster, options): (&Cluster, &ClientOptions),
+        signed: SignedChange,
+        chain: &Chain,
+        description: Description,
+        force: bool,
+    ) -> Result<Self, Failure> {
+        let change = signed.change.clone();
+        Removals::in_home(&options.home).record(&change, Stage::Sent);
+        let progress = |step: &str| print_stderr(&format!("pbft: {step}"));
+        let already_done =
+            submit_change(&cluster.client, signed, force, cluster.timeout, progress).await? == MadeBy::EarlierAttempt;
+        Ok(Self { already_done, made: (!already_done).then_some(change), ..Self::new(chain, description, None) })
+    }
+
+    /// Prints a command's result and returns its exit code.
+    pub fn report(outcome: Result<Self, Failure>, options: &ClientOptions) -> ExitCode {
+        let made = outcome.as_ref().ok().and_then(|outcome| outcome.made.clone());
+        let code = options.format.end(outcome.map(|outcome| (outcome, ExitCode::Yes)), Self::print);
+        // This comes last, so that the repeat of a command that was killed still counts as one.
+        if let Some(change) = made.filter(|_| !is_output_lost()) {
+            Removals::in_home(&options.home).record(&change, Stage::Reported);
+        }
+        code
+    }
+
+    fn print(&self) {
         self.description.print();
+        if self.already_done {
+            return print_text(&format!("Already done: this change started epoch {}. Nothing more was changed.", self.epoch));
+        }
         let Some(file) = self.proposal.as_deref().map(escape_path) else {
             return print_text(&format!("Done: the cluster is in epoch {}.", self.epoch));
         };
@@ -62,21 +106,36 @@ impl Outcome {
 impl ProposeOptions {
     /// Proposes the amendment that `amend` derives from the current configuration.
     pub fn run(&self, amend: impl FnOnce(&Configuration) -> Result<Amendment, Failure>) -> ExitCode {
-        let outcome = self.client.run(|cluster| self.propose(cluster, amend));
-        self.client.format.end(outcome.map(|outcome| (outcome, ExitCode::Yes)), Outcome::print)
+        self.run_with_chain(|chain| Ok(Intent::of(amend(chain.head())?, chain)))
     }
 
-    async fn propose(
-        &self,
-        cluster: Cluster,
-        amend: impl FnOnce(&Configuration) -> Result<Amendment, Failure>,
-    ) -> Result<Outcome, Failure> {
-        let chain = cluster.current_chain().await?;
+    /// Like [`Self::run`], for a command that needs the earlier changes to tell what it is asked for.
+    pub fn run_with_chain(&self, decide: impl FnOnce(&Chain) -> Result<Intent, Failure>) -> ExitCode {
+        Outcome::report(self.client.run(|cluster| self.propose(cluster, decide)), &self.client)
+    }
+
+    /// The current chain. Writing a proposal needs no quorum, because the cluster refuses one that is stale.
+    async fn chain(&self, cluster: &Cluster) -> Result<Chain, Failure> {
+        cluster.current_chain().await.or_else(|failure| {
+            let known = cluster.client.chain();
+            if self.proposal.is_none() && known.head().threshold() == 1 {
+                return Err(failure);
+            }
+            warn_of_stale_chain(&known, &failure.message);
+            Ok(known)
+        })
+    }
+
+    async fn propose(&self, cluster: Cluster, decide: impl FnOnce(&Chain) -> Result<Intent, Failure>) -> Result<Outcome, Failure> {
+        let chain = self.chain(&cluster).await?;
         let current = chain.head();
         if current.amended().operators.is_empty() {
             return Err(refusal(&ChangeError::Invalid("the cluster has no operators, so it can never change".to_owned())));
         }
-        let change = current.propose(amend(current)?);
+        let change = match decide(&chain)? {
+            Intent::Make(amendment) => current.propose(amendment),
+            Intent::Done(change) => return Outcome::of_repeat(change, &chain),
+        };
         let proposal = Proposal::new(Subject::Change(change.clone()), &chain);
         let mut description = Description::of(&proposal.subject, &chain)?;
         if self.proposal.is_some() || current.threshold() > 1 || !current.is_operator(cluster.client.id()) {
@@ -89,7 +148,6 @@ impl ProposeOptions {
             std::mem::take(&mut description.warnings).iter().for_each(|warning| print_warning(warning));
         }
         let signed = SignedChange::new(change, [&load_client_home(&self.client.home)?.config.signing_key]);
-        submit_change(&cluster.client, signed, self.force, cluster.timeout, |step| print_stderr(&format!("pbft: {step}"))).await?;
-        Ok(Outcome::new(&chain, description, None))
+        Outcome::of_submission((&cluster, &self.client), signed, &chain, description, self.force).await
     }
 }

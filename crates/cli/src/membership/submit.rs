@@ -1,12 +1,13 @@
 //! Submits a signed change: collects READY from the replicas, orders the change, and waits for the new epoch.
 
 use super::proposal::refusal;
+use super::repeat::newest_change;
 use crate::client_home::client_failure;
 use crate::commands::doctor::observation::{is_voting, name_replicas};
 use crate::failure::Failure;
 use pbft_client::Client;
 use pbft_crypto::Signature;
-use pbft_message::{Amendment, ChangeError, ClusterAction, Configuration, ReplicaId, SignatureList, SignedChange};
+use pbft_message::{Amendment, ChangeError, ClusterAction, Configuration, Epoch, ReplicaId, SignatureList, SignedChange};
 use pbft_node::ExitCode;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,8 +19,47 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// The replicas' answers to a READY query.
 type Answers = BTreeMap<ReplicaId, Result<Signature, ChangeError>>;
 
+/// The attempt that made a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MadeBy {
+    ThisAttempt,
+    EarlierAttempt,
+}
+
 /// Makes a change, reporting each step to `progress`. Each step has `time`.
+///
+/// A change is valid in one epoch only, so it takes effect once however often it is submitted.
 pub async fn submit_change(
+    client: &Client,
+    signed: SignedChange,
+    force: bool,
+    time: Duration,
+    progress: impl Fn(&str),
+) -> Result<MadeBy, Failure> {
+    let change = signed.change.clone();
+    let Err(mut failure) = attempt_change(client, signed, force, time, &progress).await else { return Ok(MadeBy::ThisAttempt) };
+    // The change that came first may be this very one. Only its hand-off can tell.
+    let is_overtaken = matches!(failure.code, "ChangePending" | "StaleProposal");
+    if is_overtaken {
+        progress("a change was ordered before; waiting for its hand-off");
+    }
+    let next = Epoch(change.epoch.0.saturating_add(1));
+    match client.wait_for_epoch(next, if is_overtaken { time } else { Duration::ZERO }).await {
+        Some(chain) if newest_change(&chain, |made| *made == change).is_some() => {
+            return Ok(if failure.exit == ExitCode::Unknown { MadeBy::ThisAttempt } else { MadeBy::EarlierAttempt });
+        }
+        None if is_overtaken => {
+            failure = Failure::new(ExitCode::Unknown, "OutcomeUnknown", "a change is in progress, and it may be this one");
+        }
+        _ => {}
+    }
+    if failure.exit == ExitCode::Unknown {
+        failure.message.push_str("; it is safe to repeat this command");
+    }
+    Err(failure)
+}
+
+async fn attempt_change(
     client: &Client,
     signed: SignedChange,
     force: bool,

@@ -1,7 +1,7 @@
 //! Reads a cluster's state from one replica's HTTP endpoint.
 
 use super::Reports;
-use crate::client_home::{known_chain, read_toml};
+use crate::client_home::{known_chain, local_chain, read_toml};
 use crate::failure::Failure;
 use pbft_crypto::Digest;
 use pbft_files::Limit;
@@ -9,7 +9,7 @@ use pbft_message::{Chain, Condition, Epoch, ReplicaId, ReplicaReport};
 use pbft_node::{ExitCode, LocalReport, PeerStatus, ReplicaConfig, local_report};
 use std::cell::RefCell;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The non-voting reason of a peer that has not given one.
 pub const NOT_VOTING: &str = "not voting";
@@ -22,6 +22,7 @@ pub struct LocalReplica {
     /// The chain and the id that the replica last reported.
     place: RefCell<(Chain, ReplicaId)>,
     pub config: ReplicaConfig,
+    home: PathBuf,
 }
 
 impl LocalReplica {
@@ -29,7 +30,7 @@ impl LocalReplica {
     pub fn load(home: &Path, http: Option<SocketAddr>) -> Result<Self, Failure> {
         let mut config: ReplicaConfig = read_toml(&home.join("config.toml"), Limit::CONFIG)?;
         config.http = http.or(config.http);
-        Ok(Self { place: RefCell::new((known_chain(None, Some(home))?, config.replica)), config })
+        Ok(Self { place: RefCell::new((known_chain(None, Some(home))?, config.replica)), config, home: home.to_owned() })
     }
 
     pub fn chain(&self) -> Chain {
@@ -38,6 +39,14 @@ impl LocalReplica {
 
     pub fn id(&self) -> ReplicaId {
         self.place.borrow().1
+    }
+
+    /// Extends the chain by the hand-offs in the journal.
+    pub fn read_journal(&self) -> Result<(), Failure> {
+        if let Ok(longer) = self.chain().extend(local_chain(&self.home)?.hand_offs()) {
+            self.place.borrow_mut().0 = longer;
+        }
+        Ok(())
     }
 
     /// Adopts the document's epoch if it is this replica's. After a change, the id in `config.toml` proves nothing.

@@ -11,6 +11,7 @@ use local_replica::LocalReplica;
 use pbft_client::{Client, ClientHome, HomeError};
 use pbft_message::{Address, Chain, Genesis, Lie, LinkReport, ReplicaId, ReplicaReport, codec};
 use pbft_network::DialProblem;
+use pbft_node::ExitCode;
 use pbft_protocol::service::Usage;
 use pbft_services::kv::Query;
 use std::collections::{BTreeMap, BTreeSet};
@@ -105,6 +106,28 @@ impl Observer {
             Source::Replica(replica) => drop(replica.fetch().await?),
         }
         Ok(())
+    }
+
+    /// Brings the chain up to date. Fails without a quorum, because the others may then be in a later epoch.
+    pub async fn confirm_epoch(&self) -> Result<(), Failure> {
+        match &self.source {
+            Source::Client(client) => {
+                let known = client.chain().epoch();
+                self.refresh().await?;
+                // The connections to the replicas of a new epoch are still being made.
+                self.wait_for_quorum(if client.chain().epoch() > known { self.timeout } else { Duration::ZERO }).await
+            }
+            Source::Replica(replica) if replica.reports().await?.len() >= self.members().quorum() => Ok(()),
+            Source::Replica(_) => Err(Failure::new(ExitCode::Unknown, "NoQuorum", "the replica hears from less than a quorum")),
+        }
+    }
+
+    /// Adds the hand-offs in a replica's journal to the chain, for when the replica does not answer.
+    pub fn read_local_chain(&self) -> Result<(), Failure> {
+        match &self.source {
+            Source::Client(_) => Ok(()),
+            Source::Replica(replica) => replica.read_journal(),
+        }
     }
 
     /// The replica whose view this is, if it is not a client's. Reports on the others then hold only their view and progress.

@@ -108,6 +108,15 @@ enum RoleName {
 struct Done {
     ok: bool,
     client: ClientId,
+    /// Whether an earlier command had the effect.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    already_done: bool,
+}
+
+impl Done {
+    const fn new(client: ClientId) -> (Self, ExitCode) {
+        (Self { ok: true, client, already_done: false }, ExitCode::Yes)
+    }
 }
 
 #[derive(Serialize)]
@@ -134,9 +143,10 @@ impl ClientCommand {
                 add.client.format.end(add.add(), shown)
             }
             ClientSubcommand::Name(Name { signing_key, name, client: options }) => {
-                let named = find(&signing_key, &options).and_then(|client| set_name(&options, client, &name).map(|()| client));
+                let found = find(&signing_key, &options).map_err(|failure| mention_owner(failure, &name, &options));
+                let named = found.and_then(|client| set_name(&options, client, &name).map(|()| client));
                 let shown = |done: &Done| print_text(&format!("client {} is named {name}", done.client));
-                options.format.end(named.map(|client| (Done { ok: true, client }, ExitCode::Yes)), shown)
+                options.format.end(named.map(Done::new), shown)
             }
             ClientSubcommand::Revoke(revoke) => {
                 let shown = |done: &Done| print_text(&format!("client {} is revoked", done.client));
@@ -145,7 +155,8 @@ impl ClientCommand {
             ClientSubcommand::Rotate(rotate) => {
                 let shown = |done: &Done| {
                     print_text(&format!(
-                        "client {} has a new transport key; run `pbft key rotate-transport --finish` on that client to use it",
+                        "{}client {} has a new transport key; run `pbft key rotate-transport --finish` on that client to use it",
+                        if done.already_done { "already done: " } else { "" },
                         done.client
                     ))
                 };
@@ -164,35 +175,64 @@ impl Add {
             RoleName::Read => ClientRole::Read,
             RoleName::Write => ClientRole::Write,
         };
-        submit(&self.client, &MembershipOperation::Add { client, role })?;
+        let expected = Row::new(name, ClientStatus::Client { transport_key: client.transport_key, role });
+        match submit(&self.client, &MembershipOperation::Add { client, role }) {
+            Err(failure) if failure.code == "AlreadyAuthorised" => self.check_repeat(&expected, failure)?,
+            added => drop(added?),
+        }
         if let Some(wanted) = &self.name {
             set_name(&self.client, name, wanted).map_err(|failure| Failure {
                 message: format!("client {name} is authorised, but not named (see pbft client name): {failure}"),
                 ..failure
             })?;
         }
-        Ok((Done { ok: true, client: name }, ExitCode::Yes))
+        Ok(Done::new(name))
+    }
+
+    /// Compares an authorised client with the one asked for. Succeeds if an earlier attempt left only the name to be set.
+    fn check_repeat(&self, expected: &Row, failure: Failure) -> Result<(), Failure> {
+        let Some(row) = row_of(expected.client, &self.client) else { return Err(failure) };
+        let message = match (&row.name, &self.name) {
+            _ if row.role != expected.role => format!("{failure}, but with the role {}. Nothing was changed", row.role),
+            _ if row.transport_key != expected.transport_key => {
+                format!("{failure}, but with another transport key. Nothing was changed")
+            }
+            (None, Some(_)) => return Ok(()),
+            (Some(name), Some(wanted)) if name != wanted => format!("{failure}, but is named {name}: see pbft client name"),
+            _ => format!("already done: {failure}"),
+        };
+        Err(Failure { message, ..failure })
     }
 }
 
 impl Revoke {
     fn revoke(&self) -> Result<(Done, ExitCode), Failure> {
         let client = find(&self.signing_key, &self.client)?;
-        submit(&self.client, &MembershipOperation::Revoke { client })?;
-        Ok((Done { ok: true, client }, ExitCode::Yes))
+        match submit(&self.client, &MembershipOperation::Revoke { client }) {
+            Err(failure) if failure.code == "Revoked" => {
+                Err(Failure { message: format!("already done: client {client} is revoked"), ..failure })
+            }
+            revoked => revoked.map(|_| Done::new(client)),
+        }
     }
 }
 
 impl Rotate {
     fn rotate(&self) -> Result<(Done, ExitCode), Failure> {
-        let client = read_entry(&self.keys)?;
-        let name = client.signing_key;
-        // An operator that rotates its own key is disconnected and may miss the reply. If the new key connects, it worked.
-        submit(&self.client, &MembershipOperation::Rotate { client }).map(drop).or_else(|failure| match failure.exit {
-            ExitCode::Unknown => key::check_next_key(&self.client).map_err(|_| failure),
-            _ => Err(failure),
-        })?;
-        Ok((Done { ok: true, client: name }, ExitCode::Yes))
+        let entry = read_entry(&self.keys)?;
+        let (done, code) = Done::new(entry.signing_key);
+        let Err(failure) = submit(&self.client, &MembershipOperation::Rotate { client: entry.clone() }) else {
+            return Ok((done, code));
+        };
+        let is_in_effect = if failure.code == "KeyInUse" {
+            row_of(entry.signing_key, &self.client).is_some_and(|row| row.transport_key == Some(entry.transport_key))
+        } else {
+            // An operator that rotates its own key is disconnected and may miss the reply. If the new key connects, it worked.
+            (failure.exit == ExitCode::Unknown || failure.code == "ConnectionRefused")
+                && key::is_next_key(&self.client.home, entry.transport_key)
+                && key::check_next_key(&self.client).is_ok()
+        };
+        if is_in_effect { Ok((Done { already_done: failure.exit != ExitCode::Unknown, ..done }, code)) } else { Err(failure) }
     }
 }
 
@@ -215,6 +255,20 @@ fn find(selector: &Selector, options: &ClientOptions) -> Result<ClientId, Failur
     };
     let unknown = || Failure::new(ExitCode::Refused, "UnknownClient", format!("{message}: see pbft client list"));
     found.map(|row| row.client).ok_or_else(unknown)
+}
+
+/// After a renaming, the old name is unknown. Tells a user who repeats the command which client has the new one.
+fn mention_owner(mut failure: Failure, name: &str, options: &ClientOptions) -> Failure {
+    if failure.code == "UnknownClient"
+        && let Ok(owner) = find(&Selector::Name(name.to_owned()), options)
+    {
+        failure.message.push_str(&format!(". Client {owner} is named {name}, so this may be already done"));
+    }
+    failure
+}
+
+fn row_of(client: ClientId, options: &ClientOptions) -> Option<Row> {
+    list_clients(options).ok()?.into_iter().find(|row| row.client == client)
 }
 
 fn list_clients(options: &ClientOptions) -> Result<Vec<Row>, Failure> {

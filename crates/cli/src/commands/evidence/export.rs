@@ -8,9 +8,11 @@ use crate::id_prefix::find_by_prefix;
 use crate::output::{escape_path, print_stderr, print_text};
 use pbft_crypto::Digest;
 use pbft_files::is_stream;
+use pbft_message::{Chain, Epoch};
 use pbft_node::ExitCode;
 use serde::Serialize;
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 #[derive(clap::Args)]
 pub struct Export {
@@ -52,7 +54,14 @@ impl Export {
 
     async fn export(&self, cluster: Cluster) -> Result<Output, Failure> {
         let cluster_id = cluster.genesis.cluster_id();
-        let found = collect(&cluster).await?;
+        // A proof never goes out of date, so one that `evidence list` has saved needs no replica.
+        let found = match collect(&cluster).await {
+            Ok(found) => found,
+            Err(failure) => {
+                let saved = read_saved(&self.options.home.join("evidence"), &cluster.client.chain());
+                Some(saved).filter(|saved| find_by_id(saved, &self.id).is_ok()).ok_or(failure)?
+            }
+        };
         let proof = find_by_id(&found, &self.id)?;
         let evidence = &proof.evidence;
         let write = if self.text { file::write_text } else { file::write };
@@ -74,4 +83,14 @@ fn find_by_id<'a>(found: &'a [Proof], id: &str) -> Result<&'a Proof, Failure> {
         let message = format!("no reachable replica holds evidence with the id {id:?}: see pbft evidence list");
         Failure::new(ExitCode::No, "NoSuchEvidence", message)
     })
+}
+
+/// The valid proofs among the files in `folder`.
+fn read_saved(folder: &Path, known: &Chain) -> Vec<Proof> {
+    let read = |path: PathBuf| {
+        let (_, evidence, hand_offs) = file::decode(&file::read(&path).ok()?).ok()?;
+        Proof::verify(&known.extend(&hand_offs).ok()?, Epoch(hand_offs.len() as u64), evidence).ok()
+    };
+    let paths = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    paths.filter(|path| path.is_file()).filter_map(read).collect()
 }

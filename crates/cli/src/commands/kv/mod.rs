@@ -42,9 +42,9 @@ use crate::failure::Failure;
 use crate::files::{input_name, read_input};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use pbft_client::{Accepted, ReceiptError};
+use pbft_client::{Accepted, ClientError, ReceiptError};
 use pbft_files::{Limit, ReadError, decode_text};
-use pbft_message::{Blob, Genesis, Timestamp};
+use pbft_message::{Blob, Genesis, RequestRefusal, Timestamp};
 use pbft_node::ExitCode;
 use pbft_services::kv::{Action, ActionResult, Command, KvError, KvResult, Operation, Response, ResponseBody, Step, StoreError};
 use serde::Serialize;
@@ -169,11 +169,20 @@ impl RequestOptions {
             if let Some(timestamp) = sent.filter(|_| !is_range) {
                 failure.message.push_str(&format!("; to retry safely, repeat the command with `--timestamp {timestamp}`"));
             }
+            if timestamp.is_some() && may_hide_earlier_attempt(&error) {
+                failure.message.push_str("; an earlier attempt may have taken effect, so read the key before you write it again");
+            }
             failure
         })?;
         let position = Position { sequence: accepted.sequence.0, timestamp: accepted.timestamp.0 };
         Ok((accepted.results.into_iter().next().ok_or_else(unexpected)?, position))
     }
+}
+
+/// Whether replicas can give this refusal to the retry of a request that they have executed.
+const fn may_hide_earlier_attempt(error: &ReceiptError) -> bool {
+    use RequestRefusal::{TooLarge, TooOld, UnknownClient};
+    matches!(error, ReceiptError::Request(ClientError::Refused(TooOld | UnknownClient | TooLarge { .. })))
 }
 
 async fn submit(

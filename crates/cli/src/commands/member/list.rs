@@ -1,5 +1,6 @@
 //! `pbft member list` and `export`: show the current configuration, and write the hand-offs that prove it.
 
+use crate::client_home::warn_of_stale_chain;
 use crate::failure::Failure;
 use crate::files::write_failure;
 use crate::observer::{Observer, ObserverOptions};
@@ -12,6 +13,8 @@ use serde::Serialize;
 use std::path::PathBuf;
 
 /// Show the current epoch's replicas, operators and parameters, verified from the genesis.
+///
+/// Without a quorum, this shows the last epoch that the home knows of, with a warning.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft member list --home net/client-0")]
 pub struct List {
@@ -37,6 +40,8 @@ struct Listed {
     ok: bool,
     cluster_id: Digest,
     epoch: u64,
+    /// Whether a quorum was reached. If not, the cluster may be in a later epoch.
+    current: bool,
     /// The digest of the configuration.
     configuration: Digest,
     n: usize,
@@ -64,12 +69,16 @@ struct Member {
 struct Exported {
     ok: bool,
     epoch: u64,
+    current: bool,
     file: PathBuf,
 }
 
 impl List {
     pub fn run(self) -> ExitCode {
-        let listed = self.options.run(async |observer| Ok(listing(&current_chain(&observer).await?, observer.addresses())));
+        let listed = self.options.run(async |observer| {
+            let current = catch_up(&observer).await?;
+            Ok(listing(&observer.chain(), observer.addresses(), current))
+        });
         self.options.client.format.end(listed.map(|listed| (listed, ExitCode::Yes)), show)
     }
 }
@@ -77,22 +86,25 @@ impl List {
 impl Export {
     pub fn run(self) -> ExitCode {
         let exported = self.options.run(async |observer| {
-            let chain = current_chain(&observer).await?;
+            let (current, chain) = (catch_up(&observer).await?, observer.chain());
             chain.write_file(&self.file).map_err(|error| write_failure(&self.file, &error))?;
-            Ok((Exported { ok: true, epoch: chain.epoch().0, file: self.file.clone() }, ExitCode::Yes))
+            Ok((Exported { ok: true, epoch: chain.epoch().0, current, file: self.file.clone() }, ExitCode::Yes))
         });
         let show = |done: &Exported| print_text(&format!("{}: the hand-offs up to epoch {}", escape_path(&done.file), done.epoch));
         self.options.client.format.end(exported, show)
     }
 }
 
-async fn current_chain(observer: &Observer) -> Result<Chain, Failure> {
-    observer.wait_for_quorum(observer.timeout).await?;
-    observer.refresh().await?;
-    Ok(observer.chain())
+/// Fetches the hand-offs that can be had. Returns whether a quorum was reached, and warns if not.
+async fn catch_up(observer: &Observer) -> Result<bool, Failure> {
+    observer.wait_for_connections().await;
+    let Err(failure) = observer.confirm_epoch().await else { return Ok(true) };
+    observer.read_local_chain()?;
+    warn_of_stale_chain(&observer.chain(), &failure.message);
+    Ok(false)
 }
 
-fn listing(chain: &Chain, addresses: Vec<String>) -> Listed {
+fn listing(chain: &Chain, addresses: Vec<String>, current: bool) -> Listed {
     let (head, members) = (chain.head(), chain.head().amended());
     let replicas = (0..).zip(&members.replicas).zip(addresses).map(|((replica, keys), address)| Member {
         replica,
@@ -104,6 +116,7 @@ fn listing(chain: &Chain, addresses: Vec<String>) -> Listed {
         ok: true,
         cluster_id: chain.cluster_id(),
         epoch: chain.epoch().0,
+        current,
         configuration: head.digest(),
         n: members.replica_count(),
         f: members.max_faulty(),

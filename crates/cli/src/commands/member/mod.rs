@@ -1,14 +1,17 @@
 //! `pbft member`: lists, adds, removes and replaces replicas (R22).
 
 mod list;
+mod target;
 
 use crate::failure::Failure;
 use crate::membership::propose::ProposeOptions;
+use crate::membership::repeat::{Intent, Removals};
 use crate::public_keys::PublicKeys;
 use pbft_files::address_mistake;
-use pbft_message::{Address, Amendment, Configuration, ReplicaEntry, ReplicaId};
+use pbft_message::{Address, Amendment, Chain, Configuration, ReplicaEntry, ReplicaId};
 use pbft_node::ExitCode;
 use std::path::{Path, PathBuf};
+use target::Target;
 
 /// List, add, remove and replace replicas while the cluster runs.
 ///
@@ -47,11 +50,15 @@ struct Add {
 }
 
 /// Remove a replica. It then stops by itself, and the replicas above it move down by one id.
+///
+/// A key always names the same replica. An id does not, so a command that may repeat an earlier removal removes nothing.
 #[derive(clap::Args)]
-#[command(after_help = "Example:\n  pbft member remove 4 --home net/operator")]
+#[command(
+    after_help = "Examples:\n  pbft member remove SIGNING-KEY --home net/operator\n  pbft member remove 4 --home net/operator"
+)]
 struct Remove {
-    /// The replica's id, as shown by `pbft member list`.
-    replica: u32,
+    /// The replica's id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
+    replica: Target,
     #[command(flatten)]
     options: ProposeOptions,
 }
@@ -65,8 +72,8 @@ struct Remove {
         \n  pbft member replace 3 --with new.toml --home net/operator\
         \n  pbftd start --home new")]
 struct Replace {
-    /// The replica's id, as shown by `pbft member list`.
-    replica: u32,
+    /// The replica's id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
+    replica: Target,
     /// File with the new public keys, as printed by `pbft keygen --replica`; `-` is standard input.
     #[arg(long, value_name = "KEYS")]
     with: PathBuf,
@@ -82,8 +89,8 @@ struct Replace {
         \n  pbft key rotate --home net/replica-2 > next.toml\
         \n  pbft member rotate 2 --with next.toml --home net/operator")]
 struct Rotate {
-    /// The replica's id, as shown by `pbft member list`.
-    replica: u32,
+    /// The replica's id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
+    replica: Target,
     /// File with the new public keys, as printed by `pbft key rotate`; `-` is standard input.
     #[arg(long, value_name = "KEYS")]
     with: PathBuf,
@@ -103,11 +110,11 @@ struct Place {
 
 impl Place {
     /// The announced address. Fails if a replica other than `own` is known to have it.
-    fn address(&self, current: &Configuration, configured: &[String], own: Option<u32>) -> Result<Option<Address>, Failure> {
+    fn address(&self, current: &Configuration, configured: &[String], own: Option<ReplicaId>) -> Result<Option<Address>, Failure> {
         let Some(replicas) = self.address.clone() else { return Ok(None) };
         let has_it =
             |address: &Address| [address.for_replicas(configured), address.for_clients(configured)].contains(&Some(&replicas));
-        if let Some((id, _)) = (0..).zip(current.addresses()).find(|(id, address)| Some(*id) != own && has_it(address)) {
+        if let Some((id, _)) = (0..).zip(current.addresses()).find(|(id, address)| Some(ReplicaId(*id)) != own && has_it(address)) {
             let message = format!("{replicas} is the address of replica {id}: choose another. Nothing was changed");
             return Err(Failure::new(ExitCode::Refused, "InvalidChange", message));
         }
@@ -125,32 +132,40 @@ impl MemberCommand {
             MemberSubcommand::List(list) => list.run(),
             MemberSubcommand::Export(export) => export.run(),
             MemberSubcommand::Add(Add { keys, place, options }) => options.run(|current| {
-                let address = place.address(current, &options.client.addresses()?, None)?;
+                let keys = read_entry(&keys)?;
+                let address = place.address(current, &options.client.addresses()?, current.replica_with(keys.signing_key))?;
                 let address = address.ok_or_else(|| Failure::new(ExitCode::Usage, "Usage", "give --address"))?;
-                Ok(Amendment::AddReplica { keys: read_entry(&keys)?, address })
+                Ok(Amendment::AddReplica { keys, address })
             }),
             MemberSubcommand::Remove(Remove { replica, options }) => {
-                options.run(|_| Ok(Amendment::RemoveReplica { replica: ReplicaId(replica) }))
+                options.run_with_chain(|chain| replica.removal(chain, &Removals::in_home(&options.client.home)))
             }
-            MemberSubcommand::Replace(Replace { replica, with, place, options }) => options.run(|current| {
-                let address = place.address(current, &options.client.addresses()?, Some(replica))?;
-                Ok(Amendment::ReplaceReplica { replica: ReplicaId(replica), keys: read_entry(&with)?, address })
+            MemberSubcommand::Replace(Replace { replica, with, place, options }) => options.run_with_chain(|chain| {
+                let keys = read_entry(&with)?;
+                let replica = replica.id_for(&keys, chain)?;
+                let own = chain.head().replica_with(keys.signing_key).unwrap_or(replica);
+                let address = place.address(chain.head(), &options.client.addresses()?, Some(own))?;
+                Ok(Intent::of(Amendment::ReplaceReplica { replica, keys, address }, chain))
             }),
             MemberSubcommand::Rotate(Rotate { replica, with, options }) => {
-                options.run(|current| rotation(current, ReplicaId(replica), &with))
+                options.run_with_chain(|chain| Ok(Intent::of(rotation(chain, &replica, &with)?, chain)))
             }
         }
     }
 }
 
 /// Refuses keys that another replica has made: the named one would retire, because it does not hold them.
-fn rotation(current: &Configuration, replica: ReplicaId, file: &Path) -> Result<Amendment, Failure> {
+fn rotation(chain: &Chain, target: &Target, file: &Path) -> Result<Amendment, Failure> {
     let (PublicKeys { signing_key, transport_key }, predecessor) = PublicKeys::read_with_predecessor(file)?;
-    if let Some(owner) = predecessor.and_then(|key| current.replica_with(key)).filter(|owner| *owner != replica) {
-        let message = format!("these are the next keys of replica {owner}, not of replica {replica}. Nothing was changed");
-        return Err(Failure::new(ExitCode::Refused, "InvalidChange", message));
-    }
-    Ok(Amendment::ReplaceReplica { replica, keys: ReplicaEntry { signing_key, transport_key }, address: None })
+    let (keys, current) = (ReplicaEntry { signing_key, transport_key }, chain.head());
+    let replica = target.id_for(&keys, chain)?;
+    let owner = match predecessor.filter(|_| !current.has_listed(signing_key)).map(|key| current.replica_with(key)) {
+        Some(Some(owner)) if owner != replica => format!("replica {owner}"),
+        Some(None) => "a replica that is not a member".to_owned(),
+        _ => return Ok(Amendment::ReplaceReplica { replica, keys, address: None }),
+    };
+    let message = format!("these are the next keys of {owner}, not of replica {replica}. Nothing was changed");
+    Err(Failure::new(ExitCode::Refused, "InvalidChange", message))
 }
 
 /// Reads a replica's public keys from a file.

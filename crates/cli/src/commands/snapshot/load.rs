@@ -98,6 +98,8 @@ async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParam
     if cluster.genesis.service.name != "kv" {
         return Err(wrong_service(&cluster.genesis.service.name));
     }
+    // A change may have lowered the limits of the genesis.
+    let members = cluster.current_chain().await?.head().amended().clone();
     let mut output = Output { ok: true, ..Output::default() };
     let mut next = Some(Vec::new());
     while let Some(start) = next {
@@ -105,8 +107,14 @@ async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParam
         next = following;
         let (entries, leased): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| entry.lease == 0);
         output.leased = output.leased.saturating_add(leased.len() as u64);
-        for operations in pack_requests(entries, &cluster.genesis) {
-            put(&cluster, operations, &mut output).await?;
+        for operations in pack_requests(entries, &members) {
+            put(&cluster, operations, &mut output).await.map_err(|failure| Failure {
+                message: format!(
+                    "{failure}; at least {} keys were loaded and stay, and it is safe to repeat this command",
+                    output.loaded
+                ),
+                ..failure
+            })?;
             print_stderr(&format!("pbft: {} keys processed", output.loaded.saturating_add(output.already_there)));
         }
     }

@@ -3,6 +3,7 @@
 use super::{AS_OPERATOR, assert_value, new_replica, rotate, wait_for_epoch};
 use crate::harness::{Network, eventually};
 use std::fs;
+use std::path::Path;
 
 #[test]
 fn r22_a_replica_and_a_client_that_slept_through_two_epochs_catch_up() {
@@ -70,4 +71,9 @@ fn r22_a_liar_is_evicted_and_its_proof_stays_valid() {
     fs::remove_dir_all(network.client().join("evidence")).unwrap();
     let file = eventually("the proof from epoch 0", || network.succeed("evidence list")[0]["file"].as_str().map(str::to_owned));
     assert_eq!(network.succeed(&format!("evidence verify {file} --genesis net/genesis.toml"))["accused"], 0);
+
+    network.kill_all();
+    let id = Path::new(&file).file_stem().unwrap().to_str().unwrap();
+    network.succeed(&format!("evidence export {id} exported --timeout 100ms"));
+    assert_eq!(fs::read(network.folder().join("exported")).unwrap(), fs::read(&file).unwrap(), "a saved proof needs no replica");
 }

@@ -3,6 +3,7 @@
 mod following;
 mod proposals;
 mod recover;
+mod repeats;
 mod replicas;
 
 use crate::harness::{Network, eventually};

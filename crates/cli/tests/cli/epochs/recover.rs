@@ -30,7 +30,9 @@ fn r22_a_successor_continues_from_the_surviving_journals_and_a_backup() {
     assert!(network.line("proposal show successor/proposal.toml").text().contains(client.as_str().unwrap()));
     network.refuse("proposal submit successor/proposal.toml", "TooFewSignatures");
     network.succeed(&format!("proposal sign successor/proposal.toml {AS_OPERATOR}"));
-    assert_eq!(network.succeed("proposal submit successor/proposal.toml")["cluster_id"], recovered["cluster_id"]);
+    for _ in 0..2 {
+        assert_eq!(network.succeed("proposal submit successor/proposal.toml")["cluster_id"], recovered["cluster_id"]);
+    }
 
     let folder = network.folder().to_owned();
     let copy = |from: &str, home: &str, file: &str| fs::copy(folder.join(from).join(file), folder.join(home).join(file)).unwrap();

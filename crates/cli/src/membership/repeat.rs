@@ -1,0 +1,127 @@
+//! Recognises a command that repeats an earlier change, so that it is safe to run again after an unknown outcome.
+//!
+//! The hand-offs list every change, so most repeats can be recognised from any home. The exception is a removal by id: ids move
+//! down, so the same words can also ask for the removal of the next replica.
+
+use crate::failure::Failure;
+use crate::output::print_warning;
+use pbft_crypto::{Digest, PublicKey};
+use pbft_files::{create_directory, sync_directory};
+use pbft_message::{Amendment, Chain, Change, Configuration, ReplicaId};
+use pbft_node::ExitCode;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// What a command asks for.
+pub enum Intent {
+    /// A new change.
+    Make(Amendment),
+    /// Nothing, because this earlier change has done it.
+    Done(Change),
+}
+
+impl Intent {
+    /// An amendment is a repeat if the cluster has made the same one, and no later change has undone it.
+    pub fn of(amendment: Amendment, chain: &Chain) -> Self {
+        match newest_change(chain, |change| change.amendment == amendment) {
+            Some(change) if is_in_effect(&amendment, chain.head()) => Self::Done(change.clone()),
+            _ => Self::Make(amendment),
+        }
+    }
+
+    /// Decides what `member remove ID` means. If it may be a repeat, it never removes another replica.
+    pub fn of_removal(replica: ReplicaId, chain: &Chain, removals: &Removals) -> Result<Self, Failure> {
+        let amendment = Amendment::RemoveReplica { replica };
+        let Some(earlier) = newest_change(chain, |change| change.amendment == amendment) else { return Ok(Self::Make(amendment)) };
+        let Some(holder) = chain.head().amended().replica(replica).map(|entry| entry.signing_key) else {
+            return Ok(Self::Done(earlier.clone()));
+        };
+        let digest = earlier.digest();
+        match removals.stage(digest) {
+            Some(Stage::Reported) => Ok(Self::Make(amendment)),
+            Some(Stage::Sent) if digest == chain.head().digest() => Ok(Self::Done(earlier.clone())),
+            None if !was_member(holder, earlier, chain) => Ok(Self::Make(amendment)),
+            _ => {
+                let message = format!(
+                    "if this repeats an earlier command, it is already done: a replica {replica} was removed in the change to epoch \
+                     {}. Another replica has that id now; to remove it too, name it by its key: pbft member remove {holder}. \
+                     Nothing was changed",
+                    earlier.epoch.0.saturating_add(1)
+                );
+                Err(Failure::new(ExitCode::Refused, "AlreadyRemoved", message))
+            }
+        }
+    }
+}
+
+/// The newest change in the chain that `matches` accepts.
+pub fn newest_change(chain: &Chain, matches: impl Fn(&Change) -> bool) -> Option<&Change> {
+    chain.hand_offs().iter().rev().map(|hand_off| &hand_off.change.change).find(|change| matches(change))
+}
+
+fn is_in_effect(amendment: &Amendment, current: &Configuration) -> bool {
+    match amendment {
+        Amendment::AddReplica { keys, .. } | Amendment::ReplaceReplica { keys, .. } => current.amended().replicas.contains(keys),
+        Amendment::Operators { add, threshold, .. } => {
+            *threshold == current.threshold() && add.iter().all(|entry| current.is_operator(entry.signing_key))
+        }
+        Amendment::Parameters(parameters) => *parameters == current.amended().parameters,
+        Amendment::Versions { protocol, service } => {
+            (*protocol, *service) == (current.protocol_version(), current.service_version())
+        }
+        Amendment::Quota { bytes } => *bytes == current.service_settings().quota_bytes,
+        _ => false,
+    }
+}
+
+/// Whether the replica with this key, or one whose place it took, was a member when `change` was made.
+fn was_member(key: PublicKey, change: &Change, chain: &Chain) -> bool {
+    let then = chain.head().history().filter(|configuration| configuration.epoch() == change.epoch);
+    then.flat_map(|configuration| &configuration.amended().replicas).any(|entry| chain.lineage(entry.signing_key).contains(&key))
+}
+
+/// How far a home's command got with a removal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// The command began to submit it.
+    Sent,
+    /// The command told its user that it is done, so a further command is not a retry.
+    Reported,
+}
+
+/// A home's record of the removals that it has submitted: an empty file for each stage. Losing it only causes a refusal.
+pub struct Removals {
+    folder: PathBuf,
+}
+
+impl Removals {
+    pub fn in_home(home: &Path) -> Self {
+        Self { folder: home.join("removals") }
+    }
+
+    /// Records the stage of a change, if it is a removal.
+    pub fn record(&self, change: &Change, stage: Stage) {
+        let Amendment::RemoveReplica { replica } = change.amendment else { return };
+        if let Err(error) = self.create(change.digest(), stage)
+            && stage == Stage::Reported
+        {
+            let folder = self.folder.display();
+            print_warning(&format!("cannot write to {folder} ({error}), so name the next replica {replica} to remove by its key"));
+        }
+    }
+
+    fn create(&self, change: Digest, stage: Stage) -> io::Result<()> {
+        create_directory(&self.folder)?;
+        File::create(self.file(change, stage))?;
+        sync_directory(&self.folder)
+    }
+
+    fn stage(&self, change: Digest) -> Option<Stage> {
+        [Stage::Reported, Stage::Sent].into_iter().find(|stage| self.file(change, *stage).exists())
+    }
+
+    fn file(&self, change: Digest, stage: Stage) -> PathBuf {
+        self.folder.join(format!("{change}.{}", if stage == Stage::Sent { "sent" } else { "reported" }))
+    }
+}
