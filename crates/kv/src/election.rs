@@ -1,7 +1,7 @@
 //! [`Election`]: leader election, as a [`Lock`] whose key holds the leader's proposal.
 
 use crate::lock::queue_of;
-use crate::retry::execute_idempotent;
+use crate::retry::read_until_answered;
 use crate::{Error, Lease, Lock, Loss, Store, Watch};
 use pbft_services::kv::{ActionResult, Command, Entry, Range, ResponseBody, Sort, SortField, StoreError, Transaction};
 
@@ -115,7 +115,7 @@ impl Observer {
                 Ok(false)
             }
             &mut Step::Read(revision) => {
-                let (current, mut results) = execute_idempotent(store, &self.election.first_candidate(revision).into()).await?;
+                let (current, mut results) = read_until_answered(store, &self.election.first_candidate(revision).into()).await?;
                 let Some(ActionResult::Range(mut read)) = results.pop() else { return Err(Error::UnexpectedResult) };
                 let read_at = if revision == 0 { current } else { revision };
                 self.step = Step::Wait(Box::new(Watch::new(store, queue_of(name), read_at.saturating_add(1))));

@@ -36,10 +36,11 @@ impl Feed {
     ///
     /// Fails with [`StoreError::Compacted`] if the history does not reach back to the position.
     pub async fn next(&mut self) -> Result<Vec<Revision>, Error> {
+        let mut repeat = FIRST_REPEAT;
         loop {
-            match self.poll_replicas().await? {
+            match self.poll_replicas(&mut repeat).await? {
                 Some(EventPage::Events(events)) => match self.assembler.extend(events) {
-                    revisions if revisions.is_empty() => {}
+                    revisions if revisions.is_empty() => repeat = FIRST_REPEAT,
                     revisions => return Ok(revisions),
                 },
                 Some(EventPage::Compacted { oldest }) => return Err(StoreError::Compacted { oldest }.into()),
@@ -48,19 +49,25 @@ impl Feed {
         }
     }
 
-    /// Asks all replicas once. Returns `None` if a quorum's answers do not agree, as when a compaction has reached only some.
-    async fn poll_replicas(&self) -> Result<Option<EventPage>, Error> {
+    /// Asks all replicas once. Returns `None` if no agreement is in sight, as when a compaction has reached only some of them.
+    /// `repeat` is the time to wait for an answer, and grows whenever none comes.
+    async fn poll_replicas(&self, repeat: &mut Duration) -> Result<Option<EventPage>, Error> {
         let (configuration, cursor) = (self.client.chain().head().clone(), self.assembler.cursor());
         let members = configuration.amended();
         let mut answers = self.client.query_service(Query::Events(cursor).encode()).await?;
         let (mut pages, mut agreed, mut answered, mut empty) = (Vec::new(), None, 0_usize, 0_usize);
-        let mut repeat = FIRST_REPEAT;
-        while answered < members.quorum() {
-            let answer = match timeout(if agreed.is_some() { STRAGGLER_WAIT } else { repeat }, answers.next()).await {
+        // A replica without events answers with no bytes. Just after the switch, lagging replicas still do.
+        let has_no_events = |empty| empty >= members.weak_quorum() && configuration.service_version() < 2;
+        loop {
+            let answer = match timeout(if agreed.is_some() { STRAGGLER_WAIT } else { *repeat }, answers.next()).await {
                 // The thresholds belong to the epoch in which the query began.
                 Ok(Some((_, answer))) if self.client.chain().epoch() == configuration.epoch() => answer,
                 Err(_) if agreed.is_none() => {
-                    repeat = repeat.saturating_mul(2).min(LONGEST_REPEAT);
+                    *repeat = repeat.saturating_mul(2).min(LONGEST_REPEAT);
+                    if answered >= members.quorum() {
+                        // The others may be down, and a replica answers each query only once.
+                        break;
+                    }
                     answers.repeat().await;
                     continue;
                 }
@@ -69,12 +76,15 @@ impl Feed {
             (answered, empty) = (answered.saturating_add(1), empty.saturating_add(answer.is_empty().into()));
             pages.extend(codec::decode::<EventPage>(&answer).ok().filter(|page| page.can_answer(cursor)));
             agreed = agreed_page(&pages, members.weak_quorum());
-            if agreed.is_some() && pages.iter().all(|page| Some(page) == agreed.as_ref()) {
+            let is_settled = match &agreed {
+                Some(agreed) => pages.len() >= members.quorum() || pages.iter().all(|page| page == agreed),
+                // A quorum of answers is no reason to stop: faulty and lagging replicas may always be the first to answer.
+                None => answered >= members.quorum() && has_no_events(empty),
+            };
+            if is_settled {
                 break;
             }
         }
-        // A replica without events answers with no bytes. Just after the switch, lagging replicas still do.
-        let has_no_events = empty >= members.weak_quorum() && configuration.service_version() < 2;
-        if agreed.is_none() && has_no_events { Err(StoreError::Unsupported.into()) } else { Ok(agreed) }
+        if agreed.is_none() && has_no_events(empty) { Err(StoreError::Unsupported.into()) } else { Ok(agreed) }
     }
 }

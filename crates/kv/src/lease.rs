@@ -44,8 +44,8 @@ impl Lease {
     /// Creates a lease of `ttl` seconds, at least 2.
     pub async fn grant(store: &Store, ttl: u64) -> Result<Self, Error> {
         let sent = Moment::now();
-        let (lease, _) = store.grant(0, ttl).await?;
-        Ok(Self::start(store, lease.id, Renewal::new(sent, lease.granted_ttl)))
+        let (lease, revision) = store.grant(0, ttl).await?;
+        Ok(Self::start(store, lease.id, Renewal::new(sent, lease.granted_ttl, revision)))
     }
 
     /// Renews an existing lease, and keeps it alive.
@@ -71,6 +71,11 @@ impl Lease {
 
     pub(crate) const fn store(&self) -> &Store {
         &self.store
+    }
+
+    /// The store's revision at the last acknowledged renewal, or `None` if the lease is gone.
+    pub(crate) fn revision(&self) -> Option<u64> {
+        self.renewal.borrow().map(|renewal| renewal.revision)
     }
 
     /// The time for which the lease cannot expire, less a fifth of its time to live. Zero if it cannot be relied on now.
@@ -152,7 +157,8 @@ async fn keep_alive(store: Store, id: LeaseId, first: Renewal, renewals: watch::
 
 async fn renew(store: &Store, id: LeaseId) -> Result<Renewal, Error> {
     let sent = Moment::now();
-    Ok(Renewal::new(sent, store.renew(id).await?.0.granted_ttl))
+    let (lease, revision) = store.renew(id).await?;
+    Ok(Renewal::new(sent, lease.granted_ttl, revision))
 }
 
 /// An acknowledged grant or renewal.
@@ -160,11 +166,12 @@ async fn renew(store: &Store, id: LeaseId) -> Result<Renewal, Error> {
 struct Renewal {
     sent: Moment,
     ttl: Duration,
+    revision: u64,
 }
 
 impl Renewal {
-    const fn new(sent: Moment, ttl: u64) -> Self {
-        Self { sent, ttl: Duration::from_secs(ttl) }
+    const fn new(sent: Moment, ttl: u64, revision: u64) -> Self {
+        Self { sent, ttl: Duration::from_secs(ttl), revision }
     }
 
     fn valid_for(self) -> Duration {
@@ -202,7 +209,7 @@ mod tests {
     /// A renewal of 100 s that was sent this many seconds ago on each clock.
     fn renewal(monotonic: u64, wall: u64) -> Renewal {
         let (monotonic, wall) = (Instant::now() - Duration::from_secs(monotonic), SystemTime::now() - Duration::from_secs(wall));
-        Renewal::new(Moment { monotonic, wall }, 100)
+        Renewal::new(Moment { monotonic, wall }, 100, 1)
     }
 
     fn tens_of_seconds(time: Duration) -> u128 {

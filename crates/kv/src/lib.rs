@@ -22,6 +22,8 @@ mod lease;
 mod lock;
 mod retry;
 mod store;
+#[cfg(test)]
+mod tests;
 mod watch;
 
 pub use election::{Election, Leadership, Observer};

@@ -4,10 +4,11 @@
 //! and every other contender waits for the deletion of the key before its own. etcd's clients use the same layout.
 
 use crate::lease::revoke;
-use crate::retry::{RETRY_PAUSE, execute_idempotent};
+use crate::retry::{RETRY_PAUSE, read_until_answered};
 use crate::{Error, Lease, Loss, Store, Watch};
 use pbft_services::kv::{
-    Action, ActionResult, Command, Condition, KeyRange, Operand, Put, Range, Relation, Sort, SortField, StoreError, Transaction,
+    Action, ActionResult, Command, Condition, KeyRange, Operand, Put, Range, Relation, Response, ResponseBody, Sort, SortField,
+    StoreError, Transaction,
 };
 use tokio::runtime::Handle;
 use tokio::time::sleep;
@@ -114,16 +115,44 @@ impl Lock {
         }
     }
 
-    /// Creates the key unless an earlier attempt has, and returns its create revision.
+    /// Creates the key unless it exists, and returns its create revision.
     async fn enqueue(&self, value: &[u8]) -> Result<u64, Error> {
         let read = Action::Range(Range { keys_only: true, ..Range::new(KeyRange::key(&self.key)) });
         let create =
-            Transaction { conditions: vec![created_at(&self.key, 0)], success: vec![self.put(value)], failure: vec![read] };
-        match execute_idempotent(self.store(), &Command::Transaction(vec![create])).await?.1.last() {
-            Some(ActionResult::Put { revision, .. }) => Ok(*revision),
-            Some(ActionResult::Range(read)) => read.entries.first().map(|own| own.create_revision).ok_or(Error::UnexpectedResult),
-            _ => Err(Error::UnexpectedResult),
+            Transaction { conditions: vec![created_at(&self.key, 0)], success: vec![self.put(value)], failure: vec![read.clone()] };
+        let (create, read) = (Command::Transaction(vec![create]), Command::Action(read));
+        loop {
+            let before = self.lease.revision().ok_or(Error::Lost(Loss::Ended))?;
+            let (revision, results) = match self.store().write_until_answered(&create).await? {
+                Some(Response { revision, body: ResponseBody::Actions(results) }) => (revision, results),
+                Some(_) => return Err(Error::UnexpectedResult),
+                None => read_until_answered(self.store(), &read).await?,
+            };
+            match results.last() {
+                Some(ActionResult::Put { revision, .. }) => return Ok(*revision),
+                Some(ActionResult::Range(read)) => match read.entries.first() {
+                    Some(own) => return Ok(own.create_revision),
+                    None if self.may_have_existed(before, revision).await? => return Err(Error::Lost(Loss::Ended)),
+                    // The request has provably had no effect, so a new one may replace it.
+                    None => {}
+                },
+                _ => return Err(Error::UnexpectedResult),
+            }
         }
+    }
+
+    /// Whether the key may have changed after the revision `before`, up to `last`.
+    async fn may_have_existed(&self, before: u64, last: u64) -> Result<bool, Error> {
+        let mut feed = self.store().feed(before.saturating_add(1));
+        while feed.position() <= last {
+            match feed.next().await {
+                Ok(next) if next.iter().flat_map(|next| &next.events).any(|event| *event.key == *self.key) => return Ok(true),
+                Ok(_) => {}
+                Err(Error::Store(StoreError::Compacted { .. })) => return Ok(true),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(false)
     }
 
     /// The store's revision, and the key that is directly before this one in the queue.
@@ -141,10 +170,10 @@ impl Lock {
         }
     }
 
-    /// Runs an idempotent action if the key still exists, and returns the store's revision and the result.
+    /// Runs a read if the key still exists, and returns the store's revision and the result.
     async fn execute_guarded(&self, action: Action) -> Result<(u64, ActionResult), Error> {
         let guarded = Transaction { conditions: vec![self.guard()], success: vec![action], failure: Vec::new() };
-        let (revision, mut results) = execute_idempotent(self.store(), &Command::Transaction(vec![guarded])).await?;
+        let (revision, mut results) = read_until_answered(self.store(), &Command::Transaction(vec![guarded])).await?;
         match results.pop().ok_or(Error::UnexpectedResult)? {
             ActionResult::Transaction { .. } => Err(Error::Lost(Loss::Ended)),
             result => Ok((revision, result)),

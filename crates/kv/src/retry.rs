@@ -1,4 +1,4 @@
-//! Repeats commands that are safe to run twice until the cluster answers.
+//! Repeats reads until the cluster answers.
 
 use crate::{Error, Store};
 use pbft_client::ClientError;
@@ -10,8 +10,9 @@ use tokio::time::sleep;
 /// The pause after a failed attempt.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Runs an idempotent action or transaction, through outages too, and returns the store's revision and the results.
-pub(crate) async fn execute_idempotent(store: &Store, command: &Command) -> Result<(u64, Vec<ActionResult>), Error> {
+/// Runs an action or transaction that only reads, through outages too, and returns the store's revision and the results.
+pub(crate) async fn read_until_answered(store: &Store, command: &Command) -> Result<(u64, Vec<ActionResult>), Error> {
+    debug_assert!(command.is_read(), "each attempt is a new request, so a write could take effect twice");
     loop {
         match store.execute(command).await {
             Ok(Response { revision, body: ResponseBody::Actions(results) }) => return Ok((revision, results)),

@@ -1,5 +1,7 @@
 //! [`Store`], which sends commands, and [`Pages`], which reads a range of any size.
 
+mod resend;
+
 use crate::{Error, Feed};
 use pbft_client::{Client, ClientError, Receipt};
 use pbft_services::kv::{

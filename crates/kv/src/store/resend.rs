@@ -1,0 +1,52 @@
+//! Carries a write through an outage by sending the same request again, so that it takes effect at most once (R8).
+
+use super::Store;
+use crate::Error;
+use crate::retry::RETRY_PAUSE;
+use pbft_client::ClientError;
+use pbft_message::{RequestRefusal, Timestamp};
+use pbft_services::kv::{Command, Response, StoreError};
+use tokio::time::sleep;
+
+impl Store {
+    /// Runs a write at most once, through outages too. Returns `None` if the replicas no longer know its result: it may have
+    /// taken effect, but cannot do so any more.
+    pub(crate) async fn write_until_answered(&self, command: &Command) -> Result<Option<Response>, Error> {
+        // The timestamp of the request whose outcome is unknown.
+        let mut pending = None;
+        loop {
+            let result = match pending {
+                Some(timestamp) => self.resend(command, timestamp).await,
+                None => self.send(command, true).await,
+            };
+            pending = match result {
+                Ok(response) => return Ok(Some(response)),
+                Err(Error::Store(StoreError::Busy)) => None,
+                Err(Error::Client(error)) => match error {
+                    ClientError::OutcomeUnknown { timestamp } => Some(timestamp),
+                    ClientError::NoQuorum { timestamp, .. } => pending.or(timestamp),
+                    ClientError::NotSent => pending,
+                    // Another request has executed under the timestamp, so this one never will.
+                    ClientError::Refused(RequestRefusal::TimestampReused) => None,
+                    ClientError::Refused(RequestRefusal::TooOld) | ClientError::ResultGone(_) => return Ok(None),
+                    error => return Err(error.into()),
+                },
+                Err(error) => return Err(error),
+            };
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn resend(&self, command: &Command, timestamp: Timestamp) -> Result<Response, Error> {
+        let results = match &self.receipts {
+            Some(keep) => {
+                let receipt = self.client.retry_with_receipt(timestamp, vec![command.encode()]).await?;
+                let results = receipt.results.parts();
+                keep(receipt);
+                results
+            }
+            None => self.client.retry(timestamp, vec![command.encode()]).await?.results,
+        };
+        Ok(Response::decode(&results.into_iter().next().unwrap_or_default())?)
+    }
+}

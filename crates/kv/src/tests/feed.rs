@@ -1,0 +1,43 @@
+//! Tests that unusable answers do not stop a feed.
+
+use super::script::{LONG, deletion, start};
+use pbft_message::{ClientMessage, ReplicaMessage};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Returns the key of the first event. `page` gives each replica's answer and its delay in milliseconds.
+async fn first_key(page: impl Fn(u8) -> Option<(u64, Vec<u8>)> + Send + Sync + 'static) -> Vec<u8> {
+    let store = start(LONG, move |replica, _, message| {
+        let ClientMessage::ServiceQuery { query, .. } = message else { return None };
+        let (delay, page) = page(replica)?;
+        Some((Duration::from_millis(delay), ReplicaMessage::ServiceAnswer { query, answer: page.into() }))
+    });
+    let revisions = timeout(LONG, store.await.feed(2).next()).await.expect("the feed starves").unwrap();
+    revisions[0].events[0].key.to_vec()
+}
+
+#[tokio::test]
+async fn r26_a_feed_waits_for_a_slow_replica_after_a_quorum_of_answers_without_agreement() {
+    for lie in [b"no page".to_vec(), deletion(2, "false")] {
+        let key = first_key(move |replica| match replica {
+            0 => Some((0, lie.clone())),
+            1 => Some((0, Vec::new())),
+            2 => Some((0, deletion(2, "true"))),
+            _ => Some((200, deletion(2, "true"))),
+        });
+        assert_eq!(key.await, b"true");
+    }
+}
+
+#[tokio::test]
+async fn r26_a_feed_asks_a_lagging_replica_again_if_the_last_one_stays_silent() {
+    let has_caught_up = AtomicBool::new(false);
+    let key = first_key(move |replica| match replica {
+        0 => Some((0, deletion(2, "false"))),
+        1 if !has_caught_up.swap(true, Ordering::Relaxed) => Some((0, Vec::new())),
+        1 | 2 => Some((0, deletion(2, "true"))),
+        _ => None,
+    });
+    assert_eq!(key.await, b"true");
+}

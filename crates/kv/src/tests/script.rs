@@ -1,0 +1,80 @@
+//! Four mock replicas whose answers come from one function.
+
+use crate::Store;
+use bytes::Bytes;
+use pbft_client::{Client, ClientConfig};
+use pbft_crypto::{PublicKey, SecretKey};
+use pbft_message::{
+    ClientEntry, ClientId, ClientMessage, Domain, Epoch, Genesis, Hello, ReplicaEntry, ReplicaId, ReplicaMessage, Role, alpn, codec,
+};
+use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
+use pbft_services::kv::{Event, EventPage};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+/// A deadline that only a hanging test reaches.
+pub const LONG: Duration = Duration::from_secs(30);
+
+/// A replica's answer, and the time that it takes.
+pub type Answer = Option<(Duration, ReplicaMessage)>;
+
+struct Greeter(Hello);
+
+impl Handshake for Greeter {
+    fn greeting(&self, _: Class) -> Bytes {
+        codec::encode(&self.0).into()
+    }
+
+    fn accept_greeting(&self, _: &PublicKey, _: Class, _: &[u8]) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+/// Starts the replicas, and returns a store that is connected to them.
+pub async fn start(timeout: Duration, script: impl Fn(u8, Domain, ClientMessage) -> Answer + Send + Sync + 'static) -> Store {
+    let key = |seed: u8| SecretKey::from_seed(&[seed; 32]);
+    let (signing_key, transport_key) = (key(100), key(101));
+    let genesis = Arc::new(Genesis {
+        name: "test (store 2)".into(),
+        test_network: true,
+        parameters: Default::default(),
+        service: Default::default(),
+        replicas: (0..4)
+            .map(|id| ReplicaEntry { signing_key: key(10 + id).public(), transport_key: key(20 + id).public() })
+            .collect(),
+        operators: Vec::new(),
+        clients: vec![ClientEntry { signing_key: ClientId(signing_key.public()), transport_key: transport_key.public() }],
+    });
+    let (domain, script) = (Domain { cluster: genesis.cluster_id(), epoch: Epoch(0) }, Arc::new(script));
+    let addresses = [0, 1, 2, 3].map(|id| {
+        let settings = Settings { listen: Some("127.0.0.1:0".parse().unwrap()), ..Settings::new(key(20 + id), alpn()) };
+        let hello = Hello::new(domain.cluster, Role::Replica { replica: ReplicaId(id.into()), status: None });
+        let (directory, (sender, mut received)) = (Directory::new([(transport_key.public(), Class::Client)]), mpsc::channel(100));
+        let channels = Channels { replicas: sender.clone(), clients: sender };
+        let endpoint = Endpoint::bind(settings, directory, Arc::new(Greeter(hello)), channels).unwrap();
+        let (address, script) = (endpoint.local_address().unwrap(), script.clone());
+        tokio::spawn(async move {
+            while let Some(inbound) = received.recv().await {
+                let Inbound::Frame { peer, bytes, .. } = inbound else { continue };
+                let Some((delay, answer)) = script(id, domain, codec::decode(&bytes).unwrap()) else { continue };
+                let endpoint = endpoint.clone();
+                tokio::spawn(async move {
+                    tokio::time::sleep(delay).await;
+                    endpoint.send(&peer, Lane::Bodies, codec::encode(&answer).into())
+                });
+            }
+        });
+        address
+    });
+    let client = Client::connect(ClientConfig { timeout, ..ClientConfig::new(genesis, signing_key, transport_key, addresses) });
+    let store = Store::new(client.unwrap());
+    store.client().wait_for_quorum(LONG).await.unwrap();
+    store
+}
+
+/// The encoded page of a revision that deletes `key`.
+pub fn deletion(revision: u64, key: &str) -> Vec<u8> {
+    let event = Event { revision, key: key.as_bytes().into(), entry: None, previous: None, ends_revision: true };
+    codec::encode(&EventPage::Events(vec![event]))
+}
