@@ -1,7 +1,7 @@
 //! The etcd v3 API, over gRPC and JSON, for a cluster that runs the key-value store.
 //!
-//! A gateway is a client of the cluster. It passes on only results and events that f + 1 replicas have stated alike, and keeps
-//! no state that matters.
+//! A gateway is a client of the cluster. It passes on only results and events that f + 1 replicas have stated alike, and holds
+//! none of the store's data.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {

@@ -14,6 +14,8 @@ pub const MAX_STREAMS: usize = 8192;
 pub const MAX_WATCHERS: usize = 65_536;
 /// Unanswered renewals on one keep-alive stream.
 pub const MAX_PIPELINED_RENEWALS: usize = 128;
+/// The requests that one stream buffers while it is busy with earlier ones. Beyond them, flow control makes the client wait.
+pub const MAX_BACKLOG_BYTES: usize = 1 << 20;
 
 /// The size of a request as protobuf. This is etcd's default.
 pub const MAX_REQUEST_BYTES: usize = 1536 << 10;
@@ -40,7 +42,7 @@ pub const MAX_CONCURRENT_LARGE_RANGES: usize = 2;
 
 /// Messages up to this size are exempt from the budgets of large ones, which could otherwise starve them.
 pub const SMALL_MESSAGE_BYTES: usize = 16 << 10;
-/// Memory for the large requests in progress.
+/// Memory for the large requests in progress, and for the backlogs of streams.
 pub const REQUEST_BUDGET_BYTES: usize = 256 << 20;
 /// Memory for the large responses that clients have yet to read.
 pub const RESPONSE_BUDGET_BYTES: usize = 512 << 20;
@@ -61,6 +63,8 @@ pub const WATCH_RESPONSE_BYTES: usize = 1 << 20;
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time allowed for receiving a request.
 pub const RECEIVE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time after which a connection is closed if the client's host does not answer, or accepts none of the pending data.
+pub const PEER_TIMEOUT: Duration = Duration::from_secs(45);
 /// The longest wait of a range for its turn.
 pub const RANGE_QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time after which an unread watch response costs its client the connection, if others are waiting for the memory.

@@ -1,6 +1,8 @@
 //! Tests `pbft gateway`, `pbft import` and `pbft devnet --etcd`. The comparison with real etcd is in `.ci/deep`.
 
+mod grpc;
 pub mod http;
+mod outages;
 
 use crate::harness::{Network, assert_error, command, eventually, path, pbft_json};
 use http::{Gateway, base64};
@@ -51,7 +53,9 @@ fn the_gateway_serves_keys_watches_and_leases_while_a_replica_lies() {
     assert_eq!(gateway.watch(json!({ "key": a, "start_revision": 3, "prev_kv": true })).events(1), [json!({ "kv": second })]);
     assert_eq!(live.exchange(json!({ "cancel_request": { "watch_id": 0 } })), json!({ "header": "4", "canceled": true }));
 
+    // A client may wait for the response's headers before it sends its first request.
     let mut renewals = gateway.stream("lease/keepalive");
+    assert_eq!(renewals.status(), 200);
     [7, 8].into_iter().for_each(|id| renewals.send(json!({ "ID": id })));
     assert_eq!(renewals.next(), json!({ "header": "4", "ID": "7", "TTL": "600" }));
     assert_eq!(renewals.next(), json!({ "header": "4", "ID": "8" }));

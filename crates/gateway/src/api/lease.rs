@@ -47,8 +47,11 @@ impl Api {
         let receive = async move {
             while let Some(LeaseReference { id }) = inbound.next().await? {
                 let (answer, answered) = oneshot::channel();
-                queue.send(answered).await.map_err(|_| EtcdError::Stopped)?;
-                let (api, permit) = (self.clone(), self.renewals.clone().acquire_owned().await);
+                let turn = async {
+                    queue.send(answered).await.map_err(|_| EtcdError::Stopped)?;
+                    Ok(self.renewals.clone().acquire_owned().await)
+                };
+                let (api, permit) = (self.clone(), inbound.buffer_during(turn).await?);
                 tokio::spawn(async move {
                     let _ = answer.send(api.renew(id).await);
                     drop(permit);

@@ -19,6 +19,8 @@ use tonic::{Code, Status};
 
 /// The interval at which a stream that requires a leader checks for a quorum. Two failed checks in a row end it.
 const QUORUM_CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// A client that opens a JSON stream and sends nothing for this time is taken to be waiting for the response's headers.
+const FIRST_REQUEST_WAIT: Duration = Duration::from_secs(1);
 
 /// The state that all connections share.
 pub struct Shared {
@@ -73,7 +75,7 @@ impl Call {
         let result = async {
             let _permit = self.shared.api.calls.try_acquire().map_err(|_| EtcdError::TooManyRequests)?;
             let request = self.inbound.only().await?;
-            self.encoding.encode(&handler(request).await?)
+            self.encoding.encode(&self.inbound.discard_during(handler(request)).await?)
         };
         let result = result.await;
         self.shared.metrics.time(method, started.elapsed());
@@ -89,8 +91,10 @@ impl Call {
     }
 
     /// Starts `handler` in a task that ends when the client goes or the gateway stops. It takes one of the `permits`.
+    ///
+    /// As in etcd, the headers of a JSON response wait for the first message, because clients look for a failure in the HTTP status.
     pub async fn stream<F>(
-        self,
+        mut self,
         method: &'static str,
         permits: &Arc<Semaphore>,
         handler: impl FnOnce(Inbound, Outbound) -> F,
@@ -100,6 +104,13 @@ impl Call {
     {
         let Ok(permit) = permits.clone().try_acquire_owned() else {
             return self.fail(method, &EtcdError::TooManyRequests.into()).await;
+        };
+        let delays_headers = match self.encoding {
+            Encoding::Grpc => false,
+            Encoding::Json => match self.inbound.starts_within(FIRST_REQUEST_WAIT).await {
+                Ok(has_started) => has_started,
+                Err(status) => return self.fail(method, &status).await,
+            },
         };
         let Self { encoding, inbound, requires_leader, connection, shared } = self;
         let (outbound, response) = Outbound::open(encoding, shared.stream_budget.clone(), connection.close.clone());
@@ -115,7 +126,7 @@ impl Call {
             shared.metrics.count(method, result.as_ref().map_or_else(Status::code, |()| Code::Ok));
             outbound.finish(result).await;
         });
-        response
+        if delays_headers { response.with_status().await } else { response.at_once() }
     }
 
     /// Answers with an error.

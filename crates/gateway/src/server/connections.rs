@@ -2,6 +2,7 @@
 
 use super::call::{Connection, Shared};
 use super::routes;
+use super::socket::configure;
 use crate::limits::{HANDSHAKE_TIMEOUT, MAX_CALLS_PER_CONNECTION, MAX_CONNECTIONS, MAX_HEADER_BYTES};
 use crate::metrics::GaugeGuard;
 use hyper::service::service_fn;
@@ -21,12 +22,16 @@ use tokio_rustls::TlsAcceptor;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause after a failed `accept`, which usually means that file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// The interval of HTTP/2 pings, and the time allowed for an answer. They find clients that have vanished.
+/// The interval of HTTP/2 pings, and the time allowed for an answer. They find clients that hang although their host answers.
 const PING_INTERVAL: Duration = Duration::from_secs(60);
 /// The size of HTTP/1's buffers for a connection, and of HTTP/2's send buffer for a stream.
 const BUFFER_BYTES: usize = 32 << 10;
-/// The bytes that a client may send on one HTTP/2 stream before the gateway reads them. A connection may have four times as many.
+/// The bytes that a client may send on one HTTP/2 stream before the gateway reads them.
 const STREAM_WINDOW_BYTES: u32 = 128 << 10;
+/// The same for a whole connection. h2 also derives a budget from it, and closes a connection that has more than one small unread
+/// frame per 512 bytes of this window. That must not happen to a client that fills a stream's window with one frame per message.
+/// The size costs no memory for long, because calls keep reading their bodies while they wait.
+const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 
 /// Serves connections until `stop` completes.
 pub async fn serve(listener: TcpListener, tls: Option<TlsAcceptor>, shared: Arc<Shared>, stop: impl Future<Output = ()>) {
@@ -83,7 +88,8 @@ impl OpenConnections {
 
 async fn serve_socket(socket: TcpStream, tls: Option<TlsAcceptor>, connection: Arc<Connection>, shared: Arc<Shared>) {
     let _counted = GaugeGuard::new(&shared.metrics.connections);
-    let _ = socket.set_nodelay(true);
+    // This fails only if the client has already reset the connection.
+    let _ = configure(&socket);
     let serve = async {
         let Some(tls) = tls else { return serve_http(socket, &connection, &shared).await };
         let peer = socket.peer_addr().map(|peer| peer.to_string()).unwrap_or_default();
@@ -109,7 +115,7 @@ async fn serve_http(io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, co
         .max_header_list_size(MAX_HEADER_BYTES)
         .max_send_buf_size(BUFFER_BYTES)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(STREAM_WINDOW_BYTES * 4);
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
     let service = service_fn(|request| {
         let response = routes::respond(request, connection.clone(), shared.clone());
         async { Ok::<_, Infallible>(response.await) }

@@ -6,6 +6,7 @@ mod config;
 mod connections;
 mod pages;
 mod routes;
+mod socket;
 
 pub use config::{BindError, GatewayConfig, TlsFiles};
 
@@ -16,16 +17,11 @@ use crate::transport::SendBudget;
 use crate::watch::Hub;
 use call::Shared;
 use pbft_client::Client;
-use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
-
-/// The number of connections that may wait to be accepted.
-const BACKLOG: u32 = 4096;
 
 /// A gateway whose port is open.
 pub struct Gateway {
@@ -40,7 +36,7 @@ impl Gateway {
         config.check()?;
         let tls = config.tls.as_ref().map(TlsFiles::acceptor).transpose()?;
         let failed = |source| BindError::Listen { address: config.listen, source };
-        let listener = listen(config.listen).map_err(failed)?;
+        let listener = socket::listen(config.listen).map_err(failed)?;
         config.listen = listener.local_addr().map_err(failed)?;
         Ok(Self { listener, tls, config })
     }
@@ -68,12 +64,4 @@ impl Gateway {
         });
         connections::serve(self.listener, self.tls, shared, stop).await;
     }
-}
-
-fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    let socket = if address.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
-    // After a restart, connections of the previous process may still be in TIME_WAIT.
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
 }

@@ -27,7 +27,12 @@ pub async fn respond(request: Request<Incoming>, connection: Arc<Connection>, sh
         Encoding::Grpc => Some(uri.path().strip_prefix(GRPC_PREFIX).unwrap_or_default()),
         Encoding::Json => JSON_PREFIXES.iter().find_map(|prefix| uri.path().strip_prefix(prefix)),
     };
-    let Some(route) = route else { return pages::respond(request.method(), &uri, &shared).await };
+    let Some(route) = route else {
+        // A page may wait for the cluster, and an unread body would hold memory until then.
+        let (head, body) = request.into_parts();
+        drop(body);
+        return pages::respond(&head.method, &uri, &shared).await;
+    };
     if request.method() != Method::POST {
         return pages::method_not_allowed("POST");
     }

@@ -1,12 +1,17 @@
 //! Reads the messages of a request body within the limits on size, memory and time.
+//!
+//! A call keeps reading its body while it waits for something else. Unread HTTP/2 frames are charged to none of the gateway's
+//! budgets, and h2 closes the whole connection if too many small ones pile up.
 
 use super::encoding::{Encoding, RequestMessage, malformed};
 use super::splitter::Splitter;
 use crate::errors::{EtcdError, gateway_error};
-use crate::limits::{RECEIVE_TIMEOUT, SMALL_MESSAGE_BYTES};
+use crate::limits::{MAX_BACKLOG_BYTES, RECEIVE_TIMEOUT, SMALL_MESSAGE_BYTES};
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Code, Status};
@@ -14,6 +19,7 @@ use tonic::{Code, Status};
 /// The receiving half of a call.
 pub struct Inbound {
     body: Incoming,
+    has_ended: bool,
     encoding: Encoding,
     splitter: Splitter,
     /// The shared budget for large requests, with a permit per byte.
@@ -26,7 +32,7 @@ pub struct Inbound {
 
 impl Inbound {
     pub fn new(body: Incoming, encoding: Encoding, budget: Arc<Semaphore>) -> Self {
-        Self { body, encoding, splitter: Splitter::new(encoding), budget, charge: None, deadline: None }
+        Self { body, has_ended: false, encoding, splitter: Splitter::new(encoding), budget, charge: None, deadline: None }
     }
 
     /// The request of a unary call. An empty body is an empty request.
@@ -45,31 +51,74 @@ impl Inbound {
             }
             let is_incomplete = self.splitter.buffered() > 0;
             self.deadline = self.deadline.or_else(|| Instant::now().checked_add(RECEIVE_TIMEOUT).filter(|_| is_incomplete));
-            let frame = match self.deadline {
-                Some(deadline) => timeout_at(deadline, self.body.frame())
+            match (self.has_ended, self.deadline) {
+                (true, _) if is_incomplete => return Err(malformed("HTTP", &"the body ends within a message")),
+                (true, _) => return Ok(None),
+                (false, Some(deadline)) => timeout_at(deadline, self.receive())
                     .await
-                    .map_err(|_| gateway_error(Code::DeadlineExceeded, "the request did not arrive in time"))?,
-                None => self.body.frame().await,
-            };
-            match frame {
-                Some(Ok(frame)) => self.splitter.push(&frame.into_data().unwrap_or_default()),
-                Some(Err(error)) => return Err(gateway_error(Code::Cancelled, error)),
-                None if is_incomplete => return Err(malformed("HTTP", &"the body ends within a message")),
-                None => return Ok(None),
+                    .map_err(|_| gateway_error(Code::DeadlineExceeded, "the request did not arrive in time"))??,
+                (false, None) => self.receive().await?,
             }
         }
     }
 
+    /// Waits for the start of the body. Returns `false` if the client has announced no length and sends nothing for `time`.
+    pub async fn starts_within(&mut self, time: Duration) -> Result<bool, Status> {
+        if self.body.size_hint().exact().is_some() {
+            return Ok(true);
+        }
+        timeout(time, self.receive()).await.map_or(Ok(false), |received| received.map(|()| true))
+    }
+
+    /// Awaits a stream's `work`, and meanwhile buffers the messages that follow, up to [`MAX_BACKLOG_BYTES`].
+    pub async fn buffer_during<T>(&mut self, work: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+        let mut work = pin!(work);
+        loop {
+            // etcd's Go client opens a watch stream again only after `Unavailable`.
+            self.update_charge().map_err(|_| gateway_error(Code::Unavailable, "no memory for the stream's waiting requests"))?;
+            tokio::select! {
+                biased;
+                received = self.receive(), if !self.has_ended && self.splitter.buffered() < MAX_BACKLOG_BYTES => received?,
+                result = &mut work => return result,
+            }
+        }
+    }
+
+    /// Awaits a unary call's `work`, and meanwhile discards whatever follows the request. A failure of the body is ignored,
+    /// because its error would tell the client that a write had no effect.
+    pub async fn discard_during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        tokio::select! {
+            biased;
+            result = &mut work => result,
+            () = self.skip_to_end() => work.await,
+        }
+    }
+
     /// Reads and discards the rest of the body. Many HTTP/1 clients read no response before they have sent their request.
-    pub async fn discard(self) {
-        let Self { mut body, splitter, charge, .. } = self;
-        drop((splitter, charge));
-        let _ = timeout(RECEIVE_TIMEOUT, async { while let Some(Ok(_)) = body.frame().await {} }).await;
+    pub async fn discard(mut self) {
+        (self.splitter, self.charge) = (Splitter::new(self.encoding), None);
+        let _ = timeout(RECEIVE_TIMEOUT, self.skip_to_end()).await;
+    }
+
+    async fn skip_to_end(&mut self) {
+        while !self.has_ended {
+            self.has_ended = !matches!(self.body.frame().await, Some(Ok(_)));
+        }
+    }
+
+    /// Buffers the next frame of the body.
+    async fn receive(&mut self) -> Result<(), Status> {
+        match self.body.frame().await.transpose().map_err(|error| gateway_error(Code::Cancelled, error))? {
+            Some(frame) => self.splitter.push(&frame.into_data().unwrap_or_default()),
+            None => self.has_ended = true,
+        }
+        Ok(())
     }
 
     /// Charges the buffered bytes, and releases the last message. It refuses rather than waits, because a waiting stream would block
     /// its connection's window.
-    pub fn update_charge(&mut self) -> Result<(), Status> {
+    fn update_charge(&mut self) -> Result<(), Status> {
         self.charge = None;
         if self.splitter.buffered() > SMALL_MESSAGE_BYTES {
             let bytes = u32::try_from(self.splitter.buffered()).unwrap_or(u32::MAX);

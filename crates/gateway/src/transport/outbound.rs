@@ -12,9 +12,10 @@ use hyper::{HeaderMap, Response, StatusCode};
 use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::sync::mpsc;
+use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
-use tonic::Status;
+use tonic::{Code, Status};
 
 /// The body of every response.
 pub type Body = UnsyncBoxBody<Bytes, Infallible>;
@@ -61,10 +62,46 @@ fn grpc_trailers(status: &Status) -> HeaderMap {
     trailers
 }
 
+/// An encoded message of a stream, or the status that ends the stream.
+type Item = Result<Bytes, Status>;
+
+/// The response that carries a stream.
+pub struct StreamResponse {
+    items: mpsc::Receiver<Item>,
+    encoding: Encoding,
+}
+
+impl StreamResponse {
+    /// The response with status 200, whatever follows.
+    pub fn at_once(self) -> Response<Body> {
+        self.starting_with(None)
+    }
+
+    /// Waits for the first item. If the stream fails before its first message, the HTTP status says so.
+    pub async fn with_status(mut self) -> Response<Body> {
+        match self.items.recv().await {
+            Some(Err(status)) if status.code() != Code::Ok => {
+                page_response(http_status(status.code()), self.encoding.content_type(), json_stream_error(&status))
+            }
+            first => self.starting_with(first),
+        }
+    }
+
+    fn starting_with(self, first: Option<Item>) -> Response<Body> {
+        let Self { items, encoding } = self;
+        let frames = tokio_stream::iter(first).chain(ReceiverStream::new(items)).filter_map(move |item| match (item, encoding) {
+            (Ok(message), _) => Some(Frame::data(message)),
+            (Err(status), Encoding::Grpc) => Some(Frame::trailers(grpc_trailers(&status))),
+            (Err(status), Encoding::Json) => (status.code() != Code::Ok).then(|| Frame::data(json_stream_error(&status).into())),
+        });
+        response(encoding.content_type(), StreamBody::new(frames.map(Ok)).boxed_unsync())
+    }
+}
+
 /// The sending half of a stream. It queues one message, which becomes one HTTP chunk.
 #[derive(Clone)]
 pub struct Outbound {
-    frames: mpsc::Sender<Result<Frame<Bytes>, Infallible>>,
+    items: mpsc::Sender<Item>,
     encoding: Encoding,
     budget: Arc<SendBudget>,
     close: CancellationToken,
@@ -72,15 +109,18 @@ pub struct Outbound {
 
 impl Outbound {
     /// Opens a stream on the connection that `close` closes. Returns it with the response that carries it.
-    pub fn open(encoding: Encoding, budget: Arc<SendBudget>, close: CancellationToken) -> (Self, Response<Body>) {
-        let (frames, receiver) = mpsc::channel(1);
-        let body = StreamBody::new(ReceiverStream::new(receiver)).boxed_unsync();
-        (Self { frames, encoding, budget, close }, response(encoding.content_type(), body))
+    pub fn open(encoding: Encoding, budget: Arc<SendBudget>, close: CancellationToken) -> (Self, StreamResponse) {
+        let (items, receiver) = mpsc::channel(1);
+        (Self { items, encoding, budget, close }, StreamResponse { items: receiver, encoding })
+    }
+
+    pub const fn encoding(&self) -> Encoding {
+        self.encoding
     }
 
     /// Waits until the queue is empty. Call it before gathering a large message, so that a stalled stream holds none.
     pub async fn ready(&self) -> Result<(), Status> {
-        self.frames.reserve().await.map(drop).map_err(|_| client_gone())
+        self.items.reserve().await.map(drop).map_err(|_| client_gone())
     }
 
     pub async fn send(&self, message: &impl ResponseMessage) -> Result<(), Status> {
@@ -93,31 +133,26 @@ impl Outbound {
     }
 
     async fn queue(&self, size: usize, encode: impl FnOnce() -> Result<Vec<u8>, Status>) -> Result<(), Status> {
-        let slot = self.frames.reserve().await.map_err(|_| client_gone())?;
+        let slot = self.items.reserve().await.map_err(|_| client_gone())?;
         let bytes = if size > SMALL_MESSAGE_BYTES {
             let _turn = self.budget.wait_for_memory().await;
             self.budget.charge(encode()?, &self.close)
         } else {
             encode()?.into()
         };
-        slot.send(Ok(Frame::data(bytes)));
+        slot.send(Ok(bytes));
         Ok(())
     }
 
     /// Waits until the client has gone, and returns the status that says so.
     pub async fn closed(&self) -> Status {
-        self.frames.closed().await;
+        self.items.closed().await;
         client_gone()
     }
 
     /// Ends the stream.
     pub async fn finish(self, result: Result<(), Status>) {
-        let frame = match (self.encoding, result) {
-            (Encoding::Grpc, result) => Frame::trailers(grpc_trailers(&result.err().unwrap_or_else(|| Status::ok("")))),
-            (Encoding::Json, Err(status)) => Frame::data(json_stream_error(&status).into()),
-            (Encoding::Json, Ok(())) => return,
-        };
-        let _ = self.frames.send(Ok(frame)).await;
+        let _ = self.items.send(Err(result.err().unwrap_or_else(|| Status::ok("")))).await;
     }
 }
 

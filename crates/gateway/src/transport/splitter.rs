@@ -10,6 +10,8 @@ use tonic::{Code, Status};
 pub struct Splitter {
     encoding: Encoding,
     buffer: BytesMut,
+    /// The bytes of the buffer's allocation that have been returned as messages.
+    returned: usize,
     scan: JsonScan,
 }
 
@@ -24,7 +26,7 @@ struct JsonScan {
 
 impl Splitter {
     pub fn new(encoding: Encoding) -> Self {
-        Self { encoding, buffer: BytesMut::new(), scan: JsonScan::default() }
+        Self { encoding, buffer: BytesMut::new(), returned: 0, scan: JsonScan::default() }
     }
 
     /// The number of bytes that have not been returned yet.
@@ -44,9 +46,10 @@ impl Splitter {
         };
         let Some(length) = length else { return Ok(None) };
         let message = self.buffer.split_to(length).freeze();
-        if self.buffer.len() < length {
-            // Otherwise the remainder would keep the message's allocation alive.
-            self.buffer = BytesMut::from(&*self.buffer);
+        self.returned = self.returned.saturating_add(length).saturating_add(GRPC_PREFIX_BYTES);
+        if self.buffer.len() < self.returned {
+            // Otherwise a small remainder would keep a large allocation alive.
+            (self.buffer, self.returned) = (BytesMut::from(&*self.buffer), 0);
         }
         Ok(Some(message))
     }

@@ -3,13 +3,13 @@
 use super::hub::{Hub, Subscription};
 use super::segment::Batch;
 use super::watcher::Watcher;
-use crate::api::{Api, key_range, signed};
+use crate::api::{Api, StoreStatus, key_range, signed};
 use crate::errors::to_status;
 use crate::limits::MAX_WATCHERS;
 use crate::metrics::GaugeGuard;
 use crate::proto::watch_request::RequestUnion;
 use crate::proto::{WatchCreateRequest, WatchRequest, WatchResponse};
-use crate::transport::{Inbound, Outbound};
+use crate::transport::{Encoding, Inbound, Outbound};
 use pbft_kv::Error;
 use pbft_services::kv::{RangeEnd, StoreError};
 use std::collections::BTreeMap;
@@ -17,11 +17,13 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{MissedTickBehavior, interval};
-use tonic::Status;
+use tokio::time::{MissedTickBehavior, interval, sleep};
+use tonic::{Code, Status};
 
 /// The interval of the notifications for quiet watchers that set `progress_notify`.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// The pause before a new watcher asks again for the store's revision.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The watch id of a response that concerns the whole stream, or no watcher.
 const NO_WATCHER: i64 = -1;
 /// The first revision that has events. An empty store is at revision 1.
@@ -63,13 +65,10 @@ pub async fn serve(api: Arc<Api>, hub: Arc<Hub>, mut inbound: Inbound, outbound:
     notifications.reset();
     let mut is_receiving = true;
     loop {
-        let is_current = stream.send_round().await?;
+        let is_current = inbound.buffer_during(stream.send_round()).await?;
         tokio::select! {
             request = inbound.next::<WatchRequest>(), if is_receiving => match request? {
-                Some(request) => {
-                    inbound.update_charge()?;
-                    stream.handle(request).await?;
-                }
+                Some(request) => inbound.buffer_during(stream.handle(request)).await?,
                 None => is_receiving = false,
             },
             _ = notifications.tick() => stream.is_notification_due = true,
@@ -107,7 +106,7 @@ impl WatchStream {
         let Ok(permit) = self.hub.capacity.clone().try_acquire_many_owned(weight as u32) else {
             return self.refuse(format!("pbft: a gateway serves at most {MAX_WATCHERS} watchers")).await;
         };
-        let status = self.api.store_status().await?;
+        let status = self.store_status().await?;
         let id = if request.watch_id == 0 { self.unused_id() } else { request.watch_id };
         self.outbound.send(&WatchResponse { created: true, ..self.response(id, status.revision) }).await?;
         let start = match u64::try_from(request.start_revision) {
@@ -120,6 +119,21 @@ impl WatchStream {
         let accounting = (permit, GaugeGuard::new(&self.hub.metrics.watchers));
         self.watchers.insert(id, Registered { watcher, is_quiet: true, _accounting: accounting });
         Ok(())
+    }
+
+    /// Reads the store's status, through outages too. As in etcd, an outage ends a stream only if its client requires a leader:
+    /// clients give up all their watchers after "no leader". A JSON stream without watchers fails instead, because its client may
+    /// still be waiting for the HTTP status.
+    async fn store_status(&self) -> Result<StoreStatus, Status> {
+        let waits = self.outbound.encoding() == Encoding::Grpc || !self.watchers.is_empty();
+        loop {
+            match self.api.store_status().await {
+                Err(status) if waits && matches!(status.code(), Code::Unavailable | Code::ResourceExhausted) => {
+                    sleep(RETRY_PAUSE).await;
+                }
+                result => return result,
+            }
+        }
     }
 
     fn unused_id(&mut self) -> i64 {

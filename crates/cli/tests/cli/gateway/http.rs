@@ -40,7 +40,7 @@ impl Gateway {
         Self { process, url }
     }
 
-    fn connect(&self) -> TcpStream {
+    pub fn connect(&self) -> TcpStream {
         let socket = TcpStream::connect(self.url.split_once("://").unwrap().1).unwrap();
         socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
         socket.set_nodelay(true).unwrap();
@@ -85,20 +85,26 @@ impl Gateway {
     pub fn stream(&self, route: &str) -> Stream {
         let mut socket = BufReader::new(self.connect());
         socket.get_mut().write_all(format!("POST /v3/{route} HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n").as_bytes()).unwrap();
-        let head: Vec<String> = socket.by_ref().lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
-        assert_eq!(head[0], "HTTP/1.1 200 OK");
         Stream(socket)
     }
 
     /// Opens a stream with one watcher.
     pub fn watch(&self, request: Value) -> Stream {
         let mut stream = self.stream("watch");
-        assert_eq!(stream.exchange(json!({ "create_request": request }))["created"], true);
+        stream.send(json!({ "create_request": request }));
+        assert_eq!(stream.status(), 200);
+        assert_eq!(stream.next()["created"], true);
         stream
     }
 }
 
 impl Stream {
+    /// Reads the response's headers, and returns its status.
+    pub fn status(&mut self) -> u16 {
+        let head: Vec<String> = self.0.by_ref().lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
+        head[0][9..12].parse().unwrap()
+    }
+
     pub fn send(&mut self, request: Value) {
         let text = request.to_string();
         self.0.get_mut().write_all(format!("{:x}\r\n{text}\r\n", text.len()).as_bytes()).unwrap();
