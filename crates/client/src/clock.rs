@@ -1,6 +1,6 @@
 //! The source of request timestamps: the wall clock, raised above a floor if earlier requests are ahead of it (R2).
 
-use pbft_files::{Kind, Limit, read_text};
+use pbft_files::{Kind, Limit, create_directory, parent_directory, read_text};
 use pbft_message::Timestamp;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -36,6 +36,7 @@ impl Floor {
     }
 
     fn write(self, path: &Path) -> io::Result<()> {
+        create_directory(parent_directory(path))?;
         match KIND.write(path, format!("{PREFIX}{} {}\n", self.timestamp, self.learned_at).as_bytes()) {
             // Another process was refused at the same time.
             Err(_) if Self::read(path, u64::MAX).is_some_and(|saved| saved.timestamp >= self.timestamp) => Ok(()),
@@ -78,6 +79,9 @@ impl Clock {
         }
         let write = |file: &PathBuf| floor.write(file).err().map(|error| format!("cannot write {}: {error}", file.display()));
         *state = State { floor, write_error: self.file.as_ref().and_then(write) };
+        if let Some(error) = &state.write_error {
+            tracing::warn!(event = "timestamp_floor_not_saved", "{error}, so the first request after a restart may be refused");
+        }
     }
 
     /// Describes the lead of the timestamps over the wall clock, if there is one.
@@ -120,7 +124,7 @@ mod tests {
     #[test]
     fn the_floor_is_kept_for_later_processes_and_never_lowered() {
         let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("floor");
+        let file = folder.path().join("state/floor");
         let (clock, ahead) = (Clock::new(Some(file.clone())), wall_micros() + DAY);
         clock.raise_above(Timestamp(5));
         assert_eq!((file.exists(), clock.describe_lead()), (false, None));
@@ -134,8 +138,8 @@ mod tests {
 
     #[test]
     fn a_floor_that_cannot_be_saved_is_used_and_reported() {
-        let folder = tempfile::tempdir().unwrap();
-        let (clock, ahead) = (Clock::new(Some(folder.path().join("missing/floor"))), wall_micros() + DAY);
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let (clock, ahead) = (Clock::new(Some(file.path().join("floor"))), wall_micros() + DAY);
         clock.raise_above(Timestamp(ahead));
         let description = clock.describe_lead().unwrap();
         assert!(clock.now() > ahead && description.contains("cannot write") && description.contains("--timestamp above"));

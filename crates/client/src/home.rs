@@ -1,7 +1,7 @@
 //! Loads a client's home directory.
 
 use crate::clock::Clock;
-use crate::{Client, ClientConfig, ClientError};
+use crate::{Client, ClientConfig, ClientError, SaveError, hand_offs_file};
 use pbft_crypto::{KeyFileError, SecretKey, key_path, read_secret_key};
 use pbft_files::{Limit, is_host_and_port, parse_toml, read_text, read_toml};
 use pbft_message::{Chain, Genesis};
@@ -20,7 +20,8 @@ pub struct ClientHome {
     /// The `[network]` table of `config.toml`.
     pub network: NetworkConfig,
     chain: Chain,
-    path: PathBuf,
+    /// The directory of the files that the client writes.
+    state_directory: PathBuf,
 }
 
 /// An error from opening a client's home directory.
@@ -52,8 +53,12 @@ pub enum HomeError {
 /// A client's `config.toml`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct ConfigFile {
-    replicas: Vec<String>,
+pub struct ConfigFile {
+    /// The `host:port` of each replica, indexed by replica ID.
+    pub replicas: Vec<String>,
+    /// Where the client keeps `hand-offs` and `timestamp-floor`, if not in its home. Set it for a read-only home. A relative path
+    /// starts at the home.
+    pub state_directory: Option<PathBuf>,
     #[serde(default)]
     network: NetworkConfig,
 }
@@ -68,30 +73,53 @@ impl ClientHome {
             return Err(invalid(path, problem));
         }
         let genesis = read_genesis(&path.join("genesis.toml"))?;
-        let ConfigFile { replicas, network } = read_config(path, &genesis)?;
+        let ConfigFile { replicas, state_directory, network } = read_config(path, &genesis)?;
         let (signing_key, transport_key) = (read_key(path, "signing.key", &genesis)?, read_key(path, "transport.key", &genesis)?);
-        let (genesis, file) = (Arc::new(genesis), path.join(Chain::FILE));
+        let (genesis, state_directory) = (Arc::new(genesis), state_directory.map(|directory| path.join(directory)));
+        let mut chain = Chain::new(genesis.clone());
+        // The owner of a read-only home may have put a newer file there than the client has saved.
+        for file in [Some(path), state_directory.as_deref()].into_iter().flatten().map(|directory| directory.join(Chain::FILE)) {
+            chain = chain.extend_from_file(&file).map_err(|error| invalid(&file, error))?;
+        }
         Ok(Self {
-            chain: Chain::new(genesis.clone()).extend_from_file(&file).map_err(|error| invalid(&file, error))?,
+            chain,
             config: ClientConfig::new(genesis, signing_key, transport_key, replicas),
             network,
-            path: path.to_owned(),
+            state_directory: state_directory.unwrap_or_else(|| path.to_owned()),
         })
     }
 
     /// Like [`Client::connect`]. If the client's clock turns out to be behind its earlier requests, the client records this in
-    /// the file `timestamp-floor` in the home, so that later processes are not refused. It keeps the changes of
-    /// membership that it has followed in the file `hand-offs`.
+    /// the file `timestamp-floor`, so that later processes are not refused. It keeps the changes of membership that it has
+    /// followed in the file `hand-offs`. Both are in the home, or in the `state_directory` of `config.toml`. A failure to write
+    /// them is logged as a warning.
     pub fn connect(&self) -> Result<Client, ClientError> {
-        let clock = Clock::new(Some(self.path.join("timestamp-floor")));
+        let clock = Clock::new(Some(self.state_directory.join("timestamp-floor")));
         let is_own = Arc::ptr_eq(&self.config.genesis, self.chain.head().genesis());
-        let stored = is_own.then(|| (self.chain.clone(), Some(self.path.join(Chain::FILE))));
+        let stored = is_own.then(|| (self.chain.clone(), Some(self.hand_offs_file())));
         Client::start(self.config.clone(), self.network, clock, stored)
     }
 
-    /// The verified hand-offs in the home's `hand-offs` file.
+    /// The verified hand-offs in the `hand-offs` files of the home and the state directory, when the home was loaded.
     pub const fn chain(&self) -> &Chain {
         &self.chain
+    }
+
+    /// Checks that the client will be able to save hand-offs. Call it when a long-running program starts.
+    pub fn check_writable(&self) -> Result<(), SaveError> {
+        hand_offs_file::check(&self.hand_offs_file())
+    }
+
+    /// Saves the hand-offs that `client` has followed since the home was loaded. A client tries that by itself, once for each
+    /// change. Call this to try again, or to learn whether it failed.
+    pub fn save_hand_offs(&self, client: &Client) -> Result<(), SaveError> {
+        let chain = client.chain();
+        let is_new = chain.cluster_id() == self.chain.cluster_id() && chain.epoch() > self.chain.epoch();
+        if is_new { hand_offs_file::save(&self.hand_offs_file(), &chain) } else { Ok(()) }
+    }
+
+    fn hand_offs_file(&self) -> PathBuf {
+        self.state_directory.join(Chain::FILE)
     }
 }
 
@@ -112,15 +140,15 @@ fn read_config(home: &Path, genesis: &Genesis) -> Result<ConfigFile, HomeError> 
     if parse_toml::<toml::Table>(&text).is_ok_and(|settings| settings.contains_key("listen")) {
         return Err(HomeError::ReplicaHome(home.to_owned()));
     }
-    let ConfigFile { replicas, network } = parse_toml(&text).map_err(|error| invalid(&path, error))?;
-    let (found, expected) = (replicas.len(), genesis.replica_count());
+    let config: ConfigFile = parse_toml(&text).map_err(|error| invalid(&path, error))?;
+    let (found, expected) = (config.replicas.len(), genesis.replica_count());
     if found != expected {
         return Err(invalid(&path, format!("replicas lists {found} addresses, the genesis has {expected} replicas")));
     }
-    if let Some(address) = replicas.iter().find(|address| !is_host_and_port(address)) {
+    if let Some(address) = config.replicas.iter().find(|address| !is_host_and_port(address)) {
         return Err(invalid(&path, format!("{address:?} in replicas is not host:port, such as \"alpha.example.org:7100\"")));
     }
-    Ok(ConfigFile { replicas, network })
+    Ok(config)
 }
 
 fn read_key(home: &Path, name: &str, genesis: &Genesis) -> Result<SecretKey, HomeError> {

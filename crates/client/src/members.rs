@@ -1,6 +1,6 @@
 //! The replicas that a client dials, which change with the epoch (R22).
 
-use crate::ClientConfig;
+use crate::{ClientConfig, hand_offs_file};
 use pbft_crypto::PublicKey;
 use pbft_message::{Chain, ReplicaId};
 use pbft_network::{BindError, Class, Dial, Directory, Endpoint};
@@ -37,13 +37,10 @@ impl Members {
         Ok(())
     }
 
-    /// Saves the chain, unless another process has saved a longer one. A home that is read-only just follows it again.
+    /// Saves the chain for later processes.
     pub fn save(&self, chain: &Chain) {
-        let Some(file) = self.file.as_ref().filter(|file| chain.extend_from_file(file).is_ok_and(|known| known == *chain)) else {
-            return;
-        };
-        if let Err(error) = chain.write_file(file) {
-            tracing::debug!(file = %file.display(), %error, "cannot save the hand-offs");
+        if let Some(Err(error)) = self.file.as_ref().map(|file| hand_offs_file::save(file, chain)) {
+            tracing::warn!(event = "hand_offs_not_saved", epoch = chain.epoch().0, "{error}");
         }
     }
 

@@ -3,7 +3,7 @@
 use crate::client_home::{ClientOptions, connect, load_client_home};
 use crate::failure::Failure;
 use crate::output::{Format, print_json, print_text};
-use pbft_client::Client;
+use pbft_client::{Client, ClientHome};
 use pbft_gateway::{BindError, GatewayConfig, TlsFiles};
 use pbft_message::Genesis;
 use pbft_node::{ExitCode, LogFormat, start_logging, stop_on_signals};
@@ -15,7 +15,7 @@ use tokio::runtime::Runtime;
 
 /// etcd's usual address.
 pub const DEFAULT_ADDRESS: &str = "127.0.0.1:2379";
-/// The interval at which the connections to the cluster are checked, for the log.
+/// The interval at which the connections to the cluster and the saved hand-offs are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Time allowed for closing the connections to the replicas.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
@@ -24,6 +24,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 ///
 /// The gateway speaks gRPC and JSON on one port, and passes on only results and events that f + 1 replicas agree on. Everyone who
 /// can use it acts as the client in --home. Give each gateway a client of its own. SIGTERM or Ctrl-C stops it.
+///
+/// The gateway saves the cluster's changes of membership in its home. If that is read-only, set state_directory in its config.toml.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft gateway --home net/client-1\n  \
                         pbft gateway --home client --listen 0.0.0.0:2379 --cert-file gateway.crt --key-file gateway.key \\\n    \
@@ -82,14 +84,22 @@ impl Gateway {
         let stop = stop_on_signals().map_err(Failure::io)?;
         let advice = "give --cert-file, --key-file and --trusted-ca-file, or --allow-unauthenticated";
         let gateway = bind(self.config(), "--listen", advice)?;
+        if let Err(error) = home.check_writable() {
+            tracing::warn!(event = "state_not_writable", "{error}");
+        }
         let client = connect(&home, self.client.timeout)?;
         match self.client.format {
             Format::Json => print_json(&serde_json::json!({ "event": "ready", "url": gateway.url() })),
             Format::Table => print_text(&format!("Serving the etcd v3 API at {}", gateway.url())),
         }
         let monitor = tokio::spawn(log_cluster_state(client.clone(), self.client.timeout));
+        let saver = tokio::spawn(retry_saving_hand_offs(home.clone(), client.clone()));
         gateway.serve(client.clone(), stop.cancelled()).await;
         monitor.abort();
+        saver.abort();
+        if let Err(error) = home.save_hand_offs(&client) {
+            tracing::warn!(event = "hand_offs_not_saved", epoch = client.chain().epoch().0, "{error}");
+        }
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, client.close()).await;
         Ok(())
     }
@@ -124,6 +134,19 @@ pub fn require_store(genesis: &Genesis) -> Result<(), Failure> {
     }
     let message = format!("this cluster replicates the service {:?}, not the key-value store (kv)", genesis.service.name);
     Err(Failure::new(ExitCode::Configuration, "WrongService", message))
+}
+
+/// Saves hand-offs that the client could not, as soon as the cause is gone. The client has logged its own failure.
+async fn retry_saving_hand_offs(home: ClientHome, client: Client) {
+    let mut saved = home.chain().epoch();
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let epoch = client.chain().epoch();
+        if epoch > saved && home.save_hand_offs(&client).is_ok() {
+            tracing::info!(event = "hand_offs_saved", epoch = epoch.0, "the hand-offs are saved");
+            saved = epoch;
+        }
+    }
 }
 
 /// Logs when the cluster becomes reachable or unreachable. etcd's fixed error texts cannot carry the cause.

@@ -3,6 +3,7 @@
 mod grpc;
 pub mod http;
 mod outages;
+mod state;
 
 use crate::harness::{Network, assert_error, command, eventually, path, pbft_json};
 use http::{Gateway, base64};

@@ -4,6 +4,7 @@ use super::{check_service, command_result_json, unexpected};
 use crate::client_home::{ClientOptions, client_failure, connect, load_client_home};
 use crate::commands::receipt::{ReceiptOption, receipt_failure};
 use crate::failure::Failure;
+use crate::output::print_warning;
 use crate::signals::may_ignore_hangup;
 use pbft_client::ReceiptError;
 use pbft_kv::{Error, Loss, Store};
@@ -50,6 +51,7 @@ pub fn with_signals<T>(
         let mut signals = Signals::new()?;
         let client = connect(&home, options.timeout)?;
         let result = work(&Store::new(client.clone()), &mut signals).await;
+        home.save_hand_offs(&client).unwrap_or_else(|error| print_warning(&error.to_string()));
         let _ = timeout(CLOSE_TIMEOUT, client.close()).await;
         result
     });
