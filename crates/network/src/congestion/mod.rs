@@ -20,6 +20,9 @@ const SITE_ROUND_TRIP: Duration = Duration::from_millis(5);
 
 /// The limit on the window never falls below this, which leaves room for votes.
 const MIN_LIMIT_BYTES: u64 = 8 << 10;
+/// Nor does it fall below this many packets. The capacity is measured through the window, so a window with room for only one
+/// packet would measure too little ever to grow. It also exceeds the number that a receiver leaves unacknowledged.
+const MIN_LIMIT_PACKETS: u64 = 6;
 
 /// Creates the controller of each connection.
 pub(crate) struct ByDistanceFactory;
@@ -38,6 +41,12 @@ struct ByDistance {
     /// Measured while the controller is BBR.
     capacity: Option<Capacity>,
     mtu: u16,
+}
+
+/// The limit on BBR's window, in bytes.
+fn window_limit(capacity: &Capacity, mtu: u16) -> u64 {
+    let floor = MIN_LIMIT_PACKETS.saturating_mul(mtu.into()).max(MIN_LIMIT_BYTES);
+    capacity.bytes().saturating_mul(2).max(floor)
 }
 
 impl Controller for ByDistance {
@@ -72,7 +81,7 @@ impl Controller for ByDistance {
     }
 
     fn window(&self) -> u64 {
-        let limit = self.capacity.as_ref().map_or(u64::MAX, |capacity| capacity.bytes().saturating_mul(2).max(MIN_LIMIT_BYTES));
+        let limit = self.capacity.as_ref().map_or(u64::MAX, |capacity| window_limit(capacity, self.mtu));
         self.current.window().min(limit)
     }
 
@@ -90,5 +99,38 @@ impl Controller for ByDistance {
 
     fn into_any(self: Box<Self>) -> Box<dyn Any> {
         self
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::arithmetic_side_effects)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_grows_again_from_its_floor_at_every_packet_size() {
+        let round_trip = Duration::from_millis(20);
+        for mtu in [1_200, 1_452, 4_096, 6_500] {
+            let (mut now, packet) = (Instant::now(), u64::from(mtu));
+            let mut capacity = Capacity::new(now, 0);
+            for _ in 0..20 {
+                // quinn sends a packet only if the window is larger than the bytes then in flight.
+                let packets = (window_limit(&capacity, mtu) - 1) / packet;
+                // A receiver acknowledges every fifth packet at once, and fewer only after a delay.
+                now += round_trip + if packets < 5 { Duration::from_millis(25) } else { Duration::ZERO };
+                capacity.on_ack(now, packets * packet, false, round_trip);
+            }
+            assert!(window_limit(&capacity, mtu) > 1 << 20, "{} bytes with packets of {mtu}", window_limit(&capacity, mtu));
+        }
+    }
+
+    #[test]
+    fn the_floor_follows_the_discovered_packet_size() {
+        let now = Instant::now();
+        let current = Arc::new(BbrConfig::default()).build(now, 1_200);
+        let mut controller = ByDistance { current, capacity: Some(Capacity::new(now, 0)), mtu: 1_200 };
+        assert_eq!(controller.window(), 8 << 10);
+        controller.on_mtu_update(6_500);
+        assert_eq!(controller.window(), 6 * 6_500);
     }
 }
