@@ -3,7 +3,7 @@
 from selenium.webdriver import ActionChains
 from selenium.webdriver.common.keys import Keys
 
-from harness import LAPTOP, PHONE, Devnet, Page, expect, expect_equal, serve, wait_equal, wait_until
+from harness import LAPTOP, PHONE, Devnet, Page, expect, expect_equal, pbft, serve, wait_equal, wait_until
 
 MARKUP = "<img src=x onerror=alert(1)>"
 
@@ -28,6 +28,24 @@ def markup_stays_text(page: Page, _: Devnet) -> None:
     page.find("#diagram").send_keys(Keys.END)
     expect(f"value {MARKUP}" in page.texts("#message dd"), page.text("#message"))
     expect_equal("elements made from markup", page.texts("main img, main b"), [])
+
+
+def invisible_characters_are_shown(page: Page, net: Devnet) -> None:
+    key, value = "a\u202eb", "c\u2067\u200b\u00ad\U000e0041d"
+    shown_key, shown_value = r"a\u{202e}b", r"c\u{2067}\u{200b}\u{ad}\u{e0041}d"
+    expect_equal("pbft put", pbft("put", key, value, "--home", net.home / "client-0").returncode, 0)
+    wait_until("the other client's request", lambda: f"put {shown_key} = {shown_value}" in page.text("#rounds"))
+    page.fill("#key", key)
+    expect(page.command("#get").endswith(f"Value: {shown_value}"), page.text("#result"))
+    wait_until("the reply", lambda: page.text("#round-title").endswith(f"get {shown_key}") and page.arrows("reply"))
+    page.find("#diagram").send_keys(Keys.END)
+    expect(f"value {shown_value}" in page.texts("#message dd"), page.text("#message"))
+    expect_equal("invisible characters in the page", set(page.text("body")) & set(key + value) - set("abcd"), set())
+    page.screenshot("invisible-characters")
+
+
+def f_is_defined(page: Page, _: Devnet) -> None:
+    expect("tolerates f = 1 faulty replica" in page.texts("#summary li"), page.text("#summary"))
 
 
 def keyboard_and_mouse(page: Page, _: Devnet) -> None:

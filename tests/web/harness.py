@@ -142,6 +142,18 @@ class Page:
     def visible(self, selector: str) -> bool:
         return self.find(selector).is_displayed()
 
+    def covered(self, selector: str) -> list[str]:
+        """Waits for scrolling to end, and returns the IDs of the elements whose top edge is hidden or outside the window."""
+        script = """(async () => {
+            for (let before = null; before !== scrollY; await new Promise((done) => setTimeout(done, 300))) before = scrollY;
+            const isCovered = (element) => {
+                const { left, width, top } = element.getBoundingClientRect();
+                return document.elementFromPoint(left + width / 2, top + 1) !== element;
+            };
+            return [...document.querySelectorAll(arguments[0])].filter(isCovered).map((element) => element.id);
+        })()"""
+        return self.evaluate(script, selector)
+
     def click(self, selector: str) -> None:
         element = self.find(selector)
         wait_until(f"{selector} to be enabled", lambda: element.get_attribute("aria-disabled") is None)

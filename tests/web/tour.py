@@ -13,6 +13,7 @@ def advance(page: Page, title: str, button: str = "#tour-next") -> str:
     expect_equal(
         f"the step that says {text!r}", (page.text("#tour-title"), page.find("#tour").get_attribute("data-status")), (title, "done")
     )
+    expect_equal(f"the diagram's buttons that are covered in the step {title!r}", page.covered("#sequence > header button"), [])
     return text
 
 
@@ -68,6 +69,9 @@ def lying_primary(page: Page, net: Devnet, n: int) -> None:
     expect_equal("the marked digests", len(set(page.texts(".proof:first-child mark"))), 2)
 
     page.screenshot(f"tour-{n}-lying-primary")
+
+    page.evaluate("scrollBy(0, 100)")
+    expect_equal("the diagram's buttons that are covered after scrolling", page.covered("#sequence > header button"), [])
 
     page.click(".proof button")
     file = wait_until("the download", lambda: next(page.downloads.glob("*.evidence"), None))

@@ -1,6 +1,6 @@
 //! Passes JSON lines from their sources to all open streams, and tells the sources whether anyone is watching.
 
-use super::lock;
+use super::{escape_strings, lock};
 use bytes::Bytes;
 use pbft_message::{ReplicaId, View};
 use serde::Serialize;
@@ -63,9 +63,9 @@ impl Hub {
     }
 
     pub fn publish(&self, line: &impl Serialize) {
-        let Ok(mut line) = serde_json::to_vec(line) else { return };
-        line.push(b'\n');
-        let _ = self.lines.send(line.into()); // fails if no stream is open
+        let Ok(mut line) = serde_json::to_value(line) else { return };
+        escape_strings(&mut line);
+        let _ = self.lines.send(format!("{line}\n").into()); // fails if no stream is open
     }
 
     /// Publishes an entry of the page's event log.

@@ -9,6 +9,8 @@ pub mod monitor;
 pub mod server;
 pub mod trace;
 
+use pbft_node::escape;
+use serde_json::Value;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -28,4 +30,27 @@ fn shorten(text: &str, characters: usize) -> String {
         short.push('…');
     }
     short
+}
+
+/// Escapes every string in a document for the page. A browser obeys direction controls even in a text node.
+fn escape_strings(document: &mut Value) {
+    match document {
+        Value::String(text) => *text = escape(text),
+        Value::Array(items) => items.iter_mut().for_each(escape_strings),
+        Value::Object(fields) => fields.values_mut().for_each(escape_strings),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn strings_are_escaped_at_every_depth() {
+        let mut document = json!({ "name": "a\u{202e}b", "rows": [{ "text": "é\u{200b}\n", "id": 1 }] });
+        escape_strings(&mut document);
+        assert_eq!(document, json!({ "name": r"a\u{202e}b", "rows": [{ "text": r"é\u{200b}\n", "id": 1 }] }));
+    }
 }

@@ -22,7 +22,7 @@ function showFaults({ replicas, faults, f, quorum }) {
     ? `With ${liars} liars, correct replicas may also disagree, and a client may accept a false result.`
     : "Accepted results stay safe as long as at most f replicas lie.";
   setText(byId("faults-title"), `${plural(faults, "fault")} exceed f = ${f}.`);
-  setText(byId("faults-text"), `${liveness} ${safety}`);
+  setText(byId("faults-text"), `f is the number of faulty replicas that the cluster tolerates. ${liveness} ${safety}`);
 }
 
 /** @param {Pick<Finding, "severity" | "message" | "advice">} finding */
@@ -36,7 +36,7 @@ function findingItem({ severity, message, advice }) {
 /** @param {State} state */
 export function showOverview(state) {
   const { name, replicas, f, quorum, epoch } = state;
-  const facts = [name, plural(replicas.length, "replica"), `tolerates f = ${f}`, `quorum ${quorum}`, `epoch ${epoch}`];
+  const facts = [name, plural(replicas.length, "replica"), `tolerates f = ${plural(f, "faulty replica")}`, `quorum ${quorum}`, `epoch ${epoch}`];
   render(byId("summary"), facts, () => facts.map((fact) => html("li", {}, fact)));
   showFaults(state);
   const findings = state.findings.length > 0 ? state.findings : [{ severity: "ok", message: "No findings.", advice: "" }];

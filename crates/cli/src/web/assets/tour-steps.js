@@ -77,7 +77,8 @@ export const STEPS = [
       tour.play(tour.first, 3);
       const { f, quorum } = tour.first.size;
       return `Each prepared replica sends a commit, and executes once it holds ${quorum}: then so many know the order that ` +
-        `no later primary can change it. The client waits for f + 1 = ${f + 1} matching replies, so one must be honest.`;
+        `no later primary can change it. The cluster tolerates f = ${plural(f, "faulty replica")}, so the client waits for ` +
+        `f + 1 = ${f + 1} matching replies: one of them must be honest.`;
     },
   },
   {

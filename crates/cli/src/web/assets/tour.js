@@ -14,6 +14,16 @@ const SCROLL_MARGIN = 8;
 const phone = matchMedia("(max-width: 760px)");
 
 /**
+ * Scrolls toward the bottom of `element`, but only so far that the diagram's title and buttons stay below the tour's banner.
+ * @param {Element} element
+ */
+function reveal(element) {
+  const needed = element.getBoundingClientRect().bottom + SCROLL_MARGIN - innerHeight;
+  const possible = byId("sequence").getBoundingClientRect().top - SCROLL_MARGIN - byId("tour").offsetHeight;
+  scrollBy(0, Math.min(Math.max(0, needed), possible));
+}
+
+/**
  * The steps' access to the page. Once `signal` aborts, every call throws.
  * @param {Stage} stage @param {() => State} state @param {AbortSignal} signal @returns {Context}
  */
@@ -41,15 +51,11 @@ function contextOf(stage, state, signal) {
       signal.throwIfAborted();
       stage.player.open(stage.recording.rounds.find(({ key }) => key === round.key) ?? round, from, to);
       if (phone.matches) byId("sequence").scrollIntoView();
-      else byId("diagram").scrollIntoView({ block: "nearest" });
+      else reveal(byId("diagram"));
     },
     revealEvidence() {
       const proof = document.querySelector(".proof");
-      if (phone.matches || !proof) return;
-      // Scroll no further than keeps the whole diagram below the tour.
-      const needed = proof.getBoundingClientRect().bottom - innerHeight;
-      const possible = byId("diagram").getBoundingClientRect().top - byId("tour").offsetHeight;
-      scrollBy(0, Math.max(0, Math.min(needed + SCROLL_MARGIN, possible - SCROLL_MARGIN)));
+      if (proof && !phone.matches) reveal(proof);
     },
   };
 }
@@ -106,6 +112,9 @@ export function initTour(stage, state) {
     byId("tour-next").focus();
     advance();
   });
+  // The style sheet keeps controls below the banner, whose height depends on its text.
+  const publishHeight = () => document.documentElement.style.setProperty("--tour-height", `${byId("tour").offsetHeight}px`);
+  new ResizeObserver(publishHeight).observe(byId("tour"));
   onClick("tour-next", advance);
   onClick("tour-close", close);
 }

@@ -1,5 +1,6 @@
 //! Builds responses, each with the headers that confine the page.
 
+use crate::web::escape_strings;
 use bytes::Bytes;
 use http_body_util::combinators::BoxBody;
 use http_body_util::{BodyExt, Full};
@@ -35,6 +36,8 @@ pub fn file(content_type: &'static str, bytes: Bytes) -> Response {
 }
 
 pub fn document(status: StatusCode, value: &Value) -> Response {
+    let mut value = value.clone();
+    escape_strings(&mut value);
     with_body(status, "application/json", Full::from(value.to_string()).boxed())
 }
 

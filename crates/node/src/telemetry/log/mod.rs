@@ -1,5 +1,6 @@
 //! Structured logging: one line per event, named by its `event` field.
 
+mod escaped;
 pub mod events;
 pub mod output;
 mod queue;
@@ -7,6 +8,7 @@ pub mod rate_limit;
 pub mod stalls;
 
 use crate::setup::config::LogFormat;
+use crate::telemetry::log::escaped::{EscapedJson, escaped_fields};
 use crate::telemetry::log::output::Output;
 use crate::telemetry::log::rate_limit::LogRateLimiter;
 use std::io::IsTerminal;
@@ -23,8 +25,8 @@ pub fn start_logging(format: LogFormat) {
     // Ignore write errors such as a full disk or a closed pipe: reporting them would panic and stop the replica.
     let lines = fmt::layer().log_internal_errors(false).with_writer(|| Output).with_target(false).with_ansi(colour);
     let lines = match format {
-        LogFormat::Text => lines.boxed(),
-        LogFormat::Json => lines.json().flatten_event(true).boxed(),
+        LogFormat::Text => lines.fmt_fields(escaped_fields()).boxed(),
+        LogFormat::Json => lines.json().flatten_event(true).with_writer(|| EscapedJson(Output)).boxed(),
     };
     // A second call, as from tests that share a process, has no effect.
     if registry().with(lines).with(filter).with(LogRateLimiter::default()).try_init().is_ok() {
