@@ -8,7 +8,7 @@ use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
 use crate::execution::Ordered;
 use pbft_crypto::Digest;
-use pbft_message::{Batch, CommitCertificate, SequenceNumber, Verified, View};
+use pbft_message::{Batch, CommitCertificate, NULL_DIGEST, SequenceNumber, Verified, View};
 use std::collections::BTreeSet;
 
 impl Replica {
@@ -123,6 +123,10 @@ impl Replica {
 
     /// Resumes everything that may have been waiting for this body.
     pub(crate) fn body_arrived(&mut self, digest: Digest) {
+        // Nothing waits for the null request, and searching the log for each one would make padding quadratic.
+        if digest == NULL_DIGEST {
+            return;
+        }
         let waiting: Vec<SequenceNumber> = self
             .log
             .slots()

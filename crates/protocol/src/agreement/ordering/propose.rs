@@ -14,6 +14,10 @@ use std::time::Duration;
 const BATCH_DELAY_DIVISOR: u32 = 5;
 /// With four replicas, there is no batching delay behind a batch of at most the maximum size divided by this.
 const SMALL_BATCH_DIVISOR: usize = 16;
+/// The most null requests that are proposed at once. A request that arrives meanwhile waits for all of them.
+const PADDING_BURST: u64 = 64;
+/// The longest idle time before padding while a client waits for a checkpoint.
+const MAX_AWAITED_IDLE_TIME: Duration = Duration::from_secs(1);
 
 impl Replica {
     /// Journals that this primary is about to propose. The record must be durable before its first pre-prepare (R15).
@@ -48,8 +52,10 @@ impl Replica {
         {
             self.pad_to_checkpoint();
         }
-        while self.epochs.ending.is_some() && self.may_propose_next() {
-            self.propose_body(None);
+        // Padding after an idle period continues only until a request arrives. Padding to the end of an epoch always continues.
+        let is_still_idle = self.proposer.padding_paused_at == Some(self.proposer.next_sequence.minus(1));
+        if self.epochs.ending.is_some() || (is_still_idle && !self.requests.has_unproposed()) {
+            self.pad_to_checkpoint();
         }
     }
 
@@ -166,12 +172,12 @@ impl Replica {
     }
 
     /// Reports that a client waits for a stable checkpoint. The primary then pads the log once it has been idle for
-    /// `timing.idle_checkpoint`, however long the recent pauses between requests were (R9).
+    /// `timing.idle_checkpoint`, at most a second, however long the recent pauses between requests were (R9).
     pub fn handle_checkpoint_request(&mut self, now: Now) {
         self.now = now;
         self.proposer.idle.reset();
         if self.may_propose() {
-            let deadline = self.proposer.idle.deadline(self.config.timing.idle_checkpoint);
+            let deadline = self.proposer.idle.deadline(self.config.timing.idle_checkpoint.min(MAX_AWAITED_IDLE_TIME));
             self.timers.set_at_most(Timer::IdleCheckpoint, deadline.max(now.monotonic));
         }
     }
@@ -191,15 +197,21 @@ impl Replica {
         self.pad_to_checkpoint();
     }
 
+    /// Proposes the next burst of null requests, once the previous one is executed. Thousands at once would delay the requests
+    /// behind them beyond the timeout.
     fn pad_to_checkpoint(&mut self) {
+        if self.proposer.padding_paused_at.is_some_and(|last| self.ordering.executed < last) {
+            return;
+        }
         let interval = self.genesis().parameters.checkpoint_interval;
         let past = self.proposer.next_sequence.minus(1).0.checked_rem(interval).unwrap_or(0);
         let missing = if past == 0 { 0 } else { interval.saturating_sub(past) };
-        for _ in 0..missing {
+        for _ in 0..missing.min(PADDING_BURST) {
             if !self.may_propose_next() {
                 return;
             }
             self.propose_body(None);
         }
+        self.proposer.padding_paused_at = (missing > PADDING_BURST).then(|| self.proposer.next_sequence.minus(1));
     }
 }

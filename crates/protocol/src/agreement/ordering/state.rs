@@ -16,13 +16,15 @@ pub(crate) struct Proposer {
     pub next_sequence: SequenceNumber,
     /// The counter in the last heartbeat sent.
     pub heartbeat: u64,
+    /// The last null request of a burst of padding that did not reach the checkpoint.
+    pub padding_paused_at: Option<SequenceNumber>,
     pub(super) idle: IdleDelay,
 }
 
 impl Proposer {
     /// The counters at the start of an epoch that follows `start`.
     pub fn after(start: SequenceNumber) -> Self {
-        Self { next_sequence: start.next(), heartbeat: 0, idle: IdleDelay::default() }
+        Self { next_sequence: start.next(), heartbeat: 0, padding_paused_at: None, idle: IdleDelay::default() }
     }
 }
 

@@ -184,6 +184,7 @@ impl Replica {
         }
         self.view_changes.reproposed_through = max;
         self.proposer.next_sequence = max.max(self.log.low()).next();
+        self.proposer.padding_paused_at = None;
         self.view_changes.outstanding.clear();
         for peer in self.peers.values_mut() {
             peer.heartbeat = 0;
