@@ -80,7 +80,8 @@ fn document() -> String {
          Durations are written as `500ms`, `10s` or `2m`,\nand [sizes](files.md#text) as bytes or as `\"64MiB\"`.\n\n"
             .to_owned(),
         "## A replica's `config.toml`\n\nThese settings are local to one replica. A setting without a default is required, unless \
-         its description says otherwise.\n\n"
+         its description says otherwise. Instead of a value outside the range marked *safe*, the replica uses the nearest safe \
+         one; its log and `pbftd check` then have a warning.\n\n"
             .to_owned(),
         section("ReplicaConfig", "", none()),
         section("TimingConfig", "timing", defaults(&TimingConfig::default())),
@@ -90,7 +91,10 @@ fn document() -> String {
         "## Both kinds of `config.toml`\n\n".to_owned(),
         Section::new("crates/network/src/config.rs", "NetworkConfig", "network", defaults(&NetworkConfig::default())).rows(),
         "## `genesis.toml`\n\nAll replicas and clients share this file, and its hash is the cluster id. Create it with \
-         `pbft genesis add` and `pbft genesis finalise`.\n\n"
+         `pbft genesis add` and `pbft genesis finalise`.\n\nA parameter outside the range marked *safe* could destabilise the \
+         cluster or lock its operators out. `finalise` refuses it in a draft. The replicas refuse a change that leaves a safe range \
+         or moves further from it, also by adding a replica or an operator: change the parameter first. A cluster that already has \
+         such a value keeps running.\n\n"
             .to_owned(),
         of_genesis("Genesis", "", none()),
         of_genesis("Parameters", "parameters", defaults(&Parameters::default())),

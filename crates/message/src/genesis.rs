@@ -54,13 +54,16 @@ pub struct ClientEntry {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Parameters {
-    /// Sequence numbers between two checkpoints (K); 1 to 4096.
+    /// Sequence numbers between two checkpoints (K); 1 to 4096. Safe: at most 2048 divided by the number of replicas, or 64 if
+    /// that is more.
     pub checkpoint_interval: u64,
-    /// Distance from the low to the high watermark (k); at least twice `checkpoint_interval`, at most 16384.
+    /// Distance from the low to the high watermark (k); at least twice `checkpoint_interval`, at most 16384, and less with
+    /// many replicas, because two NEW-VIEWs must fit into 64 MiB. Safe: at least 64.
     pub log_window: u64,
     /// Maximum requests in flight per client (W); 1 to 4096.
     pub requests_in_flight: usize,
-    /// Maximum encoded size of a request; 1 KiB to 8 MiB.
+    /// Maximum encoded size of a request; 1 KiB to 8 MiB. Safe: at least 512 bytes, plus 96 for each operator and 68 for each
+    /// replica, so that a change fits with its signatures.
     #[serde(deserialize_with = "size::deserialize")]
     pub max_request_bytes: usize,
     /// Maximum operations per request; 1 to 65536.
@@ -70,7 +73,8 @@ pub struct Parameters {
     pub max_batch_bytes: usize,
     /// Maximum number of clients, including operators and revoked clients; 1 to 1000000.
     pub max_clients: usize,
-    /// Maximum total size of the results cached for retries; at most 128 MiB.
+    /// Maximum total size of the results cached for retries; at most 128 MiB. Safe: at least 4 MiB, and at least twice
+    /// `service.max_result_bytes`.
     #[serde(deserialize_with = "size::deserialize")]
     pub max_cached_result_bytes: usize,
 }

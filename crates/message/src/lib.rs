@@ -18,6 +18,7 @@ mod compat;
 mod epoch;
 mod evidence;
 mod genesis;
+mod hazard;
 mod hello;
 mod ids;
 mod membership;
@@ -48,6 +49,7 @@ pub use epoch::{
 };
 pub use evidence::{Evidence, EvidenceKind, Lie};
 pub use genesis::{ClientEntry, Genesis, GenesisError, Parameters, ReplicaEntry, ServiceParameters};
+pub use hazard::Hazard;
 pub use hello::{Hello, HelloRefused, QUERY_VERSION, RECEIPT_VERSION, Role, WIRE_VERSIONS, alpn};
 pub use ids::{ClientId, Epoch, ReplicaId, SequenceNumber, Timestamp, View};
 pub use membership::{ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};

@@ -5,6 +5,7 @@ use crate::error::RunError;
 use crate::run::{Ended, run_with_keys};
 use crate::setup::home::{Home, HomeError};
 use crate::setup::membership::was_admitted;
+use crate::setup::safe_range::make_safe;
 use crate::setup::warnings::config_warnings;
 use crate::telemetry::http::HttpError;
 use crate::telemetry::log::output::NonBlockingLog;
@@ -73,7 +74,7 @@ pub async fn run_with<S: Service>(
 }
 
 async fn run_all_keys<S: Service>(
-    home: Home,
+    mut home: Home,
     mut new_service: impl FnMut() -> Option<S>,
     mut outbound: Option<Outbound>,
     stop: CancellationToken,
@@ -82,6 +83,7 @@ async fn run_all_keys<S: Service>(
     for warning in config_warnings(&home.config) {
         tracing::warn!(event = "doubtful_setting", "{warning}");
     }
+    make_safe(&mut home.config);
     home.check_data()?;
     let Some(admitted) = stop.run_until_cancelled(admit(home.finish_promotion()?)).await else { return Ok(()) };
     let (home, mut chain, identity) = admitted?;

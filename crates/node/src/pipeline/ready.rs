@@ -15,15 +15,18 @@ pub struct ReadySigner {
 }
 
 impl ReadySigner {
-    /// The signature, or the reason why the action is invalid or would not work on this replica.
+    /// The signature, or the reason why the action is invalid, is unsafe or would not work on this replica.
     pub fn answer<S: Service>(
         &self,
         action: &ClusterAction,
         execution: &Execution<S, FileDisk>,
         roster: &Roster,
     ) -> Result<Signature, ChangeError> {
-        if let Some(problem) = execution.check_action(action)?.and_then(|next| self.limits.problem(&next.amended().parameters)) {
-            return Err(ChangeError::Unsupported(format!("its config.toml does not suit the new parameters: {problem}")));
+        if let Some(next) = execution.check_action(action)? {
+            next.check_hazards()?;
+            if let Some(problem) = self.limits.problem(&next.amended().parameters) {
+                return Err(ChangeError::Unsupported(format!("its config.toml does not suit the new parameters: {problem}")));
+            }
         }
         let signer = Signer::new(roster.own, *roster.chain.head().domain(), self.key.clone());
         Ok(signer.sign(Ready { action: action.digest(), replica: roster.own }).signature())

@@ -68,21 +68,24 @@ impl From<ConfigFile> for ReplicaConfig {
 #[serde(deny_unknown_fields, default)]
 pub struct TimingConfig {
     /// Time allowed for ordering a request, for a heartbeat or for a NEW-VIEW before the primary is suspected.
+    /// Safe: at least 250ms.
     #[serde(with = "duration")]
     pub base_timeout: Duration,
-    /// Upper limit of the timeout, which doubles with each failed view change.
+    /// Upper limit of the timeout, which doubles with each failed view change. Safe: at least 2s.
     #[serde(with = "duration")]
     pub max_timeout: Duration,
-    /// Interval between the primary's heartbeats. Must be less than half of `base_timeout`.
+    /// Interval between the primary's heartbeats. Must be less than half of `base_timeout`. Safe: at least 20ms.
     #[serde(with = "duration")]
     pub heartbeat: Duration,
-    /// Interval between the STATUS messages in which replicas report their progress.
+    /// Interval between the STATUS messages in which replicas report their progress. Safe: from 20ms to half of `base_timeout`,
+    /// and at most 4s.
     #[serde(with = "duration")]
     pub status: Duration,
     /// Idle time after which the primary completes a checkpoint. It grows up to 16-fold while requests keep arriving after pauses.
+    /// Safe: at least 100ms.
     #[serde(with = "duration")]
     pub idle_checkpoint: Duration,
-    /// Maximum time that a proposal's timestamp may be ahead of the local clock.
+    /// Maximum time that a proposal's timestamp may be ahead of the local clock. Safe: at least 500ms.
     #[serde(with = "duration")]
     pub clock_drift: Duration,
 }
@@ -91,9 +94,9 @@ pub struct TimingConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LimitsConfig {
-    /// Maximum number of batches in flight.
+    /// Maximum number of batches in flight. Safe: at most 16.
     pub pipeline: u64,
-    /// Maximum number of requests in a batch.
+    /// Maximum number of requests in a batch. Safe: 512 to 2048.
     pub batch_requests: usize,
     /// Maximum number of requests waiting to be ordered.
     pub pending_requests: usize,
@@ -112,10 +115,10 @@ pub struct LimitsConfig {
     /// one speeds up recovery.
     #[serde(deserialize_with = "size::deserialize_rate")]
     pub transfer_bytes_per_second: u64,
-    /// Maximum number of client connections. One client may have 16, or two once half of the total are in use.
+    /// Maximum number of client connections. One client may have 16, or two once half of the total are in use. Safe: at least 64.
     pub client_connections: usize,
     /// Per-client rate limit for requests and queries, with a burst of one second. Excess requests are refused as `Busy`. At most
-    /// 100 queries a second are answered.
+    /// 100 queries a second are answered. Safe: at least 10.
     pub client_requests_per_second: u32,
 }
 

@@ -9,6 +9,7 @@ pub mod membership;
 pub mod recovery;
 pub mod rejoin;
 pub mod runtime;
+pub mod safe_range;
 pub mod signals;
 pub mod transport;
 pub mod warnings;

@@ -1,6 +1,7 @@
 //! Finds settings that are valid but almost certainly not what was meant.
 
 use crate::setup::config::ReplicaConfig;
+use crate::setup::safe_range::make_safe;
 use pbft_files::{address_mistake, duration, size};
 use pbft_message::Genesis;
 use std::net::SocketAddr;
@@ -8,8 +9,6 @@ use std::time::Duration;
 
 /// A longer timer is probably a wrong unit.
 const MAX_TIMER: Duration = Duration::from_secs(3600);
-/// Scheduling delays and clock differences routinely exceed a shorter timeout or drift.
-const MIN_TOLERANCE: Duration = Duration::from_millis(50);
 /// A smaller size is probably a number of MiB without its unit.
 const MIN_JOURNAL_BYTES: u64 = 8 << 10;
 
@@ -35,27 +34,11 @@ pub fn config_warnings(config: &ReplicaConfig) -> Vec<String> {
         let time = duration::display(time).replace("month", " month");
         warnings.push(format!("timing.{name} is {time}: check the unit (M is months, m minutes, s seconds, ms milliseconds)"));
     }
-    for (name, time, effect, default) in [
-        ("base_timeout", timing.base_timeout, "correct primaries will be replaced", "500ms"),
-        ("clock_drift", timing.clock_drift, "any difference between clocks will stall voting", "5s"),
-    ] {
-        if time < MIN_TOLERANCE {
-            warnings.push(format!("timing.{name} is {}, so {effect}: the default is \"{default}\"", duration::display(time)));
-        }
-    }
     if limits.journal_bytes < MIN_JOURNAL_BYTES {
         let bytes = size::display(limits.journal_bytes);
         warnings.push(format!("limits.journal_bytes is only {bytes}: write a size with its unit, such as \"64MiB\""));
     }
-    if limits.client_connections == 0 {
-        warnings.push("limits.client_connections is 0, so no client can connect: 0 does not mean unlimited".to_owned());
-    }
-    if limits.client_requests_per_second == 0 {
-        warnings.push(
-            "limits.client_requests_per_second is 0, so each client gets one request a second: 0 does not mean unlimited"
-                .to_owned(),
-        );
-    }
+    warnings.extend(make_safe(&mut config.clone()));
     warnings
 }
 
@@ -96,8 +79,8 @@ mod tests {
             ("replicas = []\ntiming.clock_drift = \"0s\"", "timing.clock_drift is 0s"),
             ("replicas = []\ntiming.base_timeout = \"5ms\"", "timing.base_timeout is 5ms"),
             ("replicas = []\nlimits.journal_bytes = 64", "only 64 bytes"),
-            ("replicas = []\nlimits.client_connections = 0", "no client can connect"),
-            ("replicas = []\nlimits.client_requests_per_second = 0", "one request a second"),
+            ("replicas = []\nlimits.client_connections = 0", "the replica uses 64 instead"),
+            ("replicas = []\nlimits.client_requests_per_second = 0", "the replica uses 10 instead"),
         ] {
             let found = warnings(rest);
             assert!(found.len() == 1 && found[0].contains(words), "{rest}: {found:?}");

@@ -15,6 +15,7 @@ use pbft_message::Genesis;
 use pbft_node::{BUILT_IN_SERVICES, ExitCode, genesis_warnings};
 use serde::Serialize;
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
@@ -147,7 +148,13 @@ impl Finalise {
     fn finalise(&self) -> Result<Genesis, Failure> {
         let mut genesis = read_genesis(&self.draft)?;
         self.check_startable(&genesis)?;
-        self.set_service_settings(&mut genesis)?;
+        let text = read_text(&self.draft, Limit::GENESIS).map_err(|error| self.failure(error))?;
+        let may_be_in_use = draft::may_be_finalised(&text, &genesis);
+        // A cluster that depends on this file can change its parameters, but not its genesis.
+        if let Some(hazard) = genesis.hazards().first().filter(|_| !may_be_in_use) {
+            return Err(self.failure(hazard));
+        }
+        self.set_service_settings(&mut genesis, may_be_in_use)?;
         write_finalised(&self.genesis, &genesis)?;
         for warning in warnings(&genesis) {
             print_warning(&format!("{}: {warning}", self.draft.display()));
@@ -155,11 +162,14 @@ impl Finalise {
         Ok(genesis)
     }
 
+    fn failure(&self, problem: impl Display) -> Failure {
+        Failure::configuration(format!("{}: {problem}", self.draft.display()))
+    }
+
     /// Sets the service version and the quota. A file that a cluster may depend on keeps its id, unless an option is given.
-    fn set_service_settings(&self, genesis: &mut Genesis) -> Result<(), Failure> {
+    fn set_service_settings(&self, genesis: &mut Genesis, may_be_in_use: bool) -> Result<(), Failure> {
         let path = self.draft.display();
-        let text = read_text(&self.draft, Limit::GENESIS).map_err(|error| Failure::configuration(format!("{path}: {error}")))?;
-        if self.service_options.is_given() || !draft::may_be_finalised(&text, genesis) {
+        if self.service_options.is_given() || !may_be_in_use {
             return self.service_options.apply(genesis);
         }
         if genesis.service.name == "kv" && genesis.service_settings().version < STORE_VERSION {
@@ -194,6 +204,7 @@ pub fn write_finalised(path: &Path, genesis: &Genesis) -> Result<(), Failure> {
 
 fn warnings(genesis: &Genesis) -> Vec<String> {
     let mut warnings = genesis_warnings(genesis);
+    warnings.extend(genesis.hazards().iter().map(ToString::to_string));
     let service = &genesis.service.name;
     if !BUILT_IN_SERVICES.contains(&service.as_str()) {
         warnings.push(format!("pbftd runs only kv and null, so the service {service:?} needs a daemon of your own"));
