@@ -98,7 +98,7 @@ pub struct LimitsConfig {
     pub pipeline: u64,
     /// Maximum number of requests in a batch. Safe: 512 to 2048.
     pub batch_requests: usize,
-    /// Maximum number of requests waiting to be ordered.
+    /// Maximum number of requests waiting to be ordered. Safe: at least 1024.
     pub pending_requests: usize,
     /// Maximum bytes of requests waiting to be ordered. Requests relayed by replicas may use the same amount again.
     #[serde(deserialize_with = "size::deserialize")]

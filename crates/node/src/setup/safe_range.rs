@@ -23,6 +23,8 @@ const MIN_CLOCK_DRIFT: Duration = Duration::from_millis(500);
 const PIPELINE: RangeInclusive<u64> = 1..=16;
 /// A backup takes a batch for full at a quarter of its own limit (R18), so no two replicas' limits may differ by more than that.
 const BATCH_REQUESTS: RangeInclusive<usize> = 512..=2048;
+/// In a smaller pool, most requests of a burst are refused as `Busy`, and throughput collapses.
+const MIN_PENDING_REQUESTS: usize = 1024;
 /// A gateway and a few commands must not use up the connections, or no operator could connect.
 const MIN_CLIENT_CONNECTIONS: usize = 64;
 /// An operator's command sends several queries and a request in quick succession.
@@ -63,6 +65,7 @@ pub fn make_safe(ReplicaConfig { timing, limits, .. }: &mut ReplicaConfig) -> Ve
     replaced.time("clock_drift", &mut timing.clock_drift, MIN_CLOCK_DRIFT..=Duration::MAX);
     replaced.limit("pipeline", &mut limits.pipeline, PIPELINE);
     replaced.limit("batch_requests", &mut limits.batch_requests, BATCH_REQUESTS);
+    replaced.limit("pending_requests", &mut limits.pending_requests, MIN_PENDING_REQUESTS..=usize::MAX);
     replaced.limit("client_connections", &mut limits.client_connections, MIN_CLIENT_CONNECTIONS..=usize::MAX);
     replaced.limit("client_requests_per_second", &mut limits.client_requests_per_second, MIN_CLIENT_RATE..=u32::MAX);
     replaced.0
@@ -91,6 +94,7 @@ mod tests {
             ("limits.pipeline", "17", "16"),
             ("limits.batch_requests", "1", "512"),
             ("limits.batch_requests", "100000", "2048"),
+            ("limits.pending_requests", "1", "1024"),
             ("limits.client_connections", "0", "64"),
             ("limits.client_requests_per_second", "0", "10"),
         ] {
