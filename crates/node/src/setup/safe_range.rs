@@ -23,7 +23,7 @@ const MIN_CLOCK_DRIFT: Duration = Duration::from_millis(500);
 const PIPELINE: RangeInclusive<u64> = 1..=16;
 /// A backup takes a batch for full at a quarter of its own limit (R18), so no two replicas' limits may differ by more than that.
 const BATCH_REQUESTS: RangeInclusive<usize> = 512..=2048;
-/// In a smaller pool, most requests of a burst are refused as `Busy`, and throughput collapses.
+/// In a smaller pool, most requests of a burst are refused as `Busy`, and wait for their retries.
 const MIN_PENDING_REQUESTS: usize = 1024;
 /// A gateway and a few commands must not use up the connections, or no operator could connect.
 const MIN_CLIENT_CONNECTIONS: usize = 64;
