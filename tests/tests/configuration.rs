@@ -87,7 +87,7 @@ fn document() -> String {
         section("TimingConfig", "timing", defaults(&TimingConfig::default())),
         section("LimitsConfig", "limits", defaults(&LimitsConfig::default())),
         "## A client's `config.toml`\n\n".to_owned(),
-        Section::new("crates/cli/src/testnet.rs", "ClientConfig", "", none()).rows(),
+        Section::new("crates/client/src/home.rs", "ConfigFile", "", none()).rows(),
         "## Both kinds of `config.toml`\n\n".to_owned(),
         Section::new("crates/network/src/config.rs", "NetworkConfig", "network", defaults(&NetworkConfig::default())).rows(),
         "## `genesis.toml`\n\nAll replicas and clients share this file, and its hash is the cluster id. Create it with \

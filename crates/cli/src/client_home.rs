@@ -80,8 +80,9 @@ impl ClientOptions {
     {
         run_until_interrupted(async {
             let client = connect(&home, self.timeout)?;
-            let (genesis, addresses) = (home.config.genesis, home.config.addresses);
+            let (genesis, addresses) = (home.config.genesis.clone(), home.config.addresses.clone());
             let result = work(Cluster { genesis, addresses, client: client.clone(), timeout: self.timeout }).await;
+            home.save_hand_offs(&client).unwrap_or_else(|error| print_warning(&error.to_string()));
             let _ = timeout(CLOSE_TIMEOUT, client.close()).await;
             result
         })
@@ -202,6 +203,10 @@ pub fn find_genesis(file: Option<&Path>, home: Option<&Path>) -> Result<Genesis,
 
 /// Reads the genesis as [`find_genesis`] does, and the hand-offs that `home` has stored for it.
 pub fn known_chain(file: Option<&Path>, home: Option<&Path>) -> Result<Chain, Failure> {
+    // A client may keep its hand-offs outside its home.
+    if let Some(Ok(client)) = home.filter(|_| file.is_none()).map(ClientHome::load) {
+        return Ok(client.chain().clone());
+    }
     let chain = Chain::new(Arc::new(find_genesis(file, home)?));
     let Some(path) = home.filter(|_| file.is_none()).map(|home| home.join(Chain::FILE)) else { return Ok(chain) };
     chain.extend_from_file(&path).map_err(|error| Failure::configuration(format!("{}: {error}", path.display())))

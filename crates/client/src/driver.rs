@@ -428,6 +428,7 @@ impl Driver {
             | ReplicaMessage::Report { query, .. }
             | ReplicaMessage::Evidence { query, .. }
             | ReplicaMessage::Links { query, .. }
+            | ReplicaMessage::Addresses { query, .. }
             | ReplicaMessage::Ready { query, .. }
             | ReplicaMessage::PastEvidence { query, .. }
             | ReplicaMessage::ServiceAnswer { query, .. }

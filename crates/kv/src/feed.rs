@@ -1,8 +1,8 @@
 //! [`Feed`], the verified stream of all events (R26).
 
 use crate::Error;
-use pbft_client::Client;
-use pbft_message::codec;
+use pbft_client::{Client, ClientError};
+use pbft_message::{RequestRefusal, codec};
 use pbft_services::kv::{EventPage, Query, Revision, RevisionAssembler, StoreError, agreed_page};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -53,6 +53,10 @@ impl Feed {
     /// `repeat` is the time to wait for an answer, and grows whenever none comes.
     async fn poll_replicas(&self, repeat: &mut Duration) -> Result<Option<EventPage>, Error> {
         let (configuration, cursor) = (self.client.chain().head().clone(), self.assembler.cursor());
+        // Replicas give an operator no events, which would look like an outage.
+        if configuration.is_operator(self.client.id()) {
+            return Err(ClientError::Refused(RequestRefusal::UnknownClient).into());
+        }
         let members = configuration.amended();
         let mut answers = self.client.query_service(Query::Events(cursor).encode()).await?;
         let (mut pages, mut agreed, mut answered, mut empty) = (Vec::new(), None, 0_usize, 0_usize);

@@ -49,8 +49,8 @@ pub use epoch::{
 };
 pub use evidence::{Evidence, EvidenceKind, Lie};
 pub use genesis::{ClientEntry, Genesis, GenesisError, Parameters, ReplicaEntry, ServiceParameters};
-pub use hello::{ADDRESS_VERSION, Hello, HelloRefused, QUERY_VERSION, RECEIPT_VERSION, Role, WIRE_VERSIONS, alpn};
 pub use hazard::Hazard;
+pub use hello::{ADDRESS_VERSION, Hello, HelloRefused, QUERY_VERSION, RECEIPT_VERSION, Role, WIRE_VERSIONS, alpn};
 pub use ids::{ClientId, Epoch, ReplicaId, SequenceNumber, Timestamp, View};
 pub use membership::{ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
 pub use plan::{NewViewPlan, TooManyFaults};

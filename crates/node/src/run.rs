@@ -2,7 +2,7 @@
 
 use crate::clock::Clock;
 use crate::epoch::leave::retired;
-use crate::epoch::peers::Peers;
+use crate::epoch::peers::{Peers, listening_settings};
 use crate::epoch::rotation::missed_rotation;
 use crate::error::RunError;
 use crate::ingress::burst::{BURST, BURST_BYTES};
@@ -10,11 +10,11 @@ use crate::ingress::handshake::ReplicaHandshake;
 use crate::pipeline::channels::QUERY_QUEUE_CAPACITY;
 use crate::pipeline::sender::MessageSender;
 use crate::setup::home::{Home, HomeError};
-use crate::setup::recovery;
 use crate::setup::transport::settings;
 use crate::shared::byte_budget::MAX_QUEUED_REQUEST_BYTES;
 use crate::shared::roster::Roster;
 use crate::shared::{MAX_JOURNAL_BACKLOG_BYTES, Shared};
+use crate::startup::{recover_replica, verification_pool};
 use crate::telemetry::http;
 use crate::telemetry::inspector::{Inspector, Running};
 use crate::telemetry::log::rate_limit::{report_dropped, report_dropped_periodically};
@@ -23,15 +23,12 @@ use crate::telemetry::metered_service::Metered;
 use crate::telemetry::queue_gauge::QueueGauge;
 use crate::threads;
 use crate::threads::{InboundReceiver, REPLICA_QUEUE_CAPACITY, Resources};
-use pbft_message::{Authenticator, Chain, Genesis, MAX_READ_BYTES, Parameters, Signer};
+use pbft_message::{Authenticator, Chain, Configuration, Genesis, MAX_READ_BYTES, Parameters};
 use pbft_network::{Channels, Class, Directory, Endpoint, LARGE_FRAMES, SMALL_FRAME};
-use pbft_protocol::agreement::Config;
 use pbft_protocol::service::Service;
 use pbft_protocol::{Bandwidth, Outbound};
-use pbft_replica::{GROUP_BYTES, MAX_WAITING_READS, Recovered, recover_with};
-use pbft_storage::{FileDisk, Identity, Journal};
-use rayon::{ThreadPool, ThreadPoolBuilder};
-use std::io;
+use pbft_replica::{GROUP_BYTES, MAX_WAITING_READS};
+use pbft_storage::{FileDisk, Identity};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::{mpsc, oneshot};
@@ -58,7 +55,7 @@ pub async fn run_with_keys<S: Service>(
     // Lock the data directory first, so that a second start reports the lock and not a port in use.
     let disk = FileDisk::open(&home.data()).map_err(HomeError::Lock)?;
     let shared = Arc::new(Shared::new(Roster::new(chain.clone(), home.signing_key.public(), home.config.replica)));
-    let inspector = Arc::new(Inspector::new(&home, shared.clone(), clock, memory_bound(&home, chain.head().amended())));
+    let inspector = Arc::new(Inspector::new(&home, shared.clone(), clock, memory_bound(&home, chain.head())));
     inspector.disk.start(home.data(), shared.clone()).map_err(RunError::Thread)?;
     let http = home.config.http_address();
     // Serve HTTP before recovery, which may take long, so that `/readyz` reports that the replica is starting.
@@ -70,8 +67,8 @@ pub async fn run_with_keys<S: Service>(
     let (service, hashing) = Metered::new(service);
     let pool = verification_pool()?;
     let read = {
-        let home = home.clone();
-        move || recover_replica((&home, &identity, disk), service, chain, clock, &pool).map(|recovered| (recovered, pool))
+        let (home, disks) = (home.clone(), (disk.share(), disk.share(), disk));
+        move || recover_replica((&home, &identity, disks), service, chain, clock, &pool).map(|recovered| (recovered, pool))
     };
     let (recovered, pool) = tokio::select! {
         // Recovery may take long, and abandoning it is no worse than a crash.
@@ -79,9 +76,6 @@ pub async fn run_with_keys<S: Service>(
         recovered = tokio::task::spawn_blocking(read) => recovered.unwrap_or(Err(RunError::Panicked("recovery")))?,
     };
     let roster = shared.roster().next(recovered.replica.chain().clone());
-    if let Some(reason) = home.config.limits.problem(&roster.members().parameters) {
-        return Err(HomeError::Config { path: home.path.join("config.toml"), reason }.into());
-    }
     shared.enter_epoch(roster.clone());
     shared.durable_epoch.store(roster.epoch().0, Ordering::Relaxed);
     let (channels, from_replicas, from_clients) = channels();
@@ -90,7 +84,7 @@ pub async fn run_with_keys<S: Service>(
         [("intake_replicas", &channels.replicas), ("intake_clients", &channels.clients)].map(gauge).into();
     let handshake = Arc::new(ReplicaHandshake::new(home.transport_key.public(), &home.genesis, shared.clone()));
     let directory = directory(roster.members());
-    let endpoint = Endpoint::bind(settings(&home, roster.members()), directory.clone(), handshake, channels)?;
+    let endpoint = Endpoint::bind(listening_settings(&home, &roster), directory.clone(), handshake, channels)?;
     endpoint.set_min_bandwidth(bandwidth.bytes_per_second());
     let sender = MessageSender::new(endpoint.clone(), clock, outbound, directory, shared.clone());
     let resources = Resources {
@@ -115,7 +109,7 @@ pub async fn run_with_keys<S: Service>(
         epoch = roster.epoch().0,
         %listen,
         %http,
-        memory_bound_mb = memory_bound(&home, roster.members()) >> 20,
+        memory_bound_mb = memory_bound(&home, roster.chain.head()) >> 20,
         "replica ready"
     );
     let (done, (found, mut missed)) = (stop.child_token(), oneshot::channel());
@@ -139,43 +133,6 @@ pub async fn run_with_keys<S: Service>(
     result.map(|()| newest.map_or(Ended::Stopped, Ended::Retired))
 }
 
-/// Recovers the core and the executor from the journal and the newest snapshot.
-fn recover_replica<S: Service>(
-    (home, identity, disk): (&Home, &Identity, FileDisk),
-    mut service: S,
-    chain: Chain,
-    clock: Clock,
-    pool: &ThreadPool,
-) -> Result<Recovered<FileDisk, S>, RunError> {
-    home.load_initial_state(identity, &mut service)?;
-    Journal::bind(disk.share(), identity).map_err(|source| RunError::Disk { path: home.data(), source })?;
-    let signer = Signer::new(home.config.replica, *chain.head().domain(), home.signing_key.clone());
-    let authenticator = Authenticator::for_chain(chain);
-    let config = Config { authenticator, timing: home.config.timing.timing(), limits: home.config.limits.limits() };
-    tracing::info!(event = "recovering", data = %home.data().display(), "reading the journal and the newest snapshot");
-    let disks = (disk.share(), disk.share(), disk);
-    let verify = |authenticator: &Authenticator, records| pool.install(|| recovery::verify(authenticator, records));
-    let recovered = recover_with(disks, identity, service, config, signer, clock.now(), verify);
-    let recovered = recovered.map_err(|error| RunError::from_recovery(home.data(), error))?;
-    if let Some(torn) = &recovered.torn {
-        tracing::warn!(
-            event = "torn_tail",
-            file = torn.file,
-            offset = torn.offset,
-            bytes = torn.bytes,
-            "truncated a torn write at the end of the journal; it was never acknowledged"
-        );
-    }
-    if let Some(damaged) = &recovered.damaged {
-        tracing::error!(
-            event = "damaged_snapshot",
-            error = %damaged,
-            "a snapshot is damaged, check the disk: recovering from an older state, using the journal or state transfer"
-        );
-    }
-    Ok(recovered)
-}
-
 fn channels() -> (Channels, InboundReceiver, InboundReceiver) {
     let (replicas, from_replicas) = mpsc::channel(LARGE_FRAMES);
     // The queue must hold a whole burst, or many clients would produce small batches.
@@ -187,12 +144,6 @@ fn channels() -> (Channels, InboundReceiver, InboundReceiver) {
 fn directory(genesis: &Genesis) -> Directory {
     let replicas = genesis.transport_keys().map(|(_, key)| (key, Class::Replica));
     Directory::new(replicas)
-}
-
-/// Creates the verification pool: one thread per CPU, named `pbft-verify-N`.
-fn verification_pool() -> Result<ThreadPool, RunError> {
-    let pool = ThreadPoolBuilder::new().thread_name(|number| format!("pbft-verify-{number}")).build();
-    pool.map_err(|error| RunError::Thread(io::Error::other(error)))
 }
 
 /// Upper bound on the size of a vote or a client table entry, including map overhead.
@@ -215,8 +166,8 @@ fn protocol_memory_bound(genesis: &Genesis) -> usize {
 
 /// The memory bound in bytes that follows from the limits: requests, batches, votes, the client table, incoming frames and
 /// connections. It excludes evidence and the service's state.
-fn memory_bound(home: &Home, members: &Genesis) -> u64 {
-    let settings = settings(home, members);
+fn memory_bound(home: &Home, configuration: &Configuration) -> u64 {
+    let (settings, members) = (settings(home, configuration), configuration.amended());
     let limits = &home.config.limits;
     let others = (members.replica_count() as u64).saturating_sub(1);
     let from_replicas = LARGE_FRAMES.saturating_add(REPLICA_QUEUE_CAPACITY).saturating_add(QUERY_QUEUE_CAPACITY) as u64;

@@ -9,7 +9,7 @@ use crate::{OBSERVER, plan_with_timeout, replica};
 use pbft_message::{ReplicaId, SequenceNumber};
 use pbft_node::initialise_data;
 use pbft_protocol::agreement::{Alarm, Record};
-use pbft_services::kv::Operation;
+use pbft_services::kv::{Command, Operation, Response, ResponseBody};
 use pbft_tests::{Keys, Link, Load, MAX_WAIT, Network, Plan, Rng, eventually, free_port, pbft};
 use serde_json::Value;
 use std::fs;
@@ -315,6 +315,27 @@ async fn clock_skew() {
     }
     let home = network.client_home(DOCTOR);
     wait_for_finding(&home, "ClockSkew", Some(late), &["s behind the others'", "beyond 5.0 s", "NTP"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r25_leases_expire_after_all_clocks_were_an_hour_ahead() {
+    if !Path::new(FAKE_TIME).exists() {
+        println!("SKIPPED: no libfaketime, so nothing was tested");
+        return;
+    }
+    let mut network = Network::new(&Plan { store_version: 3, ..Plan::of(4) }).await;
+    let ahead = [("LD_PRELOAD", FAKE_TIME), ("FAKETIME", "+1h"), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")];
+    network.ids().into_iter().for_each(|id| network.start_with(id, &ahead));
+    let client = network.client(0);
+    let run = async |command: Command| Response::decode(&client.operation(command.encode()).await.unwrap().result).unwrap().body;
+    run(Command::Grant { id: 1, ttl: 3, sent: 0 }).await;
+    // The clocks are corrected once no batch from the wrong ones is left to order.
+    network.wait_for_agreement(&client, &network.ids()).await;
+    network.ids().into_iter().for_each(|id| network.kill(id));
+    network.start_all();
+    run(Command::Grant { id: 2, ttl: 2, sent: 0 }).await;
+    wait_for_finding(&network.client_home(DOCTOR), "TimeAhead", None, &["s ahead of the replicas' clocks"]).await;
+    eventually("both leases expire", async || (run(Command::Leases).await == ResponseBody::Leases(Vec::new())).then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,6 +14,8 @@ use pbft_network::DialProblem;
 use pbft_node::ExitCode;
 use pbft_protocol::service::Usage;
 use pbft_services::kv::Query;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -219,13 +221,32 @@ impl Observer {
                     .collect();
             }
         };
+        let claims = self.ask_store::<Option<Usage>>(client, Query::Usage, time).await;
+        claims.into_iter().filter_map(|(replica, usage)| Some((replica, usage?.bytes))).collect()
+    }
+
+    /// Collects the replicas' claims of the agreed time (R3), which only a client can ask the key-value store for.
+    pub async fn agreed_times(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
+        match &self.source {
+            Source::Client(client) => self.ask_store(client, Query::AgreedTime, time).await,
+            Source::Replica(_) => BTreeMap::new(),
+        }
+    }
+
+    /// The answers to a query, until a quorum has given one. Builds that do not know the query give none.
+    async fn ask_store<T: Serialize + DeserializeOwned>(
+        &self,
+        client: &Client,
+        query: Query,
+        time: Duration,
+    ) -> BTreeMap<ReplicaId, T> {
         let mut claims = BTreeMap::new();
         let collect = async {
-            let Ok(mut answers) = client.query_service(Query::Usage.encode()).await else { return };
+            let Ok(mut answers) = client.query_service(query.encode()).await else { return };
             while claims.len() < self.members().quorum()
                 && let Some((replica, answer)) = answers.next().await
             {
-                claims.extend(codec::decode::<Option<Usage>>(&answer).ok().flatten().map(|usage| (replica, usage.bytes)));
+                claims.extend(codec::decode(&answer).ok().map(|claim| (replica, claim)));
             }
         };
         let _ = timeout(time, collect).await;

@@ -41,8 +41,9 @@ fn testnet_sets_the_version_and_the_quota() {
         (made.code == 0).then(|| pbft_json(&["genesis", "show", path(&output.join("genesis.toml"))]).1).ok_or(made.code)
     };
     for (options, expected) in [
-        ("", json!([2, 2_u64 << 30])),
-        ("--quota-bytes 64MiB", json!([2, 64 << 20])),
+        ("", json!([3, 2_u64 << 30])),
+        ("--service-version 2", json!([2, 2_u64 << 30])),
+        ("--quota-bytes 64MiB", json!([3, 64 << 20])),
         ("--service-version 1", json!([1, null])),
         ("--service null", json!([1, null])),
     ] {
@@ -53,7 +54,7 @@ fn testnet_sets_the_version_and_the_quota() {
         "--quota-bytes 1023",
         "--quota-bytes 2TiB",
         "--quota-bytes 5M",
-        "--service-version 3",
+        "--service-version 4",
         "--service-version 1 --quota-bytes 1MiB",
         "--service null --quota-bytes 1MiB",
     ] {
@@ -62,7 +63,7 @@ fn testnet_sets_the_version_and_the_quota() {
 }
 
 #[test]
-fn the_ceremony_makes_version_2_and_a_finalised_genesis_keeps_its_id() {
+fn the_ceremony_makes_version_3_and_a_finalised_genesis_keeps_its_id() {
     let folder = tempfile::tempdir().unwrap();
     let file = |name: &str| path(&folder.path().join(name)).to_owned();
     for id in 0..4 {
@@ -74,16 +75,16 @@ fn the_ceremony_makes_version_2_and_a_finalised_genesis_keeps_its_id() {
     let finalise = |from: &str, to: &str, options: &[&str]| {
         pbft(&[&["genesis", "finalise", &file(from), &file(to), "-o", "json"], options].concat())
     };
-    assert_eq!(settings(&finalise("draft", "default", &[]).json()), json!([2, 2_u64 << 30]));
+    assert_eq!(settings(&finalise("draft", "default", &[]).json()), json!([3, 2_u64 << 30]));
     let small = finalise("draft", "small", &["--quota-bytes", "1MiB"]).json();
-    assert_eq!((settings(&small), &small["name"]), (json!([2, 1 << 20]), &json!("ledger")));
+    assert_eq!((settings(&small), &small["name"]), (json!([3, 1 << 20]), &json!("ledger")));
     assert_eq!(finalise("small", "again", &[]).json(), small);
 
     // Release a0b3830 writes no opening comment.
     fs::write(file("released"), draft.split_once('\n').unwrap().1).unwrap();
     let kept = finalise("released", "kept", &[]);
     assert_eq!(kept.json(), pbft_json(&["genesis", "show", &file("released")]).1);
-    assert!(kept.stderr.contains("--service-version 2"), "{kept:?}");
+    assert!(kept.stderr.contains("--service-version 3"), "{kept:?}");
 
     fs::write(file("custom"), draft.replace("\"kv\"", "\"counter\"")).unwrap();
     assert_eq!(settings(&finalise("custom", "counter", &[]).json()), json!([1, null]));

@@ -4,7 +4,7 @@ use crate::harness::{Network, assert_error, command, eventually};
 use pbft_client::ClientHome;
 use pbft_kv::{Election, Error, Lease, Lock, Loss, Store, Watch};
 use pbft_localnet::{Process, Signal};
-use pbft_services::kv::{Action, ActionResult, Command, Condition, KeyRange, Put, Range, ResponseBody, Transaction};
+use pbft_services::kv::{Action, ActionResult, Command, Condition, Cursor, KeyRange, Put, Query, Range, ResponseBody, Transaction};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -373,5 +373,20 @@ fn a_store_of_version_1_serves_the_released_forms_and_names_the_remedy_for_the_o
     assert_eq!((text(&network, "get a"), text(&network, "del a")), ("1".into(), "deleted; revision 3\n".into()));
     let lines = "get a --prefix,get a --rev 2,del a b,put a 1 --lease 1,watch a,compact 2,lease list,lock a,elect a b,elect -l a";
     lines.split(',').for_each(|line| network.refuse(line, "OldStoreVersion"));
-    assert!(network.line("lease grant 5").stderr.contains("pbft change version --service 2"));
+    assert!(network.line("lease grant 5").stderr.contains("pbft change version --service 3"));
+}
+
+#[test]
+fn r26_an_operator_gets_no_events() {
+    let network = Network::start(None);
+    network.succeed("put secret value");
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let operator = pbft_client::Client::open(network.folder().join("net/operator")).unwrap();
+        let question = Query::Events(Cursor { revision: 2, index: 0 }).encode();
+        let mut answers = operator.query_service(question).await.unwrap();
+        for _ in 0..4 {
+            assert_eq!(answers.next().await.map(|(_, answer)| answer.len()), Some(0));
+        }
+        assert!(matches!(Store::new(operator).feed(2).next().await, Err(Error::Client(_))));
+    });
 }

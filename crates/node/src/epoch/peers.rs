@@ -20,7 +20,7 @@ const LEAVER_GRACE: Duration = Duration::from_secs(2);
 /// The settings with which the replica opens its ports. If the operators announced one address for replicas and clients, no client
 /// would ever dial a separate port, so the replica serves both on `listen`.
 pub fn listening_settings(home: &Home, roster: &Roster) -> Settings {
-    let mut settings = settings(home, roster.members());
+    let mut settings = settings(home, roster.chain.head());
     if let Some(Address::Announced { replicas, clients }) = roster.chain.head().addresses().get(roster.own.0 as usize)
         && replicas == clients
         && settings.listen_clients.take().is_some()
@@ -96,7 +96,7 @@ impl Peers {
 
     /// A connection keeps the frame limits that it started with, so larger ones need new connections.
     fn apply_limits(&self, old: &Roster) {
-        let (before, now) = (settings(&self.home, old.members()), settings(&self.home, self.roster.members()));
+        let (before, now) = (settings(&self.home, old.chain.head()), settings(&self.home, self.roster.chain.head()));
         self.endpoint.set_limits(&now);
         for (class, before, now) in [(Class::Replica, before.replicas, now.replicas), (Class::Client, before.clients, now.clients)]
         {

@@ -397,6 +397,7 @@ impl Ingress {
                     self.queries.report(connection, query);
                 }
                 Ok(ClientMessage::Links { query }) => self.queries.links(connection, query),
+                Ok(ClientMessage::Addresses { query }) => self.charge_answer(peer, self.queries.addresses(connection, query), now),
                 Ok(ClientMessage::Evidence { query }) => self.charge_answer(peer, self.queries.evidence(connection, query), now),
                 Ok(ClientMessage::PastEvidence { query }) => {
                     self.charge_answer(peer, self.queries.past_evidence(connection, query), now)

@@ -1,8 +1,11 @@
-//! Finds replicas whose clock skew approaches the limit on proposed timestamps (R3).
+//! Finds replicas whose clock skew approaches the limit on proposed timestamps, and an agreed time that is ahead (R3).
 
 use super::finding::Finding;
 use super::observation::Observation;
 use pbft_message::ReplicaReport;
+
+/// The lead of the agreed time over the clocks from which it is reported, in microseconds.
+const MAX_LEAD: u64 = 60_000_000;
 
 /// Warns at half of the limit, like the `PbftClocksDiffer` alert. All clocks were read within one round trip.
 pub fn find(observed: &Observation) -> Vec<Finding> {
@@ -10,7 +13,19 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
     clocks.sort_unstable();
     // With a quorum of reports, f faulty replicas cannot move the median outside the range of the correct clocks.
     let Some(median) = clocks.get(clocks.len() / 2).copied() else { return Vec::new() };
-    observed.reports.values().filter_map(|report| skewed(report, median)).collect()
+    observed.reports.values().filter_map(|report| skewed(report, median)).chain(time_ahead(observed, median)).collect()
+}
+
+/// The agreed time never goes back, so it shows that the clocks were ahead.
+fn time_ahead(observed: &Observation, median: u64) -> Option<Finding> {
+    let lead = observed.supported(&observed.agreed_times)?.checked_sub(median).filter(|lead| *lead > MAX_LEAD)?;
+    let message = format!(
+        "the agreed time is {} s ahead of the replicas' clocks, which have been set back; leases may expire that much too late",
+        lead / 1_000_000
+    );
+    let action = "Check the time source. Store version 3 (pbft change version --service 3) corrects new leases and those of up to 60 s \
+                  by itself; revoke any other whose holder is gone";
+    Some(Finding::warning("TimeAhead", None, message, action))
 }
 
 fn skewed(report: &ReplicaReport, median: u64) -> Option<Finding> {
@@ -42,6 +57,19 @@ mod tests {
     use super::super::fixture::{codes, healthy};
     use super::*;
     use pbft_message::ReplicaId;
+
+    #[test]
+    fn an_agreed_time_that_is_over_a_minute_ahead_is_reported_if_a_correct_replica_claims_it() {
+        let found = |leads: [u64; 3]| {
+            let clock = healthy().reports[&ReplicaId(0)].condition.clock;
+            let agreed_times =
+                (0..).map(ReplicaId).zip(leads.map(|seconds| clock.saturating_add(seconds.saturating_mul(1_000_000)))).collect();
+            find(&Observation { agreed_times, ..healthy() })
+        };
+        assert_eq!([found([60; 3]), found([3600, 0, 0])], [[], []]);
+        assert_eq!(codes(&found([3600, 3600, 0])), [("TimeAhead", None)]);
+        assert!(found([3600; 3])[0].message.contains("is 3600 s ahead"));
+    }
 
     #[test]
     fn skew_above_half_the_bound_is_reported_in_both_directions() {

@@ -30,6 +30,7 @@ pub fn healthy() -> Observation {
         links: BTreeMap::new(),
         quota: None,
         used_bytes: BTreeMap::new(),
+        agreed_times: BTreeMap::new(),
         problems: BTreeMap::new(),
         lies: BTreeSet::new(),
         seen_by: None,

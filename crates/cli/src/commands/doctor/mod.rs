@@ -80,7 +80,10 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
     let (reports, links) = tokio::join!(observer.reports(), observer.link_reports(link_timeout));
     // Collecting the reports has brought the epoch up to date.
     let quota = enforced_quota(&observer.members(), observer.chain().head().service_settings());
-    let used_bytes = if quota.is_some() { observer.used_bytes(link_timeout).await } else { BTreeMap::new() };
+    let (used_bytes, agreed_times) = match quota {
+        Some(_) => tokio::join!(observer.used_bytes(link_timeout), observer.agreed_times(link_timeout)),
+        None => (BTreeMap::new(), BTreeMap::new()),
+    };
     let reports = match reports {
         Ok(reports) => reports,
         Err(failure) => {
@@ -98,6 +101,7 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
         links,
         quota,
         used_bytes,
+        agreed_times,
     })
 }
 

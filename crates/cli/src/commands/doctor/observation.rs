@@ -20,6 +20,8 @@ pub struct Observation {
     pub quota: Option<u64>,
     /// The bytes that count towards it, according to each replica that answered.
     pub used_bytes: BTreeMap<ReplicaId, u64>,
+    /// The agreed time of the last batch, according to each replica that answered.
+    pub agreed_times: BTreeMap<ReplicaId, u64>,
     /// The reason for each failed connection from this client.
     pub problems: BTreeMap<ReplicaId, DialProblem>,
     /// The faults that verified evidence proves.
@@ -31,6 +33,14 @@ pub struct Observation {
 impl Observation {
     pub fn address(&self, replica: ReplicaId) -> &str {
         self.addresses.get(replica.0 as usize).map_or("", String::as_str)
+    }
+
+    /// The highest value that f + 1 replicas claim, so that a correct one does. A replica's home trusts its own replica.
+    pub fn supported(&self, claims: &BTreeMap<ReplicaId, u64>) -> Option<u64> {
+        let mut claims: Vec<u64> = claims.values().copied().collect();
+        claims.sort_unstable();
+        let untrusted = if self.seen_by.is_some() { 0 } else { self.genesis.max_faulty() };
+        claims.into_iter().rev().nth(untrusted)
     }
 
     /// The replicas that gave no report.

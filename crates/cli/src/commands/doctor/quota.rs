@@ -10,7 +10,7 @@ const WARNING_PERCENT: u64 = 80;
 const CRITICAL_PERCENT: u64 = 95;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
-    let Some((bytes, quota)) = supported_bytes(observed).zip(observed.quota) else { return Vec::new() };
+    let Some((bytes, quota)) = observed.supported(&observed.used_bytes).zip(observed.quota) else { return Vec::new() };
     let percent = bytes.saturating_mul(100).checked_div(quota).unwrap_or(0);
     let message = format!("the store uses {percent}% of its quota of {} ({bytes} bytes)", size::display(quota));
     match percent {
@@ -23,14 +23,6 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
             vec![Finding::critical("StoreFull", None, format!("{message}, and refuses writes that would exceed it"), action)]
         }
     }
-}
-
-/// The highest usage that f + 1 replicas reach, so that a correct one does. A replica's home trusts its own replica.
-fn supported_bytes(observed: &Observation) -> Option<u64> {
-    let mut claims: Vec<u64> = observed.used_bytes.values().copied().collect();
-    claims.sort_unstable();
-    let untrusted = if observed.seen_by.is_some() { 0 } else { observed.genesis.max_faulty() };
-    claims.into_iter().rev().nth(untrusted)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::files::{input_name, write_failure};
 use crate::output::{FormatOption, escape_path, print_text, print_warning};
 use crate::public_keys::PublicKeys;
-use crate::service_options::{STORE_VERSION, ServiceOptions};
+use crate::service_options::{NEWEST_STORE_VERSION, STORE_VERSION, ServiceOptions};
 use clap::ValueEnum;
 use pbft_crypto::PublicKey;
 use pbft_files::{Kind, Limit, parent_directory, parse_toml, read_text};
@@ -175,7 +175,7 @@ impl Finalise {
         if genesis.service.name == "kv" && genesis.service_settings().version < STORE_VERSION {
             print_warning(&format!(
                 "{path} is not marked as a draft, so it keeps its cluster id and service version 1, which has no history, leases or \
-                 quota. For a new cluster, finalise it with --service-version {STORE_VERSION}"
+                 quota. For a new cluster, finalise it with --service-version {NEWEST_STORE_VERSION}"
             ));
         }
         Ok(())

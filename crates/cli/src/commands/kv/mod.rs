@@ -142,10 +142,16 @@ impl RequestOptions {
         timestamp: Option<u64>,
     ) -> Result<(KvResult, Position), Failure> {
         let is_range = matches!(operation, Operation::Step(Step::Range { .. }));
-        let (result, position) = Self::send(cluster, receipts, operation.encode(), timestamp, is_range).await?;
-        match KvResult::decode(&result).map_err(|_| unexpected())? {
-            KvResult::Error(error) => Err(Failure::new(ExitCode::Refused, error_name(&error), error)),
-            result => Ok((result, position)),
+        let began = Instant::now();
+        loop {
+            let (result, position) = Self::send(cluster, receipts, operation.encode(), timestamp, is_range).await?;
+            match KvResult::decode(&result).map_err(|_| unexpected())? {
+                KvResult::Error(error) if error.is_busy() && timestamp.is_none() && began.elapsed() < cluster.timeout => {
+                    sleep(BUSY_PAUSE).await
+                }
+                KvResult::Error(error) => return Err(Failure::new(ExitCode::Refused, error_name(&error), error)),
+                result => return Ok((result, position)),
+            }
         }
     }
 
@@ -212,11 +218,12 @@ fn check_service(genesis: &Genesis) -> Result<(), Failure> {
 }
 
 /// The stable error code used in JSON output.
-const fn error_name(error: &KvError) -> &'static str {
+fn error_name(error: &KvError) -> &'static str {
     match error {
         KvError::Malformed => "Malformed",
         KvError::EmptyKey => "EmptyKey",
         KvError::DuplicateKey => "DuplicateKey",
+        KvError::TooLarge { .. } if error.is_busy() => "Busy",
         KvError::TooLarge { .. } => "TooLarge",
     }
 }

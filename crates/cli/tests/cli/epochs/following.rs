@@ -1,7 +1,7 @@
 //! Tests that replicas, clients and files follow the hand-offs from the genesis.
 
 use super::{AS_OPERATOR, assert_value, new_replica, rotate, wait_for_epoch};
-use crate::harness::{Network, eventually};
+use crate::harness::{Network, assert_error, eventually};
 use std::fs;
 use std::path::Path;
 
@@ -76,4 +76,16 @@ fn r22_a_liar_is_evicted_and_its_proof_stays_valid() {
     let id = Path::new(&file).file_stem().unwrap().to_str().unwrap();
     network.succeed(&format!("evidence export {id} exported --timeout 100ms"));
     assert_eq!(fs::read(network.folder().join("exported")).unwrap(), fs::read(&file).unwrap(), "a saved proof needs no replica");
+}
+
+#[test]
+fn r2_a_write_that_ran_before_its_limit_was_lowered_is_answered_from_the_reply_cache() {
+    let network = Network::start(None);
+    let value = vec![b'v'; 900_000];
+    let (_, first) = network.json_with_input(&["put", "large"], &value);
+    network.succeed(&format!("change parameters max_request_bytes=65536 {AS_OPERATOR}"));
+    wait_for_epoch(&network, 1, 4);
+    let (code, again) = network.json_with_input(&["put", "large", "--timestamp", &first["timestamp"].to_string()], &value);
+    assert_eq!((code, &again["revision"], &again["sequence"]), (0, &2.into(), &first["sequence"]), "{again}");
+    assert_error(network.json_with_input(&["put", "large"], &value), 4, "TooLarge");
 }

@@ -23,8 +23,10 @@ fn r22_a_gateway_warns_of_unsaved_hand_offs_and_can_keep_them_outside_its_home()
     wait_for_event(&gateway, "state_not_writable");
     network.succeed("change parameters max_clients=50 --home net/operator");
     wait_for_event(&gateway, "hand_offs_not_saved");
-    let locked = network.line("lock jobs --home net/client-1 -- true");
-    assert!(locked.code == 0 && locked.stderr.contains("warning: cannot save the hand-offs"), "{locked:?}");
+    for command in ["lock jobs --home net/client-1 -- true", "put a 1 --home net/client-1"] {
+        let outcome = network.line(command);
+        assert!(outcome.code == 0 && outcome.stderr.contains("warning: cannot save the hand-offs"), "{outcome:?}");
+    }
     assert_eq!(ClientHome::load(&home).unwrap().chain().epoch().0, 0);
 
     fs::remove_file(&state).unwrap();

@@ -62,12 +62,10 @@ impl Replica {
     /// Whether the log window, the pipeline, the executor's lag and the memory limit all allow another proposal (R19).
     fn has_capacity_to_propose(&self) -> bool {
         let in_flight = self.proposer.next_sequence.minus(1).above(self.ordering.frontier.max(self.log.low()));
-        // Count only dispatched batches: those held back by a state transfer are not the executor's lag.
-        let lag = self.ordering.dispatched.above(self.ordering.executed);
         self.may_propose_next()
             && in_flight < self.config.limits.pipeline
             && (in_flight < 2 || self.is_large_batch_waiting())
-            && lag < self.config.limits.execution_lag
+            && !self.is_execution_lagging()
             && !self.is_memory_full()
     }
 

@@ -95,6 +95,7 @@ impl Replica {
             && self.view_changes.outstanding.is_empty()
             && frontier < self.log.high()
             && frontier.above(self.ordering.executed) < self.config.limits.execution_lag.div_ceil(2)
+            && !self.may_primary_wait_for_execution()
             && !self.is_next_accepted()
             && !self.is_next_prepared_by_others()
     }

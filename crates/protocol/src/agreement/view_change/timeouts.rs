@@ -51,8 +51,7 @@ impl Replica {
     /// Whether execution lags and no proposal was accepted after `since`. A correct primary waits for execution, and a slow
     /// service is not its fault (R10).
     pub(crate) fn waits_for_execution(&self, since: Duration) -> bool {
-        let lag = self.ordering.dispatched.above(self.ordering.executed);
-        lag >= self.config.limits.execution_lag.div_ceil(2) && self.log.slots().all(|(_, slot)| slot.accepted_at <= since)
+        self.may_primary_wait_for_execution() && self.log.slots().all(|(_, slot)| slot.accepted_at <= since)
     }
 
     pub(crate) fn send_heartbeat(&mut self) {
