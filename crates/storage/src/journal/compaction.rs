@@ -64,8 +64,8 @@ impl<D: Disk> Journal<D> {
             end = end.saturating_add(frame.len() as u64);
             chain = next;
         }
-        self.enter_segment(header.clone(), end)?;
         self.chain = chain;
+        self.enter_segment(header.clone(), end)?;
         self.bytes_since_compaction = self.bytes_since_compaction.saturating_add(length);
         self.pending =
             Some(PendingCompaction { header: Header { compaction_frames, ..header }, bytes: self.bytes_since_compaction });

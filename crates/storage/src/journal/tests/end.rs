@@ -72,6 +72,14 @@ fn r15_zeros_from_any_frame_of_a_sealed_journal_on_are_refused() {
 }
 
 #[test]
+fn r15_zeros_over_an_unfinished_compaction_are_refused() {
+    let mut journal = committed(1);
+    journal.begin_compaction(&group(1)).unwrap();
+    journal.disk.damage(&segment::name(2), |bytes| bytes[SECTOR..].fill(0));
+    assert!(matches!(open(journal.into_disk()), Err(OpenError::Damaged { offset: 512, damage: Damage::Frame, .. })));
+}
+
+#[test]
 fn r15_a_damaged_or_foreign_end_file_is_refused() {
     let mut other = Journal::create(MemoryDisk::default(), &identity(2), &[1; 32], SEGMENT).unwrap().into_disk();
     let foreign = other.read_at(END_FILE, 0, u64::MAX).unwrap();
