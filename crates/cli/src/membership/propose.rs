@@ -136,6 +136,7 @@ impl ProposeOptions {
             Intent::Make(amendment) => current.propose(amendment),
             Intent::Done(change) => return Outcome::of_repeat(change, &chain),
         };
+        current.apply(&change).and_then(|next| next.check_hazards()).map_err(|error| refusal(&error))?;
         let proposal = Proposal::new(Subject::Change(change.clone()), &chain);
         let mut description = Description::of(&proposal.subject, &chain)?;
         if self.proposal.is_some() || current.threshold() > 1 || !current.is_operator(cluster.client.id()) {

@@ -217,6 +217,9 @@ impl<S: Service> Salvaged<S> {
         let head = self.chain.head();
         let clients = self.clients.iter().filter(|(_, role)| *role == ClientRole::Write).map(|(entry, _)| entry.clone()).collect();
         let mut successor = Genesis { replicas, clients, operators: self.operators.clone(), ..(**head.amended()).clone() };
+        // A change may have lowered the limit below the number of clients, which a genesis must not exceed.
+        let listed = successor.clients.len().saturating_add(successor.operators.len());
+        successor.parameters.max_clients = successor.parameters.max_clients.max(listed);
         if successor.service.name == "kv" {
             successor.set_service_settings(head.service_settings());
         }

@@ -183,6 +183,9 @@ fn was_written(result: &[u8]) -> Result<bool, Failure> {
 fn show(output: &Output) {
     let Output { loaded, already_there, .. } = output;
     print_text(&format!("{loaded} keys were loaded; {already_there} already existed and were left unchanged"));
+    print_text(
+        "Their revisions are new, and may repeat those of the old cluster. If fencing tokens matter, use pbft recover instead.",
+    );
     if output.leased > 0 {
         print_text(&format!("{} keys were left out, because they were attached to leases", output.leased));
     }

@@ -56,7 +56,8 @@ impl State {
         let Some(ClockCorrection { proposal, survey }) = self.correction_mut() else { return };
         match reading {
             ClockReading::Proposal { sequence, clock, .. } => {
-                if proposal.replace((sequence, clock)).is_some_and(|(_, last)| last > clock.saturating_add(MIN_STEP)) {
+                let previous = proposal.replace((sequence, clock));
+                if previous.is_some_and(|(_, last)| last > clock.saturating_add(MIN_STEP)) {
                     self.survey_if_ahead_of(clock);
                 }
             }

@@ -9,7 +9,7 @@ use pbft_random::Rng;
 use std::collections::BTreeSet;
 
 /// The digest that this test computes when it is run in release 89946c9.
-const RELEASED: &str = "TO BE COMPUTED";
+const RELEASED: &str = "eb03573268f811d3a0c780d4e74afc0805a6b6227efa343561116a0293c9684f";
 
 fn key(rng: &mut Rng) -> Vec<u8> {
     (0..rng.pick(&[1, 2, 2, 3, 3, 3])).map(|_| rng.pick(&[0, b'a', b'b', b'c', b'd', 254, 255])).collect()

@@ -83,7 +83,8 @@ fn r15_zeros_over_an_unfinished_compaction_are_refused() {
 fn r15_a_damaged_or_foreign_end_file_is_refused() {
     let mut other = Journal::create(MemoryDisk::default(), &identity(2), &[1; 32], SEGMENT).unwrap().into_disk();
     let foreign = other.read_at(END_FILE, 0, u64::MAX).unwrap();
-    let changes: [&dyn Fn(&mut Vec<u8>); 3] = [&|bytes| bytes[30] ^= 1, &Vec::clear, &|bytes| bytes.clone_from(&foreign)];
+    type Change<'a> = &'a dyn Fn(&mut Vec<u8>);
+    let changes: [Change<'_>; 3] = [&|bytes| bytes[30] ^= 1, &Vec::clear, &|bytes| bytes.clone_from(&foreign)];
     for change in changes {
         let mut disk = committed(1).into_disk();
         disk.damage(END_FILE, change);
