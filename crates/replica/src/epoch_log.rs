@@ -38,10 +38,12 @@ pub fn hand_off_records(chain: &Chain, epoch: Epoch) -> impl Iterator<Item = Rec
 
 /// Reads a journal's owner and its unverified hand-offs, without changing it. A damaged journal gives those that are left.
 pub fn read_hand_offs<D: Disk>(disk: D) -> Result<(Identity, Vec<HandOff>), OpenError> {
-    let mut hand_offs = Vec::new();
+    let mut hand_offs: Vec<HandOff> = Vec::new();
     let owner = Journal::read_remains(disk, |_, bytes| {
         hand_offs.extend(codec::decode(bytes).ok().as_ref().and_then(hand_off_in).cloned());
     })?;
+    // Obsolete segments are read too, and the oldest one left may start with a later hand-off than the compaction point after it.
+    hand_offs.sort_by_key(HandOff::epoch);
     Ok((owner, hand_offs))
 }
 

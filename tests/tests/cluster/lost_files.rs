@@ -106,8 +106,9 @@ async fn r22_lost_files_are_noticed_by_every_tool_and_only_sound_journals_count_
         lose(&stored.copy("old-3", "broken"));
         stored.assert_exit("pbft journal verify broken", code, words);
         stored.assert_exit("pbft snapshot save broken file", code, words);
-        // Any records that are left hold the evidence against replica 0.
-        stored.assert_exit("pbft audit broken --genesis net/genesis.toml", if code == NO { NO } else { IO }, words);
+        // Evidence decides the exit code. The broken journal may or may not have kept that against replica 0, but replica 1 has.
+        let (journals, audited) = if code == NO { ("broken net/replica-1", NO) } else { ("broken", IO) };
+        stored.assert_exit(&format!("pbft audit {journals} --genesis net/genesis.toml"), audited, words);
         stored.assert_exit("pbftd check --home broken", CONFIGURATION, words);
         stored.assert_exit("pbftd start --home broken", CONFIGURATION, words);
         let output = assert_not_counted(&stored, "broken", "damaged");

@@ -33,6 +33,7 @@ impl Intent {
     /// Decides what `member remove ID` means. If it may be a repeat, it never removes another replica.
     pub fn of_removal(replica: ReplicaId, chain: &Chain, removals: &Removals) -> Result<Self, Failure> {
         let amendment = Amendment::RemoveReplica { replica };
+        removals.check_id(&amendment, chain)?;
         let Some(earlier) = newest_change(chain, |change| change.amendment == amendment) else { return Ok(Self::Make(amendment)) };
         let Some(holder) = chain.head().amended().replica(replica).map(|entry| entry.signing_key) else {
             return Ok(Self::Done(earlier.clone()));
@@ -81,6 +82,14 @@ fn was_member(key: PublicKey, change: &Change, chain: &Chain) -> bool {
     then.flat_map(|configuration| &configuration.amended().replicas).any(|entry| chain.lineage(entry.signing_key).contains(&key))
 }
 
+/// The id whose keys an amendment takes out of the cluster.
+const fn leaver(amendment: &Amendment) -> Option<ReplicaId> {
+    match *amendment {
+        Amendment::RemoveReplica { replica } | Amendment::ReplaceReplica { replica, .. } => Some(replica),
+        _ => None,
+    }
+}
+
 /// How far a home's command got with a removal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
@@ -90,7 +99,7 @@ pub enum Stage {
     Reported,
 }
 
-/// A home's record of the removals that it has submitted: an empty file for each stage. Losing it only causes a refusal.
+/// A home's record of the removals and replacements that it has submitted: an empty file for each stage.
 pub struct Removals {
     folder: PathBuf,
 }
@@ -100,11 +109,28 @@ impl Removals {
         Self { folder: home.join("removals") }
     }
 
-    /// Records the stage of a change, if it is a removal.
+    /// Refuses an amendment that names its replica by id, if this home has sent the same one in vain and the replica that it meant has
+    /// since moved to another id.
+    pub fn check_id(&self, amendment: &Amendment, chain: &Chain) -> Result<(), Failure> {
+        let Some(replica) = leaver(amendment) else { return Ok(()) };
+        let was_sent_in = |earlier: &&Configuration| self.stage(earlier.propose(amendment.clone()).digest()) == Some(Stage::Sent);
+        let meant =
+            chain.head().history().filter(was_sent_in).filter_map(|earlier| Some(earlier.amended().replica(replica)?.signing_key));
+        let mut moved = meant.filter_map(|key| Some((key, chain.head().replica_with(key).filter(|now| *now != replica)?)));
+        let Some((key, now)) = moved.next() else { return Ok(()) };
+        let message = format!(
+            "an earlier command for replica {replica} did not take effect, and another change has since given that replica the id \
+             {now}. Name the replica that you mean by its key; the earlier one has {key}. Nothing was changed"
+        );
+        Err(Failure::new(ExitCode::Refused, "ReplicaMoved", message))
+    }
+
+    /// Records the stage of a change, if it removes or replaces a replica.
     pub fn record(&self, change: &Change, stage: Stage) {
-        let Amendment::RemoveReplica { replica } = change.amendment else { return };
+        let Some(replica) = leaver(&change.amendment) else { return };
         if let Err(error) = self.create(change.digest(), stage)
             && stage == Stage::Reported
+            && matches!(change.amendment, Amendment::RemoveReplica { .. })
         {
             let folder = self.folder.display();
             print_warning(&format!("cannot write to {folder} ({error}), so name the next replica {replica} to remove by its key"));

@@ -113,11 +113,11 @@ impl Observer {
     /// Brings the chain up to date. Fails without a quorum, because the others may then be in a later epoch.
     pub async fn confirm_epoch(&self) -> Result<(), Failure> {
         match &self.source {
-            Source::Client(client) => {
-                let known = client.chain().epoch();
+            Source::Client(_) => {
+                self.wait_for_quorum(self.timeout).await?;
                 self.refresh().await?;
-                // The connections to the replicas of a new epoch are still being made.
-                self.wait_for_quorum(if client.chain().epoch() > known { self.timeout } else { Duration::ZERO }).await
+                // The connections to the replicas of a new epoch may still be in the making.
+                self.wait_for_quorum(self.timeout).await
             }
             Source::Replica(replica) if replica.reports().await?.len() >= self.members().quorum() => Ok(()),
             Source::Replica(_) => Err(Failure::new(ExitCode::Unknown, "NoQuorum", "the replica hears from less than a quorum")),

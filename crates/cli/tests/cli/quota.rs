@@ -114,7 +114,7 @@ fn a_full_store_refuses_growth_until_keys_are_deleted_or_the_quota_is_raised() {
     network.succeed(&put("e"));
 
     network.succeed(&format!("change quota 8KiB {AS_OPERATOR}"));
-    assert_eq!(settings(&network.succeed("member list")), json!([2, 8192]));
+    assert_eq!(settings(&network.succeed("member list")), json!([3, 8192]));
     network.succeed(&put("f"));
 
     // A quota below the usage deletes nothing, and still allows writes that free space.

@@ -3,11 +3,11 @@
 use crate::exit::{ExitCode, recovery_exit_code};
 use crate::setup::home::{Home, HomeError, random_secret};
 use pbft_files::create_directory;
-use pbft_replica::{BackupError, RejoinError, RepairError, create_learner, import_restored_batches};
+use pbft_replica::{RejoinError, RepairError, create_learner, import_restored_batches};
 use pbft_storage::{
-    Disk, END_FILE, FileDisk, Identity, Journal, LockError, SEGMENT_SIZE, SnapshotError, SnapshotReader, Snapshots, is_segment,
-    is_snapshot,
+    Disk, END_FILE, FileDisk, Identity, LockError, SEGMENT_SIZE, SnapshotError, SnapshotReader, Snapshots, is_segment, is_snapshot,
 };
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -99,9 +99,15 @@ pub fn rejoin(home: &Home) -> Result<(), OperatorError> {
     fs::create_dir(&staging).map_err(io_error)?;
     let secret = random_secret().map_err(io_error)?;
     let created = create_learner(FileDisk::open(&staging)?, &home.identity(), &secret, SEGMENT_SIZE);
-    drop(created.map_err(|source| OperatorError::Rejoin { path: path.clone(), source })?);
+    let mut journal = created.map_err(|source| OperatorError::Rejoin { path: path.clone(), source })?;
+    // This end names only the first segment, so it suits any part of the journal that a crash leaves in place.
+    fs::copy(staging.join(END_FILE), path.join(END_FILE))
+        .and_then(|_| File::open(path.join(END_FILE))?.sync_all())
+        .map_err(io_error)?;
+    let imported = import_restored_batches(data.share(), &home.identity(), &mut journal);
+    drop(journal);
+    let imported = imported.map_err(|error| io_error(io::Error::other(error)))?;
     move_into_place(&staging, &path).map_err(io_error)?;
-    let imported = import_batches(&data, &home.identity()).map_err(|error| io_error(io::Error::other(error)))?;
     imported.map_or(Ok(()), |file| fs::remove_file(path.join(file))).map_err(io_error)
 }
 
@@ -114,21 +120,17 @@ fn adopt_snapshots(data: &FileDisk, identity: &Identity) -> Result<(), SnapshotE
     readers.filter(|reader| reader.identity() != identity).try_for_each(|reader| snapshots.adopt(reader))
 }
 
-/// Moves a new journal into `data`. It has one segment, which moves last, so a crash leaves all of the journal or none.
+/// Moves the segments into `data`, oldest first and each with an atomic rename: a journal without its learner record would allow
+/// voting. The end file that names them all follows last.
 fn move_into_place(staging: &Path, data: &Path) -> io::Result<()> {
     let files: Vec<_> = fs::read_dir(staging)?.collect::<Result<_, _>>()?;
     let segments = files.iter().map(fs::DirEntry::file_name).filter(|name| is_segment(&name.to_string_lossy()));
-    for file in [END_FILE.into()].into_iter().chain(segments) {
+    File::open(data)?.sync_all()?;
+    for file in segments.collect::<BTreeSet<_>>().into_iter().chain([END_FILE.into()]) {
         fs::rename(staging.join(&file), data.join(&file))?;
         File::open(data)?.sync_all()?;
     }
     fs::remove_dir_all(staging)
-}
-
-/// Appends any restored batches to the learner's journal, and returns the name of the file that held them.
-fn import_batches(data: &FileDisk, identity: &Identity) -> Result<Option<&'static str>, BackupError> {
-    let (mut journal, _) = Journal::open(data.share(), identity, |_, _| {})?;
-    import_restored_batches(data.share(), identity, &mut journal)
 }
 
 /// Marks a replica that halted on a diverged state for repair: its next start fetches a certified state (R9). Returns the alarm

@@ -44,6 +44,11 @@ fn fresh_session(n: u8) -> Session {
     Session::new(Authenticator::new(Arc::new(genesis)), secret(200))
 }
 
+fn allow_large_requests(session: &mut Session) {
+    Arc::make_mut(&mut session.genesis).parameters.max_request_bytes = 2 << 20;
+    session.authenticator = Authenticator::new(session.genesis.clone());
+}
+
 fn submit(session: &mut Session, now: Duration) -> Signed<Request> {
     session.submit(now, WALL, vec![Blob::from(&b"put"[..])]).unwrap();
     let mut sent = sent(session);
@@ -515,7 +520,7 @@ fn r19_busy_is_never_final_and_pauses_only_its_sender() {
 #[test]
 fn r19_busy_cannot_trigger_a_retry_before_a_large_request_has_arrived() {
     let mut session = session(4);
-    Arc::make_mut(&mut session.genesis).parameters.max_request_bytes = 2 << 20;
+    allow_large_requests(&mut session);
     session.submit(ms(0), WALL, vec![Blob::from(vec![0; 1 << 20])]).unwrap();
     let request = sent(&mut session).remove(0).1;
     assert_eq!(receive_refusal(&mut session, ms(0), 0, &request, RequestRefusal::Busy { retry_after_ms: 0 }), None);

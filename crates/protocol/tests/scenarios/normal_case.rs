@@ -123,6 +123,16 @@ fn r19_the_primary_proposes_no_further_than_its_own_execution_allows() {
 }
 
 #[test]
+fn r19_the_primary_waits_for_a_slow_batch_but_not_until_the_backups_replace_it() {
+    let mut cluster = Cluster::with(4, Parameters::default());
+    cluster.nodes[0].executor.stalled = true;
+    cluster.submit_spaced(10, 20, "");
+    assert_eq!(cluster.replica(1).executed(), SequenceNumber(2));
+    cluster.run(200);
+    assert_eq!((cluster.requests_executed(1), cluster.views()), (10, vec![0; 4]));
+}
+
+#[test]
 fn r19_a_client_over_its_in_flight_limit_gets_busy() {
     let mut cluster = Cluster::with_limits(4, Parameters::default(), Limits { pipeline: 2, ..Limits::default() });
     (1..4).for_each(|id| cluster.crash(id));

@@ -294,7 +294,8 @@ fn r09_a_restarted_primary_signs_a_checkpoint_that_it_reached_during_recovery() 
     let mut cluster = Cluster::new(4);
     cluster.crash(3);
     cluster.nodes[0].executor.stalled = true;
-    cluster.submit_batches(4);
+    cluster.submit_spaced(4, 5, "");
+    cluster.run(20);
     assert_eq!((cluster.requests_executed(0), cluster.requests_executed(1)), (0, 4));
     cluster.reboot(0);
     let stable = |cluster: &Cluster| [0, 1, 2].iter().all(|id| cluster.replica(*id).low_watermark() == SequenceNumber(4));

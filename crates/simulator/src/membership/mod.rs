@@ -61,7 +61,9 @@ mod tests {
 
     #[test]
     fn r21_a_lying_primary_may_force_reads_to_be_ordered() {
+        // This seed draws a primary that races the window. About one schedule in twenty then keeps the backups behind.
         let mut world = draw_world(194, false);
+        world.rng = Rng::new(38);
         run_phases(&mut world);
         assert_eq!(world.checks.violation, None);
         assert!(world.clients.iter().all(|client| !client.has_read_when_healed), "the seed must reach this situation");

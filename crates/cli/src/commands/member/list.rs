@@ -87,6 +87,8 @@ impl Export {
     pub fn run(self) -> ExitCode {
         let exported = self.options.run(async |observer| {
             let (current, chain) = (catch_up(&observer).await?, observer.chain());
+            // A chain that may be stale must not replace a longer one.
+            let chain = chain.extend_from_file(&self.file).ok().filter(|_| !current).unwrap_or(chain);
             chain.write_file(&self.file).map_err(|error| write_failure(&self.file, &error))?;
             Ok((Exported { ok: true, epoch: chain.epoch().0, current, file: self.file.clone() }, ExitCode::Yes))
         });
@@ -97,8 +99,10 @@ impl Export {
 
 /// Fetches the hand-offs that can be had. Returns whether a quorum was reached, and warns if not.
 async fn catch_up(observer: &Observer) -> Result<bool, Failure> {
-    observer.wait_for_connections().await;
     let Err(failure) = observer.confirm_epoch().await else { return Ok(true) };
+    if failure.exit == ExitCode::Refused {
+        return Err(failure);
+    }
     observer.read_local_chain()?;
     warn_of_stale_chain(&observer.chain(), &failure.message);
     Ok(false)

@@ -5,7 +5,7 @@ mod target;
 
 use crate::failure::Failure;
 use crate::membership::propose::ProposeOptions;
-use crate::membership::repeat::{Intent, Removals};
+use crate::membership::repeat::Removals;
 use crate::public_keys::PublicKeys;
 use pbft_files::address_mistake;
 use pbft_message::{Address, Amendment, Chain, Configuration, ReplicaEntry, ReplicaId};
@@ -140,15 +140,20 @@ impl MemberCommand {
             MemberSubcommand::Remove(Remove { replica, options }) => {
                 options.run_with_chain(|chain| replica.removal(chain, &Removals::in_home(&options.client.home)))
             }
-            MemberSubcommand::Replace(Replace { replica, with, place, options }) => options.run_with_chain(|chain| {
+            MemberSubcommand::Replace(Replace { replica: target, with, place, options }) => options.run_with_chain(|chain| {
                 let keys = read_entry(&with)?;
-                let replica = replica.id_for(&keys, chain)?;
+                let replica = target.id_for(&keys, chain)?;
                 let own = chain.head().replica_with(keys.signing_key).unwrap_or(replica);
                 let address = place.address(chain.head(), &options.client.addresses()?, Some(own))?;
-                Ok(Intent::of(Amendment::ReplaceReplica { replica, keys, address }, chain))
+                target.replacement(
+                    Amendment::ReplaceReplica { replica, keys, address },
+                    chain,
+                    &Removals::in_home(&options.client.home),
+                )
             }),
-            MemberSubcommand::Rotate(Rotate { replica, with, options }) => {
-                options.run_with_chain(|chain| Ok(Intent::of(rotation(chain, &replica, &with)?, chain)))
+            MemberSubcommand::Rotate(Rotate { replica: target, with, options }) => {
+                let removals = Removals::in_home(&options.client.home);
+                options.run_with_chain(|chain| target.replacement(rotation(chain, &target, &with)?, chain, &removals))
             }
         }
     }

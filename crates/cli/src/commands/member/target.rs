@@ -49,6 +49,14 @@ impl Target {
         }
     }
 
+    /// Decides what an amendment that replaces this replica means.
+    pub fn replacement(&self, amendment: Amendment, chain: &Chain, removals: &Removals) -> Result<Intent, Failure> {
+        if let Self::Id(_) = self {
+            removals.check_id(&amendment, chain)?;
+        }
+        Ok(Intent::of(amendment, chain))
+    }
+
     /// The id that `new_keys` are to take over. If they have already done so, it is the id at that time.
     pub fn id_for(&self, new_keys: &ReplicaEntry, chain: &Chain) -> Result<ReplicaId, Failure> {
         match self {

@@ -169,6 +169,9 @@ impl Recover {
         let succession = salvaged.successor(replicas);
         succession.successor.check().map_err(Failure::configuration)?;
         reset_settings(&succession.successor, chain.head()).iter().for_each(|warning| print_warning(warning));
+        for hazard in succession.successor.hazards() {
+            print_warning(&format!("{hazard}, with pbft change parameters once the successor runs"));
+        }
         make_folder(&self.output)?;
         let mut folder = FileDisk::open_unlocked(&self.output).map_err(Failure::io)?;
         write_initial_state(&mut folder, &succession.successor, &salvaged.service).map_err(Failure::io)?;

@@ -34,12 +34,18 @@ fn r22_a_repeated_removal_does_not_remove_the_next_replica() {
     }
     let keys = signing_keys(&network);
 
+    network.succeed("member remove 5 --proposal overtaken.toml");
+    let overtaken = network.succeed("proposal show overtaken.toml")["digest"].as_str().unwrap().to_owned();
+
     // The removal takes effect, but its user never learns that.
     let mut remove = command();
     remove.args("member remove 4 --home net/operator --timeout 60s".split(' ')).current_dir(network.folder());
     let full = File::options().write(true).open("/dev/full").unwrap();
     assert_eq!(remove.stdout(full).output().unwrap().status.code(), Some(6));
     assert_eq!(network.succeed(&format!("member remove 4 {AS_OPERATOR}"))["already_done"], true);
+    // A removal that this home sent at the same time lost the race, and its replica has moved down.
+    File::create(network.folder().join(format!("net/operator/removals/{overtaken}.sent"))).unwrap();
+    assert_refusal(&network, &format!("member remove 5 {AS_OPERATOR}"), "ReplicaMoved", keys[5].as_str().unwrap());
     // Any other home, such as a copy or one that is read-only, has no record of the attempt.
     fs::remove_dir_all(network.folder().join("net/operator/removals")).unwrap();
     assert_refusal(&network, &format!("member remove 4 {AS_OPERATOR}"), "AlreadyRemoved", keys[5].as_str().unwrap());
@@ -129,6 +135,9 @@ fn r22_local_hand_offs_are_shown_without_a_quorum() {
         assert_eq!((outcome.code, &outcome.json()["epoch"], &outcome.json()["current"]), (0, &1.into(), &false.into()), "{line}");
         assert!(outcome.stderr.contains("may be out of date"), "{outcome:?}");
     }
+    network.succeed("member export exported --home net/client-1 --timeout 100ms");
+    let [exported, known] = ["exported", "net/client-0/hand-offs"].map(|file| fs::read(network.folder().join(file)).unwrap());
+    assert_eq!(exported, known, "a home that knows fewer hand-offs does not shorten the file");
     assert_eq!(network.succeed("change quota 2GiB --proposal quota.toml --timeout 100ms")["epoch"], 2);
     assert_eq!(network.line(&format!("change quota 2GiB --timeout 100ms {AS_OPERATOR}")).code, 5);
     network.succeed("keygen --replica --output new --join net/replica-0");

@@ -83,8 +83,17 @@ impl Gateway {
     }
 
     pub fn stream(&self, route: &str) -> Stream {
+        self.stream_with(route, &[])
+    }
+
+    /// Opens a stream, and sends its first requests in the same write as the headers.
+    pub fn stream_with(&self, route: &str, requests: &[Value]) -> Stream {
         let mut socket = BufReader::new(self.connect());
-        socket.get_mut().write_all(format!("POST /v3/{route} HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n").as_bytes()).unwrap();
+        let chunks: String = requests.iter().map(chunk).collect();
+        socket
+            .get_mut()
+            .write_all(format!("POST /v3/{route} HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n{chunks}").as_bytes())
+            .unwrap();
         Stream(socket)
     }
 
@@ -98,6 +107,11 @@ impl Gateway {
     }
 }
 
+fn chunk(request: &Value) -> String {
+    let text = request.to_string();
+    format!("{:x}\r\n{text}\r\n", text.len())
+}
+
 impl Stream {
     /// Reads the response's headers, and returns its status.
     pub fn status(&mut self) -> u16 {
@@ -106,8 +120,7 @@ impl Stream {
     }
 
     pub fn send(&mut self, request: Value) {
-        let text = request.to_string();
-        self.0.get_mut().write_all(format!("{:x}\r\n{text}\r\n", text.len()).as_bytes()).unwrap();
+        self.0.get_mut().write_all(chunk(&request).as_bytes()).unwrap();
     }
 
     /// Reads one chunk, which must be one message.

@@ -60,9 +60,7 @@ fn an_outage_fails_json_streams_with_an_http_status_and_delays_grpc_watches() {
     assert_eq!(stream_error(&gateway, "lease/keepalive", &renew), "503 14 etcdserver: no leader");
     assert_eq!(stream_error(&gateway, "watch", &create), "503 14 etcdserver: no leader");
     assert_eq!(stream_error(&gateway, "watch", "[]"), "400 3 pbft: malformed JSON request: expected an object");
-    let mut chunked = gateway.stream("lease/keepalive");
-    chunked.send(renew);
-    assert_eq!(chunked.status(), 503);
+    assert_eq!(gateway.stream_with("lease/keepalive", &[renew]).status(), 503);
 
     (0..4).for_each(|replica| network.restart(replica));
     assert!(connection.messages(watch, 1)[0].ends_with(CREATED));

@@ -10,10 +10,12 @@ use std::time::Duration;
 const MAX_AGE_DIVISOR: u32 = 20;
 
 impl Replica {
-    /// Whether the primary must wait for its executor. It may always propose while only one batch executes.
+    /// Whether the primary must wait for its executor. It may always propose while only one batch executes. The age holds it back for
+    /// only half a timeout, because the pause may be its own, and backups that have nothing to execute would then replace it.
     pub(crate) fn is_execution_lagging(&self) -> bool {
         let (batches, age) = self.execution_lag();
-        batches >= self.config.limits.execution_lag || (batches > 1 && age >= self.max_execution_age())
+        let half_timeout = self.config.timing.base_timeout.checked_div(2).unwrap_or_default();
+        batches >= self.config.limits.execution_lag || (batches > 1 && (self.max_execution_age()..half_timeout).contains(&age))
     }
 
     /// Whether a correct primary may be waiting for its executor. A backup assumes so from half of the primary's limits on, because

@@ -1,16 +1,15 @@
 //! Retransmission of large requests on a wide-area link (R24).
 
-use super::{WALL, ms, receivers, session};
+use super::{WALL, allow_large_requests, ms, receivers, session};
 use crate::Bandwidth;
 use crate::session::Session;
 use pbft_message::{Blob, ReplicaId};
-use std::sync::Arc;
 
 /// A session on a wide-area link that sent the primary a request of one MiB, which takes 8 s, at time 0.
 fn with_large_request() -> Session {
     let mut session = session(4);
     session.set_min_bandwidth(Bandwidth::WAN);
-    Arc::make_mut(&mut session.genesis).parameters.max_request_bytes = 2 << 20;
+    allow_large_requests(&mut session);
     session.submit(ms(0), WALL, vec![Blob::from(vec![0; 1 << 20])]).unwrap();
     assert_eq!(receivers(&mut session), [0]);
     session

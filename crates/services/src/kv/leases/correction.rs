@@ -36,18 +36,15 @@ struct Survey {
     latest_sent: u64,
     /// The epoch whose replicas gave the readings.
     epoch: Epoch,
-    /// The last reading of each replica.
+    /// The last reading of each replica, lowest first.
     readings: Vec<(ClientId, u64)>,
 }
 
 impl Survey {
-    /// Adds a reading. With 2f + 1 of them, returns their median, which lies between the readings of two correct replicas.
-    fn add(&mut self, replica: ClientId, clock: u64, epoch: Epoch, max_faulty: usize) -> Option<u64> {
+    fn add(&mut self, replica: ClientId, clock: u64, epoch: Epoch) {
         let is_same_epoch = std::mem::replace(&mut self.epoch, epoch) == epoch;
         self.readings.retain(|(other, _)| is_same_epoch && *other != replica);
         self.readings.insert(self.readings.partition_point(|(_, other)| *other < clock), (replica, clock));
-        let (_, median) = self.readings.get(max_faulty).filter(|_| self.readings.len() > max_faulty.saturating_mul(2))?;
-        Some(*median)
     }
 }
 
@@ -56,6 +53,8 @@ impl State {
         let Some(ClockCorrection { proposal, survey }) = self.correction_mut() else { return };
         match reading {
             ClockReading::Proposal { sequence, clock, .. } => {
+                // A successor cluster counts its batches from the start again, and would never reach an inherited survey's.
+                survey.take_if(|survey| survey.since > sequence);
                 let previous = proposal.replace((sequence, clock));
                 if previous.is_some_and(|(_, last)| last > clock.saturating_add(MIN_STEP)) {
                     self.survey_if_ahead_of(clock);
@@ -63,13 +62,29 @@ impl State {
             }
             ClockReading::Report { replica, clock, executed, epoch, max_faulty } => {
                 let Some(open) = survey.as_mut().filter(|survey| executed >= survey.since) else { return };
-                let Some(median) = open.add(replica, clock, epoch, max_faulty) else { return };
-                let latest_renewal = median.max(open.latest_sent);
-                *survey = None;
-                self.restart_leases_at(latest_renewal);
+                open.add(replica, clock, epoch);
+                let clocks = || open.readings.iter().map(|(_, clock)| *clock);
+                let (low, high) = (clocks().nth(max_faulty.saturating_mul(2)), clocks().nth_back(max_faulty));
+                let latest_sent = open.latest_sent;
+                self.conclude_survey(low, high, latest_sent);
             }
             _ => {}
         }
+    }
+
+    /// Ends the survey once its readings decide it. `low` is the (2f+1)-th lowest and `high` the (f+1)-th highest, if there are that
+    /// many. A correction takes f + 1 correct replicas, so that liars cannot bring one about with the help of one slow clock.
+    fn conclude_survey(&mut self, low: Option<u64>, high: Option<u64>, latest_sent: u64) {
+        if let Some(low) = low.filter(|low| self.has_lease_far_ahead_of(*low)) {
+            self.restart_leases_at(low.max(latest_sent));
+        } else if high.is_none_or(|high| self.has_lease_far_ahead_of(high)) {
+            return;
+        }
+        self.correction_mut().into_iter().for_each(|correction| correction.survey = None);
+    }
+
+    fn has_lease_far_ahead_of(&self, clock: u64) -> bool {
+        self.leases.short_started_after(clock.saturating_add(MIN_STEP)).is_some()
     }
 
     pub(super) fn is_surveying(&self) -> bool {
@@ -78,7 +93,7 @@ impl State {
 
     /// Starts a survey if a lease's deadline was counted from a time far ahead of `clock`.
     pub(super) fn survey_if_ahead_of(&mut self, clock: u64) {
-        if self.leases.short_started_after(clock.saturating_add(MIN_STEP)).is_some()
+        if self.has_lease_far_ahead_of(clock)
             && let Some(ClockCorrection { proposal: Some((since, _)), survey: survey @ None }) = self.correction_mut()
         {
             *survey = Some(Survey { since: *since, ..Survey::default() });
@@ -96,7 +111,8 @@ impl State {
     fn restart_leases_at(&mut self, start: u64) {
         for _ in 0..MAX_CORRECTED {
             let Some((id, lease)) = self.leases.short_started_after(start.saturating_add(MIN_STEP)) else { return };
-            self.leases.put(id, Lease { deadline: start.saturating_add(lease.ttl.saturating_mul(SECOND)), ..lease });
+            let deadline = start.saturating_add(lease.ttl.saturating_mul(SECOND));
+            self.leases.put(id, Lease { deadline, had_grace: false, ..lease });
         }
     }
 

@@ -148,15 +148,17 @@ impl State {
         let (now, mut expired) = (clock.max(time), 0_usize);
         while let Some((id, lease)) = self.leases.earliest().filter(|(_, lease)| lease.deadline <= clock) {
             let size = self.leases.size(id);
+            let ends = lease.had_grace || now <= lease.deadline.saturating_add(OVERDUE);
+            let deleted = if ends { size } else { LeaseSize::default() };
             let is_admitted = match &mut self.version_3 {
-                Some(version_3) => version_3.debts.admit_expiry(price(size.ending())),
+                Some(version_3) => version_3.debts.admit_expiry(price(deleted.ending())),
                 None => expired < MAX_EXPIRED_PER_REPORT,
             };
             if !is_admitted {
                 return;
             }
             expired = expired.saturating_add(size.keys).saturating_add(1);
-            if lease.had_grace || now <= lease.deadline.saturating_add(OVERDUE) {
+            if ends {
                 self.end_lease(id);
             } else {
                 // The holder may have been unable to renew.

@@ -69,11 +69,12 @@ fn r25_a_lease_that_is_granted_after_the_correction_ignores_the_agreed_time_from
 }
 
 #[test]
-fn r25_a_deadline_from_a_wrong_clock_is_counted_again_from_the_median_of_fresh_reports() {
+fn r25_a_deadline_from_a_wrong_clock_is_counted_again_from_fresh_reports() {
     for liar in [0, u64::MAX / SECOND] {
         let mut fixture = after_the_correction(10).restored();
         assert_eq!(fixture.deadline(), Some(0), "the store asks for reports");
         fixture.reports([NOW + 1, liar, NOW + 1]);
+        fixture.report(3, NOW + 1, fixture.context.sequence, 0);
         assert_eq!(fixture.deadline(), Some(NOW + 11));
     }
 }
@@ -97,6 +98,25 @@ fn r25_old_reports_that_a_primary_held_back_shorten_no_lease() {
     assert_eq!(fixture.deadline(), Some(0));
     fixture.reports([NOW + 1, NOW - HOUR, NOW + 1]);
     assert_eq!(fixture.deadline(), Some(NOW + 10));
+}
+
+#[test]
+fn r25_a_liar_and_one_slow_clock_shorten_no_lease() {
+    let mut fixture = Fixture::new();
+    fixture.grant_at(NOW, 60);
+    fixture.propose(NOW - 600);
+    fixture.reports([NOW - 600, NOW - 600, NOW]);
+    assert_eq!(fixture.deadline(), Some(0));
+    fixture.report(3, NOW, fixture.context.sequence, 0);
+    assert_eq!(fixture.deadline(), Some(NOW + 60));
+}
+
+#[test]
+fn r25_a_successor_does_not_wait_for_the_survey_of_its_predecessor() {
+    let mut fixture = after_the_correction(10).restored();
+    fixture.context.sequence = SequenceNumber::GENESIS;
+    fixture.propose(NOW);
+    assert_eq!(fixture.deadline(), Some(NOW + HOUR + 10));
 }
 
 #[test]
@@ -124,10 +144,12 @@ fn r25_clocks_that_fall_behind_and_return_end_no_lease_early() {
     for (ttl, expected) in [(60, NOW + 2 + 60), (61, NOW + 61), (2 * HOUR, NOW + 2 * HOUR)] {
         let mut fixture = Fixture::new();
         fixture.grant_at(NOW, ttl);
-        fixture.propose(NOW - HOUR);
-        fixture.reports([NOW - HOUR; 3]);
-        fixture.propose(NOW + 2);
-        fixture.store.advance_clock((NOW + 2) * SECOND, fixture.context.time);
+        for returned in [NOW + 1, NOW + 2] {
+            fixture.propose(NOW - HOUR);
+            fixture.reports([NOW - HOUR; 3]);
+            fixture.propose(returned);
+            fixture.store.advance_clock(returned * SECOND, fixture.context.time);
+        }
         assert_eq!(fixture.deadline(), Some(expected), "{ttl}");
     }
 }

@@ -28,6 +28,8 @@ fn command() -> impl Strategy<Value = Command> {
 }
 
 fn entries(fixture: &mut Fixture, revision: u64) -> BTreeMap<Blob, Entry> {
+    // Time repays the work of these large reads.
+    fixture.context.time += 100_000;
     let range = fixture.range(Range { revision, ..Range::new(KeyRange::prefix("")) });
     assert_eq!(range.count, range.entries.len() as u64);
     range.entries.into_iter().map(|entry| (entry.key.clone(), entry)).collect()
@@ -47,7 +49,10 @@ proptest! {
                 copy = fixture.restored();
             }
             prop_assert_eq!(fixture.run(command.clone()), copy.run(command));
-            states.insert(fixture.store.revision(), entries(&mut fixture, 0));
+            // A read is charged, so the copy must run it too.
+            let state = entries(&mut fixture, 0);
+            prop_assert!(state == entries(&mut copy, 0));
+            states.insert(fixture.store.revision(), state);
             let snapshot = fixture.store.snapshot();
             fixture.store.changed_chunks().into_iter().for_each(|index| tracked[index as usize] = snapshot.chunk(index));
         }
