@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 /// The number of times that a command without effect is sent, and the pause in between.
 const ATTEMPTS: u32 = 8;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// The time for which a command is repeated while the store is busy. It covers a dozen of the costliest commands.
+/// The time for which a command is repeated while the store is busy. It covers several of the costliest commands.
 const MAX_BUSY_TIME: Duration = Duration::from_secs(5);
 
 /// A client of the key-value store. Clones share the connections.

@@ -22,8 +22,10 @@ use pbft_message::{ClientRole, MembershipOperation};
 use pbft_tests::{Keys, Network, Plan};
 use search::search;
 use std::time::Duration;
+use tokio::time::sleep;
 
 const NEWEST_STORE_VERSION: u32 = 3;
+const SNAPSHOT_TIME: Duration = Duration::from_secs(3);
 
 /// A cluster that holds one kind of data, and its clients.
 struct Stage {
@@ -41,6 +43,9 @@ impl Stage {
         Client::open(network.operator_home()).unwrap().request(vec![add.encode()]).await.unwrap();
         let (writer, bystander) = (network.client(0), network.client(1));
         data.fill(&writer).await;
+        // The checkpoint and the snapshot of the new data would count against the first command.
+        network.wait_for_agreement(&bystander, &network.ids()).await;
+        sleep(SNAPSHOT_TIME).await;
         Self { reader: network.client_with(keys), network, writer, bystander }
     }
 

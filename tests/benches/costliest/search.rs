@@ -10,9 +10,9 @@ use tokio::time::sleep;
 /// The factor by which the size grows until the store refuses the command.
 const GROWTH: u64 = 8;
 /// The number of times that the gap between the largest accepted and the smallest refused size is then halved.
-const BISECTIONS: u32 = 5;
+const BISECTIONS: u32 = 4;
 /// A trial is followed by this many times its duration of rest, so that the next one finds the client without debt.
-const REST_FACTOR: u32 = 3;
+const REST_FACTOR: u32 = 5;
 
 /// The costliest size that was tried, and the time of its request. A refused request counts too.
 pub async fn search(client: &Client, data: Data, kind: &Kind) -> (u64, Duration) {

@@ -115,9 +115,9 @@ fn r07_a_slow_service_does_not_stall_voting() {
 
 #[test]
 fn r19_the_primary_proposes_no_further_than_its_own_execution_allows() {
-    let mut cluster = Cluster::with(4, Parameters::default());
+    let mut cluster = Cluster::with_limits(4, Parameters::default(), Limits { execution_lag: 8, ..Limits::default() });
     cluster.nodes[0].executor.stalled = true;
-    cluster.submit_spaced(200, 5, "");
+    cluster.submit_spaced(200, 10, "");
     let lag = cluster.config.limits.execution_lag;
     assert_eq!(cluster.replica(1).executed(), SequenceNumber(lag));
 }

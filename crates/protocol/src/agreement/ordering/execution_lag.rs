@@ -10,12 +10,18 @@ use std::time::Duration;
 const MAX_AGE_DIVISOR: u32 = 20;
 
 impl Replica {
-    /// Whether the primary must wait for its executor. It may always propose while only one batch executes. The age holds it back for
-    /// only half a timeout, because the pause may be its own, and backups that have nothing to execute would then replace it.
+    /// Whether the primary must wait for its executor. It may always propose while only one batch executes.
     pub(crate) fn is_execution_lagging(&self) -> bool {
         let (batches, age) = self.execution_lag();
-        let half_timeout = self.config.timing.base_timeout.checked_div(2).unwrap_or_default();
-        batches >= self.config.limits.execution_lag || (batches > 1 && (self.max_execution_age()..half_timeout).contains(&age))
+        batches >= self.config.limits.execution_lag || (batches > 1 && age >= self.max_execution_age() && !self.is_proposal_due())
+    }
+
+    /// Whether the last proposal is half a timeout old. The pause may be the primary's alone, and backups that have nothing to execute
+    /// would soon replace it.
+    fn is_proposal_due(&self) -> bool {
+        let pause = self.config.timing.base_timeout.checked_div(2).unwrap_or_default();
+        let last = self.log.slot(self.proposer.next_sequence.minus(1));
+        last.is_none_or(|last| self.now.monotonic >= last.accepted_at.saturating_add(pause))
     }
 
     /// Whether a correct primary may be waiting for its executor. A backup assumes so from half of the primary's limits on, because

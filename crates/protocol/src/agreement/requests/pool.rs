@@ -12,7 +12,7 @@ pub(super) const RETRY_AFTER_MS: u64 = 100;
 
 /// A batch that has this many operations gives no client another turn. Otherwise one client could fill it with a hundred thousand
 /// tiny operations, and everyone would wait for their execution (R19).
-pub(crate) const FULL_BATCH_OPERATIONS: usize = 4096;
+pub(crate) const FULL_BATCH_OPERATIONS: usize = 2048;
 
 /// Number of clients examined to find the longest-waiting request.
 const MEASURED_CLIENTS: usize = 32;

@@ -19,7 +19,7 @@ fn with_large_value() -> Fixture {
     fixture
 }
 
-/// A command that costs a little over 65,536 units for each sort.
+/// A command that costs a little over 65,600 units for each sort.
 fn sorts(count: usize) -> Command {
     let sort = Some(Sort { field: SortField::Value, descending: false });
     transaction(vec![Action::Range(Range { sort, keys_only: true, ..Range::new(KeyRange::prefix("l")) }); count])
@@ -42,9 +42,9 @@ fn r19_a_debt_outlasts_its_batch_and_a_restore_and_time_repays_it() {
     let mut fixture = fixture.restored();
     assert_eq!(fixture.run(sorts(1)), Err(StoreError::Busy));
     assert!(fixture.run(Put::new("small", "a cheap command still runs")).is_ok());
-    fixture.context.time += 190_000;
+    fixture.context.time += 570_000;
     assert_eq!(fixture.run(sorts(1)), Err(StoreError::Busy));
-    fixture.context.time += 10_000;
+    fixture.context.time += 30_000;
     assert!(fixture.run(sorts(150)).is_ok(), "the refused attempts cost nothing, and the whole limit is available");
 }
 
@@ -111,7 +111,7 @@ fn r19_a_lease_takes_no_more_keys_than_one_command_may_delete() {
     let mut fixture = Fixture::new();
     fixture.run(Command::Grant { id: 1, ttl: 100_000, sent: 0 }).unwrap();
     let mut attach = |number| {
-        fixture.context.time += 1000;
+        fixture.context.time += 2000;
         fixture.run(Put { lease: Some(1), ..Put::new(long_key(number), "") })
     };
     assert_eq!((0..10_000).position(|number| is_too_much_work(&attach(number))), Some(9113));

@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 /// The most work of one command.
 pub(in crate::kv) const MAX_WORK: u64 = 10_000_000;
 /// The work of a cheap command, which is never refused and leaves no debt. It is enough for one on a few ordinary keys.
-pub(in crate::kv) const ALLOWANCE: u64 = 512;
+pub(in crate::kv) const ALLOWANCE: u64 = 1024;
 /// The debt up to which a client may run costly commands.
 const MAX_DEBT: u64 = 2_000_000;
 /// The same for all clients together. One client alone cannot exceed it.
 const MAX_TOTAL_DEBT: u64 = 2 * MAX_DEBT + MAX_WORK;
 /// The debt that a client repays per microsecond. The total is repaid twice as fast.
-const REPAID_PER_MICROSECOND: u64 = 30;
+const REPAID_PER_MICROSECOND: u64 = 10;
 /// The least that each batch repays, so that a primary that holds its clock still cannot keep a client in debt.
 const REPAID_PER_BATCH: u64 = 20_000;
 

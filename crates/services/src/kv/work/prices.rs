@@ -1,6 +1,6 @@
 //! The kinds of work, and their prices from store version 3 on.
 //!
-//! A unit is about 10 ns of the executor's time for the costliest data, which the `costliest` benchmark checks. Bytes
+//! The prices follow the executor's time for the costliest data, which the `costliest` benchmark measures. Bytes
 //! that a command carries itself are not priced, because the limits on requests and batches already bound them.
 
 use super::MAX_WORK;
@@ -45,16 +45,16 @@ pub(in crate::kv) enum Task {
 pub(in crate::kv) fn price(task: Task) -> u64 {
     let units = |fixed: u64, bytes: usize, bytes_per_unit: u64| fixed.saturating_add((bytes as u64).div_euclid(bytes_per_unit));
     match task {
-        Task::Step => 1,
+        Task::Step => 4,
         Task::Resolve => 16,
         Task::Read => 8,
-        Task::Find(bytes) => units(32, bytes, 8),
+        Task::Find(bytes) => units(96, bytes, 8),
         Task::CompareKeys(bytes) => units(4, bytes, 128),
         Task::Compare(bytes) => units(1, bytes, 128),
         Task::Sort(bytes) => units(24, bytes, 16),
         Task::Return(bytes) | Task::ReturnList(bytes) => units(0, bytes, 8),
         Task::Rewrite(bytes) => units(0, bytes, 4),
-        Task::Put(bytes) => units(192, bytes, 2),
+        Task::Put(bytes) => units(640, bytes, 4),
         Task::Delete(bytes) => units(64, bytes, 8),
         Task::EndLease { keys, key_bytes } => units((keys as u64).saturating_add(1).saturating_mul(96), key_bytes, 4).min(MAX_WORK),
         Task::List(count) => (count as u64).saturating_mul(8),

@@ -311,5 +311,5 @@ fn r19_a_batch_with_many_operations_gives_every_client_one_turn_and_no_second() 
     }
     let mut next =
         || fixture.requests.next_batch(ms(0), 100, 1 << 20).iter().map(|request| request.timestamp.0).collect::<Vec<_>>();
-    assert_eq!([next(), next(), next()], [vec![1, 1, 1, 2], vec![2, 2, 3, 3], vec![3]]);
+    assert_eq!([next(), next(), next()], [vec![1, 1, 1], vec![2, 2, 2], vec![3, 3, 3]]);
 }
