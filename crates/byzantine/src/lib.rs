@@ -11,6 +11,7 @@
 mod intermittent;
 mod lie;
 mod primary;
+mod self_harm;
 mod splicer;
 mod strategy;
 mod support;

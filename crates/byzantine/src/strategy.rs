@@ -1,9 +1,9 @@
 //! The list of strategies, with their command-line names, summaries and constructors.
 
+use crate::self_harm::without_self_harm;
 use crate::support::Context;
 use crate::{primary, splicer, sync, traffic, view_change, votes};
-use pbft_message::{Message, ReplicaId};
-use pbft_protocol::{Outbound, Outgoing, Traffic};
+use pbft_protocol::Outbound;
 use std::str::FromStr;
 
 /// Defines [`Strategy`] from rows of variant, command-line name and summary.
@@ -150,43 +150,8 @@ impl Strategy {
             // Its evidence against itself is invalid, and must be sent.
             Self::Splicer => return splicer::outbound(context),
         };
-        without_self_harm(context.signer.replica(), lie)
+        without_self_harm(context, lie)
     }
-}
-
-/// Filters out messages with which a strategy would defeat itself:
-///
-/// - evidence against this replica, which the honest replica behind the hook would send;
-/// - votes in answer to a message, before the wrapped replica has signed any. A recovering replica would be shown votes that its
-///   journal lacks, and halt (R16).
-fn without_self_harm(own: ReplicaId, mut lie: Outbound) -> Outbound {
-    let accuses_self = move |outgoing: &Outgoing| match outgoing {
-        Outgoing::Replica(_, Message::Evidence(evidence)) => evidence.accused().0 == own,
-        _ => false,
-    };
-    let mut has_signed = false;
-    Box::new(move |now, traffic| {
-        let is_answer = matches!(traffic, Traffic::Received { .. });
-        has_signed |= matches!(&traffic, Traffic::Leaving { message, .. } if is_vote(message));
-        let mut leaving = lie(now, traffic);
-        let is_early =
-            |outgoing: &Outgoing| is_answer && !has_signed && matches!(outgoing, Outgoing::Replica(_, message) if is_vote(message));
-        leaving.retain(|outgoing| !accuses_self(outgoing) && !is_early(outgoing));
-        leaving
-    })
-}
-
-/// Whether only a voting replica signs this message.
-const fn is_vote(message: &Message) -> bool {
-    matches!(
-        message,
-        Message::PrePrepare { .. }
-            | Message::Prepare { .. }
-            | Message::Commit(_)
-            | Message::Checkpoint(_)
-            | Message::ViewChange(_)
-            | Message::NewView(_)
-    )
 }
 
 impl FromStr for Strategy {

@@ -6,6 +6,7 @@ mod answers;
 mod naming;
 mod notices;
 mod proposals;
+mod restarts;
 mod splices;
 mod traffic;
 mod view_changes;
