@@ -62,11 +62,14 @@ mod tests {
     #[test]
     fn r21_a_lying_primary_may_force_reads_to_be_ordered() {
         // This seed draws a primary that races the window. About one schedule in twenty then keeps the backups behind.
-        let mut world = draw_world(194, false);
-        world.rng = Rng::new(38);
-        run_phases(&mut world);
-        assert_eq!(world.checks.violation, None);
-        assert!(world.clients.iter().all(|client| !client.has_read_when_healed), "the seed must reach this situation");
+        let forces_ordering = |schedule| {
+            let mut world = draw_world(194, false);
+            world.rng = Rng::new(schedule);
+            run_phases(&mut world);
+            assert_eq!(world.checks.violation, None, "schedule {schedule}");
+            world.clients.iter().all(|client| !client.has_read_when_healed)
+        };
+        assert!((0..200).any(forces_ordering), "a schedule must reach this situation");
     }
 
     #[test]

@@ -37,11 +37,14 @@ pub struct Oracle {
     /// The commands in flight. A gateway never has two equal ones, so their bytes identify them.
     invocations: BTreeMap<(ClientId, Vec<u8>), Invocation>,
     leases: BTreeMap<LeaseId, LeaseTimes>,
+    /// The time that the current batch's primary proposed, if the store counts leases from it instead of the agreed time (R25).
+    proposed_time: Option<u64>,
 }
 
 impl Oracle {
     pub fn new() -> Self {
-        Self { model: Model::new(), executed: SequenceNumber::GENESIS, invocations: BTreeMap::new(), leases: BTreeMap::new() }
+        let (invocations, leases) = (BTreeMap::new(), BTreeMap::new());
+        Self { model: Model::new(), executed: SequenceNumber::GENESIS, invocations, leases, proposed_time: None }
     }
 
     pub fn has_leases(&self) -> bool {
@@ -64,6 +67,10 @@ impl Oracle {
     pub fn follow(&mut self, now: Duration, skew: Duration, step: Step, coverage: &mut Coverage) -> Result<(), Breach> {
         match step {
             Step::Command { context, operation, result } => self.execute(now, skew, &context, operation, result, coverage),
+            Step::ProposedTime(time) => {
+                self.proposed_time = Some(time);
+                Ok(())
+            }
             Step::Expiry(id) => {
                 coverage.expiries += 1;
                 let is_known = self.model.apply(&Command::Revoke { id }).is_ok();
@@ -94,7 +101,7 @@ impl Oracle {
         let Some(invocation) = invocation else { return Err(Breach(Property::History, format!("{command:?} ran twice"))) };
         invocation.result = Some(result);
         if let (Command::Grant { sent, .. } | Command::Renew { sent, .. }, Err(StoreError::ClockAhead)) = (&command, &found) {
-            let lead = Duration::from_micros(sent.saturating_sub(context.time));
+            let lead = Duration::from_micros(sent.saturating_sub(self.proposed_time.unwrap_or(context.time)));
             return Property::Results.expect(lead.as_secs() >= 30, || format!("a stamp only {lead:?} ahead was refused"));
         }
         if let Ok(Response { body: ResponseBody::Lease(lease), .. }) = &mut found {
@@ -126,5 +133,26 @@ impl Oracle {
             let age = now - healed_at.max(*last_executed);
             Property::LeaseLiveness.expect(age <= bound, || format!("lease {id} of {ttl:?} is alive after {age:?} without renewal"))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pbft_crypto::SecretKey;
+    use pbft_message::codec;
+
+    #[test]
+    fn r25_a_refusal_as_ahead_is_judged_by_the_proposed_time() {
+        let (client, command) = (ClientId(SecretKey::from_seed(&[1; 32]).public()), Command::Renew { id: 1, sent: WALL_AT_START });
+        let is_allowed = |proposed_time| {
+            let mut oracle = Oracle::new();
+            oracle.sent(Duration::ZERO, client, &command);
+            let context = Context { client, time: WALL_AT_START, sequence: SequenceNumber(1), max_result_bytes: 1000 };
+            let result = codec::encode(&Err::<Response, _>(StoreError::ClockAhead));
+            let steps = [Step::ProposedTime(proposed_time), Step::Command { context, operation: command.encode(), result }];
+            steps.into_iter().all(|step| oracle.follow(Duration::ZERO, Duration::ZERO, step, &mut Coverage::default()).is_ok())
+        };
+        assert_eq!([0, WALL_AT_START].map(is_allowed), [true, false]);
     }
 }

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 /// One change of, or question to, the store.
 pub enum Step {
     Command { context: Context, operation: Vec<u8>, result: Vec<u8> },
+    ProposedTime(u64),
     Expiry(LeaseId),
 }
 
@@ -96,6 +97,9 @@ impl Service for Recorder {
 
     fn observe_clock(&mut self, reading: ClockReading) {
         self.store.observe_clock(reading);
+        if let (ClockReading::Proposal { clock, .. }, true) = (reading, self.store.corrects_clock()) {
+            self.log.lock().unwrap().push(Step::ProposedTime(clock));
+        }
     }
 
     fn is_status_query(&self, question: &[u8]) -> bool {
