@@ -60,7 +60,7 @@ impl Data {
     }
 }
 
-/// How many operations of this size fit into a request.
+/// The number of operations of this size that fit into a request.
 pub fn operations_per_request(bytes: usize) -> usize {
     let limits = Parameters::default();
     ((limits.max_request_bytes - 256) / (bytes + 8)).min(limits.max_operations)

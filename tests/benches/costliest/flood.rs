@@ -1,13 +1,13 @@
-//! Floods the cluster from one client, and times the puts of another.
+//! Floods the cluster from one client.
 
 use crate::commands::Kind;
 use crate::data::Data;
 use pbft_client::Client;
 use pbft_message::Parameters;
-use pbft_services::kv::{Command, Cursor, Put, Query, Range, Response};
+use pbft_services::kv::{Command, Cursor, Query, Range};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 /// The time for which a flood sends. It ends once all that it sent is answered.
 const SENDING_TIME: Duration = Duration::from_secs(1);
@@ -46,26 +46,6 @@ impl Question {
             }
         }
     }
-}
-
-/// The slowest of the puts that `bystander` makes, one at a time, until the flood has ended.
-pub async fn slowest_put(bystander: &Client, flood: impl Future<Output = ()>) -> Duration {
-    let (stop, mut stopped) = tokio::sync::oneshot::channel::<()>();
-    let bystander = bystander.clone();
-    let puts = tokio::spawn(async move {
-        let mut slowest = Duration::ZERO;
-        while stopped.try_recv().is_err() {
-            let began = Instant::now();
-            let executed = bystander.operation(Command::from(Put::new("bystander", "")).encode()).await.unwrap();
-            Response::decode(&executed.result).unwrap();
-            slowest = slowest.max(began.elapsed());
-            sleep(Duration::from_millis(5)).await;
-        }
-        slowest
-    });
-    flood.await;
-    stop.send(()).unwrap();
-    puts.await.unwrap()
 }
 
 /// Keeps as many requests in flight as a client may. A command that needs preparing is sent once.

@@ -9,14 +9,16 @@
 // A panic ends the benchmark.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
+mod bystander;
 mod commands;
 mod data;
 mod flood;
 mod search;
 
+use bystander::Bystander;
 use commands::{COMMANDS, Kind};
 use data::{DATA, Data};
-use flood::{QUESTIONS, flood_with_questions, flood_with_requests, slowest_put};
+use flood::{QUESTIONS, flood_with_questions, flood_with_requests};
 use pbft_client::Client;
 use pbft_message::{ClientRole, MembershipOperation};
 use pbft_tests::{Keys, Network, Plan};
@@ -32,7 +34,7 @@ struct Stage {
     network: Network,
     writer: Client,
     reader: Client,
-    bystander: Client,
+    bystander: Bystander,
 }
 
 impl Stage {
@@ -41,16 +43,16 @@ impl Stage {
         let keys = Keys::generate().unwrap();
         let add = MembershipOperation::Add { client: keys.client_entry(), role: ClientRole::Read };
         Client::open(network.operator_home()).unwrap().request(vec![add.encode()]).await.unwrap();
-        let (writer, bystander) = (network.client(0), network.client(1));
+        let (writer, bystander) = (network.client(0), Bystander::connect(&network));
         data.fill(&writer).await;
         // The checkpoint and the snapshot of the new data would count against the first command.
-        network.wait_for_agreement(&bystander, &network.ids()).await;
+        network.wait_for_agreement(&bystander.client, &network.ids()).await;
         sleep(SNAPSHOT_TIME).await;
         Self { reader: network.client_with(keys), network, writer, bystander }
     }
 
     async fn view(&self) -> u64 {
-        self.network.reports(&self.bystander).await.values().map(|report| report.view.0).max().expect("a replica answers")
+        self.network.reports(&self.bystander.client).await.values().map(|report| report.view.0).max().expect("a replica answers")
     }
 
     /// The columns for a command: the costliest size, the time of that request alone, and the bystander's slowest put.
@@ -59,7 +61,7 @@ impl Stage {
         let (size, time) = search(client, data, kind).await;
         let mut slowest = Duration::ZERO;
         for size in [size, 1] {
-            slowest = slowest.max(slowest_put(&self.bystander, flood_with_requests(client, data, kind, size)).await);
+            slowest = slowest.max(self.bystander.slowest_put(flood_with_requests(client, data, kind, size)).await);
         }
         (format!("{size} | {} ms", time.as_millis()), slowest)
     }
@@ -87,7 +89,7 @@ async fn main() {
             println!("| {} | {name} | {columns} | {} ms | {} |", data.name, slowest.as_millis(), view - before);
         };
         for question in questions {
-            let slowest = slowest_put(&stage.bystander, flood_with_questions(&stage.reader, data, question)).await;
+            let slowest = stage.bystander.slowest_put(flood_with_questions(&stage.reader, data, question)).await;
             print(question.name(), ("- | -".to_owned(), slowest)).await;
         }
         for kind in kinds {

@@ -107,6 +107,7 @@ impl Replica {
     /// Reports that the executor has executed `sequence`. At a checkpoint, `checkpoint` is the digest of its state.
     pub fn handle_executed(&mut self, now: Now, sequence: SequenceNumber, checkpoint: Option<Digest>) {
         self.now = now;
+        self.measure_execution(sequence, checkpoint.is_some());
         self.ordering.executed = self.ordering.executed.max(sequence);
         if let Some(digest) = checkpoint {
             self.on_own_checkpoint(sequence, digest);

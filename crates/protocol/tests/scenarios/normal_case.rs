@@ -133,6 +133,28 @@ fn r19_the_primary_waits_for_a_slow_batch_but_not_until_the_backups_replace_it()
 }
 
 #[test]
+fn r19_after_a_slow_batch_the_primary_keeps_only_two_unexecuted_until_execution_is_fast_again() {
+    let mut cluster = Cluster::with(4, Parameters::default());
+    // Stalls the primary's executor for `milliseconds`, and returns the number of batches that it proposes meanwhile.
+    let proposals_during_stall = |cluster: &mut Cluster, requests: usize, milliseconds: u64| {
+        let proposals = |cluster: &Cluster| cluster.count_sent(|_, to, sent| to == 1 && matches!(sent, Message::PrePrepare { .. }));
+        let before = proposals(cluster);
+        cluster.nodes[0].executor.stalled = true;
+        cluster.submit_spaced(requests, milliseconds / requests as u64, "");
+        let count = proposals(cluster) - before;
+        cluster.nodes[0].executor.stalled = false;
+        cluster.execute_waiting(0);
+        cluster.run(20);
+        count
+    };
+    assert_eq!(proposals_during_stall(&mut cluster, 4, 20), 4);
+    assert_eq!(proposals_during_stall(&mut cluster, 1, 60), 1);
+    assert_eq!(proposals_during_stall(&mut cluster, 4, 20), 2);
+    cluster.submit_spaced(16, 20, "");
+    assert_eq!((proposals_during_stall(&mut cluster, 4, 20), cluster.views()), (4, vec![0; 4]));
+}
+
+#[test]
 fn r19_a_client_over_its_in_flight_limit_gets_busy() {
     let mut cluster = Cluster::with_limits(4, Parameters::default(), Limits { pipeline: 2, ..Limits::default() });
     (1..4).for_each(|id| cluster.crash(id));

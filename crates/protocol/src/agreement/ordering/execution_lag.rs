@@ -1,19 +1,63 @@
 //! Holds proposals back while execution lags (R19).
 //!
 //! A request waits for the execution of every batch before it. A limit on their number alone would let one client queue seconds of
-//! work, so the time that they have already waited counts too.
+//! work, so the time that they have already waited counts too. That reacts only once a queue exists. After a slow batch, the primary
+//! therefore expects more of them, and keeps the next batches few and small.
 
+use super::state::{LARGE_BATCH_DIVISOR, LARGE_BATCH_OPERATIONS};
 use crate::agreement::replica::Replica;
+use crate::agreement::requests::pool::BatchLimits;
+use pbft_message::SequenceNumber;
 use std::time::Duration;
 
 /// The primary waits once the oldest unexecuted batch is older than the base timeout divided by this.
 const MAX_AGE_DIVISOR: u32 = 20;
+/// The number of batches for which execution counts as slow after one has taken that long.
+const SLOW_BATCHES: u64 = 16;
+/// A batch that has this many operations gives no client a second turn. One client could otherwise put a hundred thousand into it.
+const FULL_BATCH_OPERATIONS: usize = 2 * LARGE_BATCH_OPERATIONS;
+
+/// The primary's record of its executor's speed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct ExecutionPace {
+    /// The time at which the last batch was finished.
+    finished_at: Duration,
+    /// Execution counts as slow until this sequence number is executed.
+    slow_until: SequenceNumber,
+}
 
 impl Replica {
+    /// Records whether a batch that has just been executed was slow. The hashing at a checkpoint says nothing about later batches.
+    pub(crate) fn measure_execution(&mut self, sequence: SequenceNumber, is_checkpoint: bool) {
+        let Some(committed) = self.ordering.committed(sequence).filter(|_| self.is_active_primary()) else { return };
+        let took = self.now.monotonic.saturating_sub(committed.at.max(self.proposer.pace.finished_at));
+        self.proposer.pace.finished_at = self.now.monotonic;
+        if took >= self.max_execution_age() && !is_checkpoint {
+            self.proposer.pace.slow_until = sequence.plus(SLOW_BATCHES);
+        }
+    }
+
+    fn is_execution_slow(&self) -> bool {
+        self.ordering.executed < self.proposer.pace.slow_until
+    }
+
+    /// The limits on the next batch. While execution is slow, it stops growing once the backups regard it as large (R18).
+    pub(super) fn batch_limits(&self) -> BatchLimits {
+        let (max_requests, max_bytes) = (self.config.limits.batch_requests, self.genesis().parameters.max_batch_bytes);
+        let (full_operations, full_bytes) = if self.is_execution_slow() {
+            (LARGE_BATCH_OPERATIONS, max_bytes.div_ceil(LARGE_BATCH_DIVISOR))
+        } else {
+            (FULL_BATCH_OPERATIONS, max_bytes)
+        };
+        BatchLimits { max_requests, max_bytes, full_operations, full_bytes }
+    }
+
     /// Whether the primary must wait for its executor. It may always propose while only one batch executes.
     pub(crate) fn is_execution_lagging(&self) -> bool {
         let (batches, age) = self.execution_lag();
-        batches >= self.config.limits.execution_lag || (batches > 1 && age >= self.max_execution_age() && !self.is_proposal_due())
+        let unexecuted = self.proposer.next_sequence.minus(1).above(self.ordering.executed);
+        let has_queue = unexecuted > 1 && (age >= self.max_execution_age() || self.is_execution_slow());
+        batches >= self.config.limits.execution_lag || (has_queue && !self.is_proposal_due())
     }
 
     /// Whether the last proposal is half a timeout old. The pause may be the primary's alone, and backups that have nothing to execute

@@ -39,8 +39,7 @@ impl Replica {
             return;
         }
         while self.requests.has_unproposed() && self.has_capacity_to_propose() && !self.should_delay_batch() {
-            let max_bytes = self.genesis().parameters.max_batch_bytes;
-            let requests = self.requests.next_batch(self.now.monotonic, self.config.limits.batch_requests, max_bytes);
+            let requests = self.requests.next_batch(self.now.monotonic, self.batch_limits());
             if requests.is_empty() {
                 return;
             }

@@ -1,5 +1,6 @@
 //! The committed batches, the progress of execution, and the primary's counters.
 
+use super::execution_lag::ExecutionPace;
 use super::idle::IdleDelay;
 use pbft_crypto::Digest;
 use pbft_message::{CommitCertificate, PrePrepare, SequenceNumber, Verified};
@@ -8,6 +9,8 @@ use std::time::Duration;
 
 /// A batch is large if it reaches the maximum size divided by this.
 pub(crate) const LARGE_BATCH_DIVISOR: usize = 4;
+/// A batch is also large if it has this many operations.
+pub(crate) const LARGE_BATCH_OPERATIONS: usize = 1024;
 
 /// The counters that a replica uses as primary.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,12 +22,14 @@ pub(crate) struct Proposer {
     /// The last null request of a burst of padding that did not reach the checkpoint.
     pub padding_paused_at: Option<SequenceNumber>,
     pub(super) idle: IdleDelay,
+    pub(super) pace: ExecutionPace,
 }
 
 impl Proposer {
     /// The counters at the start of an epoch that follows `start`.
     pub fn after(start: SequenceNumber) -> Self {
-        Self { next_sequence: start.next(), heartbeat: 0, padding_paused_at: None, idle: IdleDelay::default() }
+        let (idle, pace) = (IdleDelay::default(), ExecutionPace::default());
+        Self { next_sequence: start.next(), heartbeat: 0, padding_paused_at: None, idle, pace }
     }
 }
 

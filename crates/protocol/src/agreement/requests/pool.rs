@@ -10,15 +10,21 @@ use std::time::Duration;
 /// Time that a client should wait before retrying a busy replica, in milliseconds.
 pub(super) const RETRY_AFTER_MS: u64 = 100;
 
-/// A batch that has this many operations gives no client another turn. Otherwise one client could fill it with a hundred thousand
-/// tiny operations, and everyone would wait for their execution (R19).
-pub(crate) const FULL_BATCH_OPERATIONS: usize = 2048;
-
 /// Number of clients examined to find the longest-waiting request.
 const MEASURED_CLIENTS: usize = 32;
 
 /// Maximum requests resent to the primary at a time.
 const MAX_REMINDERS: usize = 256;
+
+/// The limits on a batch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BatchLimits {
+    pub max_requests: usize,
+    pub max_bytes: usize,
+    /// A batch that has this many operations, or `full_bytes`, gives no client a second turn (R19).
+    pub full_operations: usize,
+    pub full_bytes: usize,
+}
 
 /// The requests waiting to be ordered, and each client's ordered timestamps.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -223,22 +229,26 @@ impl RequestPool {
 
     /// Selects the requests for a batch, round-robin over clients. They stay in the pool until they are ordered. A request that
     /// does not fit goes first in the next batch, and the first round continues, so small requests overtake large ones (R24).
-    pub fn next_batch(&mut self, now: Duration, max: usize, max_bytes: usize) -> Vec<Verified<Signed<Request>>> {
+    pub fn next_batch(&mut self, now: Duration, limits: BatchLimits) -> Vec<Verified<Signed<Request>>> {
         let mut batch = Vec::new();
-        let mut remaining = max_bytes.saturating_sub(64);
+        let room = limits.max_bytes.saturating_sub(64);
         let (mut first_round, mut skipped) = (self.round_robin.len(), Vec::new());
-        let mut operations: usize = 0;
-        while batch.len() < max && (first_round > 0 || (skipped.is_empty() && operations < FULL_BATCH_OPERATIONS)) {
+        let (mut operations, mut bytes) = (0_usize, 0_usize);
+        while batch.len() < limits.max_requests {
+            let is_full = !skipped.is_empty() || operations >= limits.full_operations || bytes >= limits.full_bytes;
+            if first_round == 0 && is_full {
+                break;
+            }
             first_round = first_round.saturating_sub(1);
             let Some(client) = self.round_robin.pop_front() else { break };
             let Some(waiting) = self.waiting.get_mut(&client) else { continue };
             let Some(timestamp) = waiting.unproposed.first().copied() else { continue };
             let Some(pending) = waiting.requests.get(&timestamp) else { continue };
-            let Some(left) = remaining.checked_sub(pending.request.size()) else {
+            if pending.request.size() > room.saturating_sub(bytes) {
                 skipped.push(client);
                 continue;
-            };
-            remaining = left;
+            }
+            bytes = bytes.saturating_add(pending.request.size());
             operations = operations.saturating_add(pending.request.operations.len());
             batch.push(pending.request.clone());
             self.delays.0.proposed.add(now.saturating_sub(pending.since));

@@ -10,10 +10,9 @@
 
 use super::monitor::Probe;
 use crate::agreement::ordering::log::Slot;
-use crate::agreement::ordering::state::LARGE_BATCH_DIVISOR;
+use crate::agreement::ordering::state::{LARGE_BATCH_DIVISOR, LARGE_BATCH_OPERATIONS};
 use crate::agreement::reason::Reason;
 use crate::agreement::replica::Replica;
-use crate::agreement::requests::pool::FULL_BATCH_OPERATIONS;
 use crate::agreement::timers::Timer;
 use pbft_message::{ClientId, LARGE_BODY_BYTES, SequenceNumber};
 use std::collections::BTreeSet;
@@ -149,7 +148,7 @@ impl Replica {
         let requests = batch.map_or(&[][..], |batch| batch.requests());
         let bytes = batch.map_or(0, |batch| batch.bytes().len());
         let operations: usize = requests.iter().map(|request| request.operations.len()).sum();
-        let large = self.is_large(requests.len(), bytes) || operations >= FULL_BATCH_OPERATIONS;
+        let large = self.is_large(requests.len(), bytes) || operations >= LARGE_BATCH_OPERATIONS;
         let (now, tolerance) = (self.now.monotonic, self.tolerance());
         let was_delayed = self.monitor.idle_for(now) > tolerance.saturating_add(self.transmission_time(bytes));
         let backlog = self.genesis().parameters.requests_in_flight.div_ceil(BACKLOG_DIVISOR);
