@@ -66,7 +66,7 @@ pub struct Parameters {
     /// replica, so that a change fits with its signatures.
     #[serde(deserialize_with = "size::deserialize")]
     pub max_request_bytes: usize,
-    /// Maximum operations per request; 1 to 65536.
+    /// Maximum operations per request; 1 to 65536. Safe: at most 2048.
     pub max_operations: usize,
     /// Maximum encoded size of a batch; at least `max_request_bytes` plus 4 KiB, at most 16 MiB.
     #[serde(deserialize_with = "size::deserialize")]

@@ -10,6 +10,8 @@ use std::fmt;
 const MAX_VOTES_PER_INTERVAL: u64 = 2048;
 /// In a smaller window, a backup that learns of a checkpoint a little later than the primary drops its next proposals.
 const MIN_LOG_WINDOW: u64 = 64;
+/// Small operations are never refused as busy, so only their number bounds the work of a request.
+const MAX_OPERATIONS: u64 = 2048;
 /// The size of a request that changes the parameters, without approvals and READY signatures, rounded up.
 const CHANGE_BYTES: u64 = 512;
 const APPROVAL_BYTES: u64 = 96;
@@ -56,6 +58,12 @@ impl Genesis {
                 "a view change among this many replicas would take too long",
             ),
             ("log_window", parameters.log_window, MIN_LOG_WINDOW..=u64::MAX, "backups would keep missing proposals"),
+            (
+                "max_operations",
+                parameters.max_operations as u64,
+                0..=MAX_OPERATIONS,
+                "one request could keep other clients waiting for seconds",
+            ),
             (
                 "max_request_bytes",
                 parameters.max_request_bytes as u64,
@@ -139,10 +147,11 @@ mod tests {
     #[test]
     fn r22_a_change_is_refused_one_step_beyond_each_safe_range() {
         type Set = fn(&mut Parameters, usize);
-        let cases: [(u8, Set, usize, usize); 5] = [
+        let cases: [(u8, Set, usize, usize); 6] = [
             (4, |parameters, value| parameters.checkpoint_interval = value as u64, 512, 513),
             (10, |parameters, value| parameters.checkpoint_interval = value as u64, 204, 205),
             (4, |parameters, value| (parameters.checkpoint_interval, parameters.log_window) = (1, value as u64), 64, 63),
+            (4, |parameters, value| parameters.max_operations = value, 2048, 2049),
             (10, |parameters, value| parameters.max_request_bytes = value, 1288, 1287),
             (4, |parameters, value| parameters.max_cached_result_bytes = value, 8 << 20, (8 << 20) - 1),
         ];
