@@ -21,7 +21,7 @@ use std::sync::Arc;
 /// Returns the error that starting a replica from this home would give, or else a list of warnings.
 ///
 /// Any service name is accepted, because the caller supplies the service. Use [`check_with`] to let that service examine the saved
-/// state too. The data and ports of a running replica are not examined.
+/// state too. The data and ports of a running replica are not examined, and a warning says so.
 pub fn check(home: &Home) -> Result<Vec<String>, RunError> {
     match home.genesis.service.name.as_str() {
         "kv" => check_with(home, KeyValueStore::new(&home.genesis.service)),
@@ -62,6 +62,8 @@ pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>
     if is_running {
         home.load_initial_state(&identity, &mut service)?;
         check_limits(home, &chain)?;
+        let data = home.data();
+        warnings.push(format!("{} was not examined, because the replica is running: stop it and check again", data.display()));
     } else {
         warnings.extend(try_recovery(home, (chain, identity), service)?);
         warnings.extend(check_ports(home)?);

@@ -118,3 +118,10 @@ fn check_passes_and_leaves_alone_the_homes_that_a_start_would_tidy() {
         assert_eq!(listing(&home), before);
     }
 }
+
+#[test]
+fn check_says_that_it_has_not_examined_the_data_of_a_running_replica() {
+    let stored = Stored::unpack("89946c9", "later");
+    let _lock = FileDisk::open(&stored.folder.join(FOUNDER).join("data")).unwrap();
+    stored.assert_exit(&format!("pbftd check --home {FOUNDER}"), 0, "data was not examined, because the replica is running");
+}
