@@ -57,7 +57,7 @@ const VALUE_LIMIT: Limit = Limit { name: "a value", bytes: 8 << 20 };
 /// Allows for the largest request, with its data in base64 and its text in UTF-16.
 const TEXT_LIMIT: Limit = Limit { name: "a request as text", bytes: 32 << 20 };
 /// The pause before an action that the store refused as busy is sent again.
-const BUSY_PAUSE: Duration = Duration::from_millis(100);
+pub const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Options shared by the key-value commands.
 #[derive(Clone, Debug, clap::Args)]

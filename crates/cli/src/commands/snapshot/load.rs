@@ -2,19 +2,22 @@
 
 use super::{invalid, open};
 use crate::client_home::{ClientOptions, Cluster, read_genesis};
+use crate::commands::kv::BUSY_PAUSE;
 use crate::failure::Failure;
 use crate::output::{print_stderr, print_text};
-use pbft_message::{Authenticator, Genesis, ServiceParameters};
+use pbft_message::{Authenticator, Blob, Genesis, ServiceParameters};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
 use pbft_replica::replay_backup;
 use pbft_services::kv::{
     Action, ActionResult, Command, Compare, Condition, Entry, KeyRange, KeyValueStore, KvError, KvResult, Operand, Operation, Put,
-    RangeEnd, Relation, Response, ResponseBody, Step, StepResult, Target, Transaction,
+    RangeEnd, Relation, Response, ResponseBody, Step, StepResult, StoreError, Target, Transaction,
 };
 use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Instant;
+use tokio::time::sleep;
 
 /// Bytes reserved in each request for everything other than its operations.
 const REQUEST_OVERHEAD: usize = 1024;
@@ -154,13 +157,42 @@ fn put_if_absent(key: &[u8], value: &[u8], limits: &ServiceParameters) -> Vec<u8
         .encode()
 }
 
-async fn put(cluster: &Cluster, operations: Vec<Vec<u8>>, output: &mut Output) -> Result<(), Failure> {
-    let accepted = cluster.client.request(operations).await.map_err(|error| cluster.failure(&error))?;
-    for result in &accepted.results {
-        let count = if was_written(result)? { &mut output.loaded } else { &mut output.already_there };
-        *count = count.saturating_add(1);
+/// Sends the operations, and repeats those that find the store busy for as long as some of them run.
+async fn put(cluster: &Cluster, mut operations: Vec<Vec<u8>>, output: &mut Output) -> Result<(), Failure> {
+    let mut last_progress = Instant::now();
+    loop {
+        let accepted = cluster.client.request(operations.clone()).await.map_err(|error| cluster.failure(&error))?;
+        let sent = operations.len();
+        operations = count_results(operations, &accepted.results, output)?;
+        match operations.len() {
+            0 => return Ok(()),
+            busy if busy < sent => last_progress = Instant::now(),
+            _ if last_progress.elapsed() >= cluster.timeout => {
+                return Err(Failure::new(ExitCode::Refused, "Busy", StoreError::Busy));
+            }
+            _ => {}
+        }
+        sleep(BUSY_PAUSE).await;
     }
-    Ok(())
+}
+
+/// Adds the results to `output`. Returns the operations that were refused as busy.
+fn count_results(operations: Vec<Vec<u8>>, results: &[Blob], output: &mut Output) -> Result<Vec<Vec<u8>>, Failure> {
+    let mut busy = Vec::new();
+    for (operation, result) in operations.into_iter().zip(results) {
+        if is_busy(result) {
+            busy.push(operation);
+        } else {
+            let count = if was_written(result)? { &mut output.loaded } else { &mut output.already_there };
+            *count = count.saturating_add(1);
+        }
+    }
+    Ok(busy)
+}
+
+fn is_busy(result: &[u8]) -> bool {
+    matches!(KvResult::decode(result), Ok(KvResult::Error(error)) if error.is_busy())
+        || Response::decode(result) == Err(StoreError::Busy)
 }
 
 /// Reads the result of either form of [`put_if_absent`].
@@ -195,7 +227,7 @@ fn show(output: &Output) {
 mod tests {
     use super::*;
     use pbft_crypto::SecretKey;
-    use pbft_message::{Blob, ClientId, Parameters, SequenceNumber};
+    use pbft_message::{ClientId, Parameters, SequenceNumber};
     use pbft_protocol::service::{Context, Service};
 
     #[test]
@@ -223,6 +255,24 @@ mod tests {
         assert_eq!(was_written(&store.execute(&context, &put)).map_err(|failure| failure.code), Err("Refused"));
         store.set_version(2);
         assert_eq!([(); 2].map(|()| was_written(&store.execute(&context, &put))), [Ok(true), Ok(false)]);
+    }
+
+    #[test]
+    fn r19_puts_that_find_the_store_busy_are_kept_for_the_next_request() {
+        let limits = ServiceParameters::default();
+        let client = ClientId(SecretKey::from_seed(&[1; 32]).public());
+        let (mut store, mut output) = (KeyValueStore::new(&limits), Output::default());
+        store.set_version(3);
+        let mut operations: Vec<_> = (0..1000).map(|key| put_if_absent(format!("{key:4096}").as_bytes(), b"", &limits)).collect();
+        operations.push(put_if_absent(&[b'k'; 4096], &vec![0; 1_500_000], &limits));
+        for (sequence, is_done) in [(1, false), (2, true)] {
+            let context =
+                Context { client, time: sequence * 1_000_000, sequence: SequenceNumber(sequence), max_result_bytes: 1000 };
+            let results: Vec<_> = operations.iter().map(|operation| store.execute(&context, operation).into()).collect();
+            operations = count_results(operations, &results, &mut output).unwrap();
+            assert_eq!(operations.is_empty(), is_done);
+        }
+        assert_eq!((output.loaded, output.already_there), (1001, 0));
     }
 
     #[test]
