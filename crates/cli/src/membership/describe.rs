@@ -96,7 +96,7 @@ fn quota_warning(current: &Configuration, next: &Configuration) -> Option<String
     let Some(new) = new else {
         let is_changed = current.service_settings().quota_bytes != next.service_settings().quota_bytes;
         return (is_changed && next.amended().service.name == "kv")
-            .then(|| "service version 1 has no quota: it takes effect with pbft change version --service 2".to_owned());
+            .then(|| "service version 1 has no quota: it takes effect with pbft change version --service 3".to_owned());
     };
     let warning = format!("if the store holds more than the quota of {}, writes that grow it are refused", size::display(new));
     old.is_none_or(|old| new < old).then_some(warning)

@@ -114,11 +114,16 @@ impl ProposeOptions {
         Outcome::report(self.client.run(|cluster| self.propose(cluster, decide)), &self.client)
     }
 
+    /// Whether the command writes a proposal file, instead of signing and submitting the change itself.
+    fn writes_file(&self, current: &Configuration, cluster: &Cluster) -> bool {
+        self.proposal.is_some() || current.threshold() > 1 || !current.is_operator(cluster.client.id())
+    }
+
     /// The current chain. Writing a proposal needs no quorum, because the cluster refuses one that is stale.
     async fn chain(&self, cluster: &Cluster) -> Result<Chain, Failure> {
         cluster.current_chain().await.or_else(|failure| {
             let known = cluster.client.chain();
-            if self.proposal.is_none() && known.head().threshold() == 1 {
+            if !self.writes_file(known.head(), cluster) {
                 return Err(failure);
             }
             warn_of_stale_chain(&known, &failure.message);
@@ -139,7 +144,7 @@ impl ProposeOptions {
         current.apply(&change).and_then(|next| next.check_hazards()).map_err(|error| refusal(&error))?;
         let proposal = Proposal::new(Subject::Change(change.clone()), &chain);
         let mut description = Description::of(&proposal.subject, &chain)?;
-        if self.proposal.is_some() || current.threshold() > 1 || !current.is_operator(cluster.client.id()) {
+        if self.writes_file(current, &cluster) {
             let file =
                 self.proposal.clone().unwrap_or_else(|| format!("proposal-{}.toml", chain.epoch().0.saturating_add(1)).into());
             proposal.create(&file)?;

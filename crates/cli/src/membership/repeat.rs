@@ -13,7 +13,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What a command asks for.
+/// The change that a command asks for.
 pub enum Intent {
     /// A new change.
     Make(Amendment),
@@ -90,7 +90,7 @@ const fn leaver(amendment: &Amendment) -> Option<ReplicaId> {
     }
 }
 
-/// How far a home's command got with a removal.
+/// The progress of a home's command with a removal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     /// The command began to submit it.
@@ -109,18 +109,24 @@ impl Removals {
         Self { folder: home.join("removals") }
     }
 
-    /// Refuses an amendment that names its replica by id, if this home has sent the same one in vain and the replica that it meant has
-    /// since moved to another id.
+    /// Refuses an amendment that names its replica by id, if this home has sent the same one in vain and another change has since
+    /// given that id to another replica.
     pub fn check_id(&self, amendment: &Amendment, chain: &Chain) -> Result<(), Failure> {
         let Some(replica) = leaver(amendment) else { return Ok(()) };
-        let was_sent_in = |earlier: &&Configuration| self.stage(earlier.propose(amendment.clone()).digest()) == Some(Stage::Sent);
-        let meant =
-            chain.head().history().filter(was_sent_in).filter_map(|earlier| Some(earlier.amended().replica(replica)?.signing_key));
-        let mut moved = meant.filter_map(|key| Some((key, chain.head().replica_with(key).filter(|now| *now != replica)?)));
-        let Some((key, now)) = moved.next() else { return Ok(()) };
+        let was_sent_in_vain = |earlier: &&Configuration| {
+            let sent = earlier.propose(amendment.clone());
+            self.stage(sent.digest()) == Some(Stage::Sent) && newest_change(chain, |made| *made == sent).is_none()
+        };
+        let attempts = chain.head().history().filter(was_sent_in_vain);
+        let mut meant = attempts.filter_map(|earlier| Some(earlier.amended().replica(replica)?.signing_key));
+        let Some(key) = meant.find(|key| chain.head().replica_with(*key) != Some(replica)) else { return Ok(()) };
+        let fate = match chain.head().replica_with(key) {
+            Some(now) => format!("given that replica the id {now}"),
+            None => "removed that replica or replaced its keys".to_owned(),
+        };
         let message = format!(
-            "an earlier command for replica {replica} did not take effect, and another change has since given that replica the id \
-             {now}. Name the replica that you mean by its key; the earlier one has {key}. Nothing was changed"
+            "an earlier command for replica {replica} did not take effect, and another change has since {fate}. Name the replica \
+             that you mean by its key; the earlier one has {key}. Nothing was changed"
         );
         Err(Failure::new(ExitCode::Refused, "ReplicaMoved", message))
     }

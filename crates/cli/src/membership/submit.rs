@@ -37,18 +37,28 @@ pub async fn submit_change(
     progress: impl Fn(&str),
 ) -> Result<MadeBy, Failure> {
     let change = signed.change.clone();
-    let Err(mut failure) = attempt_change(client, signed, force, time, &progress).await else { return Ok(MadeBy::ThisAttempt) };
+    let Err(failure) = attempt_change(client, signed, force, time, &progress).await else { return Ok(MadeBy::ThisAttempt) };
     // The change that came first may be this very one. Only its hand-off can tell.
-    let is_overtaken = matches!(failure.code, "ChangePending" | "StaleProposal");
+    let is_overtaken = is_overtaken(&failure);
     if is_overtaken {
         progress("a change was ordered before; waiting for its hand-off");
     }
     let next = Epoch(change.epoch.0.saturating_add(1));
-    match client.wait_for_epoch(next, if is_overtaken { time } else { Duration::ZERO }).await {
-        Some(chain) if newest_change(&chain, |made| *made == change).is_some() => {
-            return Ok(if failure.exit == ExitCode::Unknown { MadeBy::ThisAttempt } else { MadeBy::EarlierAttempt });
-        }
-        None if is_overtaken => {
+    let chain = client.wait_for_epoch(next, if is_overtaken { time } else { Duration::ZERO }).await;
+    judge_attempt(failure, chain.map(|chain| newest_change(&chain, |made| *made == change).is_some()))
+}
+
+/// Whether an attempt failed because a change was ordered before it.
+fn is_overtaken(failure: &Failure) -> bool {
+    matches!(failure.code, "ChangePending" | "StaleProposal")
+}
+
+/// The outcome of a failed attempt. `is_made` says whether this change ended the epoch, and is `None` without a hand-off.
+fn judge_attempt(mut failure: Failure, is_made: Option<bool>) -> Result<MadeBy, Failure> {
+    match is_made {
+        Some(true) if failure.exit == ExitCode::Unknown => return Ok(MadeBy::ThisAttempt),
+        Some(true) => return Ok(MadeBy::EarlierAttempt),
+        None if is_overtaken(&failure) => {
             failure = Failure::new(ExitCode::Unknown, "OutcomeUnknown", "a change is in progress, and it may be this one");
         }
         _ => {}
@@ -185,4 +195,23 @@ async fn order(client: &Client, action: ClusterAction, ready: SignatureList, tim
     }
     // Something else was ordered since the replicas signed. They now know the reason.
     Err(refusal(shared_objection(&client.readiness(&action, time).await, &current).unwrap_or(&ChangeError::Pending)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r22_a_change_is_reported_as_refused_only_if_it_cannot_be_the_one_in_progress() {
+        let pending = refusal(&ChangeError::Pending);
+        assert_eq!(judge_attempt(pending.clone(), Some(true)), Ok(MadeBy::EarlierAttempt));
+        assert_eq!(judge_attempt(pending.clone(), Some(false)), Err(pending.clone()));
+        let message = "a change is in progress, and it may be this one; it is safe to repeat this command";
+        assert_eq!(judge_attempt(pending, None), Err(Failure::new(ExitCode::Unknown, "OutcomeUnknown", message)));
+
+        let timeout = Failure::new(ExitCode::Unknown, "OutcomeUnknown", "no answer");
+        assert_eq!(judge_attempt(timeout, Some(true)), Ok(MadeBy::ThisAttempt));
+        let invalid = refusal(&ChangeError::Invalid("too few replicas".into()));
+        assert_eq!(judge_attempt(invalid.clone(), None), Err(invalid));
+    }
 }

@@ -59,6 +59,23 @@ fn r22_a_repeated_removal_does_not_remove_the_next_replica() {
 }
 
 #[test]
+fn r22_a_repeated_removal_does_not_remove_the_replica_that_has_replaced_its_own() {
+    let mut network = Network::start(None);
+    let address = new_replica(&network, "dead");
+    network.succeed(&format!("member add dead.toml --address {address} {AS_OPERATOR}"));
+    network.succeed("member remove 4 --proposal lost.toml");
+    let lost = network.succeed("proposal show lost.toml")["digest"].as_str().unwrap().to_owned();
+
+    let address = new_replica(&network, "new");
+    network.succeed(&format!("member replace 4 --with new.toml --address {address} {AS_OPERATOR}"));
+    network.start_home("new");
+    wait_for_epoch(&network, 2, 5);
+    File::create(network.folder().join(format!("net/operator/removals/{lost}.sent"))).unwrap();
+    assert_refusal(&network, &format!("member remove 4 {AS_OPERATOR}"), "ReplicaMoved", "removed that replica or replaced");
+    assert_eq!(signing_keys(&network).len(), 5);
+}
+
+#[test]
 fn r22_every_other_change_is_made_once() {
     let network = Network::start(None);
     let key = signing_keys(&network)[1].as_str().unwrap().to_owned();
@@ -139,6 +156,7 @@ fn r22_local_hand_offs_are_shown_without_a_quorum() {
     let [exported, known] = ["exported", "net/client-0/hand-offs"].map(|file| fs::read(network.folder().join(file)).unwrap());
     assert_eq!(exported, known, "a home that knows fewer hand-offs does not shorten the file");
     assert_eq!(network.succeed("change quota 2GiB --proposal quota.toml --timeout 100ms")["epoch"], 2);
+    assert_eq!(network.succeed("change quota 2GiB --timeout 100ms")["proposal"], "proposal-2.toml");
     assert_eq!(network.line(&format!("change quota 2GiB --timeout 100ms {AS_OPERATOR}")).code, 5);
     network.succeed("keygen --replica --output new --join net/replica-0");
     assert!(network.folder().join("new/hand-offs").exists(), "a replica's hand-offs are in its journal");
