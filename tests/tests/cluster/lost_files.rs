@@ -3,12 +3,17 @@
 use crate::start::{CONFIGURATION, IO, NO};
 use crate::stored_data::Stored;
 use pbft_localnet::Process;
+use pbft_message::{Epoch, codec};
 use pbft_node::{Home, rejoin};
-use pbft_storage::{END_FILE, is_segment, is_snapshot};
-use pbft_tests::eventually;
+use pbft_protocol::agreement::Record;
+use pbft_replica::read_hand_offs;
+use pbft_services::kv::Operation;
+use pbft_storage::{END_FILE, FileDisk, Journal, is_segment, is_snapshot};
+use pbft_tests::{Network, Plan, eventually, pbft, pbftd};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The files in a home's data directory whose names match, in ascending order.
@@ -189,4 +194,62 @@ fn r22_no_revision_is_issued_twice_however_often_a_cluster_is_recovered() {
     let third = recover(&stored, "lost-0 lost-1 lost-2 lost-3", "third");
     assert_eq!((&third["revisions"][0], &third["complete"]), (&json!(issued), &json!(true)));
     assert!(issued < second && second < first_revision(third));
+}
+
+#[test]
+fn r22_hand_offs_are_read_in_order_although_an_obsolete_segment_starts_with_a_later_one() {
+    let stored = Stored::unpack("89946c9", "later");
+    let (owner, hand_offs) = read_hand_offs(FileDisk::open(&stored.folder.join("net/replica-1/data")).unwrap()).unwrap();
+    let record = |epoch| {
+        let mut hand_off = hand_offs[0].clone();
+        hand_off.change.change.epoch = Epoch(epoch);
+        codec::encode(&Record::HandOff(Box::new(hand_off)))
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let mut journal = Journal::create(FileDisk::open(folder.path()).unwrap(), &owner, &[0; 32], 1 << 16).unwrap();
+    journal.commit(&[1, 0, 1].map(record)).unwrap();
+    drop(journal);
+    let (_, found) = read_hand_offs(FileDisk::open(folder.path()).unwrap()).unwrap();
+    assert_eq!(found.iter().map(|hand_off| hand_off.epoch().0).collect::<Vec<_>>(), [0, 1, 1]);
+}
+
+#[test]
+fn r16_a_rejoin_that_stops_at_any_rename_leaves_no_journal_or_a_whole_one() {
+    let stored = Stored::unpack("89946c9", ".");
+    let home = stored.folder.join("net/replica-1");
+    remove(&home, is_segment);
+    for rename in 1.. {
+        let mut tracer = Command::new("strace");
+        tracer.args(["-f", "-e", "trace=/^rename", "-e", &format!("inject=/^rename:error=EIO:when={rename}")]);
+        let traced = tracer.arg(pbftd().get_program()).args(["start", "--rejoin", "--home"]).arg(&home).output();
+        let Some(output) = traced.ok().filter(|output| String::from_utf8_lossy(&output.stderr).contains("(INJECTED)")) else {
+            return println!("SKIPPED: strace cannot trace here, so nothing was tested");
+        };
+        assert_eq!(output.status.code(), Some(IO), "{output:?}");
+        if !files(&home, is_segment).is_empty() {
+            break;
+        }
+    }
+    // Only the last step has failed, which replaces the end file.
+    assert_eq!(stored.pbft("journal verify net/replica-1")["end_recorded"], true);
+    let mut records: Vec<Record> = Vec::new();
+    Journal::read(FileDisk::open(&home.join("data")).unwrap(), |_, bytes| records.push(codec::decode(bytes).unwrap())).unwrap();
+    assert_eq!(records, [Record::Learner]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r22_recover_warns_of_unsafe_parameters_that_the_successor_inherits() {
+    let mut network = Network::started(&Plan::of(4).with_short_log()).await;
+    network.client(0).request(vec![Operation::put("key", "value").encode()]).await.unwrap();
+    network.ids().into_iter().for_each(|id| network.kill(id));
+    let (folder, mut recover) = (tempfile::tempdir().unwrap(), pbft());
+    recover.arg("recover").args(network.ids().into_iter().map(|id| network.home(id))).arg("--home").arg(network.operator_home());
+    for name in ["a", "b", "c", "d"] {
+        let keys = pbft().args(["keygen", "--replica", "--output", name]).current_dir(&folder).output().unwrap();
+        fs::write(folder.path().join(name).join("keys.toml"), keys.stdout).unwrap();
+        recover.args(["--replica", &format!("{name}/keys.toml")]);
+    }
+    let output = recover.args(["--output", "successor"]).current_dir(&folder).output().unwrap();
+    let warning = "with log_window = 8, backups would keep missing proposals: set it to at least 64, with pbft change parameters";
+    assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains(warning), "{output:?}");
 }

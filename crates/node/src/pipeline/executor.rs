@@ -9,7 +9,7 @@ use crate::pipeline::ready::ReadySigner;
 use crate::pipeline::sender::MessageSender;
 use crate::pipeline::service_queries::QueryServer;
 use crate::pipeline::snapshot::SnapshotWriter;
-use crate::pipeline::time_slice::TimeSlice;
+use crate::pipeline::time_slice::{QuestionTurns, TimeSlice};
 use crate::shared::Shared;
 use crate::shared::meters::Stage;
 use crate::shared::refusals::Source;
@@ -56,10 +56,10 @@ impl<S: Service> ExecutorThread<S> {
     pub fn run(mut self) -> Result<(), ExecutionError> {
         let (mut cpu, shared) = (CpuClock::start(), self.shared.clone());
         self.sender.authorise(self.execution.authorised());
-        let (mut has_queries, mut batches_first_until) = (false, Duration::ZERO);
+        let mut turns = QuestionTurns::default();
         let (mut executed, mut idle_since) = (self.execution.executed(), self.clock.now().monotonic);
         loop {
-            let timeout = || if has_queries { Duration::ZERO } else { next_timeout(&self.execution, self.clock) };
+            let timeout = || if turns.has_backlog() { Duration::ZERO } else { next_timeout(&self.execution, self.clock) };
             let message = self.inbox.next(timeout);
             let _watch = shared.watchdog.watch(Worker::Executor);
             self.attestations.receive(self.clock.now().monotonic, &self.execution, &self.sender);
@@ -95,13 +95,10 @@ impl<S: Service> ExecutorThread<S> {
                 let _ = self.core.send(ExecutorReport::Epoch(notice));
             }
             let now = self.clock.now();
-            if now.monotonic >= batches_first_until || !self.inbox.has_commands() {
-                has_queries = self.queries.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender);
-                has_queries |= self.reads.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender, &shared.meters);
-                // While questions are left over, they get half of the time. A slice after each batch would slow small batches down.
-                let end = self.clock.monotonic();
-                batches_first_until =
-                    if has_queries { end.saturating_add(end.saturating_sub(now.monotonic)) } else { Duration::ZERO };
+            if turns.is_due(now.monotonic) || !self.inbox.has_commands() {
+                let has_queries = self.queries.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender);
+                let has_reads = self.reads.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender, &shared.meters);
+                turns.record(now.monotonic..self.clock.monotonic(), has_queries || has_reads);
             }
             if let Some(report) = self.execution.poll_clock_report(now, &self.authenticator, &self.ready.key) {
                 let _ = self.core.send(ExecutorReport::Clock(Box::new(report)));

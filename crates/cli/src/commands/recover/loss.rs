@@ -13,7 +13,7 @@ pub struct Source {
     pub counted: bool,
     /// The reason why its journal does not count.
     pub reason: Option<String>,
-    /// What is damaged or missing in it.
+    /// The damage that was found in it, such as a missing file.
     pub damage: Option<String>,
 }
 

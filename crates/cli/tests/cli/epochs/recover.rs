@@ -2,6 +2,7 @@
 
 use super::{AS_OPERATOR, assert_value, rotate, wait_for_epoch};
 use crate::harness::Network;
+use pbft_message::Genesis;
 use serde_json::json;
 use std::fs;
 
@@ -47,4 +48,21 @@ fn r22_a_successor_continues_from_the_surviving_journals_and_a_backup() {
     fs::remove_file(network.client().join("hand-offs")).unwrap();
     assert_value(&network, "a", "1");
     assert_eq!(network.succeed("cas b 3 --expect-revision 3")["revision"], 1004);
+}
+
+#[test]
+fn r22_a_successor_keeps_all_clients_although_their_limit_was_lowered() {
+    let mut network = Network::start(None);
+    network.succeed(&format!("change parameters max_clients=1 {AS_OPERATOR}"));
+    wait_for_epoch(&network, 1, 4);
+    network.kill_all();
+
+    (0..4).for_each(|id| network.redirect(&format!("keygen --replica --output new-{id}"), &format!("new-{id}.toml")));
+    let replicas = "--replica new-0.toml --replica new-1.toml --replica new-2.toml --replica new-3.toml";
+    network.succeed(&format!("recover net/replica-0 net/replica-1 {replicas} --output successor {AS_OPERATOR}"));
+    let [lost, successor] = ["net", "successor"].map(|folder| {
+        toml::from_str::<Genesis>(&fs::read_to_string(network.folder().join(folder).join("genesis.toml")).unwrap()).unwrap()
+    });
+    assert_eq!(successor.clients.len(), lost.clients.len());
+    assert_eq!(successor.parameters.max_clients, lost.clients.len() + lost.operators.len());
 }

@@ -43,6 +43,9 @@ fn r22_a_replica_joins_from_a_clients_home_when_clients_have_their_own_ports() {
     let mut network = Network::start_with(None, &["--client-base-port", &base_port]);
     let old = Home::read_config(&network.home(3)).unwrap();
     network.kill(3);
+    // A replica's configuration has no such setting.
+    let config = network.client().join("config.toml");
+    fs::write(&config, format!("state_directory = \".\"\n{}", fs::read_to_string(&config).unwrap())).unwrap();
 
     network.redirect(&format!("keygen --replica --output new --join net/client-0 --listen {}", old.listen), "new.toml");
     let new = Home::read_config(&network.folder().join("new")).unwrap();

@@ -26,7 +26,7 @@ pub struct Connection {
     pub streams: BTreeMap<u32, Stream>,
 }
 
-/// What has arrived on a stream.
+/// The data that has arrived on a stream.
 #[derive(Default)]
 pub struct Stream {
     pub messages: Vec<Vec<u8>>,
