@@ -95,6 +95,21 @@ fn r18_timely_large_batches_count_in_the_primarys_favour() {
 }
 
 #[test]
+fn r18_many_operations_of_one_client_are_no_excuse_for_omitting_another() {
+    let mut cluster = Cluster::with(4, Parameters::default());
+    cluster.delay = Box::new(|_, to, message| if to == 0 && matches!(message, Message::Request(_)) { MS * 200 } else { MS });
+    for timestamp in 1..=300 {
+        if timestamp % 25 == 1 {
+            cluster.submit_as(1, 1..4, "unfavoured");
+        }
+        let favoured = cluster.request_of(0, timestamp, &[""; 1024]);
+        let _ = cluster.send_request(0, &favoured);
+        cluster.run(10);
+    }
+    assert!(left_for_slowness(&cluster), "{:?}", cluster.events);
+}
+
+#[test]
 fn r18_a_primary_that_lets_one_client_wait_while_it_serves_another_is_replaced() {
     // The cases vary whether the backups see the favoured client's requests, whether batches are full, and whether the favoured
     // client has a backlog too.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// A batch is large if it reaches the maximum size divided by this.
 pub(crate) const LARGE_BATCH_DIVISOR: usize = 4;
-/// A batch is also large if it has this many operations.
+/// A batch that has this many operations may deny a client its second turn (R19).
 pub(crate) const LARGE_BATCH_OPERATIONS: usize = 1024;
 
 /// The counters that a replica uses as primary.

@@ -148,7 +148,7 @@ impl Replica {
         let requests = batch.map_or(&[][..], |batch| batch.requests());
         let bytes = batch.map_or(0, |batch| batch.bytes().len());
         let operations: usize = requests.iter().map(|request| request.operations.len()).sum();
-        let large = self.is_large(requests.len(), bytes) || operations >= LARGE_BATCH_OPERATIONS;
+        let large = self.is_large(requests.len(), bytes);
         let (now, tolerance) = (self.now.monotonic, self.tolerance());
         let was_delayed = self.monitor.idle_for(now) > tolerance.saturating_add(self.transmission_time(bytes));
         let backlog = self.genesis().parameters.requests_in_flight.div_ceil(BACKLOG_DIVISOR);
@@ -162,7 +162,9 @@ impl Replica {
             let is_repeated = probe.repeated > probe.since;
             let waited = now.saturating_sub(probe.since.saturating_add(probe.transit));
             let late = is_repeated && waited > tolerance && probe.others < backlog;
-            late && (unfair || !large) && self.requests.is_unproposed(probe.client, probe.timestamp)
+            // Many operations deny a client its second turn, but never its first (R19).
+            let had_turn = others > 0 && operations >= LARGE_BATCH_OPERATIONS;
+            late && (unfair || !large) && !had_turn && self.requests.is_unproposed(probe.client, probe.timestamp)
         });
         // The client's own backlog explains the delay, so choose another probe.
         self.monitor.probe.take_if(|probe| probe.others >= backlog);

@@ -496,9 +496,13 @@ impl Cluster {
     }
 
     pub fn request_at(&mut self, client: u64, timestamp: u64, text: &str) -> Verified<Signed<Request>> {
+        self.request_of(client, timestamp, &[text])
+    }
+
+    pub fn request_of(&mut self, client: u64, timestamp: u64, operations: &[&str]) -> Verified<Signed<Request>> {
         let timestamp = Timestamp(timestamp);
         let client_key = key(2000 + client);
-        let request = Request { client: ClientId(client_key.public()), timestamp, operations: Blobs::new(&[text]) };
+        let request = Request { client: ClientId(client_key.public()), timestamp, operations: Blobs::new(operations) };
         let signed = sign_request(request, self.config.authenticator.domain(), &client_key);
         let request = self.config.authenticator.verify_requests(vec![signed]).pop().unwrap().unwrap();
         self.requests.push(request.clone());
