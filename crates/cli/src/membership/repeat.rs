@@ -113,9 +113,11 @@ impl Removals {
     /// given that id to another replica.
     pub fn check_id(&self, amendment: &Amendment, chain: &Chain) -> Result<(), Failure> {
         let Some(replica) = leaver(amendment) else { return Ok(()) };
+        // Attempts before the last one that took effect no longer matter.
+        let made_here = newest_change(chain, |made| made.amendment == *amendment && self.stage(made.digest()).is_some());
         let was_sent_in_vain = |earlier: &&Configuration| {
-            let sent = earlier.propose(amendment.clone());
-            self.stage(sent.digest()) == Some(Stage::Sent) && newest_change(chain, |made| *made == sent).is_none()
+            made_here.is_none_or(|made| made.epoch < earlier.epoch())
+                && self.stage(earlier.propose(amendment.clone()).digest()) == Some(Stage::Sent)
         };
         let attempts = chain.head().history().filter(was_sent_in_vain);
         let mut meant = attempts.filter_map(|earlier| Some(earlier.amended().replica(replica)?.signing_key));

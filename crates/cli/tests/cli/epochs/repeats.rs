@@ -73,6 +73,9 @@ fn r22_a_repeated_removal_does_not_remove_the_replica_that_has_replaced_its_own(
     File::create(network.folder().join(format!("net/operator/removals/{lost}.sent"))).unwrap();
     assert_refusal(&network, &format!("member remove 4 {AS_OPERATOR}"), "ReplicaMoved", "removed that replica or replaced");
     assert_eq!(signing_keys(&network).len(), 5);
+    // Once this home has removed a replica 4, its earlier attempt is settled.
+    twice(&network, &format!("member remove {}", signing_keys(&network)[4].as_str().unwrap()), 3);
+    assert_eq!(network.succeed(&format!("member remove 4 {AS_OPERATOR}"))["already_done"], true);
 }
 
 #[test]
