@@ -112,7 +112,7 @@ pub enum MembershipError {
     #[error("{0} is an operator: remove it with pbft operator remove")]
     IsOperator(ClientId),
     /// The table is full; revoked clients count too.
-    #[error("the table of clients is full: max_clients in the genesis is {maximum}, and revoked clients count too")]
+    #[error("the table of clients is full: max_clients is {maximum}, and revoked clients count too")]
     TooManyClients {
         /// The maximum number of entries.
         maximum: u64,

@@ -9,6 +9,7 @@ use crate::startup::{check_limits, recover_replica, verification_pool};
 use crate::telemetry::http::HttpError;
 use pbft_message::Chain;
 use pbft_network::BindError;
+use pbft_protocol::agreement::NonVotingReason;
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use pbft_services::kv::KeyValueStore;
 use pbft_services::null::NullService;
@@ -71,15 +72,21 @@ pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>
     Ok(warnings)
 }
 
-/// Recovers the replica without the lock that a start needs. Returns a warning for a damaged or missing snapshot.
-fn try_recovery<S: Service>(home: &Home, (chain, identity): (Chain, Identity), service: S) -> Result<Option<String>, RunError> {
+/// Recovers the replica without the lock that a start needs. Warns of a damaged or missing snapshot, and if it will not vote.
+fn try_recovery<S: Service>(home: &Home, (chain, identity): (Chain, Identity), service: S) -> Result<Vec<String>, RunError> {
     let path = home.data();
     let writable = access(&path, Access::WRITE_OK).map_err(|error| LockError::Io { directory: path.clone(), source: error.into() });
     writable.and_then(|()| FileDisk::check_lock_file(&path)).map_err(HomeError::Lock)?;
     let disk = FileDisk::open_unlocked_to_read(&path).map_err(HomeError::Lock)?;
     let disks = (Overlay::new(disk.share()), Overlay::new(disk.share()), Overlay::new(disk));
     let recovered = recover_replica((home, &identity, disks), service, chain, Clock::start(), &verification_pool()?)?;
-    Ok(recovered.damaged.map(|error| format!("{}: {error}; the replica will recover from an older state", path.display())))
+    let damaged = recovered.damaged.map(|error| format!("{error}; the replica will recover from an older state"));
+    let silent = match recovered.replica.non_voting_reason() {
+        Some(NonVotingReason::Halted(alarm)) => Some(format!("the replica has halted, and will start without voting: {alarm}")),
+        Some(NonVotingReason::Learner) => Some("the replica never votes under its present key: see pbft member replace".to_owned()),
+        _ => None,
+    };
+    Ok(damaged.into_iter().chain(silent).map(|warning| format!("{}: {warning}", path.display())).collect())
 }
 
 /// Opens and closes each port. One that is in use gives only a warning, because it may be free by the time of the start.

@@ -2,9 +2,9 @@
 
 use crate::stored_data::Stored;
 use pbft_crypto::Digest;
-use pbft_message::{Checkpoint, SequenceNumber, Signer, codec};
+use pbft_message::{Checkpoint, ReplicaId, SequenceNumber, Signer, codec};
 use pbft_node::{Home, initialise_data};
-use pbft_protocol::agreement::Record;
+use pbft_protocol::agreement::{Alarm, Record};
 use pbft_storage::{FileDisk, Journal, Snapshots};
 use std::collections::BTreeMap;
 use std::fs;
@@ -124,4 +124,11 @@ fn check_says_that_it_has_not_examined_the_data_of_a_running_replica() {
     let stored = Stored::unpack("89946c9", "later");
     let _lock = FileDisk::open(&stored.folder.join(FOUNDER).join("data")).unwrap();
     stored.assert_exit(&format!("pbftd check --home {FOUNDER}"), 0, "data was not examined, because the replica is running");
+}
+
+#[test]
+fn check_warns_of_a_replica_that_would_start_without_voting() {
+    let stored = Stored::unpack("89946c9", "later");
+    append_record(&stored.folder.join(FOUNDER), &codec::encode(&Record::Halted(Alarm::RolledBack(ReplicaId(2)))));
+    stored.assert_exit(&format!("pbftd check --home {FOUNDER}"), 0, "the replica has halted, and will start without voting");
 }

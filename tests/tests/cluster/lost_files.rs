@@ -232,9 +232,7 @@ fn r16_a_rejoin_that_stops_at_any_rename_leaves_no_journal_or_a_whole_one() {
     }
     // Only the last step has failed, which replaces the end file.
     assert_eq!(stored.pbft("journal verify net/replica-1")["end_recorded"], true);
-    let mut records: Vec<Record> = Vec::new();
-    Journal::read(FileDisk::open(&home.join("data")).unwrap(), |_, bytes| records.push(codec::decode(bytes).unwrap())).unwrap();
-    assert_eq!(records, [Record::Learner]);
+    stored.assert_exit("pbftd check --home net/replica-1", 0, "the replica never votes under its present key");
 }
 
 #[tokio::test(flavor = "multi_thread")]
