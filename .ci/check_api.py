@@ -20,7 +20,8 @@ EXTENSIBLE: dict[str, set[str]] = {
     "pbft_simulator": {"Fault", "Invariant"},
 }
 
-# Types that client and service programs build or match. Every enum of pbft_services is frozen too.
+# Types that client and service programs build or match. Every enum of pbft_services is frozen too, or is
+# extensible if it was released as `#[non_exhaustive]`.
 FROZEN: dict[str, set[str]] = {
     "pbft_message": {"Genesis", "Parameters", "ServiceParameters", "ReplicaEntry", "ClientEntry", "Evidence"},
     "pbft_protocol": {"Context"},
@@ -50,14 +51,22 @@ def public_types(path: Path, kind: str) -> Shapes:
     return {item["name"]: members(item["inner"][kind]) for item in items}
 
 
+def non_exhaustive_enums(path: Path) -> set[str]:
+    items: list[dict[str, Any]] = list(json.loads(path.read_text())["index"].values())
+    return {item["name"] for item in items if "enum" in item["inner"] and "non_exhaustive" in item["attrs"]}
+
+
 def shape_errors(released: Path, current: Path) -> list[str]:
     crate = released.stem
     old_enums = public_types(released, "enum")
     old = public_types(released, "struct") | old_enums
     new = public_types(current, "struct") | public_types(current, "enum")
-    frozen = set(old_enums) if crate == "pbft_services" else FROZEN.get(crate, set())
+    frozen, extensible = FROZEN.get(crate, set()), EXTENSIBLE.get(crate, set())
+    if crate == "pbft_services":
+        extensible = non_exhaustive_enums(released) & set(old_enums)
+        frozen = set(old_enums) - extensible
     errors = [f"{name} is frozen, but has changed" for name in sorted(frozen) if new.get(name) != old[name]]
-    for name in sorted(EXTENSIBLE.get(crate, set())):
+    for name in sorted(extensible):
         if new.get(name, [])[: len(old[name])] != old[name]:
             errors.append(f"{name} may only gain variants at its end")
     return errors
