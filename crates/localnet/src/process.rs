@@ -99,8 +99,12 @@ impl Drop for Process {
         // A failed test deletes its temporary directory, so this is the last chance to see the log.
         if std::thread::panicking() {
             let log = self.log();
-            let tail: Vec<&str> = log.lines().skip(log.lines().count().saturating_sub(LOG_TAIL)).collect();
-            eprintln!("--- end of {} ({state}):\n{}", self.log.display(), tail.join("\n"));
+            let lines: Vec<&str> = log.lines().collect();
+            let (earlier, tail) = lines.split_at(lines.len().saturating_sub(LOG_TAIL));
+            // The cause of a failure is often an alarm that was logged long before it.
+            let errors = earlier.iter().filter(|line| line.contains(" ERROR ")).take(LOG_TAIL);
+            let shown: Vec<&str> = errors.chain(tail).copied().collect();
+            eprintln!("--- errors and end of {} ({state}):\n{}", self.log.display(), shown.join("\n"));
         }
     }
 }

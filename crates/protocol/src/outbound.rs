@@ -30,7 +30,7 @@ pub enum Traffic<'a> {
 /// A message that the [`Outbound`] hook decides to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outgoing {
-    /// A message for another replica. It is dropped if addressed to the sender or to an unknown replica.
+    /// A message for a replica. It is dropped if addressed to an unknown replica. For one addressed to the sender, see [`Outbound`].
     Replica(ReplicaId, Message),
     /// Replies or a refusal for the client that they name. Replies all go to the client of the first one.
     Client(ReplicaMessage),
@@ -48,5 +48,5 @@ impl Traffic<'_> {
 }
 
 /// A hook that replaces each outgoing message by any number of messages to any recipients. For [`Traffic::Received`], the
-/// returned messages are sent in addition.
+/// returned messages are sent in addition, and one that is addressed to the hook's own replica replaces the received message.
 pub type Outbound = Box<dyn FnMut(Now, Traffic<'_>) -> Vec<Outgoing> + Send>;

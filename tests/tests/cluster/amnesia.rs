@@ -44,7 +44,7 @@ pub fn append(network: &Network, id: ReplicaId, record: &Record) {
     journal.commit(&[codec::encode(record)]).unwrap();
 }
 
-fn copy_folder(from: &Path, to: &Path) {
+pub fn copy_folder(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();

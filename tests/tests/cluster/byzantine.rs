@@ -1,7 +1,10 @@
 //! Clusters with one Byzantine replica, which is detected or replaced while clients are served.
 
+use crate::amnesia::copy_folder;
 use crate::requests::signed;
-use crate::{OBSERVER, assert_healthy_among, highest_view, replica, start_under_load, wait_for_view_above};
+use crate::{
+    OBSERVER, assert_healthy_among, highest_view, replica, report_of, start_under_load, wait_for_event, wait_for_view_above,
+};
 use pbft_client::Client;
 use pbft_message::{EvidenceKind, ReplicaId, ReplicaReport, Request, Signed, View};
 use pbft_services::kv::Operation;
@@ -55,7 +58,9 @@ async fn rotate_primary(network: &mut Network, observer: &Client, faulty: Replic
 async fn rotate_until_caught(network: &mut Network, observer: &Client, faulty: ReplicaId, kind: EvidenceKind) {
     let honest = network.others(faulty);
     let turn = async || {
-        let view = network.reports(observer).await.values().map(|report| report.view).max()?;
+        let reports = network.reports(observer).await;
+        assert_eq!(reports.get(&faulty).and_then(|report| report.alarm.as_ref()), None, "a liar that has halted cannot lie");
+        let view = reports.values().map(|report| report.view).max()?;
         let mut holders = 0;
         for holder in &honest {
             let kinds = network.evidence_against(observer, *holder, faulty).await;
@@ -117,6 +122,25 @@ async fn a_replica_that_turns_byzantine_is_caught_and_can_restart_as_an_honest_o
     network.start(faulty);
     load.wait_for_answers(100).await;
     assert_healthy_among(&network, &observer, load.finish().await, &network.ids()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r16_a_liar_keeps_voting_although_its_peers_hold_votes_that_its_journal_lacks() {
+    let mut network = Network::new(&Plan::of(4)).await;
+    let (faulty, observer) = (replica(1), network.client(OBSERVER));
+    let (data, empty) = (network.home(faulty).join("data"), network.home(faulty).join("empty"));
+    copy_folder(&data, &empty);
+    network.start_all();
+    // Without replica 3, every certificate needs the votes of replica 1.
+    network.kill(replica(3));
+    observer.request(vec![Operation::get("a key").encode()]).await.unwrap();
+    network.kill(faulty);
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::rename(&empty, &data).unwrap();
+    network.start_byzantine(faulty, "equivocate");
+    wait_for_event(&network, faulty, "recovered").await;
+    observer.request(vec![Operation::get("a key").encode()]).await.unwrap();
+    assert_eq!(report_of(&network, &observer, faulty).await.alarm, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]

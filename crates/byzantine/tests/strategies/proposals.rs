@@ -200,21 +200,15 @@ fn mute_never_sends_and_mute_primary_is_silent_only_as_primary() {
 fn a_usurper_proposes_for_another_primary_and_prepares_as_primary() {
     let world = World::of(4);
     let (batch, own) = (world.batch(&[0]), id(1));
-    let voting_usurper = |own| {
-        let mut liar = Liar::new(&world, Strategy::Usurper, own);
-        liar.sends_to(PRIMARY, &world.commit(0, 1, batch.digest(), own));
-        liar
-    };
-    let early = Liar::new(&world, Strategy::Usurper, own).receives(PRIMARY, &world.pre_prepare(0, 1, &batch));
-    assert_eq!(early, [], "the replica behind it has signed nothing yet");
-    let proposals = voting_usurper(own).receives(PRIMARY, &world.pre_prepare(0, 1, &batch));
+    let usurper = |own| Liar::new(&world, Strategy::Usurper, own);
+    let proposals = usurper(own).receives(PRIMARY, &world.pre_prepare(0, 1, &batch));
     assert_eq!(proposals.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [id(0), id(2), id(3)]);
     for (_, proposal) in &proposals {
         let Message::PrePrepare { header, .. } = proposal else { panic!("{proposal:?} is not a proposal") };
         let expected = PrePrepare { view: View(0), sequence: SequenceNumber(2), digest: batch.digest(), replica: own };
         assert_eq!(**header, expected);
         assert!(world.verify(own, proposal).is_err(), "only the primary proposes");
-        assert_eq!(voting_usurper(id(2)).receives(own, proposal), [], "it does not usurp a usurper");
+        assert_eq!(usurper(id(2)).receives(own, proposal), [], "it does not usurp a usurper");
     }
     let mut liar = Liar::new(&world, Strategy::Usurper, PRIMARY);
     let proposal = world.pre_prepare(0, 1, &batch);

@@ -89,7 +89,7 @@ fn status() -> Status {
         oldest_served: SequenceNumber(2),
         prepared: vec![0; 2],
         committed: vec![0; 2],
-        asks: None,
+        asks: Some(5),
         votes: true,
     }
 }
@@ -99,12 +99,11 @@ fn r23_a_status_liar_falsifies_every_status_and_suspects_primaries() {
     let (_, mut liar) = setup(4, Strategy::StatusLiar, OWN);
     let (mut lies, mut suspicions) = (0, 0);
     for _ in 0..100 {
-        let recovering = Status { asks: Some(5), votes: false, ..status() };
-        let sent = liar.sends_to(id(2), &Message::Status(recovering.clone()));
+        let sent = liar.sends_to(id(2), &Message::Status(status()));
         let Message::Status(lie) = &sent[0] else { panic!("expected a status") };
         assert_eq!(lie.asks, Some(5));
         lies += usize::from(lie.executed == SequenceNumber(u64::MAX) && lie.oldest_served == SequenceNumber(0));
-        assert_ne!(*lie, recovering);
+        assert_ne!(*lie, status());
         suspicions += sent[1..].iter().filter(|one| matches!(one, Message::Suspect { view } if *view >= View(3))).count();
     }
     assert!(lies > 20 && suspicions > 20, "{lies} {suspicions}");

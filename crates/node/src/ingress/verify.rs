@@ -142,7 +142,7 @@ impl Ingress {
                         continue;
                     }
                     self.meters().messages_received.add(message.name(), 1);
-                    self.queries.sender.received(from, &message);
+                    let message = self.queries.sender.received(from, message);
                     if let Message::Notice(Notice::Cancel(digest)) = &message {
                         self.queries.sender.cancel_transfer(from, digest);
                         continue;

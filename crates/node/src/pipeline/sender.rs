@@ -176,11 +176,15 @@ impl MessageSender {
         self.route(Traffic::Leaving { to, message: Box::new(message) });
     }
 
-    /// Shows a received message to the `Outbound` hook, if there is one.
-    pub fn received(&self, from: ReplicaId, message: &Message) {
-        if self.inner.outbound.is_some() {
-            self.route(Traffic::Received { from, message });
+    /// Shows a received message to the `Outbound` hook, if there is one. Returns the message, or the hook's replacement for it.
+    pub fn received(&self, from: ReplicaId, mut message: Message) -> Message {
+        for outgoing in self.intercept(Traffic::Received { from, message: &message }) {
+            match outgoing {
+                Outgoing::Replica(to, replacement) if to == self.roster.own => message = replacement,
+                other => self.dispatch(other),
+            }
         }
+        message
     }
 
     /// Runs traffic through the `Outbound` hook, if there is one.
@@ -193,19 +197,21 @@ impl MessageSender {
 
     /// Sends what the `Outbound` hook makes of the traffic.
     fn route(&self, traffic: Traffic<'_>) {
-        for outgoing in self.intercept(traffic) {
-            match outgoing {
-                Outgoing::Replica(to, message) => self.transmit(to, &message, self.frame(&message)),
-                Outgoing::Client(message) => {
-                    let Some(key) = self.client(&message) else { continue };
-                    if let ReplicaMessage::Replies(replies) = &message {
-                        self.inner.shared.meters.replies_sent.inc_by(replies.len() as u64);
-                    }
-                    let _ = self.inner.endpoint.send(&key, Lane::Votes, codec::encode(&message).into());
+        self.intercept(traffic).into_iter().for_each(|outgoing| self.dispatch(outgoing));
+        fail_point("send", "message");
+    }
+
+    fn dispatch(&self, outgoing: Outgoing) {
+        match outgoing {
+            Outgoing::Replica(to, message) => self.transmit(to, &message, self.frame(&message)),
+            Outgoing::Client(message) => {
+                let Some(key) = self.client(&message) else { return };
+                if let ReplicaMessage::Replies(replies) = &message {
+                    self.inner.shared.meters.replies_sent.inc_by(replies.len() as u64);
                 }
+                let _ = self.inner.endpoint.send(&key, Lane::Votes, codec::encode(&message).into());
             }
         }
-        fail_point("send", "message");
     }
 
     /// Returns the transport key of the client to which replies or a refusal are addressed.

@@ -153,10 +153,11 @@ impl<W: Workload> World<W> {
     }
 
     /// Passes traffic through the liar's strategy, if any, and onto the network.
-    pub(super) fn intercept(&mut self, index: usize, chain: &Chain, traffic: Traffic<'_>) {
+    pub(super) fn intercept(&mut self, index: usize, chain: &Chain, traffic: Traffic<'_>) -> Option<Message> {
         if self.is_isolated(&self.machines[index]) {
-            return;
+            return None;
         }
+        let mut replacement = None;
         let (now, from) = (self.clocks(index), self.machines[index].key);
         let outgoing = match self.machines[index].running.as_mut().and_then(|running| running.outbound.as_mut()) {
             Some(outbound) => outbound(now, traffic),
@@ -166,11 +167,16 @@ impl<W: Workload> World<W> {
             match one {
                 Outgoing::Replica(to, message) => {
                     let Some(to) = chain.head().amended().replica(to).map(|entry| entry.signing_key) else { continue };
-                    self.transmit(Event::Frame { from, to, bytes: Envelope::encode(chain.epoch(), &message).into() });
+                    if to == from {
+                        replacement = Some(message);
+                    } else {
+                        self.transmit(Event::Frame { from, to, bytes: Envelope::encode(chain.epoch(), &message).into() });
+                    }
                 }
                 Outgoing::Client(message) => self.answer(from, message),
             }
         }
+        replacement
     }
 
     pub(super) fn enqueue(&mut self, index: usize, command: Command) {

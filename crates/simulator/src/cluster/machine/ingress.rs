@@ -23,15 +23,13 @@ impl<W: Workload> World<W> {
             Route::Answer(answer) => return self.send(index, &chain, sender, answer),
             Route::Ignore => return,
         };
-        let verified = running.core.verify_message(sender, message.clone());
         if matches!(&message, Message::Request(request) if self.censors(index, request)) {
             return;
         }
-        if is_liar {
-            self.intercept(index, &chain, Traffic::Received { from: sender, message: &message });
-        }
+        let received = Traffic::Received { from: sender, message: &message };
+        let message = is_liar.then(|| self.intercept(index, &chain, received)).flatten().unwrap_or(message);
         let Some(running) = &mut self.machines[index].running else { return };
-        match verified {
+        match running.core.verify_message(sender, message.clone()) {
             Err(invalid) => {
                 let detail = || format!("machine {index} refuses a {} in epoch {}: {invalid}", message.name(), chain.epoch().0);
                 self.checks.expect(is_from_liar, Invariant::CorrectMessagesVerify, detail);
