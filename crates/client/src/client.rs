@@ -9,7 +9,7 @@ pub use receipt::ReceiptError;
 pub use service_query::ServiceAnswers;
 
 use crate::clock::Clock;
-use crate::coalesce::Operation;
+use crate::coalesce::Caller;
 use crate::dial_problems::{self, is_permanent, is_refusal};
 use crate::driver::{AnswerSender, Command, Driver, QueuedRequest, ReceiptOrder, Submission};
 use crate::handshake::ClientHandshake;
@@ -203,7 +203,7 @@ impl Client {
     async fn submit_operation(&self, bytes: Blob) -> Result<Executed, ClientError> {
         let (submitted, timestamp) = oneshot::channel();
         let (done, result) = oneshot::channel();
-        let command = Command::Operation(Operation { bytes: bytes.clone(), submitted, done });
+        let command = Command::Operation(bytes.clone(), Caller { submitted, done });
         self.commands.send(command).await.map_err(|_| ClientError::Closed)?;
         if let Some(executed) = self.await_result(timestamp, result, self.timeout).await? {
             return Ok(executed);

@@ -6,7 +6,7 @@ mod receipts;
 pub(crate) use receipts::ReceiptOrder;
 
 use crate::clock::Clock;
-use crate::coalesce::{Coalescer, Operation, ResultSender, send_results};
+use crate::coalesce::{Caller, ResultSender, send_results};
 use crate::members::Members;
 use crate::reads::{PendingRead, Reads};
 use crate::{Accepted, ClientError};
@@ -16,7 +16,7 @@ use pbft_message::{
     Blob, Chain, ClientId, ClientMessage, Epoch, Hello, READ_VERSION, ReplicaId, ReplicaMessage, Request, Signed, Timestamp, codec,
 };
 use pbft_network::{ConnectionId, Endpoint, Inbound, Lane};
-use pbft_protocol::session::{RequestError, Session, SubmitError};
+use pbft_protocol::session::{Coalescer, RequestError, Session, SubmitError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::pending;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(crate) type AnswerSender = mpsc::Sender<(ReplicaId, ReplicaMessage)>;
 /// A command from a [`Client`](crate::Client) handle to the driver.
 pub(crate) enum Command {
     Request(QueuedRequest),
-    Operation(Operation),
+    Operation(Blob, Caller),
     Read(PendingRead),
     Query { query: u64, message: ClientMessage, answers: AnswerSender },
     Repeat(u64),
@@ -94,7 +94,7 @@ pub(crate) struct Driver {
     connected: watch::Sender<BTreeSet<ReplicaId>>,
     /// Requests waiting for the session's in-flight limit. Each belongs to a caller's future.
     queued: VecDeque<QueuedRequest>,
-    coalescer: Coalescer,
+    coalescer: Coalescer<Caller>,
     /// Whether the last request consisted of coalesced operations.
     last_was_coalesced: bool,
     in_flight: BTreeMap<(ClientId, Timestamp), InFlight>,
@@ -181,7 +181,7 @@ impl Driver {
     fn on_command(&mut self, command: Command) -> Option<oneshot::Sender<()>> {
         match command {
             Command::Request(waiting) => self.queued.push_back(waiting),
-            Command::Operation(operation) => self.coalescer.push(operation),
+            Command::Operation(operation, caller) => self.coalescer.push(operation, caller),
             Command::Read(read) => self.reads.push(read),
             Command::Query { query, message, answers } => self.on_query(query, message, answers),
             Command::Repeat(query) => self.ask_all(query),
@@ -234,9 +234,9 @@ impl Driver {
 
     /// The operations of the next coalesced request, if one is due. None is formed while disconnected: a timeout then
     /// reports that nothing was sent, which would be false if other callers kept the request alive.
-    fn next_coalesced(&mut self) -> Option<Vec<Operation>> {
+    fn next_coalesced(&mut self) -> Option<Vec<(Blob, Caller)>> {
         if self.connections.is_empty() {
-            self.coalescer.drop_cancelled();
+            self.coalescer.retain(|caller| !caller.done.is_closed());
             return None;
         }
         let is_in_flight = self.coalesced.values().flatten().any(|done| !done.is_closed());
@@ -244,17 +244,17 @@ impl Driver {
     }
 
     /// Reports the timestamp before building the request, so that operations cancelled by then can be omitted.
-    fn submit_operations(&mut self, operations: Vec<Operation>) {
+    fn submit_operations(&mut self, operations: Vec<(Blob, Caller)>) {
         let wall = self.clock.now();
         let Some(timestamp) = self.session.next_timestamp(wall) else {
-            let fail = |Operation { done, .. }| drop(done.send(Err(ClientError::NoTimestampLeft)));
+            let fail = |(_, Caller { done, .. })| drop(done.send(Err(ClientError::NoTimestampLeft)));
             return operations.into_iter().for_each(fail);
         };
         let (mut bytes, mut waiting) = (Vec::new(), Vec::new());
-        for operation in operations {
-            if !operation.done.is_closed() && operation.submitted.send(timestamp).is_ok() {
-                bytes.push(operation.bytes);
-                waiting.push(operation.done);
+        for (operation, Caller { submitted, done }) in operations {
+            if !done.is_closed() && submitted.send(timestamp).is_ok() {
+                bytes.push(operation);
+                waiting.push(done);
             }
         }
         if bytes.is_empty() {

@@ -12,12 +12,14 @@
 //!   replica's last few distinct answers therefore counts, but only once.
 //! - A large request is not broadcast while it may be in transit, and rarely repeated on the same connection (R24).
 
+mod coalescer;
 mod epochs;
 mod read;
 mod receipt;
 #[cfg(test)]
 mod tests;
 
+pub use coalescer::{Coalescer, may_resend_alone};
 pub use read::ReadTally;
 pub use receipt::PendingReceipt;
 

@@ -5,11 +5,15 @@ use pbft_crypto::SecretKey;
 use pbft_message::{ClientEntry, ClientId, Genesis, ReplicaEntry, ServiceParameters};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The first ID and the number of the clients that operators add and revoke.
 pub const FIRST_DYNAMIC_CLIENT: u32 = 1000;
 pub const DYNAMIC_CLIENTS: u64 = 8;
+
+/// The IDs of the operators that only approve changes. A genesis has them if the run makes any.
+pub const APPROVERS: Range<u32> = 100..103;
 
 /// The clients that are not in the genesis, and that operators add and revoke during a run.
 pub fn dynamic_clients() -> impl Iterator<Item = ClientId> {
@@ -45,13 +49,16 @@ fn key(kind: u8, id: u32) -> SecretKey {
 }
 
 pub fn genesis(plan: &Plan) -> Arc<Genesis> {
-    Arc::new(Genesis {
+    let approvers = APPROVERS.filter(|_| plan.activities.changes > 0);
+    let mut genesis = Genesis {
         name: "simulation".to_owned(),
         test_network: true,
         parameters: plan.parameters.clone(),
         service: ServiceParameters { buckets: 16, ..ServiceParameters::default() },
         replicas: (0..plan.replicas).map(replica_entry).collect(),
-        operators: (plan.clients..plan.clients + plan.operators).map(client_entry).collect(),
+        operators: (plan.clients..plan.clients + plan.operators).chain(approvers).map(client_entry).collect(),
         clients: (0..plan.clients).map(client_entry).collect(),
-    })
+    };
+    genesis.set_service_settings(plan.activities.store);
+    Arc::new(genesis)
 }

@@ -2,9 +2,9 @@
 //!
 //! It runs the daemon's real replica, journal, executor, service and client session. One seed determines time, network, disks,
 //! crashes and Byzantine behaviour. [`run()`] runs one seed and is the place to start reading: `plan` draws the configuration,
-//! `world` simulates the cluster, `faults` disturbs it, `checks` verifies invariants after each event, and `scenarios` tests the
-//! cluster once the faults have stopped. `twins` replaces random faults with enumerated partitions. `membership` changes
-//! the replicas during a run and `store` tests watches, leases and locks; both use the smaller world in `cluster`.
+//! `world` simulates the cluster, `clients` and `operators` use and change it, `faults` disturbs it, `checks` verifies invariants
+//! after each event, and `scenarios` tests the cluster once the faults have stopped. `twins` replaces random faults with enumerated
+//! partitions.
 
 #![allow(
     clippy::unwrap_used,
@@ -17,23 +17,20 @@
 
 mod campaign;
 mod checks;
-mod cluster;
+mod clients;
 mod faults;
 mod genesis;
-mod membership;
+mod operators;
 mod options;
 mod plan;
 mod run;
 mod scenarios;
 mod service;
-mod store;
 mod twins;
 mod world;
 
 pub use campaign::{Extent, Summary, run_all};
-pub use checks::{Invariant, Violation};
-pub use membership::run_membership;
+pub use checks::{Invariant, Situation, Violation};
 pub use options::{Fault, Options, UnknownFault};
-pub use run::{Outcome, run};
-pub use store::run_store;
+pub use run::{Outcome, run, run_membership, run_store, run_with_situations};
 pub use twins::{Round, TwinsScenario, run_twins, scenario_count};

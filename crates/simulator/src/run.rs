@@ -1,11 +1,13 @@
 //! Runs one seed: first a phase with faults, then the liveness checks, the scripted scenarios and the audit.
 
-use crate::checks::{Invariant, Violation};
+use crate::checks::{Invariant, Situation, Violation};
 use crate::options::Options;
-use crate::plan::Plan;
-use crate::world::World;
+use crate::plan::{Plan, Workload};
+use crate::world::{TICK, World};
 use crate::world::event::Event;
 use crate::world::trace::Trace;
+use pbft_message::Epoch;
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
@@ -26,11 +28,30 @@ pub struct Outcome {
 
 /// Runs one seed to its end. With `verbose`, the outcome includes a readable trace.
 pub fn run(seed: u64, options: &Options, verbose: bool) -> Outcome {
-    let plan = Plan::draw(seed, options);
+    run_catching_panics(seed, &mut draw_world(Workload::Any, seed, options, verbose), run_phases)
+}
+
+/// Like [`run()`] with the default options, but the operators always make several changes (R22).
+pub fn run_membership(seed: u64, verbose: bool) -> Outcome {
+    run_catching_panics(seed, &mut draw_world(Workload::Membership, seed, &Options::default(), verbose), run_phases)
+}
+
+/// Like [`run()`] with the default options, but gateways always use watches, leases and locks, and for longer (R25, R26).
+pub fn run_store(seed: u64, verbose: bool) -> Outcome {
+    run_catching_panics(seed, &mut draw_world(Workload::Store, seed, &Options::default(), verbose), run_phases)
+}
+
+/// Like [`run()`], but also returns the rare situations that the run reached.
+pub fn run_with_situations(seed: u64, options: &Options) -> (Outcome, BTreeSet<Situation>) {
+    let mut world = draw_world(Workload::Any, seed, options, false);
+    (run_catching_panics(seed, &mut world, run_phases), world.situations.reached())
+}
+
+pub fn draw_world(workload: Workload, seed: u64, options: &Options, verbose: bool) -> World {
+    let plan = Plan::draw_for(workload, seed, options);
     let ids: Vec<u32> = (0..plan.replicas).collect();
     let faulty = plan.faulty();
-    let mut world = World::new(seed, plan, &ids, |id| faulty.contains(&id), verbose);
-    run_catching_panics(seed, &mut world, run_phases)
+    World::new(seed, plan, &ids, |id| faulty.contains(&id), verbose)
 }
 
 /// Runs `phases` on a world and collects the outcome. A panic is reported as a violation.
@@ -39,17 +60,19 @@ pub fn run_catching_panics(seed: u64, world: &mut World, phases: impl FnOnce(&mu
     if let Err(panic) = ended {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-        world.checker.fail(Invariant::NoPanic, || text.unwrap_or_else(|| "panic without a message".to_owned()));
+        world.verdict.fail(Invariant::NoPanic, || text.unwrap_or_else(|| "panic without a message".to_owned()));
     }
-    let violation = world.checker.violation().cloned();
+    let violation = world.verdict.violation().cloned();
     let trace = std::mem::replace(&mut world.trace, Trace::new(false));
     Outcome { seed, hash: trace.hash(), events: trace.events(), violation, lines: trace.into_lines() }
 }
 
 /// Runs all phases of a seeded run.
 pub fn run_phases(world: &mut World) {
-    world.checker.check_limits();
-    world.checker.check_collusion();
+    let checker = world.checkers.of(Epoch(0));
+    checker.check_domain();
+    checker.check_limits();
+    checker.check_collusion();
     start_all(world);
     world.run_with_faults(world.plan.safety);
     world.heal();
@@ -75,6 +98,9 @@ pub fn start_all(world: &mut World) {
     if !world.plan.safety.is_zero() {
         world.schedule(Duration::from_millis(100), Event::InjectFault);
     }
+    if world.plan.activities.needs_ticks() {
+        world.schedule(TICK, Event::Tick);
+    }
     world.schedule_replica_faults();
 }
 
@@ -91,6 +117,14 @@ impl World {
         if self.is_healthy() {
             self.network.restore_links();
             self.clients.iter_mut().filter(|client| client.lies).for_each(|client| client.remaining = 0);
+            // The scenarios time single requests, and need sessions that know only this epoch's views.
+            (self.plan.activities.has_queries, self.plan.activities.salvages) = (false, false);
+            for client in &mut self.clients {
+                client.coalesces = false;
+                if client.session.chain().epoch() > Epoch(0) && client.is_idle() {
+                    client.restart(&self.authenticator, self.plan.min_bandwidth);
+                }
+            }
             self.settle();
             self.expect_idle();
             self.expect_snapshots();

@@ -1,7 +1,7 @@
 //! The replicated service that simulated replicas run.
 
-use pbft_message::SequenceNumber;
-use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
+use pbft_message::{Blobs, SequenceNumber, ServiceParameters};
+use pbft_protocol::service::{ClockReading, Context, Readout, RestoreError, Service, Snapshot, Usage};
 use pbft_services::kv::{KeyValueStore, Operation};
 use std::sync::Arc;
 
@@ -10,32 +10,55 @@ pub const CLOCK_OPERATION: &[u8] = b"what time is it?";
 
 /// The key-value store, extended with a clock operation and an optional nondeterminism bug.
 pub struct TestService {
-    pub inner: KeyValueStore,
+    pub store: KeyValueStore,
     /// The sequence number from which the next operation makes an extra write.
     pub diverges_at: Option<SequenceNumber>,
+}
+
+impl TestService {
+    pub fn new(parameters: &ServiceParameters) -> Self {
+        Self { store: KeyValueStore::new(parameters), diverges_at: None }
+    }
+}
+
+/// Implements methods of [`Service`] by calling those of the store.
+macro_rules! forward {
+    ($(fn $name:ident(&self $(, $argument:ident: $type:ty)*) -> $result:ty;)*) => {
+        $(fn $name(&self $(, $argument: $type)*) -> $result { self.store.$name($($argument),*) })*
+    };
+    ($(fn $name:ident(&mut self $(, $argument:ident: $type:ty)*) $(-> $result:ty)?;)*) => {
+        $(fn $name(&mut self $(, $argument: $type)*) $(-> $result)? { self.store.$name($($argument),*) })*
+    };
 }
 
 impl Service for TestService {
     fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
         if self.diverges_at.take_if(|diverges_at| *diverges_at <= context.sequence).is_some() {
-            self.inner.execute(context, &Operation::put("nobody", "asked for this").encode());
+            self.store.execute(context, &Operation::put("nobody", "asked for this").encode());
         }
-        if operation == CLOCK_OPERATION { context.time.to_le_bytes().to_vec() } else { self.inner.execute(context, operation) }
+        if operation == CLOCK_OPERATION { context.time.to_le_bytes().to_vec() } else { self.store.execute(context, operation) }
     }
 
-    fn is_read(&self, operation: &[u8]) -> bool {
-        self.inner.is_read(operation)
+    forward! {
+        fn is_read(&self, operation: &[u8]) -> bool;
+        fn snapshot(&self) -> Arc<dyn Snapshot>;
+        fn max_version(&self) -> u32;
+        fn starts_at_genesis_version(&self) -> bool;
+        fn usage(&self) -> Option<Usage>;
+        fn uses_clock(&self) -> bool;
+        fn next_deadline(&self) -> Option<u64>;
+        fn corrects_clock(&self) -> bool;
+        fn query(&self, question: &[u8]) -> Option<Vec<u8>>;
+        fn is_status_query(&self, question: &[u8]) -> bool;
+        fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout;
     }
 
-    fn snapshot(&self) -> Arc<dyn Snapshot> {
-        self.inner.snapshot()
-    }
-
-    fn changed_chunks(&mut self) -> Vec<u32> {
-        self.inner.changed_chunks()
-    }
-
-    fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
-        self.inner.restore(chunks)
+    forward! {
+        fn changed_chunks(&mut self) -> Vec<u32>;
+        fn set_version(&mut self, version: u32);
+        fn set_quota(&mut self, bytes: u64);
+        fn advance_clock(&mut self, clock: u64, time: u64);
+        fn observe_clock(&mut self, reading: ClockReading);
+        fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError>;
     }
 }

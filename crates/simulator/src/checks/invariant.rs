@@ -113,6 +113,17 @@ invariants! {
     LaggardsCatchUp, "laggards-catch-up",
         "once the network has healed, every correct replica reaches the same state and checkpoint as its peers";
     Deterministic, "deterministic", "the same seed gives the same run";
+    OneChain, "one-chain", "every verified chain has the changes and ends that the agreed batches give, and no forged one verifies";
+    ReadsAreFresh, "reads-are-fresh", "an unordered read returns a true state that holds every write that was committed before it";
+    ReceiptsAreSound, "receipts-are-sound", "correct replicas attest only executed results, and only a true receipt verifies";
+    WatchesAreExact, "watches-are-exact",
+        "a watch delivers the model's events once and in order, and is told of a compaction only if its position is gone";
+    LeasesLast, "leases-last", "no lease expires before a correct replica's clock has passed its last renewal's stamp plus its TTL";
+    LeasesExpire, "leases-expire", "once the network has healed, every lease that is not renewed expires in time";
+    LocksExclude, "locks-exclude",
+        "a lock's holder is first in line, fencing tokens grow, and no two holders' leases are valid at once";
+    RestoresAreExact, "restores-are-exact",
+        "a restored backup or a salvage gives the model's state, and one that claims to be complete has every acknowledged write";
 }
 
 /// A violation of an invariant.

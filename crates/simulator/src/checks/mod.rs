@@ -1,26 +1,26 @@
-//! The invariants, and the [`Checker`] that verifies them during a run. Each submodule adds the checks for one topic.
+//! The invariants, and the checks that verify them during a run.
+//!
+//! A replica's id has a meaning only within one epoch, so each epoch has its own [`Checker`] for votes, certificates and views. The
+//! [`History`] follows what spans epochs: the chain, the executed batches and their results.
 
-mod accusations;
-mod batches;
-mod certificates;
-mod checker;
-mod collusion;
-mod inspection;
+mod epoch;
+mod history;
 mod invariant;
-mod membership;
-mod own_votes;
 mod promises;
-mod proposals;
-mod rate_limits;
-mod recovery;
+mod records;
 mod reference;
-mod signatures;
-mod suspicions;
-mod validity;
-mod view_changes;
+mod replay;
+mod situation;
+pub mod store;
+mod verdict;
 mod votes;
 
-pub use checker::{Checker, DurableGroup};
+pub use epoch::{Checker, Checkers};
+pub use history::History;
 pub use invariant::{Invariant, Violation};
 pub use promises::Promises;
+pub use records::{DurableGroup, records_in, split_by_epoch};
+pub use replay::Replay;
+pub use situation::{Situation, Situations};
+pub use verdict::Verdict;
 pub use votes::{Vote, VoteKind};

@@ -2,7 +2,7 @@
 
 use super::votes::{Vote, VoteKind};
 use pbft_crypto::Digest;
-use pbft_message::{Batch, Lie, NULL_DIGEST, SequenceNumber, View, batch_digest};
+use pbft_message::{Batch, Chain, Lie, NULL_DIGEST, SequenceNumber, View, batch_digest};
 use pbft_protocol::agreement::Record;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,6 +37,11 @@ impl Promises {
         let mut promises = Self::default();
         promises.extend(id, records);
         promises
+    }
+
+    /// The promises of a replica that has just entered the newest epoch of `chain`.
+    pub fn at_start(chain: &Chain) -> Self {
+        Self { entered: chain.first_view(), last_view: chain.first_view(), stable: chain.start(), ..Self::default() }
     }
 
     pub fn extend(&mut self, id: u32, records: &[Record]) {
@@ -91,16 +96,6 @@ impl Promises {
             Record::Learner => self.learner = true,
             Record::Repair | Record::HandOff(_) | Record::PastEvidence(..) => {}
         }
-    }
-
-    /// The highest sequence number that replay can reach from `state` with these certificates and bodies.
-    pub fn replayed_from(&self, state: SequenceNumber) -> SequenceNumber {
-        let is_there = |digest: &Digest| *digest == NULL_DIGEST || self.bodies.contains(digest);
-        let mut reached = state;
-        while self.committed.get(&reached.next()).is_some_and(is_there) {
-            reached = reached.next();
-        }
-        reached
     }
 
     /// The lowest view in which the replica may still vote.

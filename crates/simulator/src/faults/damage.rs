@@ -46,20 +46,21 @@ impl World {
             Err(error) if reports_location(error) => None,
             Err(error) => Some(format!("the error does not locate the damage: {error}")),
             Ok(()) => match read_journal(node) {
-                Some((records, _)) if records == before.records => None,
+                // Recovery appends the hand-offs that only a snapshot holds.
+                Some((records, _)) if records.starts_with(&before.records) => None,
                 Some((records, frames))
                     if before.records.starts_with(&records) && frames + 1 == before.frames && before.may_lose_last =>
                 {
                     None
                 }
-                Some((records, _)) if before.has_lost_only_copies(node.id.0, &records) => None,
+                Some((records, _)) if before.has_lost_only_copies(node.running.as_ref().map_or(0, |running| running.core.id.0), &records) => None,
                 Some((records, _)) => Some(format!("only {} of {} records were recovered", records.len(), before.records.len())),
                 None => Some("the replica started from an unreadable journal".to_owned()),
             },
         };
         if let Some(problem) = problem {
             let detail = format!("process {process}, {}: {problem}", before.damage);
-            self.checker.fail(Invariant::DamageIsFound, || detail);
+            self.verdict.fail(Invariant::DamageIsFound, || detail);
         }
         if started.is_ok() {
             node.before_damage = None;

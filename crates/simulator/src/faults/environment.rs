@@ -130,22 +130,31 @@ impl World {
                 self.schedule(Duration::from_millis(1), Event::Start { process });
             }
         }
-        for process in 0..self.processes.len() as u32 {
-            let peers: Vec<_> = self.authenticator.genesis().replica_ids().collect();
-            for peer in peers {
-                if self.processes[process as usize].id != peer && !self.network.is_cut(process, peer.0) {
-                    self.schedule(Duration::from_millis(30), Event::PeerUp { process, peer });
-                }
+        self.reconnect_all();
+    }
+
+    /// Lets every process open a new connection to each peer that it can reach.
+    pub fn reconnect_all(&mut self) {
+        let processes = 0..self.processes.len() as u32;
+        for (process, peer) in processes.clone().flat_map(|process| processes.clone().map(move |peer| (process, peer))) {
+            if !self.network.is_cut(process, peer) {
+                self.schedule(Duration::from_millis(30), Event::PeerUp { process, peer });
             }
         }
     }
 
+    /// Cuts all links between a process and the others.
+    pub fn isolate(&mut self, process: u32) {
+        let rest = (0..self.processes.len() as u32).filter(|other| *other != process).collect();
+        self.network.separate(&[vec![process], rest]);
+    }
+
     /// Lets client 0 reach only one correct replica, which must relay its requests (R2).
     pub fn restrict_one_client(&mut self) {
-        let available = self.processes.iter().filter(|process| process.correct && !self.plan.lost.contains_key(&process.id.0));
-        let available: Vec<u32> = available.map(|process| process.id.0).collect();
+        let available = self.processes.iter().filter(|process| !self.is_unreliable(process) && self.is_member(process));
+        let available: Vec<u32> = available.map(|process| process.index).collect();
         let only = *self.rng.choose(&available).expect("the list is not empty");
-        self.network.restrict_client(0, &[only], self.plan.replicas);
+        self.network.restrict_client(0, &[only], self.processes.len() as u32);
         self.trace.note(self.now, || format!("client 0 can reach only replica {only}"));
     }
 }

@@ -3,7 +3,7 @@
 use crate::plan::ReplicaFault;
 use crate::world::World;
 use crate::world::event::Event;
-use pbft_message::{Message, RecoveryResponse, Votes};
+use pbft_protocol::agreement::Replica;
 use pbft_replica::{create_learner, repair};
 use pbft_storage::MemoryDisk;
 use std::time::Duration;
@@ -42,23 +42,10 @@ impl World {
         self.trace.event(self.now, [14, u64::from(process), 0], &[], || format!("the disk of {process} is {what}"));
     }
 
-    /// Gets a replica that ignores real recovery responses through recovery, by giving it an empty response from every peer.
-    pub fn fake_recovery_responses(&mut self, process: u32) {
-        let node = &mut self.processes[process as usize];
-        let local = node.now(self.now);
-        let Some(running) = &mut node.running else { return };
-        let Some(asked) = running.replica.status().asks else { return };
-        for peer in self.authenticator.genesis().replica_ids().filter(|peer| *peer != node.id) {
-            let empty = Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() }));
-            let verified = self.authenticator.verify_message(peer, empty).expect("an empty response has no signatures");
-            running.replica.handle_message(local, peer, verified).expect("the replica is waiting for responses");
-        }
-    }
-
     /// Schedules one visit by an operator if a replica with a planned fault has halted.
     pub fn call_operator(&mut self, process: u32) {
         let node = &mut self.processes[process as usize];
-        let halted = node.running.as_ref().and_then(|running| running.replica.halted());
+        let halted = node.replica().and_then(Replica::halted);
         if halted.is_none() || node.operator_called || !self.plan.replica_faults.contains_key(&process) {
             return;
         }
@@ -72,7 +59,7 @@ impl World {
         self.crash(process);
         let rejoins = self.rng.percent(50);
         let node = &mut self.processes[process as usize];
-        let (disk, identity, secret) = (node.disk.clone(), node.identity, [node.id.0 as u8; 32]);
+        let (disk, identity, secret) = (node.disk.clone(), node.identity, [process as u8; 32]);
         let outcome = match repair(disk.clone(), &identity) {
             Ok(alarm) => format!("repairs it: {alarm}"),
             Err(_) if rejoins => {

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 impl World {
     pub(super) fn short_absence(&mut self) {
-        let (before, client, away) = (self.checker.suspicion_count(), self.honest_client(), self.backups()[0]);
-        let installed = self.checker.installs();
+        let (before, client, away) = (self.checker().suspicion_count(), self.honest_client(), self.backups()[0]);
+        let installed = self.checker().installs();
         self.isolate(away);
         let end = self.now + Duration::from_millis(250);
-        let (interval, window) = (self.plan.parameters.checkpoint_interval, self.plan.parameters.log_window);
+        let (interval, window) = (self.members().parameters.checkpoint_interval, self.members().parameters.log_window);
         for _ in 1..(window - interval).min(16) {
             self.submit_one(client);
             if !self.wait_for(end, Self::are_clients_done) {
@@ -30,18 +30,18 @@ impl World {
         if !self.wait_for(self.now + time_limit, Self::have_converged) {
             self.fail_stuck(Invariant::LaggardsCatchUp);
         }
-        let installs = self.checker.installs() - installed;
+        let installs = self.checker().installs() - installed;
         if installs == 0 {
             self.expect_no_suspicion(before, "a replica was cut off briefly");
         } else if !tight {
-            self.checker.fail(Invariant::LaggardsCatchUp, || {
+            self.verdict.fail(Invariant::LaggardsCatchUp, || {
                 "a replica fetched a state although its peers still served every batch that it missed".to_owned()
             });
         }
     }
 
     pub(super) fn long_absence(&mut self) {
-        let window = self.plan.parameters.log_window;
+        let window = self.members().parameters.log_window;
         if window > 16 {
             return self.short_absence();
         }
@@ -51,7 +51,7 @@ impl World {
         self.submit_one(client);
         self.run_until(self.now + CLIENT_RETRY);
         self.network.restore_client(client);
-        for _ in 0..=window * 2 + self.plan.parameters.checkpoint_interval {
+        for _ in 0..=window * 2 + self.members().parameters.checkpoint_interval {
             self.expect_answer(client, self.now + AGREEMENT_TIME * 10, "while one replica was cut off");
             self.submit_one(client);
         }

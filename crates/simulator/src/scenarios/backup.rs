@@ -1,11 +1,11 @@
 //! Tests of backup and restore on the disks that a simulated run leaves behind.
 
 use crate::options::Options;
-use crate::plan::Plan;
+use crate::plan::{Activities, Plan};
 use crate::run::start_all;
 use crate::world::World;
 use crate::world::disk::SharedDisk;
-use pbft_message::{Blob, Checkpoint, CommitCertificate, SequenceNumber, StableCertificate, codec};
+use pbft_message::{Blob, Checkpoint, CommitCertificate, ReplicaId, SequenceNumber, StableCertificate, codec};
 use pbft_protocol::agreement::{Alarm, Record, verify_records};
 use pbft_protocol::execution::{FrozenState, SavedStateError};
 use pbft_protocol::service::Service;
@@ -31,7 +31,7 @@ fn handles(disk: MemoryDisk) -> (SharedDisk, SharedDisk) {
 /// Starts a run without faults.
 fn started_run() -> World {
     let options = Options { lies: vec![], faults: BTreeSet::new(), replicas: Some(4), requests: Some(200) };
-    let plan = Plan { snapshot_bytes: 4 << 10, ..Plan::draw(1, &options) };
+    let plan = Plan { snapshot_bytes: 4 << 10, activities: Activities::NONE, old_replicas: [].into(), ..Plan::draw(1, &options) };
     let mut world = World::new(1, plan, &[0, 1, 2, 3], |_| false, false);
     start_all(&mut world);
     world
@@ -47,7 +47,7 @@ fn finished_run() -> (World, MemoryDisk) {
     world.heal();
     world.check_liveness();
     world.settle();
-    assert_eq!(world.checker.violation(), None);
+    assert_eq!(world.verdict.violation(), None);
     (world, early)
 }
 
@@ -86,7 +86,7 @@ fn recovered(world: &World, id: usize, disk: MemoryDisk) -> Recovered<SharedDisk
         &process.identity,
         service,
         process.config.clone(),
-        process.signer.clone(),
+        world.authenticator.signer(ReplicaId(process.index), process.secret.clone()),
         now,
         |records| verify_records(&world.authenticator, records),
     )
@@ -228,8 +228,9 @@ fn restore_refuses_a_halted_diverged_or_foreign_replica() {
     };
     let halted = with(Record::Halted(Alarm::Diverged(SequenceNumber(1))));
     assert!(matches!(halted, BackupError::Halted(_)));
-    let own = Checkpoint { sequence, digest: pbft_crypto::Digest::of("another", &[]), replica: process.id };
-    let diverged = with(Record::Checkpoint(process.signer.sign(own).into_inner()));
+    let own = Checkpoint { sequence, digest: pbft_crypto::Digest::of("another", &[]), replica: ReplicaId(3) };
+    let signer = world.authenticator.signer(own.replica, process.secret.clone());
+    let diverged = with(Record::Checkpoint(signer.sign(own).into_inner()));
     assert!(matches!(diverged, BackupError::Diverged(at) if at == sequence));
 
     let foreign = Identity { cluster: pbft_crypto::Digest::of("another", &[]), ..process.identity };

@@ -5,7 +5,8 @@ use crate::checks::Invariant;
 use crate::scenarios::support::SETTLING_TIME;
 use crate::world::World;
 use crate::world::process::Process;
-use pbft_message::{SequenceNumber, View};
+use pbft_message::{ReplicaId, SequenceNumber, View};
+use pbft_protocol::agreement::Replica;
 use pbft_storage::{Disk, is_snapshot};
 use std::time::Duration;
 
@@ -19,14 +20,15 @@ const WARM_UP_REQUESTS: u64 = 10;
 const TRICKLE_REQUESTS: u32 = 4;
 
 impl World {
-    /// Whether all replicas are correct, voting and active in the same view, on a fast network.
+    /// Whether all processes are correct, voting and active in the same view, on a fast network. Each one's number must be its id.
     pub fn is_healthy(&self) -> bool {
         let participates = |process: &Process| {
-            let replica = process.running.as_ref().map(|running| &running.replica);
-            process.correct && replica.is_some_and(|replica| replica.is_active() && replica.non_voting_reason().is_none())
+            let votes = |replica: &Replica| self.checker().is_current(replica) && replica.is_active() && replica.non_voting_reason().is_none();
+            let id = self.chain().head().replica_with(process.key);
+            process.correct && id == Some(ReplicaId(process.index)) && process.replica().is_some_and(votes)
         };
         let all = self.plan.lost.is_empty() && !self.network.is_slow() && self.processes.iter().all(participates);
-        all && self.processes.iter().all(|process| self.view_of(process.id.0) == self.view_of(0))
+        all && self.processes.iter().all(|process| self.view_of(process.index) == self.view_of(0))
     }
 
     /// The view that a replica is in or is changing to.
@@ -55,16 +57,16 @@ impl World {
     /// The checkpoint to which the log will be padded if no more requests arrive.
     pub fn next_checkpoint(&self) -> SequenceNumber {
         let executed = self.positions().into_iter().map(|(executed, _)| executed).max().unwrap_or_default();
-        SequenceNumber(executed.0.next_multiple_of(self.plan.parameters.checkpoint_interval))
+        SequenceNumber(executed.0.next_multiple_of(self.members().parameters.checkpoint_interval))
     }
 
     /// Checks that the log is not padded beyond `boundary` (R9), unless a long-delayed message delivered another request.
     pub fn expect_nothing_beyond(&mut self, boundary: SequenceNumber) {
-        let last = self.checker.last_with_requests();
-        let boundary = boundary.max(SequenceNumber(last.0.next_multiple_of(self.plan.parameters.checkpoint_interval)));
+        let last = self.checker().last_with_requests();
+        let boundary = boundary.max(SequenceNumber(last.0.next_multiple_of(self.members().parameters.checkpoint_interval)));
         let positions = self.positions();
         if positions.iter().any(|(executed, _)| *executed > boundary) {
-            self.checker.fail(Invariant::RestsWithoutWork, || {
+            self.verdict.fail(Invariant::RestsWithoutWork, || {
                 format!("the log is padded beyond {boundary}, which is not stable yet; (executed, h): {positions:?}")
             });
         }
@@ -75,24 +77,25 @@ impl World {
         if !self.is_healthy() {
             return;
         }
-        let interval = self.plan.parameters.checkpoint_interval;
+        let interval = self.members().parameters.checkpoint_interval;
         let mut last = self.positions().into_iter().map(|(executed, _)| executed).max().unwrap_or_default();
-        let before = self.checker.suspicion_count();
+        let before = self.checker().suspicion_count();
         self.run_until_padded(IDLE_TIME);
         // A long-delayed message may deliver a request that no replica had received.
-        while self.checker.last_with_requests() > last {
-            last = self.checker.last_with_requests();
+        while self.checker().last_with_requests() > last {
+            last = self.checker().last_with_requests();
             self.run_until_padded(IDLE_TIME);
         }
-        let suspicions = self.checker.suspicion_count() - before;
+        let suspicions = self.checker().suspicion_count() - before;
         if suspicions > 0 {
-            self.checker
+            self.verdict
                 .fail(Invariant::RestsWithoutWork, || format!("{suspicions} suspicions or view changes in an idle cluster"));
         }
-        let boundary = SequenceNumber(last.0.next_multiple_of(interval));
+        // An epoch starts at a checkpoint, whatever its interval.
+        let boundary = if last == self.chain().start() { last } else { SequenceNumber(last.0.next_multiple_of(interval)) };
         let positions = self.positions();
         if positions.iter().any(|position| *position != (boundary, boundary)) {
-            self.checker.fail(Invariant::RestsWithoutWork, || {
+            self.verdict.fail(Invariant::RestsWithoutWork, || {
                 format!("idle replicas did not stop at checkpoint {boundary}; (executed, h): {positions:?}")
             });
         }
@@ -100,14 +103,14 @@ impl World {
         for process in &self.processes {
             let Some(running) = &process.running else { continue };
             let wanted = running.replica.held().wanted_bodies;
-            self.checker.expect(wanted == 0, Invariant::RestsWithoutWork, || {
-                format!("replica {} is fetching {wanted} bodies that it does not need", process.id)
+            self.verdict.expect(wanted == 0, Invariant::RestsWithoutWork, || {
+                format!("replica {} is fetching {wanted} bodies that it does not need", process.index)
             });
         }
         for process in &self.processes {
             // Skip a replica whose snapshot may be waiting for free space.
             let Some(running) = process.running.as_ref().filter(|running| running.saving.is_none()) else { continue };
-            self.checker.expect_replayable(process.id.0, running.replica.executed());
+            process.replay.expect_reach(running.replica.executed(), &self.verdict);
         }
     }
 
@@ -118,9 +121,9 @@ impl World {
             let next = self.now + pause;
             self.submit_one(client);
             self.run_until(next);
-            let (last, positions) = (self.checker.last_with_requests(), self.positions());
+            let (last, positions) = (self.checker().last_with_requests(), self.positions());
             // The first pause may follow one that was too long to learn from.
-            self.checker.expect(
+            self.verdict.expect(
                 round == 0 || positions.iter().all(|(executed, _)| *executed <= last),
                 Invariant::RestsWithoutWork,
                 || format!("the log is padded beyond {last} in a steady trickle of requests; (executed, h): {positions:?}"),
@@ -154,13 +157,13 @@ impl World {
         for process in &self.processes {
             let Some(running) = process.running.as_ref().filter(|running| running.saving.is_none()) else { continue };
             let (bytes, max) = (running.writer.bytes(), self.plan.snapshot_bytes.max(running.last_snapshot_bytes) * 2);
-            self.checker.expect(bytes < max, Invariant::Bounded, || {
-                format!("the journal of replica {} has {bytes} bytes; a snapshot is overdue", process.id)
+            self.verdict.expect(bytes < max, Invariant::Bounded, || {
+                format!("the journal of replica {} has {bytes} bytes; a snapshot is overdue", process.index)
             });
             let files = process.disk.copy().list().unwrap_or_default();
             let snapshots = files.iter().filter(|file| is_snapshot(file)).count();
-            self.checker.expect(snapshots <= MAX_SNAPSHOTS, Invariant::Bounded, || {
-                format!("replica {} keeps {snapshots} snapshots: {files:?}", process.id)
+            self.verdict.expect(snapshots <= MAX_SNAPSHOTS, Invariant::Bounded, || {
+                format!("replica {} keeps {snapshots} snapshots: {files:?}", process.index)
             });
         }
     }
@@ -170,12 +173,12 @@ impl World {
         for process in &self.processes {
             let Some(running) = &process.running else { continue };
             let (known, executed) = (running.replica.windows(), running.execution.windows());
-            self.checker.expect(*known == executed, Invariant::ClientsAreKnown, || {
-                format!("replica {} has the client windows {known:?} in agreement, but {executed:?} in its state", process.id)
+            self.verdict.expect(*known == executed, Invariant::ClientsAreKnown, || {
+                format!("replica {} has the client windows {known:?} in agreement, but {executed:?} in its state", process.index)
             });
-            let mismatch = self.checker.wrong_request_state(|client, timestamp| running.execution.request_state(client, timestamp));
-            self.checker.expect(mismatch.is_none(), Invariant::ClientsAreKnown, || {
-                format!("replica {} reports a wrong state for an executed request: {mismatch:?}", process.id)
+            let mismatch = self.history.reference.wrong_request_state(|client, timestamp| running.execution.request_state(client, timestamp));
+            self.verdict.expect(mismatch.is_none(), Invariant::ClientsAreKnown, || {
+                format!("replica {} reports a wrong state for an executed request: {mismatch:?}", process.index)
             });
         }
     }
@@ -189,12 +192,12 @@ impl World {
         };
         let lows: Vec<Option<SequenceNumber>> = self.processes.iter().map(low).collect();
         self.run_until_padded(SETTLING_TIME);
-        let window = self.plan.parameters.log_window;
+        let window = self.members().parameters.log_window;
         for (id, before) in (0..).zip(lows) {
             let Some(running) = &self.processes[id as usize].running else { continue };
             let (low, oldest) = (running.replica.low_watermark(), running.replica.status().oldest_served);
             if before.is_some_and(|before| low > before) && oldest.0 + window <= low.0 {
-                self.checker.fail(Invariant::Bounded, || format!("replica {id} still retains {oldest} with h {low}"));
+                self.verdict.fail(Invariant::Bounded, || format!("replica {id} still retains {oldest} with h {low}"));
             }
         }
     }

@@ -1,6 +1,7 @@
 //! The phases that drive a cluster after the random faults have stopped, and check its response.
 //!
-//! In order: `wide_area`, `liveness`, `evidence`, `idle`, `scripted` (with `absence`, `primaries` and `requests`) and `audit`.
+//! In order: `wide_area`, `liveness` (with `store`), `evidence`, `idle`, `scripted` (with `absence`, `primaries` and `requests`) and `audit`.
+//! `restore` works on copies of the disks, at any time.
 
 mod absence;
 mod audit;
@@ -11,6 +12,8 @@ mod idle;
 mod liveness;
 mod primaries;
 mod requests;
+mod restore;
 mod scripted;
+mod store;
 mod support;
 mod wide_area;

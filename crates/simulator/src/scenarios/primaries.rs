@@ -4,7 +4,6 @@ use crate::checks::Invariant;
 use crate::scenarios::support::{AGREEMENT_TIME, CLIENT_RETRY, FOLLOW_TIME, HEARTBEAT_INTERVAL, RETRANSMIT_TIME, SETTLING_TIME};
 use crate::world::World;
 use crate::world::event::Event;
-use crate::world::frame::Frame;
 use pbft_byzantine::{Context, Strategy};
 use pbft_message::{Message, SequenceNumber, Status, View};
 use std::time::Duration;
@@ -48,7 +47,7 @@ impl World {
         self.wait_for(since + max + AGREEMENT_TIME, |world| backups.iter().any(|backup| world.view_of(*backup) > view));
         let elapsed = self.now - since;
         if elapsed + HEARTBEAT_INTERVAL + AGREEMENT_TIME / 4 < min || elapsed > max + AGREEMENT_TIME / 4 {
-            return self.checker.fail(Invariant::TimeOutsFit, || {
+            return self.verdict.fail(Invariant::TimeOutsFit, || {
                 format!("an idle primary was replaced after {elapsed:?} of silence; expected {min:?} to {max:?}")
             });
         }
@@ -63,7 +62,7 @@ impl World {
         let Some(running) = &self.processes[liar as usize].running else { return };
         let far = SequenceNumber(u64::MAX);
         let status = Message::Status(Status { low_watermark: far, executed: far, ..running.replica.status() });
-        let frame = Frame::of(&status);
+        let frame = self.frame(liar, &running.core, &status);
         self.drop_messages(|_, message| matches!(message, Message::Status(_)));
         for to in self.backups_of(liar) {
             self.schedule(Duration::ZERO, Event::Frame { from: liar, to, frame: frame.clone() });
@@ -86,7 +85,7 @@ impl World {
 
     pub(super) fn weak_quorum_suspects(&mut self) {
         let (view, primary, backups) = (self.view_of(0), self.primary(), self.backups());
-        let deaf = &backups[..self.authenticator.genesis().weak_quorum()];
+        let deaf = &backups[..self.members().weak_quorum()];
         let max = self.timeouts(deaf).1;
         deaf.iter().for_each(|backup| self.network.cut(primary, *backup));
         self.expect_view_change(view, primary, self.now + max + AGREEMENT_TIME);
@@ -94,14 +93,14 @@ impl World {
 
     pub(super) fn too_few_suspect(&mut self) {
         let (view, primary, backups) = (self.view_of(0), self.primary(), self.backups());
-        for deaf in backups.chunks(self.authenticator.genesis().max_faulty()).take(2) {
+        for deaf in backups.chunks(self.members().max_faulty()).take(2) {
             deaf.iter().for_each(|backup| self.network.cut(primary, *backup));
             self.run_until(self.now + self.timeouts(deaf).1 + SETTLING_TIME);
             self.network.restore_links();
             self.run_until(self.now + SETTLING_TIME);
         }
         if self.view_of(0) > view {
-            self.checker.fail(Invariant::NoNeedlessViewChange, || {
+            self.verdict.fail(Invariant::NoNeedlessViewChange, || {
                 format!("the primary of view {view} was replaced although only f replicas at a time could not hear it")
             });
         }
@@ -110,9 +109,10 @@ impl World {
     /// Suspicions that reach only one backup make it leave alone. The others must move up to it, in one view change (R10).
     pub(super) fn stranded_backup(&mut self) {
         let (view, backups) = (self.view_of(0), self.backups());
-        let frame = Frame::of(&Message::Suspect { view });
-        for from in &backups[1..=self.authenticator.genesis().weak_quorum()] {
-            self.schedule(Duration::ZERO, Event::Frame { from: *from, to: backups[0], frame: frame.clone() });
+        for from in &backups[1..=self.members().weak_quorum()] {
+            let Some(running) = &self.processes[*from as usize].running else { return };
+            let frame = self.frame(*from, &running.core, &Message::Suspect { view });
+            self.schedule(Duration::ZERO, Event::Frame { from: *from, to: backups[0], frame });
         }
         let has_followed = |world: &Self| world.is_healthy() && world.view_of(0) == view.next();
         if !self.wait_for(self.now + FOLLOW_TIME, has_followed) {
@@ -123,7 +123,7 @@ impl World {
     pub(super) fn primary_restart(&mut self) {
         // After a full rotation the restarted replica is primary again, and its heartbeat counter starts over.
         let full_rotation = self.rng.percent(50);
-        let rounds = if full_rotation { self.plan.replicas } else { 1 };
+        let rounds = if full_rotation { self.replica_count() } else { 1 };
         if full_rotation {
             self.run_until(self.now + SETTLING_TIME * 7);
         }
@@ -192,11 +192,9 @@ impl World {
         if self.timeouts(&backups).1 > self.plan.timing.base_timeout * 2 {
             return;
         }
-        let context = Context {
-            authenticator: self.authenticator.clone(),
-            signer: self.processes[primary as usize].signer.clone(),
-            seed: self.rng.next_u64(),
-        };
+        let node = &self.processes[primary as usize];
+        let Some(seat) = node.running.as_ref().map(|running| &running.core) else { return };
+        let context = Context { authenticator: seat.authenticator.clone(), signer: node.signer(seat), seed: self.rng.next_u64() };
         self.processes[primary as usize].outbound = Some(Strategy::SlowPrimary.outbound(&context));
         self.restrict_client(client, &backups[..1]);
         for _ in 0..SLOW_PROPOSALS {
@@ -224,7 +222,7 @@ impl World {
             return;
         }
         let victim = self.honest_client();
-        let (other, name) = ((victim + 1) % honest, self.clients[victim as usize].name);
+        let (other, name) = ((victim + 1) % honest, self.clients[victim as usize].session.client());
         self.restrict_client(victim, &backups);
         for _ in 0..SLOW_PROPOSALS {
             if self.highest_view() > view {
@@ -263,7 +261,7 @@ impl World {
 
     pub(super) fn missing_body(&mut self) {
         let (view, primary, client) = (self.view_of(0), self.primary(), self.honest_client());
-        let next = self.authenticator.genesis().primary(view.next()).0;
+        let next = self.members().primary(view.next()).0;
         let others = self.backups_of(primary);
         let max = self.timeouts(&others).1;
         self.restrict_client(client, &[primary]);
@@ -285,9 +283,9 @@ impl World {
 
     /// In two successive views, a single replica prepares a different batch. The third view must keep the later one (R12).
     pub(super) fn two_certificates(&mut self) {
-        let (view, genesis) = (self.view_of(0), self.authenticator.genesis().clone());
+        let (view, genesis) = (self.view_of(0), self.members());
         let [second, third] = [View(view.0 + 1), View(view.0 + 2)].map(|view| genesis.primary(view).0);
-        let rest: Vec<u32> = (0..self.plan.replicas).filter(|id| ![second, third].contains(id)).collect();
+        let rest: Vec<u32> = (0..self.replica_count()).filter(|id| ![second, third].contains(id)).collect();
         let alone = *self.rng.choose(&rest).expect("the list is not empty");
         let client = self.honest_client();
         self.drop_messages(move |to, message| match message {
@@ -305,7 +303,7 @@ impl World {
         self.run_until(self.now + AGREEMENT_TIME / 4);
         // Cut off f other replicas, so that the quorum includes both replicas that hold a certificate.
         let faulty: Vec<u32> = others.into_iter().filter(|id| *id != third).take(genesis.max_faulty()).collect();
-        let rest: Vec<u32> = (0..self.plan.replicas).filter(|id| !faulty.contains(id)).collect();
+        let rest: Vec<u32> = (0..self.replica_count()).filter(|id| !faulty.contains(id)).collect();
         self.network.restore_links();
         self.network.separate(&[rest.clone(), faulty]);
         let latest = self.now + self.plan.timing.max_timeout * 2;
@@ -323,7 +321,7 @@ impl World {
         self.isolate(away);
         self.drop_messages(|_, message| matches!(message, Message::NewView(_) | Message::Heartbeat { .. }));
         let far = View(view.0 + 4);
-        let next = self.authenticator.genesis().primary(far).0;
+        let next = self.members().primary(far).0;
         let others = self.backups_of(away);
         let Some(gone) = others.iter().copied().find(|other| *other != next) else { return };
         let latest = self.now + self.plan.timing.max_timeout * 5;
@@ -333,7 +331,7 @@ impl World {
             self.wait_for(latest, |world| want(world, wanted));
             let (since, min) = (self.now, self.timeouts(&others).0);
             if wanted.next() < far && self.wait_for(since + min - AGREEMENT_TIME / 4, give_up) {
-                return self.checker.fail(Invariant::TimeOutsFit, || {
+                return self.verdict.fail(Invariant::TimeOutsFit, || {
                     format!("view {wanted} was abandoned before its new-view timeout of {min:?}")
                 });
             }

@@ -12,7 +12,7 @@ const REQUESTS_IN_A_ROW: u64 = 4;
 
 impl World {
     pub(super) fn one_backup_reachable(&mut self) {
-        let (before, backup, client) = (self.checker.suspicion_count(), self.backups()[0], self.honest_client());
+        let (before, backup, client) = (self.checker().suspicion_count(), self.backups()[0], self.honest_client());
         self.restrict_client(client, &[backup]);
         self.submit_one(client);
         // The reply must come before half the timeout, when the backup would remind the primary anyway.
@@ -41,7 +41,7 @@ impl World {
     }
 
     pub(super) fn lost_relay(&mut self) {
-        let (before, backups, client) = (self.checker.suspicion_count(), self.backups(), self.honest_client());
+        let (before, backups, client) = (self.checker().suspicion_count(), self.backups(), self.honest_client());
         let primary = self.primary();
         let (min, max) = self.timeouts(&backups);
         let half = max / 2;
@@ -62,7 +62,7 @@ impl World {
         // All backups must hold the request, so that they replace the primary if it never orders it.
         if !backups.iter().all(|backup| holds(self, *backup)) {
             return self
-                .checker
+                .verdict
                 .fail(Invariant::RequestsAreAnswered, || "a backup did not relay a request to all other backups".into());
         }
         backups.iter().for_each(|backup| self.network.restore_link(*backup, primary));
@@ -72,7 +72,7 @@ impl World {
 
     pub(super) fn relay_to_next_primary(&mut self) {
         let (client, primary, view) = (self.honest_client(), self.primary(), self.view_of(0));
-        let next = self.authenticator.genesis().primary(view.next()).0;
+        let next = self.members().primary(view.next()).0;
         let Some(backup) = self.backups().into_iter().find(|backup| *backup != next) else { return };
         let max = self.timeouts(&self.backups_of(primary)).1;
         self.restrict_client(client, &[backup]);
@@ -115,7 +115,7 @@ impl World {
 
     pub(super) fn omitted_proposal(&mut self) {
         let (view, primary, client) = (self.view_of(0), self.primary(), self.honest_client());
-        let next = self.authenticator.genesis().primary(view.next()).0;
+        let next = self.members().primary(view.next()).0;
         let Some(holder) = self.backups().into_iter().find(|backup| *backup != next) else { return };
         let max = self.timeouts(&self.backups_of(primary)).1;
         self.restrict_client(client, &[primary]);
@@ -131,7 +131,7 @@ impl World {
 
     pub(super) fn dropped_message_type(&mut self) {
         let client = self.honest_client();
-        let before = self.checker.suspicion_count();
+        let before = self.checker().suspicion_count();
         let kinds: [fn(&Message) -> bool; 4] = [
             |message| matches!(message, Message::PrePrepare { .. }),
             |message| matches!(message, Message::Prepare { .. }),
@@ -161,17 +161,17 @@ impl World {
             return;
         }
         self.drop_messages(|_, message| matches!(message, Message::Checkpoint(_)));
-        for _ in 0..self.plan.parameters.log_window {
+        for _ in 0..self.members().parameters.log_window {
             self.submit_one(client);
             self.wait_for(self.now + AGREEMENT_TIME, Self::are_clients_done);
         }
         self.run_until(self.now + Duration::from_millis(600));
-        (0..self.plan.replicas).for_each(|process| self.crash(process));
+        (0..self.replica_count()).for_each(|process| self.crash(process));
         self.drop_filter = None;
     }
 
     pub(super) fn fast_clock(&mut self) {
-        let (before, client, primary) = (self.checker.suspicion_count(), self.honest_client(), self.primary());
+        let (before, client, primary) = (self.checker().suspicion_count(), self.honest_client(), self.primary());
         let ahead = self.plan.timing.clock_drift.as_micros() as i64 + 100_000;
         self.processes[primary as usize].wall_error = ahead;
         self.submit_one(client);

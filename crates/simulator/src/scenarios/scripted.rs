@@ -112,7 +112,7 @@ impl World {
         // This scenario needs the base timeout, and most others increase it, so it goes first.
         let first = self.rng.percent(50).then_some(Scenario::UnfairPrimary);
         for scenario in first.into_iter().chain(scenarios.into_iter().take(SCENARIOS_PER_RUN)) {
-            if !self.is_healthy() || self.checker.violation().is_some() {
+            if !self.is_healthy() || self.verdict.violation().is_some() {
                 return;
             }
             self.trace.event(self.now, [16, scenario as u64, 0], &[], || format!("scenario {scenario:?}"));
@@ -125,7 +125,7 @@ impl World {
     fn run_scenario(&mut self, scenario: Scenario) {
         let is_any_size = matches!(scenario, Scenario::ShortAbsence | Scenario::LongAbsence | Scenario::DelayedProposals);
         let value_bytes = if is_any_size { self.plan.value_bytes } else { self.plan.value_bytes.min(MAX_RELAYED_VALUE_BYTES) };
-        self.clients.iter_mut().for_each(|client| client.value_bytes = value_bytes);
+        self.clients.iter_mut().for_each(|client| client.operations.value_bytes = value_bytes);
         match scenario {
             Scenario::OneBackupReachable => self.one_backup_reachable(),
             Scenario::LostRelay => self.lost_relay(),

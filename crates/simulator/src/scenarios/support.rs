@@ -37,13 +37,13 @@ impl World {
     }
 
     pub(super) fn primary(&self) -> u32 {
-        self.authenticator.genesis().primary(self.view_of(0)).0
+        self.members().primary(self.view_of(0)).0
     }
 
     /// The current backups, in random order.
     pub(super) fn backups(&mut self) -> Vec<u32> {
         let primary = self.primary();
-        let mut backups: Vec<u32> = (0..self.plan.replicas).filter(|id| *id != primary).collect();
+        let mut backups: Vec<u32> = (0..self.replica_count()).filter(|id| *id != primary).collect();
         self.rng.shuffle(&mut backups);
         backups
     }
@@ -61,17 +61,17 @@ impl World {
 
     /// Lets a client's requests reach only the replicas in `to`.
     pub(super) fn restrict_client(&mut self, client: u32, to: &[u32]) {
-        self.network.restrict_client(client, to, self.plan.replicas);
+        self.network.restrict_client(client, to, self.processes.len() as u32);
     }
 
     /// Checks that all requests are answered by the deadline, and that the replies told the client the current view (R2).
     pub(super) fn expect_answer(&mut self, client: u32, deadline: Duration, what: &str) {
         if !self.wait_for(deadline, Self::are_clients_done) {
-            return self.checker.fail(Invariant::RequestsAreAnswered, || format!("a request {what} was not answered in time"));
+            return self.verdict.fail(Invariant::RequestsAreAnswered, || format!("a request {what} was not answered in time"));
         }
         let (believed, view) = (self.clients[client as usize].session.view(), self.highest_view());
         if believed != view {
-            self.checker.fail(Invariant::AnswersAreRight, || {
+            self.verdict.fail(Invariant::AnswersAreRight, || {
                 format!("client {client} was answered in view {view}, but assumes view {believed}")
             });
         }
@@ -79,9 +79,9 @@ impl World {
 
     /// Checks that no replica has suspected the primary since the suspicion count was `before`.
     pub(super) fn expect_no_suspicion(&mut self, before: u64, what: &str) {
-        let suspicions = self.checker.suspicion_count() - before;
+        let suspicions = self.checker().suspicion_count() - before;
         if suspicions > 0 {
-            self.checker
+            self.verdict
                 .fail(Invariant::NoNeedlessViewChange, || format!("{what}, which caused {suspicions} suspicions or view changes"));
         }
     }
@@ -91,14 +91,13 @@ impl World {
         self.drop_filter = Some(Box::new(is_dropped));
     }
 
-    /// Cuts all links between a replica and its peers.
-    pub(super) fn isolate(&mut self, replica: u32) {
-        let rest = (0..self.plan.replicas).filter(|other| *other != replica).collect();
-        self.network.separate(&[vec![replica], rest]);
+    /// The number of replicas in the newest epoch.
+    pub fn replica_count(&self) -> u32 {
+        self.members().replica_count() as u32
     }
 
     pub(super) fn backups_of(&self, primary: u32) -> Vec<u32> {
-        (0..self.plan.replicas).filter(|id| *id != primary).collect()
+        (0..self.replica_count()).filter(|id| *id != primary).collect()
     }
 
     /// The minimum and maximum view timeout that these processes should have.
@@ -106,8 +105,10 @@ impl World {
         let timing = &self.plan.timing;
         let timeout = |process: &u32| {
             // A restarted replica derives its timeout from its journal, so only the bounds are known.
-            let exact = self.processes[*process as usize].incarnation == 1;
-            let doublings = self.checker.attempts(*process).saturating_sub(1);
+            let node = &self.processes[*process as usize];
+            let (exact, seat) = (node.incarnation == 1, node.running.as_ref().map(|running| &running.core));
+            let attempts = seat.map_or(0, |seat| self.checkers.0[seat.epoch().0 as usize].attempts(seat.id.0));
+            let doublings = attempts.saturating_sub(1);
             let timeout = (timing.base_timeout * (1 << doublings)).min(timing.max_timeout);
             if exact { (timeout, timeout) } else { (timing.base_timeout, timing.max_timeout) }
         };

@@ -15,20 +15,20 @@ const MAX_CONTENDED_PAYLOAD_PERCENT: u64 = 200;
 impl World {
     /// The time that the largest request takes on one link.
     pub fn request_transmission_time(&self) -> Duration {
-        self.plan.min_bandwidth.transmission_time(self.plan.parameters.max_request_bytes)
+        self.plan.min_bandwidth.transmission_time(self.members().parameters.max_request_bytes)
     }
 
     /// The time that the largest batch takes on one link.
     pub fn batch_transmission_time(&self) -> Duration {
-        self.plan.min_bandwidth.transmission_time(self.plan.parameters.max_batch_bytes)
+        self.plan.min_bandwidth.transmission_time(self.members().parameters.max_batch_bytes)
     }
 
     /// Checks the bytes sent in a run without faults. Each request must reach each replica once, and each reply its client once.
     pub fn expect_few_copies(&mut self) {
         let sent: u64 = self.links.values().map(Link::payload_bytes).sum();
-        let necessary = self.payloads.values().sum::<u64>() * u64::from(self.plan.replicas);
+        let necessary = self.payloads.values().sum::<u64>() * u64::from(self.replica_count());
         let percent = if self.plan.clients > 2 { MAX_CONTENDED_PAYLOAD_PERCENT } else { MAX_PAYLOAD_PERCENT };
-        self.checker.expect(sent * 100 <= necessary * percent, Invariant::AnswersAreRationed, || {
+        self.verdict.expect(sent * 100 <= necessary * percent, Invariant::AnswersAreRationed, || {
             format!("the links carried {sent} bytes of requests, batches and replies, where {necessary} are necessary")
         });
     }
@@ -36,15 +36,15 @@ impl World {
     /// If the only fault is a first primary that trickles large proposals, checks that it is replaced in time.
     pub fn expect_trickler_replaced(&mut self) {
         let trickles = self.plan.liars.get(&0) == Some(&Lie::from(Strategy::Trickler));
-        if !self.plan.is_wide_area || !trickles || self.plan.liars.len() > 1 || !self.plan.safety.is_zero() {
+        if !self.plan.is_wide_area || !trickles || self.plan.liars.len() > 1 || self.plan.activities.changes > 0 || !self.plan.safety.is_zero() {
             return;
         }
         // The client waits for three transmissions and broadcasts behind its other requests. The backups allow for f + 1 relays
         // and one overdue proposal, and for another if they have to fetch it.
-        let relays = self.authenticator.genesis().weak_quorum() as u32;
+        let relays = self.members().weak_quorum() as u32;
         let transmissions = self.request_transmission_time() * (3 + self.plan.in_flight as u32 + relays);
         let limit = transmissions + self.batch_transmission_time() * 2 + self.plan.timing.base_timeout * (3 + relays);
-        if !self.wait_for(self.now + limit, |world| world.checker.highest_view() > View(0)) {
+        if !self.wait_for(self.now + limit, |world| world.checker().highest_view() > View(0)) {
             self.fail_stuck(Invariant::SilentPrimariesAreLeft);
         }
     }
@@ -62,7 +62,7 @@ mod tests {
     fn slow_plan(matches: impl Fn(&Plan) -> bool) -> Plan {
         let options = Options { replicas: Some(4), ..Options::default() };
         let mut plans = (0..).map(|seed| Plan::draw(seed, &options));
-        plans.find(|plan| plan.min_bandwidth < Bandwidth::WAN && plan.clients == 2 && matches(plan)).unwrap()
+        plans.find(|plan| !plan.activities.needs_ticks() && plan.min_bandwidth < Bandwidth::WAN && plan.clients == 2 && matches(plan)).unwrap()
     }
 
     fn world(plan: Plan) -> World {
@@ -74,7 +74,7 @@ mod tests {
     fn r24_slow_links_cause_no_view_change_and_few_copies() {
         let mut world = world(slow_plan(Plan::is_faultless));
         run_phases(&mut world);
-        assert_eq!((world.checker.violation(), world.checker.highest_view()), (None, View(0)));
+        assert_eq!((world.verdict.violation(), world.checker().highest_view()), (None, View(0)));
     }
 
     #[test]
@@ -84,10 +84,10 @@ mod tests {
         start_all(&mut world);
         world.heal();
         world.wait_for(Duration::from_secs(60), World::are_clients_done);
-        assert_eq!(world.checker.violation(), None);
-        assert!(world.checker.highest_view() > View(0));
+        assert_eq!(world.verdict.violation(), None);
+        assert!(world.checker().highest_view() > View(0));
         world.expect_few_copies();
-        assert_eq!(world.checker.violation().map(|violation| violation.invariant), Some(Invariant::AnswersAreRationed));
+        assert_eq!(world.verdict.violation().map(|violation| violation.invariant), Some(Invariant::AnswersAreRationed));
     }
 
     #[test]
@@ -95,6 +95,6 @@ mod tests {
         let trickles = |plan: &Plan| plan.safety.is_zero() && plan.liars.get(&0) == Some(&Strategy::Trickler.into());
         let mut world = world(slow_plan(trickles));
         run_phases(&mut world);
-        assert_eq!((world.checker.violation(), world.checker.highest_view()), (None, View(1)));
+        assert_eq!((world.verdict.violation(), world.checker().highest_view()), (None, View(1)));
     }
 }

@@ -11,7 +11,7 @@ mod space;
 #[cfg(test)]
 mod tests;
 
-use crate::plan::{FaultWeights, NetworkConditions, Plan};
+use crate::plan::{Activities, FaultWeights, NetworkConditions, Plan};
 use crate::run::{Outcome, run_catching_panics};
 use crate::world::World;
 use crate::world::event::Event;
@@ -148,7 +148,9 @@ impl TwinsScenario {
             snapshot_bytes: 64 << 10,
             transfer_bytes_per_second: 32 << 20,
             segment_bytes: 16 << 10,
+            activities: Activities::NONE,
             liars: BTreeMap::new(),
+            time_liars: BTreeMap::new(),
             replica_faults: BTreeMap::new(),
             lost: BTreeMap::new(),
             damaged: BTreeMap::new(),

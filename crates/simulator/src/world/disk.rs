@@ -36,7 +36,6 @@ pub fn is_injected(error: &DiskError) -> bool {
 }
 
 impl SharedDisk {
-    #[cfg(test)]
     pub fn of(disk: MemoryDisk) -> Self {
         Self(Rc::new(RefCell::new(disk)), Rc::default())
     }
@@ -46,6 +45,14 @@ impl SharedDisk {
         let mut copy = self.0.borrow().clone();
         // Keep all unsynced writes and clear any scheduled failure.
         copy.crash(|_| true);
+        copy
+    }
+
+    /// An independent copy of the disk that has only its synced writes.
+    pub fn after_power_failure(&self) -> Self {
+        let copy = Self::of(self.0.borrow().clone());
+        copy.crash(|_| false);
+        copy.set_free_space(None);
         copy
     }
 

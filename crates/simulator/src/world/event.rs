@@ -2,7 +2,7 @@
 
 use crate::world::frame::Frame;
 use crate::world::transport::Route;
-use pbft_message::ReplicaId;
+use pbft_crypto::PublicKey;
 use std::rc::Rc;
 
 /// An event scheduled for a point in simulated time.
@@ -10,16 +10,16 @@ use std::rc::Rc;
 pub enum Event {
     /// A message from one replica process arrives at another.
     Frame { from: u32, to: u32, frame: Rc<Frame> },
-    /// A client's request arrives at a process.
+    /// A client's request or query arrives at a process.
     Request { client: u32, to: u32, bytes: Rc<[u8]> },
-    /// A process's reply arrives at a client.
-    Reply { from: ReplicaId, client: u32, bytes: Rc<[u8]> },
+    /// The answer of the replica with this key arrives at a client.
+    Answer { from: PublicKey, client: u32, bytes: Rc<[u8]> },
     /// The last byte of a frame leaves on a link with limited bandwidth.
     Departure { route: Route },
     /// A process has connected to a peer.
-    PeerUp { process: u32, peer: ReplicaId },
+    PeerUp { process: u32, peer: u32 },
     /// A client has connected to a replica.
-    Connected { client: u32, replica: ReplicaId },
+    Connected { client: u32, process: u32 },
     /// A journal write and its sync complete.
     Journal { process: u32, incarnation: u64 },
     /// The executor handles its next command.
@@ -42,4 +42,6 @@ pub enum Event {
     Operator { process: u32 },
     /// A random environment fault is injected.
     InjectFault,
+    /// Clients and operators do their periodic work.
+    Tick,
 }

@@ -1,13 +1,15 @@
 //! Simulates the daemon's executor and snapshot threads step by step.
 
-use crate::checks::Invariant;
+use crate::checks::{Invariant, Situation};
 use crate::plan::ReplicaFault;
 use crate::world::World;
 use crate::world::disk::is_injected;
 use crate::world::event::Event;
-use pbft_message::ReplicaMessage;
+use crate::world::process::Command;
+use crate::world::seat::Seat;
+use pbft_message::{Chain, Epoch, ReplicaMessage};
 use pbft_replica::{
-    ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, SnapshotPolicy, keep_for_forensics, save_snapshot,
+    ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, SnapshotPolicy, keep_for_forensics, save_snapshot_with,
 };
 use pbft_storage::SnapshotError;
 use std::time::Duration;
@@ -17,7 +19,7 @@ const SNAPSHOT_RETRY: Duration = Duration::from_secs(5);
 
 impl World {
     /// Queues a command for the executor.
-    pub fn queue_command(&mut self, process: u32, command: ExecutorCommand) {
+    pub fn queue_command(&mut self, process: u32, command: Command) {
         let node = &mut self.processes[process as usize];
         let Some(running) = &mut node.running else { return };
         running.commands.push_back(command);
@@ -27,6 +29,11 @@ impl World {
             let delay = self.execution_time(process);
             self.schedule(delay, Event::Execute { process, incarnation });
         }
+    }
+
+    /// Tells the executor, in order with the core's commands, that all further ones come from the newest epoch of `chain`.
+    pub(super) fn queue_epoch(&mut self, process: u32, chain: Chain) {
+        self.queue_command(process, Command::EnterEpoch(chain));
     }
 
     /// Draws the duration of one executor step. Some nondeterministic replicas are slowed down, so that their peers' checkpoint
@@ -50,7 +57,15 @@ impl World {
             return;
         };
         self.trace.event(self.now, [8, u64::from(process), running.execution.executed().0], &[], || format!("{process} executes"));
-        match running.execution.handle(local.monotonic, command) {
+        let effects = match command {
+            Command::FromPeer(epoch, _) if epoch != running.executor.epoch() => Ok(Vec::new()),
+            Command::Own(command) | Command::FromPeer(_, command) => running.execution.handle(local.monotonic, command),
+            Command::EnterEpoch(chain) => {
+                running.executor = Seat::new(&self.authenticator, &chain, node.key);
+                Ok(running.execution.enter_epoch(&chain, running.executor.id))
+            }
+        };
+        match effects {
             Ok(effects) => {
                 for effect in effects {
                     if !self.survives_step(process) {
@@ -61,6 +76,9 @@ impl World {
             }
             Err(error) => return self.execution_failed(process, &error),
         }
+        self.announce_end_of_epoch(process);
+        self.answer_queries(process);
+        self.report_clock(process);
         self.drain_effects(process);
         let delay = self.execution_time(process);
         let Some(running) = &mut self.processes[process as usize].running else { return };
@@ -76,52 +94,38 @@ impl World {
             // An injected disk error during state transfer ends the process.
             ExecutionError::Disk(error) if is_injected(error) => self.crash(process),
             error => {
-                let node = &self.processes[process as usize];
-                if node.correct {
-                    self.checker.fail(Invariant::ExecutedOnceInOrder, || format!("replica {}: {error}", node.id));
-                }
+                let is_faulty = !self.processes[process as usize].correct;
+                self.verdict.expect(is_faulty, Invariant::ExecutedOnceInOrder, || format!("process {process}: {error}"));
             }
         }
     }
 
     pub fn execution_effect(&mut self, process: u32, effect: ExecutionEffect) {
         let node = &mut self.processes[process as usize];
-        let (id, correct, local) = (node.id, node.correct, node.now(self.now));
+        let (correct, local) = (node.correct, node.now(self.now));
+        let Some(running) = &mut node.running else { return };
+        let (seat, core) = (running.executor.clone(), running.core.clone());
         match effect {
             ExecutionEffect::Reply(replies) => {
-                let executed = node.running.as_ref().map(|running| running.execution.executed()).unwrap_or_default();
+                let executed = running.execution.executed();
+                for reply in replies.iter().filter(|_| correct) {
+                    self.history.reference.replied(reply, executed);
+                    // After a switch, the view in a command may belong to either epoch.
+                    if seat.epoch() == core.epoch() {
+                        self.checkers.of(seat.epoch()).replied(seat.id.0, reply, executed);
+                    }
+                }
+                self.attest_replies(process, &replies);
                 for reply in replies {
-                    if correct {
-                        self.checker.replied(id.0, &reply, executed);
-                    }
-                    let client = (0..).zip(&self.clients).find(|(_, client)| client.name == reply.client).map(|(index, _)| index);
-                    if let Some(client) = client {
-                        self.send_reply(process, client, ReplicaMessage::Replies(vec![reply]));
-                    }
+                    let client = self.client_named(reply.client);
+                    client.into_iter().for_each(|client| self.answer(process, client, ReplicaMessage::Replies(vec![reply.clone()])));
                 }
             }
             // The simulated network admits every client. The list is kept only so that it can be checked.
-            ExecutionEffect::Authorise(clients) => {
-                if let Some(running) = &mut node.running {
-                    running.authorised = clients;
-                }
-            }
-            ExecutionEffect::Send(to, message) => self.send(process, to, message),
+            ExecutionEffect::Authorise(clients) => running.authorised = clients,
+            ExecutionEffect::Send(to, message) => self.send(process, &seat, to, message),
             ExecutionEffect::Tell(notice) => {
-                match &notice {
-                    FromExecutor::Installed { sequence, .. } if correct => {
-                        self.checker.installed(id.0, *sequence);
-                        self.reset_view_counts();
-                    }
-                    FromExecutor::Installed { .. } => self.checker.installed_after_start(id.0),
-                    FromExecutor::Executed { sequence, checkpoint: Some(digest) } if correct => {
-                        self.checker.computed(id.0, *sequence, *digest);
-                    }
-                    FromExecutor::Executed { sequence, checkpoint: Some(digest) } => {
-                        self.checker.computed_after_start(id.0, *sequence, *digest);
-                    }
-                    _ => {}
-                }
+                self.check_notice(process, (&seat, &core), &notice);
                 self.trace.note(self.now, || format!("      {process}: {}", describe(&notice)));
                 if let Some(running) = &mut self.processes[process as usize].running {
                     notice.tell(&mut running.replica, local);
@@ -129,17 +133,16 @@ impl World {
             }
             ExecutionEffect::Save { state, certificate, installed } => {
                 if correct {
-                    self.checker.state(&state.state);
+                    self.history.state(&state.state);
                 }
                 let incarnation = node.incarnation;
-                let Some(running) = &mut node.running else { return };
                 if let (true, Some(pending)) = (running.snapshot_retry, &mut running.saving) {
                     if certificate.sequence > pending.1.sequence {
                         *pending = (state, certificate);
                     }
                     return;
                 }
-                let policy = SnapshotPolicy::new(self.plan.snapshot_bytes, id, self.plan.replicas as usize);
+                let policy = SnapshotPolicy::new(self.plan.snapshot_bytes, seat.id, seat.authenticator.genesis().replica_count());
                 let due = installed || policy.is_due(running.writer.bytes(), running.last_snapshot_bytes);
                 if !due || (running.saving.is_some() && !installed) {
                     return;
@@ -160,9 +163,27 @@ impl World {
             ExecutionEffect::Poisoned { peer, what } => {
                 self.trace.note(self.now, || format!("      {process} received false state from {peer}: {what}"));
                 if correct {
-                    self.checker.reported_false_state(id.0, peer.0);
+                    self.checkers.of(seat.epoch()).reported_false_state(seat.id.0, peer.0);
                 }
             }
+        }
+    }
+
+    fn check_notice(&mut self, process: u32, (executor, core): (&Seat, &Seat), notice: &FromExecutor) {
+        match (notice, self.processes[process as usize].correct) {
+            (FromExecutor::Installed { sequence, .. }, true) => {
+                self.situations.reach_if(core.epoch() > Epoch(0), Situation::StateFetchedInLaterEpoch);
+                self.checkers.of(core.epoch()).installed(core.id.0, *sequence);
+                self.reset_view_counts();
+            }
+            (FromExecutor::Installed { .. }, false) => self.checkers.of(core.epoch()).installed_after_start(core.id.0),
+            (FromExecutor::Executed { sequence, checkpoint: Some(digest) }, true) => {
+                self.checkers.of(executor.epoch()).computed(executor.id.0, *sequence, *digest);
+            }
+            (FromExecutor::Executed { sequence, checkpoint: Some(digest) }, false) => {
+                self.checkers.of(core.epoch()).computed_after_start(core.id.0, *sequence, *digest);
+            }
+            _ => {}
         }
     }
 
@@ -186,7 +207,8 @@ impl World {
         self.trace.event(self.now, [9, u64::from(process), certificate.sequence.0], &[], || {
             format!("{process} saves a snapshot of {}", certificate.sequence)
         });
-        let saved = save_snapshot(&mut running.snapshots, &state, &certificate);
+        let chain = running.replica.chain().after(certificate.sequence);
+        let saved = save_snapshot_with(&mut running.snapshots, &state, &certificate, chain.hand_offs());
         match saved {
             Ok(bytes) => running.last_snapshot_bytes = bytes,
             Err(SnapshotError::Full(_)) => {
@@ -195,12 +217,12 @@ impl World {
             }
             Err(SnapshotError::Disk(error)) if is_injected(&error) => return self.crash(process),
             Err(error) => {
-                return self.checker.fail(Invariant::Recovers, || format!("process {process} cannot save a snapshot: {error}"));
+                return self.verdict.fail(Invariant::Recovers, || format!("process {process} cannot save a snapshot: {error}"));
             }
         }
         FromExecutor::Snapshot(certificate.sequence).tell(&mut running.replica, local);
-        self.checker.saved(self.processes[process as usize].id.0, certificate.sequence);
-        self.queue_command(process, ExecutorCommand::Saved(certificate.sequence));
+        node.replay.saved(certificate.sequence);
+        self.queue_command(process, Command::Own(ExecutorCommand::Saved(certificate.sequence)));
         self.drain_effects(process);
     }
 }
@@ -234,7 +256,7 @@ mod tests {
         let options = Options { lies: vec![], faults: [].into(), replicas: Some(4), requests: Some(1) };
         let mut world = World::new(1, Plan::draw(1, &options), &[0, 1, 2, 3], |_| false, false);
         world.execution_failed(0, &ExecutionError::Disk(error));
-        world.checker.violation().map(|violation| violation.invariant)
+        world.verdict.violation().map(|violation| violation.invariant)
     }
 
     #[test]

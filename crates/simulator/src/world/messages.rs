@@ -2,94 +2,136 @@
 
 use crate::checks::Invariant;
 use crate::world::World;
+use crate::world::describe::describe;
 use crate::world::event::Event;
 use crate::world::frame::Frame;
 use crate::world::link::Lane;
 use crate::world::network::Endpoint;
+use crate::world::process::Command;
+use crate::world::seat::Seat;
 use crate::world::transport::lane;
-use pbft_message::{Message, Notice, ReplicaId, ReplicaMessage, StateReply, VerifiedMessage};
+use pbft_crypto::PublicKey;
+use pbft_message::{Envelope, Message, Notice, ReplicaId, ReplicaMessage, VerifiedMessage};
 use pbft_protocol::agreement::Rejection;
 use pbft_protocol::{Outgoing, Traffic};
-use pbft_replica::ExecutorCommand;
+use pbft_replica::{ExecutorCommand, Route, route};
 use std::rc::Rc;
 
 impl World {
-    pub(super) fn is_dropped(&self, to: ReplicaId, message: &Message) -> bool {
+    /// Schedules the notification of a new connection, at both of its ends, for each process whose key `is_dialled`.
+    pub(super) fn connect(&mut self, process: u32, is_dialled: impl Fn(PublicKey) -> bool) {
+        let own = self.processes[process as usize].key;
+        let peers = self.processes.iter().filter(|peer| peer.key != own && is_dialled(peer.key));
+        for peer in peers.map(|peer| peer.index).collect::<Vec<_>>() {
+            let delay = self.rng.micros(500, 20_000);
+            self.schedule(delay, Event::PeerUp { process, peer });
+            self.schedule(delay, Event::PeerUp { process: peer, peer: process });
+        }
+    }
+
+    pub(super) fn on_peer_up(&mut self, process: u32, peer: u32) {
+        if self.defer_if_paused(process, || Event::PeerUp { process, peer }) {
+            return;
+        }
+        let (key, node) = (self.processes[peer as usize].key, &mut self.processes[process as usize]);
+        let local = node.now(self.now);
+        let Some(running) = &mut node.running else { return };
+        let Some(peer) = running.core.id_of(key).filter(|peer| *peer != running.core.id) else { return };
+        if node.correct {
+            self.checkers.of(running.core.epoch()).connected(running.core.id.0, peer.0, &running.replica);
+        }
+        running.replica.handle_peer_up(local, peer);
+        self.drain_effects(process);
+    }
+
+    fn is_dropped(&self, to: ReplicaId, message: &Message) -> bool {
         self.drop_filter.as_ref().is_some_and(|is_dropped| is_dropped(to.0, message))
     }
 
-    pub(super) fn send(&mut self, process: u32, to: ReplicaId, message: Message) {
+    /// The frame of a message that a process sends from this seat.
+    pub fn frame(&self, process: u32, seat: &Seat, message: &Message) -> Rc<Frame> {
+        Frame::new(self.processes[process as usize].key, seat.epoch(), message)
+    }
+
+    pub(super) fn send(&mut self, process: u32, seat: &Seat, to: ReplicaId, message: Message) {
         if self.is_dropped(to, &message) {
             return;
         }
         if self.processes[process as usize].outbound.is_some() {
-            return self.intercept(process, Traffic::Leaving { to, message: Box::new(message) });
+            return self.intercept(process, seat, Traffic::Leaving { to, message: Box::new(message) }, None);
         }
-        self.transmit(process, to, &Frame::of(&message));
+        self.transmit(process, seat, to, &self.frame(process, seat, &message));
     }
 
-    /// Passes traffic to a Byzantine replica's strategy and sends whatever the strategy returns.
-    pub fn intercept(&mut self, process: u32, traffic: Traffic<'_>) {
+    /// Sends a message to all peers. A crash may come between any two of them.
+    pub(super) fn broadcast(&mut self, process: u32, seat: &Seat, message: &Message) {
+        if self.processes[process as usize].outbound.is_some() {
+            return seat.peers().into_iter().for_each(|to| self.send(process, seat, to, message.clone()));
+        }
+        let frame = self.frame(process, seat, message);
+        for to in seat.peers() {
+            if !self.is_dropped(to, message) && self.survives_step(process) {
+                self.transmit(process, seat, to, &frame);
+            }
+        }
+    }
+
+    /// Passes traffic to a Byzantine replica's strategy and sends whatever the strategy returns. The answer to a query goes to `asker`.
+    pub(super) fn intercept(&mut self, process: u32, seat: &Seat, traffic: Traffic<'_>, asker: Option<u32>) {
         let now = self.processes[process as usize].now(self.now);
         let Some(outbound) = &mut self.processes[process as usize].outbound else { return };
         for outgoing in outbound(now, traffic) {
             match outgoing {
-                Outgoing::Replica(to, message) => self.transmit(process, to, &Frame::of(&message)),
+                Outgoing::Replica(to, message) => self.transmit(process, seat, to, &self.frame(process, seat, &message)),
                 Outgoing::Client(message) => {
-                    let name = match &message {
-                        ReplicaMessage::Replies(replies) => replies.first().map(|reply| reply.client),
-                        ReplicaMessage::Refused { client, .. } => Some(*client),
-                        _ => None,
+                    let client = match &message {
+                        ReplicaMessage::Replies(replies) => replies.first().and_then(|reply| self.client_named(reply.client)),
+                        ReplicaMessage::Refused { client, .. } => self.client_named(*client),
+                        _ => asker,
                     };
-                    let client = (0..).zip(&self.clients).find(|(_, client)| Some(client.name) == name).map(|(id, _)| id);
-                    if let Some(client) = client {
-                        self.transmit_reply(process, client, &message);
-                    }
+                    client.into_iter().for_each(|client| self.transmit_answer(process, client, &message));
                 }
             }
         }
     }
 
-    pub(super) fn transmit(&mut self, process: u32, to: ReplicaId, frame: &Rc<Frame>) {
-        let sender = &self.processes[process as usize];
-        let (version, is_correct) = (self.wire_version(sender.id, to), sender.correct);
-        let message = frame.message().as_ref().ok();
-        if let Some(message) = message.filter(|message| message.wire_version() > version) {
-            return self.expect_valid(is_correct, process, || format!("replica {to} does not understand a {}", message.name()));
-        }
-        for other in self.processes_of(to) {
+    fn transmit(&mut self, process: u32, seat: &Seat, to: ReplicaId, frame: &Rc<Frame>) {
+        let message = frame.envelope().as_ref().ok().map(|envelope| &envelope.message);
+        for other in self.processes_of(seat.authenticator.chain(), to) {
+            let version = self.wire_version(process, other);
+            if let Some(message) = message.filter(|message| message.wire_version() > version) {
+                return self.expect_valid(process, || format!("replica {to} does not understand a {}", message.name()));
+            }
             let (route, lane) = ((Endpoint::Process(process), Endpoint::Process(other)), |message| lane(message, version));
             let arrival = Event::Frame { from: process, to: other, frame: frame.clone() };
             self.carry(route, frame.bytes.len(), || message.map_or(Lane::Votes, lane), arrival);
         }
     }
 
+    /// Does the work of the daemon's ingress stage.
     pub(super) fn on_frame(&mut self, from: u32, to: u32, frame: &Rc<Frame>) {
         if self.defer_if_paused(to, || Event::Frame { from, to, frame: frame.clone() }) {
             return;
         }
-        let sender = self.processes[from as usize].id;
-        let decoded = frame.message();
-        self.trace.event(self.now, [2, u64::from(from), u64::from(to)], &frame.bytes, || match decoded {
-            Ok(message) => format!("{from} -> {to}  {}", describe(message)),
+        self.trace.event(self.now, [2, u64::from(from), u64::from(to)], &frame.bytes, || match frame.envelope() {
+            Ok(Envelope { epoch, message }) if epoch.0 == 0 => format!("{from} -> {to}  {}", describe(message)),
+            Ok(Envelope { epoch, message }) => format!("{from} -> {to}  {} (epoch {})", describe(message), epoch.0),
             Err(error) => format!("{from} -> {to}  {error}"),
         });
-        let sender_is_correct = self.processes[from as usize].correct;
-        let Ok(message) = decoded else {
-            return self.expect_valid(sender_is_correct, from, || "a message cannot be decoded".to_owned());
-        };
-        let now = self.now;
-        let node = &mut self.processes[to as usize];
-        let local = node.now(now);
+        let Ok(envelope) = frame.envelope() else { return self.expect_valid(from, || "a message cannot be decoded".to_owned()) };
+        let (message, node) = (&envelope.message, &mut self.processes[to as usize]);
+        let now = node.now(self.now).monotonic;
         let Some(running) = &mut node.running else { return };
-        if !running.throttle.admits(sender, message, local.monotonic) {
-            return;
+        let seat = running.core.clone();
+        let Some(sender) = seat.id_of(frame.sender) else { return };
+        match route(seat.authenticator.chain(), sender, envelope.clone(), &mut running.throttle, now) {
+            Route::Deliver(_) if running.throttle.admits(sender, message, now) => {}
+            // A removed replica exits on such an answer, so the daemon gives it only once a crash cannot lose the hand-off.
+            Route::Answer(answer) if running.journal.epoch() == seat.epoch() => return self.send(to, &seat, sender, answer),
+            _ => return,
         }
         if let Message::Notice(Notice::Cancel(digest)) = message {
             return self.cancel_transfer(to, from, *digest);
-        }
-        if !node.obeys_recovery && matches!(message, Message::Witness(_)) {
-            return;
         }
         if running.blocked_on_disk && !matches!(message, Message::FetchState(_) | Message::State(_)) {
             if matches!(message, Message::Evidence(_)) {
@@ -97,70 +139,70 @@ impl World {
             }
             return;
         }
-        if node.outbound.is_some() {
-            self.intercept(to, Traffic::Received { from: sender, message });
+        if (!node.obeys_recovery && matches!(message, Message::Witness(_))) || self.censors(to, message) {
+            return;
         }
-        match frame.verified(sender, message, &self.authenticator) {
+        self.intercept(to, &seat, Traffic::Received { from: sender, message }, None);
+        match frame.verified(sender, message, &seat.authenticator) {
+            Ok(verified) => self.check_and_deliver((from, sender), to, message, verified),
             Err(invalid) => {
-                self.checker.refused(sender, message, &invalid);
-                self.expect_valid(sender_is_correct, from, || format!("{}: {invalid}", message.name()));
-            }
-            Ok(verified) => {
-                if !sender_is_correct {
-                    self.checker.expect_valid(sender, message);
-                }
-                let node = &self.processes[to as usize];
-                let (id, correct, obeys_recovery, participates) =
-                    (node.id.0, node.correct, node.obeys_recovery, node.participates());
-                let (mut lies, mut votes) = (Vec::new(), Vec::new());
-                if let (true, Some(running)) = (correct, &node.running) {
-                    self.checker.accepted(id, message);
-                    if participates {
-                        self.checker.received(id, message);
-                        lies = self.checker.contradictions(id, message, &running.replica);
-                        votes = self.checker.votes_to_keep(message, &running.replica);
-                    }
-                }
-                if let (true, Message::Witness(witness)) = (obeys_recovery, message) {
-                    self.checker.recovery_response_received(id, sender.0, witness);
-                }
-                let result = self.deliver(to, sender, verified);
-                if let (true, true, Some(running)) = (correct, participates, &self.processes[to as usize].running) {
-                    self.checker.expect_accused(id, &lies, &running.replica);
-                    match result {
-                        Ok(()) => self.checker.handled(id, sender, message, votes),
-                        Err(Rejection::WrongView | Rejection::OutsideWatermarks | Rejection::Stale) => {
-                            self.checker.cached(id, message);
-                        }
-                        Err(_) => {}
-                    }
-                }
+                self.checkers.of(seat.epoch()).refused(sender, message, &invalid);
+                self.expect_valid(from, || format!("{}: {invalid}", message.name()));
             }
         }
     }
 
-    /// The latest batch time that any correct replica may have accepted by now.
-    pub fn max_proposal_time(&self) -> u64 {
-        let correct = self.processes.iter().filter(|process| process.correct);
-        correct.map(|process| process.max_proposal_time(self.now)).max().unwrap_or(0)
+    /// Delivers a verified message, and checks that a correct recipient notices every lie that it proves.
+    fn check_and_deliver(&mut self, (from, sender): (u32, ReplicaId), to: u32, message: &Message, verified: VerifiedMessage) {
+        let node = &self.processes[to as usize];
+        let Some(running) = &node.running else { return };
+        let (epoch, id, is_observed) = (running.core.epoch(), running.core.id.0, node.correct && node.participates());
+        let checker = self.checkers.of(epoch);
+        if !self.processes[from as usize].correct {
+            checker.expect_valid(sender, message);
+        }
+        if node.correct {
+            checker.accepted(id, message);
+        }
+        let (mut lies, mut votes) = (Vec::new(), Vec::new());
+        if is_observed {
+            checker.received(id, message);
+            lies = checker.contradictions(id, message, &running.replica);
+            votes = checker.votes_to_keep(message, &running.replica);
+        }
+        if let (Message::Witness(witness), None) = (message, running.replica.retirement()) {
+            checker.recovery_response_received(id, sender.0, witness);
+        }
+        let result = self.deliver((from, sender), to, verified);
+        let checker = self.checkers.of(epoch);
+        if let Some(replica) = self.processes[to as usize].replica().filter(|replica| is_observed && checker.is_current(replica)) {
+            checker.expect_accused(id, &lies, replica);
+            match result {
+                Ok(()) => checker.handled(id, sender, message, votes),
+                Err(Rejection::WrongView | Rejection::OutsideWatermarks | Rejection::Stale) => checker.cached(id, message),
+                Err(_) => {}
+            }
+        }
     }
 
     /// Reports a violation if an invalid message came from a correct replica.
-    fn expect_valid(&mut self, sender_is_correct: bool, from: u32, detail: impl FnOnce() -> String) {
-        if sender_is_correct {
-            self.checker.fail(Invariant::CorrectMessagesVerify, || format!("process {from}: {}", detail()));
-        }
+    fn expect_valid(&self, from: u32, detail: impl FnOnce() -> String) {
+        let is_faulty = !self.processes[from as usize].correct;
+        self.verdict.expect(is_faulty, Invariant::CorrectMessagesVerify, || format!("process {from}: {}", detail()));
     }
 
     /// Routes a verified message to the executor or the consensus core, and returns the core's verdict.
-    fn deliver(&mut self, to: u32, from: ReplicaId, message: VerifiedMessage) -> Result<(), Rejection> {
-        match message {
-            VerifiedMessage::FetchState(question) => self.queue_command(to, ExecutorCommand::Fetch { from, question }),
-            VerifiedMessage::State(reply) => self.queue_command(to, ExecutorCommand::State { from, reply: Box::new(reply) }),
+    fn deliver(&mut self, (process, from): (u32, ReplicaId), to: u32, message: VerifiedMessage) -> Result<(), Rejection> {
+        let (version, node) = (self.wire_version(process, to), &mut self.processes[to as usize]);
+        let local = node.now(self.now);
+        let Some(running) = &mut node.running else { return Err(Rejection::NotForAgreement) };
+        let command = match message {
+            VerifiedMessage::FetchState(question) => ExecutorCommand::Fetch { from, question },
+            VerifiedMessage::State(reply) => ExecutorCommand::State { from, reply: Box::new(reply) },
+            VerifiedMessage::HandOffs(chain) if node.ignores_changes && chain.head().replica_with(node.key).is_none() => {
+                return Err(Rejection::Stale);
+            }
             message => {
-                let local = self.processes[to as usize].now(self.now);
-                let version = self.wire_version(from, self.processes[to as usize].id);
-                let Some(running) = &mut self.processes[to as usize].running else { return Err(Rejection::NotForAgreement) };
                 if matches!(message, VerifiedMessage::Status(_)) {
                     running.replica.handle_peer_version(from, version);
                 }
@@ -171,66 +213,9 @@ impl World {
                 self.drain_effects(to);
                 return result;
             }
-        }
+        };
+        let command = Command::FromPeer(running.core.epoch(), command);
+        self.queue_command(to, command);
         Err(Rejection::NotForAgreement)
-    }
-}
-
-/// Formats a message for the trace.
-pub fn describe(message: &Message) -> String {
-    let name = message.name();
-    match message {
-        Message::PrePrepare { header, .. } => {
-            format!(
-                "{name} view {} sequence {} digest {} by {}",
-                header.view,
-                header.sequence,
-                header.digest.short(),
-                header.replica
-            )
-        }
-        Message::Prepare { prepare, .. } => {
-            format!("{name} view {} sequence {} digest {}", prepare.view, prepare.sequence, prepare.digest.short())
-        }
-        Message::Commit(commit) => {
-            format!("{name} view {} sequence {} digest {}", commit.view, commit.sequence, commit.digest.short())
-        }
-        Message::Checkpoint(checkpoint) => format!("{name} sequence {} digest {}", checkpoint.sequence, checkpoint.digest.short()),
-        Message::ViewChange(change) => {
-            let prepared: Vec<String> = change
-                .prepared
-                .iter()
-                .map(|prepared| format!("{}@{} {}", prepared.sequence, prepared.view, prepared.digest.short()))
-                .collect();
-            format!("{name} to {} from h {} prepared [{}]", change.view, change.low_watermark(), prepared.join(", "))
-        }
-        Message::NewView(new_view) => {
-            let senders: Vec<u32> = new_view.view_changes.iter().map(|change| change.replica.0).collect();
-            let proposals: Vec<String> =
-                new_view.pre_prepares.iter().map(|header| format!("{} {}", header.sequence, header.digest.short())).collect();
-            format!("{name} {} by {} from {senders:?}: [{}]", new_view.view, new_view.replica, proposals.join(", "))
-        }
-        Message::Suspect { view } => format!("{name} view {view}"),
-        Message::Heartbeat { view, counter } => format!("{name} view {view} counter {counter}"),
-        Message::Status(status) => format!(
-            "{name} view {}{} h {} executed {}",
-            status.view,
-            if status.active { "" } else { " (changing)" },
-            status.low_watermark,
-            status.executed
-        ),
-        Message::Notice(notice) => format!("{name} {notice:?}"),
-        Message::Committed { certificate, .. } | Message::Certified(certificate) => {
-            format!("{name} sequence {} in view {} digest {}", certificate.sequence, certificate.view, certificate.digest.short())
-        }
-        Message::Stable(certificate) => format!("{name} sequence {}", certificate.sequence),
-        Message::FetchState(question) => format!("{name} {question:?}"),
-        Message::State(StateReply::Outline { state, .. }) => format!("{name}: outline of {}", state.sequence),
-        Message::State(StateReply::Chunks { sequence, pieces, .. }) => format!("{name}: {} pieces of {sequence}", pieces.len()),
-        Message::State(StateReply::Gone { sequence, newest }) => format!("{name}: {sequence} is gone, the newest is {newest}"),
-        Message::FetchBody { digest } => format!("{name} {}", digest.short()),
-        Message::Evidence(evidence) => format!("{name} {:?} against {}", evidence.kind(), evidence.accused().0),
-        Message::Request(request) => format!("{name} {} of {}", request.timestamp.0, request.client),
-        _ => name.to_owned(),
     }
 }

@@ -1,7 +1,9 @@
 //! The simulated cluster: replica processes, clients, network and disks, driven by one event loop on simulated time.
 
-pub mod client;
+mod clock;
+mod describe;
 pub mod disk;
+mod epochs;
 pub mod event;
 mod executor;
 pub mod frame;
@@ -9,26 +11,32 @@ pub mod link;
 mod messages;
 pub mod network;
 pub mod process;
+mod queries;
+mod records;
 mod replica;
 mod requests;
+pub mod seat;
 pub mod trace;
 mod transport;
 
-use crate::checks::{Checker, Invariant};
-use crate::genesis::genesis;
+use crate::checks::{Checker, Checkers, History, Invariant, Situations, Verdict};
+use crate::clients::{Client, Gateways};
+use crate::genesis::{genesis, replica_key};
+use crate::operators::Operators;
 use crate::plan::Plan;
-use crate::world::client::Client;
 use crate::world::event::Event;
 use crate::world::link::Link;
 use crate::world::network::Network;
 use crate::world::process::Process;
 use crate::world::trace::Trace;
 use crate::world::transport::Route;
-use pbft_message::{Authenticator, ClientId, Message, ReplicaId, Timestamp, View};
+use pbft_message::{Authenticator, Chain, ClientId, Epoch, Message, ReplicaId, Timestamp, View};
 use pbft_random::Rng;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// The interval between the periodic steps of clients and operators.
+pub const TICK: Duration = Duration::from_millis(50);
 /// Maximum number of timers that may fire without time advancing. More indicate a livelock.
 const MAX_TIMEOUTS_PER_INSTANT: u32 = 1000;
 /// The number of events between two runs of the expensive checks.
@@ -40,28 +48,36 @@ pub type DropFilter = Box<dyn Fn(u32, &Message) -> bool>;
 /// A cluster with its clients, network and disks, simulated on one thread.
 pub struct World {
     pub plan: Plan,
+    /// The authenticator of epoch 0. Those of later epochs derive from it, to share its signature cache.
     pub authenticator: Authenticator,
     pub now: Duration,
     pub processes: Vec<Process>,
     pub clients: Vec<Client>,
+    pub gateways: Gateways,
+    pub operators: Operators,
     pub network: Network,
     /// The send queues of the links with limited bandwidth.
     pub links: BTreeMap<Route, Link<Event>>,
     /// The size of each large request (`false`) and of its reply (`true`), however often they were sent.
     pub payloads: BTreeMap<(ClientId, Timestamp, bool), u64>,
-    pub checker: Checker,
+    pub checkers: Checkers,
+    pub history: History,
+    pub verdict: Verdict,
+    pub situations: Situations,
     pub trace: Trace,
     pub rng: Rng,
     queue: BTreeMap<(Duration, u64), Event>,
     serial: u64,
     /// The next timeout of each process.
     timers: Vec<Option<Duration>>,
-    client_timers: Vec<Option<Duration>>,
+    pub client_timers: Vec<Option<Duration>>,
     timeouts_this_instant: u32,
+    /// The number of times that disks have been salvaged.
+    pub salvages: u32,
     /// True once the faults have stopped.
     pub healed: bool,
-    /// For each unanswered request, the highest view of a correct replica when it was submitted or the faults stopped.
-    pub submitted_in: BTreeMap<(u32, Timestamp), View>,
+    /// For each unanswered request, the newest epoch and view of a correct replica when it was submitted or the faults stopped.
+    pub submitted_in: BTreeMap<(u32, Timestamp), (Epoch, View)>,
     /// The filter with which a scripted scenario drops messages.
     pub drop_filter: Option<DropFilter>,
 }
@@ -71,21 +87,19 @@ impl World {
     pub fn new(seed: u64, plan: Plan, ids: &[u32], is_faulty: impl Fn(u32) -> bool, verbose: bool) -> Self {
         let mut rng = Rng::new(seed);
         let authenticator = Authenticator::with_memory(genesis(&plan), 1 << 16);
-        let checker = Checker::new(&authenticator, &plan.limits, (0..plan.replicas).map(|id| !is_faulty(id)));
-        let mut processes: Vec<Process> = ids.iter().map(|id| Process::new(*id, !is_faulty(*id), &plan, &authenticator)).collect();
-        for process in &mut processes {
-            let seed = rng.next_u64();
-            if let Some(lie) = plan.liars.get(&process.id.0) {
-                let context =
-                    pbft_byzantine::Context { authenticator: authenticator.clone(), signer: process.signer.clone(), seed };
-                process.outbound = Some(lie.outbound(&context));
-            }
-        }
+        let (verdict, situations) = (Verdict::default(), Situations::default());
+        let checker = Checker::new(authenticator.clone(), &plan.limits, (0..plan.replicas).map(|id| !is_faulty(id)), verdict.clone());
+        let process = |(index, id): (u32, &u32)| Process::new(index, replica_key(*id), !is_faulty(*id), &plan, &authenticator);
+        let mut processes: Vec<Process> = (0..).zip(ids).map(process).collect();
+        processes.iter_mut().for_each(|process| process.set_lie(plan.liars.get(&process.index).copied(), &mut rng));
         let clients = (0..plan.clients + plan.operators).map(|id| Client::new(id, &plan, &authenticator, rng.fork())).collect();
         let network = Network::new(plan.network.clone(), rng.fork());
         Self {
             timers: vec![None; processes.len()],
             client_timers: vec![None; (plan.clients + plan.operators) as usize],
+            gateways: Gateways::new(&plan.activities),
+            operators: Operators::new(&plan),
+            history: History::new(authenticator.chain().clone(), verdict.clone(), situations.clone()),
             plan,
             authenticator,
             now: Duration::ZERO,
@@ -94,16 +108,24 @@ impl World {
             network,
             links: BTreeMap::new(),
             payloads: BTreeMap::new(),
-            checker,
+            checkers: Checkers(vec![checker]),
+            verdict,
+            situations,
             trace: Trace::new(verbose),
             rng,
             queue: BTreeMap::new(),
             serial: 0,
             timeouts_this_instant: 0,
+            salvages: 0,
             healed: false,
             drop_filter: None,
             submitted_in: BTreeMap::new(),
         }
+    }
+
+    /// The checker of the newest epoch.
+    pub fn checker(&self) -> &Checker {
+        self.checkers.newest()
     }
 
     pub fn schedule(&mut self, delay: Duration, event: Event) {
@@ -117,7 +139,7 @@ impl World {
 
     /// Handles the next timer or event that is due by `end`. Returns false if there is none or an invariant was violated.
     pub fn step(&mut self, end: Duration) -> bool {
-        if self.checker.violation().is_some() {
+        if self.verdict.violation().is_some() {
             return false;
         }
         let timer = (0..).zip(&self.timers).filter_map(|(process, at)| at.map(|at| (at, process))).min();
@@ -155,7 +177,7 @@ impl World {
             }
             if !self.step(end) {
                 self.now = self.now.max(end);
-                return self.checker.violation().is_some();
+                return self.verdict.violation().is_some();
             }
             self.inspect_periodically();
         }
@@ -168,15 +190,15 @@ impl World {
         }
         for process in &self.processes {
             if let (true, Some(running)) = (process.correct, &process.running) {
-                self.checker.inspect(process.id.0, &running.replica);
+                self.checkers.of(running.core.epoch()).inspect(running.core.id.0, &running.replica);
                 let (admitted, authorised) = (&running.authorised, running.execution.authorised());
-                self.checker.expect(*admitted == authorised, Invariant::ClientsAreKnown, || {
-                    format!("replica {} admits the clients {admitted:?}, but its state authorises {authorised:?}", process.id)
+                self.verdict.expect(*admitted == authorised, Invariant::ClientsAreKnown, || {
+                    format!("replica {} admits the clients {admitted:?}, but its state authorises {authorised:?}", process.index)
                 });
-                let (min, max) = self.timeouts(&[process.id.0]);
+                let (min, max) = self.timeouts(&[process.index]);
                 let timeout = running.replica.progress().timeout;
-                self.checker.expect((min..=max).contains(&timeout), Invariant::TimeOutsFit, || {
-                    format!("replica {} has a view timeout of {timeout:?}; expected {min:?} to {max:?}", process.id)
+                self.verdict.expect((min..=max).contains(&timeout), Invariant::TimeOutsFit, || {
+                    format!("replica {} has a view timeout of {timeout:?}; expected {min:?} to {max:?}", process.index)
                 });
             }
         }
@@ -186,7 +208,7 @@ impl World {
         self.timeouts_this_instant += 1;
         if self.timeouts_this_instant > MAX_TIMEOUTS_PER_INSTANT {
             return self
-                .checker
+                .verdict
                 .fail(Invariant::RequestsAreAnswered, || format!("a timer of process {process} fires in an endless loop"));
         }
         let now = self.now;
@@ -201,33 +223,18 @@ impl World {
             Ok(effects) => effects.into_iter().for_each(|effect| self.execution_effect(process, effect)),
             Err(error) => return self.execution_failed(process, &error),
         }
+        self.report_clock(process);
         self.drain_effects(process);
     }
 
     fn dispatch(&mut self, event: Event) {
         match event {
             Event::Frame { from, to, frame } => self.on_frame(from, to, &frame),
-            Event::Request { client, to, bytes } => self.on_request(client, to, &bytes),
-            Event::Reply { from, client, bytes } => self.on_reply(from, client, &bytes),
+            Event::Request { client, to, bytes } => self.on_client_message(client, to, &bytes),
+            Event::Answer { from, client, bytes } => self.on_answer(from, client, &bytes),
             Event::Departure { route } => self.on_departure(route),
-            Event::PeerUp { process, peer } => {
-                if self.defer_if_paused(process, || Event::PeerUp { process, peer }) {
-                    return;
-                }
-                let node = &mut self.processes[process as usize];
-                let local = node.now(self.now);
-                if let Some(running) = &mut node.running {
-                    if node.correct {
-                        self.checker.connected(node.id.0, peer.0, &running.replica);
-                    }
-                    running.replica.handle_peer_up(local, peer);
-                    self.drain_effects(process);
-                }
-            }
-            Event::Connected { client, replica } => {
-                self.clients[client as usize].session.handle_connected(replica);
-                self.drain_client(client);
-            }
+            Event::PeerUp { process, peer } => self.on_peer_up(process, peer),
+            Event::Connected { client, process } => self.on_connected(client, process),
             Event::Journal { process, incarnation } => self.on_journal(process, incarnation),
             Event::Execute { process, incarnation } => self.on_execute(process, incarnation),
             Event::SaveSnapshot { process, incarnation } => self.on_save(process, incarnation),
@@ -239,7 +246,16 @@ impl World {
             Event::LoseDisk { process } => self.on_lose_disk(process),
             Event::Operator { process } => self.on_operator(process),
             Event::InjectFault => self.inject_fault(),
+            Event::Tick => self.tick(),
         }
+    }
+
+    fn tick(&mut self) {
+        self.tend_members();
+        self.tend_clients();
+        self.tend_operators();
+        self.tend_salvage();
+        self.schedule(TICK, Event::Tick);
     }
 
     /// Reschedules the event if the process is paused, and returns whether it is.
@@ -251,10 +267,10 @@ impl World {
         paused
     }
 
-    /// The processes that run this replica: two for a twin, otherwise one.
-    pub fn processes_of(&self, replica: ReplicaId) -> Vec<u32> {
-        let found = (0..).zip(&self.processes).filter(|(_, process)| process.id == replica);
-        found.map(|(index, _)| index).collect()
+    /// The processes that run a replica of the chain's newest epoch: two for a twin, otherwise at most one.
+    pub fn processes_of(&self, chain: &Chain, replica: ReplicaId) -> Vec<u32> {
+        let key = chain.head().amended().replica(replica).map(|entry| entry.signing_key);
+        self.processes.iter().filter(|process| Some(process.key) == key).map(|process| process.index).collect()
     }
 
     /// Recomputes the next timeout of a process.

@@ -105,6 +105,12 @@ impl Network {
         self.cut.contains(&(Endpoint::Process(from), Endpoint::Process(to)))
     }
 
+    /// Whether a client's messages reach a process, and its answers come back.
+    pub fn connects_client(&self, client: u32, process: u32) -> bool {
+        let (client, process) = (Endpoint::Client(client), Endpoint::Process(process));
+        !self.cut.contains(&(client, process)) && !self.cut.contains(&(process, client))
+    }
+
     pub fn clog(&mut self, from: Endpoint, to: Endpoint, until: Duration) {
         self.clogged.insert((from, to), until);
     }

@@ -1,26 +1,27 @@
 //! Starts and crashes replica processes, and simulates the daemon's consensus and journal threads step by step.
 
-use crate::checks::{DurableGroup, Invariant};
+use crate::checks::{DurableGroup, Invariant, Situation};
 use crate::plan::ReplicaFault;
 use crate::world::World;
 use crate::world::disk::is_injected;
 use crate::world::event::Event;
-use crate::world::frame::Frame;
-use pbft_message::{Message, ReplicaId, View, codec};
-use pbft_protocol::Traffic;
-use pbft_protocol::agreement::{self, Action, Alarm, Reason, Record};
+use crate::world::process::Command;
+use crate::world::seat::Seat;
+use pbft_message::{Epoch, Message, View};
+use pbft_protocol::agreement::{self, Action, Alarm, Reason};
+use pbft_protocol::execution::Ordered;
 use pbft_replica::{ExecutorCommand, RecoveryError, executor_command};
-use pbft_storage::{Journal, JournalError, OpenError, SnapshotError};
+use pbft_storage::{JournalError, OpenError, SnapshotError};
 use std::time::Duration;
 
 /// Delay before a journal write is retried on a full disk.
 const FULL_DISK_RETRY: Duration = Duration::from_secs(1);
 
 impl World {
-    /// Starts a process unless it is already running.
+    /// Starts a process unless it is already running or has left the cluster.
     pub fn start(&mut self, process: u32) {
         let node = &mut self.processes[process as usize];
-        if node.running.is_some() {
+        if node.running.is_some() || node.is_gone {
             return;
         }
         let (now, plan) = (self.now, &self.plan);
@@ -43,47 +44,23 @@ impl World {
         let node = &self.processes[process as usize];
         match result {
             Ok(()) => self.started(process),
-            Err(error) => {
-                let correct = node.correct;
-                if correct {
-                    self.checker.fail(Invariant::Recovers, || format!("process {process}: {error}"));
-                }
-            }
+            Err(error) => self.verdict.expect(!node.correct, Invariant::Recovers, || format!("process {process}: {error}")),
         }
     }
 
     fn started(&mut self, process: u32) {
         let node = &self.processes[process as usize];
-        let (id, correct, obeys_recovery, incarnation) = (node.id, node.correct, node.obeys_recovery, node.incarnation);
-        if obeys_recovery {
-            let mut records = Vec::new();
-            let copy = node.disk.copy();
-            let opened = Journal::open(copy, &node.identity, |_, bytes| records.extend(codec::decode::<Record>(bytes)));
-            if let (Ok(_), Some(running)) = (opened, &node.running) {
-                if correct && incarnation > 1 {
-                    self.checker.recovered(id.0, &records, &running.replica, running.execution.executed());
-                }
-                self.checker.recovery_started(id.0, &records, &running.replica);
-            }
-        } else {
-            self.fake_recovery_responses(process);
-        }
+        let Some(chain) = node.replica().map(|replica| replica.chain().clone()) else { return };
+        self.situations.reach_if(chain.epoch() > Epoch(0) && node.incarnation > 1, Situation::RestartInLaterEpoch);
+        self.adopt(&chain);
+        self.check_start(process);
+        self.fake_recovery_responses(process);
+        self.announce_end_of_epoch(process);
+        self.report_clock(process);
         self.drain_effects(process);
-        for peer in self.authenticator.genesis().replica_ids().filter(|peer| *peer != id).collect::<Vec<_>>() {
-            self.connect(process, peer);
-        }
+        self.connect(process, |_| true);
         for client in 0..self.clients.len() as u32 {
-            self.schedule(Duration::from_millis(2), Event::Connected { client, replica: id });
-        }
-    }
-
-    /// Schedules the notification of a new connection at both of its ends.
-    fn connect(&mut self, process: u32, peer: ReplicaId) {
-        let own = self.processes[process as usize].id;
-        let delay = self.rng.micros(500, 20_000);
-        self.schedule(delay, Event::PeerUp { process, peer });
-        for other in self.processes_of(peer) {
-            self.schedule(delay, Event::PeerUp { process: other, peer: own });
+            self.schedule(Duration::from_millis(2), Event::Connected { client, process });
         }
     }
 
@@ -95,16 +72,32 @@ impl World {
         // The result does not matter: the journal either refuses or has nothing to do.
         let _ = running.writer.seal();
         if node.disk.operations() != before {
-            self.checker
+            self.verdict
                 .fail(Invariant::DurableBeforeSaid, || format!("the journal of process {process} uses its disk after an error"));
         }
     }
 
     /// Crashes a process and schedules its restart.
+    pub fn crash(&mut self, process: u32) {
+        if let Some(running) = self.processes[process as usize].running.as_ref().filter(|running| running.core.epoch() > Epoch(0)) {
+            let is_durable = running.durable_epoch >= running.core.epoch();
+            self.situations.reach_if(!is_durable, Situation::CrashBeforeHandOffIsDurable);
+            self.situations.reach_if(is_durable && !running.has_voted, Situation::CrashBeforeFirstVote);
+        }
+        self.stop(process);
+        if !self.plan.lost.contains_key(&process) || !self.healed {
+            // Some processes stay down until their peers have discarded the messages that they missed.
+            let longest = if self.rng.percent(25) { 8_000_000 } else { 1_500_000 };
+            let down = if self.healed { Duration::from_millis(50) } else { self.rng.micros(1000, longest) };
+            self.schedule(down, Event::Start { process });
+        }
+    }
+
+    /// Kills a process.
     ///
     /// Unsynced writes are lost, kept or torn, as in a power failure. Alternatively only the process dies: its writes stay
     /// readable, but are not durable until they are synced.
-    pub fn crash(&mut self, process: u32) {
+    pub(super) fn stop(&mut self, process: u32) {
         let shape = self.rng.below(5);
         let mut rng = self.rng.fork();
         let node = &mut self.processes[process as usize];
@@ -119,12 +112,6 @@ impl World {
         self.drop_connections(process);
         self.trace.event(self.now, [6, u64::from(process), shape], &[], || format!("{process} crashes"));
         self.update_timer(process);
-        if !self.plan.lost.contains_key(&process) || !self.healed {
-            // Some processes stay down until their peers have discarded the messages that they missed.
-            let longest = if self.rng.percent(25) { 8_000_000 } else { 1_500_000 };
-            let down = if self.healed { Duration::from_millis(50) } else { self.rng.micros(1000, longest) };
-            self.schedule(down, Event::Start { process });
-        }
     }
 
     /// Counts one step towards a scheduled crash. Returns false if the process is down afterwards.
@@ -157,38 +144,26 @@ impl World {
             let effects = running.replica.poll_effects();
             let is_drained = effects.is_empty();
             let (immediate, unpersisted) = effects.split();
-            if node.correct {
-                self.checker.recorded(node.id.0, &unpersisted, &running.replica);
-                self.checker.observe(node.id.0, &running.replica);
-            }
-            let had_halted =
-                node.obeys_recovery && self.checker.recorded_after_start(node.id.0, unpersisted.records(), &running.replica);
-            let diverged = running.replica.halted().is_some_and(Alarm::is_repairable);
-            let must_not_execute = had_halted && diverged && !node.is_repaired;
+            let (view, has_diverged) = (running.replica.view(), running.replica.halted().is_some_and(Alarm::is_repairable));
+            let may_execute = !has_diverged || node.is_repaired;
+            let had_halted = self.check_records(process, &unpersisted);
             if is_drained {
                 break;
             }
-            let view = running.replica.view();
             for action in immediate {
                 if !self.survives_step(process) {
                     return;
                 }
-                match executor_command(&action, view) {
-                    Some(command) => {
-                        if let ExecutorCommand::Execute(ordered) = &command
-                            && self.processes[process as usize].correct
-                        {
-                            let id = self.processes[process as usize].id.0;
-                            let latest = self.max_proposal_time();
-                            self.checker.ordered(id, ordered, latest);
+                let Some(seat) = self.processes[process as usize].running.as_ref().map(|running| running.core.clone()) else { return };
+                match (executor_command(&action, view), action) {
+                    (Some(command), _) => {
+                        if let ExecutorCommand::Execute(ordered) = &command {
+                            self.check_ordered(process, &seat, ordered, may_execute || !had_halted);
                         }
-                        if let (true, ExecutorCommand::Execute(ordered)) = (must_not_execute, &command) {
-                            let id = self.processes[process as usize].id.0;
-                            self.checker.executes_halted(id, ordered.sequence);
-                        }
-                        self.queue_command(process, command);
+                        self.queue_command(process, Command::Own(command));
                     }
-                    None => self.perform(process, action),
+                    (_, Action::Tell(agreement::Event::EpochEntered(chain))) => self.enter_epoch(process, chain),
+                    (_, action) => self.perform(process, &seat, action),
                 }
             }
             if !self.survives_step(process) {
@@ -203,6 +178,21 @@ impl World {
         }
         self.call_operator(process);
         self.update_timer(process);
+    }
+
+    /// Checks a batch that a core passes to its executor.
+    fn check_ordered(&mut self, process: u32, seat: &Seat, ordered: &Ordered, may_execute: bool) {
+        let (node, clock) = (&self.processes[process as usize], self.latest_clock());
+        let checker = self.checkers.of(seat.epoch());
+        if !may_execute {
+            checker.executes_halted(seat.id.0, ordered.sequence);
+        }
+        // A replica that retires may pass its void batches again, which its executor ignores.
+        let is_void = self.history.reference.epoch_of(ordered.sequence) > seat.epoch();
+        if let Some(replica) = node.replica().filter(|replica| node.correct && !(is_void && replica.retirement().is_some())) {
+            checker.ordered(seat.id.0, ordered, replica);
+            self.history.ordered(&seat.authenticator, ordered, clock + self.plan.timing.clock_drift.as_micros() as u64, clock);
+        }
     }
 
     /// Starts writing the next group of records, unless a write is in progress or awaits a retry on a full disk.
@@ -225,61 +215,60 @@ impl World {
         self.schedule(delay, Event::Journal { process, incarnation });
     }
 
-    /// Performs an action that is not meant for the executor.
-    fn perform(&mut self, process: u32, action: Action) {
-        let node = &self.processes[process as usize];
-        let (id, correct) = (node.id, node.correct);
-        if let Action::Broadcast(message) | Action::Send(_, message) = &action {
-            if node.is_learner {
-                self.checker.learner_sent(id.0, message);
-            }
-            if let Some(ReplicaFault::Nondeterminism(_)) = self.plan.replica_faults.get(&id.0) {
-                self.checker.nondeterministic_sent(id.0, message);
-            }
-        }
+    /// Performs an action that is not meant for the executor, on the thread that has this seat.
+    fn perform(&mut self, process: u32, seat: &Seat, action: Action) {
         match action {
             Action::Broadcast(message) => {
-                if correct {
-                    self.checker.sent(id.0, &message);
-                }
-                let others = self.authenticator.genesis().replica_ids().filter(|other| *other != id);
-                let others: Vec<ReplicaId> = others.filter(|other| !self.is_dropped(*other, &message)).collect();
-                if self.processes[process as usize].outbound.is_some() {
-                    return others
-                        .into_iter()
-                        .for_each(|to| self.intercept(process, Traffic::Leaving { to, message: Box::new(message.clone()) }));
-                }
-                let frame = Frame::of(&message);
-                for to in others {
-                    if !self.survives_step(process) {
-                        return;
-                    }
-                    self.transmit(process, to, &frame);
-                }
+                self.check_sent(process, seat, &message);
+                self.broadcast(process, seat, &message);
             }
             Action::Send(to, message) => {
-                if correct {
-                    self.checker.sent(id.0, &message);
-                    let now = self.processes[process as usize].now(self.now).monotonic;
-                    self.checker.sent_to(id.0, to.0, &message, now);
+                self.check_sent(process, seat, &message);
+                let (node, checker) = (&self.processes[process as usize], self.checkers.of(seat.epoch()));
+                if node.correct {
+                    checker.sent_to(seat.id.0, to.0, &message, node.now(self.now).monotonic);
                     if let Message::Witness(witness) = &message {
-                        self.checker.recovery_response_sent(id.0, to.0, witness);
+                        checker.recovery_response_sent(seat.id.0, to.0, witness);
                     }
                 }
-                self.send(process, to, message);
+                self.send(process, seat, to, message);
             }
-            Action::Tell(event) => {
-                self.trace.note(self.now, || format!("      {process} reports {event:?}"));
-                let Some(running) = self.processes[process as usize].running.as_ref().filter(|_| correct) else { return };
-                match event {
-                    agreement::Event::Alarm(alarm) => self.checker.alarm(id.0, running.replica.view(), alarm),
-                    agreement::Event::ViewChange { view, reason: Reason::NoNewView } => {
-                        self.checker.gave_up(id.0, View(view.0 - 1))
-                    }
-                    _ => {}
-                }
-            }
+            Action::Tell(event) => self.check_event(process, seat, event),
             Action::Execute(_) | Action::Stable(_) | Action::TransferState(_) | Action::Answer(..) => {}
+        }
+    }
+
+    fn check_sent(&mut self, process: u32, seat: &Seat, message: &Message) {
+        let (node, checker, id) = (&mut self.processes[process as usize], self.checkers.of(seat.epoch()), seat.id.0);
+        if node.is_learner {
+            checker.learner_sent(id, message);
+        }
+        if let Some(ReplicaFault::Nondeterminism(_)) = self.plan.replica_faults.get(&process) {
+            checker.nondeterministic_sent(id, message);
+        }
+        let Some(running) = node.running.as_mut().filter(|_| node.correct) else { return };
+        checker.sent(id, message, &self.history.reference);
+        if matches!(message, Message::PrePrepare { .. } | Message::Prepare { .. } | Message::Commit(_)) {
+            running.has_voted |= seat.epoch() == running.core.epoch();
+            self.verdict.expect(running.durable_epoch >= seat.epoch(), Invariant::DurableBeforeSaid, || {
+                format!("replica {id} votes in epoch {} before its hand-off is durable", seat.epoch().0)
+            });
+        }
+    }
+
+    fn check_event(&mut self, process: u32, seat: &Seat, event: agreement::Event) {
+        self.trace.note(self.now, || format!("      {process} reports {event:?}"));
+        let (node, checker) = (&self.processes[process as usize], self.checkers.of(seat.epoch()));
+        let Some(running) = node.running.as_ref().filter(|_| node.correct) else { return };
+        match event {
+            agreement::Event::Alarm(alarm) => checker.alarm(seat.id.0, running.replica.view(), alarm),
+            agreement::Event::ViewChange { view, reason } => {
+                self.situations.reach_if(running.is_ending, Situation::ViewChangeWhileEpochEnds);
+                if reason == Reason::NoNewView {
+                    checker.gave_up(seat.id.0, View(view.0 - 1));
+                }
+            }
+            _ => {}
         }
     }
 
@@ -295,7 +284,6 @@ impl World {
             return;
         }
         let node = &mut self.processes[process as usize];
-        let (id, correct) = (node.id, node.correct);
         let Some(running) = &mut node.running else { return };
         // No group is in progress when a write is retried after a full disk.
         let Some(group) = running.syncing.take().or_else(|| running.writer.next_group()) else { return };
@@ -314,10 +302,7 @@ impl World {
                 return self.crash(process);
             }
         };
-        if correct {
-            self.checker.durable(id.0, &written);
-            self.checker.expect_spread(id.0, &written.records, &actions);
-        }
+        self.check_write(process, &written, &actions);
         self.trace.event(self.now, [7, u64::from(process), position.0], &[], || {
             format!(
                 "{process} has synced {} records{}",
@@ -329,7 +314,13 @@ impl World {
             if !self.survives_step(process) {
                 return;
             }
-            self.perform(process, action);
+            let node = &mut self.processes[process as usize];
+            let Some(running) = &mut node.running else { return };
+            if let Action::Tell(agreement::Event::EpochEntered(chain)) = &action {
+                running.journal = Seat::new(&self.authenticator, chain, node.key);
+            }
+            let seat = running.journal.clone();
+            self.perform(process, &seat, action);
         }
         if !self.survives_step(process) {
             return;

@@ -5,7 +5,7 @@ use crate::world::event::Event;
 use crate::world::link::{Lane, Link};
 use crate::world::network::Endpoint;
 use pbft_crypto::Digest;
-use pbft_message::{Message, ReplicaId, TRANSFER_VERSION, WIRE_VERSIONS};
+use pbft_message::{Message, TRANSFER_VERSION};
 
 /// The capacity of a lane between a client and a replica.
 const CLIENT_QUEUE_BYTES: usize = 4 << 20;
@@ -26,10 +26,9 @@ pub fn lane(message: &Message, version: u16) -> Lane {
 }
 
 impl World {
-    /// The highest wire version that both replicas speak.
-    pub fn wire_version(&self, one: ReplicaId, other: ReplicaId) -> u16 {
-        let is_old = [one, other].iter().any(|replica| self.plan.old_replicas.contains(&replica.0));
-        if is_old { *WIRE_VERSIONS.start() } else { TRANSFER_VERSION }
+    /// The highest wire version that both processes speak.
+    pub fn wire_version(&self, one: u32, other: u32) -> u16 {
+        self.processes[one as usize].wire_version.min(self.processes[other as usize].wire_version)
     }
 
     /// Sends a frame of `bytes` whose arrival is `event`. `lane` is called only if the bandwidth is limited.

@@ -1,0 +1,231 @@
+//! The reference model, which executes the agreed batches with its own client table, epochs and certified clock (R8, R22, R25).
+
+mod answers;
+mod clients;
+mod clock;
+
+use super::invariant::Invariant;
+use super::situation::{Situation, Situations};
+use super::store::Oracle;
+use super::verdict::Verdict;
+use crate::service::CLOCK_OPERATION;
+use clients::Clients;
+use clock::Reports;
+use pbft_crypto::Digest;
+use pbft_message::{
+    Amendment, Batch, Blob, Change, ClientId, ClusterOperation, Configuration, Domain, Epoch, Request, RequestRefusal,
+    SequenceNumber, Signed, Timestamp,
+};
+use pbft_protocol::service::Context;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The bytes that each cached result is charged in addition to its length.
+const RESULT_OVERHEAD: usize = 32;
+
+/// A request's client and timestamp.
+pub type RequestId = (ClientId, Timestamp);
+
+pub struct ReferenceModel {
+    /// The domain of requests.
+    pub domain: Domain,
+    pub store: Oracle,
+    /// The operations that submit a change which enough operators approved and for which a quorum was ready.
+    pub valid_changes: BTreeMap<Blob, Change>,
+    /// The calls of a correct client that each of its requests carries.
+    pub calls: BTreeMap<RequestId, Vec<u64>>,
+    configuration: Arc<Configuration>,
+    /// The change that has been executed and is not yet in effect.
+    pending: Option<Change>,
+    /// The last sequence number of each epoch that has one, and the digest of its change.
+    ends: Vec<(SequenceNumber, Digest)>,
+    clients: Clients,
+    reports: Reports,
+    windows: BTreeMap<ClientId, BTreeSet<Timestamp>>,
+    executed: BTreeMap<RequestId, Executed>,
+    executed_calls: BTreeSet<u64>,
+    /// The requests that were ordered but refused, with the sequence number and the reason.
+    refused: BTreeSet<(RequestId, SequenceNumber, RequestRefusal)>,
+    /// The agreed time (R3) and the store's revision after each sequence number.
+    outcomes: Vec<(u64, u64)>,
+    /// The cached results with their accounted size, oldest first.
+    cached: BTreeMap<(SequenceNumber, usize), (RequestId, usize)>,
+    /// The sequence number at which each result was evicted.
+    evicted: BTreeMap<RequestId, SequenceNumber>,
+    verdict: Verdict,
+    situations: Situations,
+}
+
+/// A request that took effect.
+pub struct Executed {
+    pub request: Digest,
+    /// The sequence number of its batch, and its index in the batch.
+    pub position: (SequenceNumber, usize),
+    pub results: Vec<Blob>,
+}
+
+impl ReferenceModel {
+    pub fn new(configuration: Arc<Configuration>, verdict: Verdict, situations: Situations) -> Self {
+        let store = Oracle::new(&configuration, verdict.clone(), situations.clone());
+        Self {
+            domain: *configuration.domain(),
+            outcomes: vec![(0, store.model.revision())],
+            store,
+            valid_changes: BTreeMap::new(),
+            calls: BTreeMap::new(),
+            clients: Clients::new(configuration.genesis()),
+            configuration,
+            pending: None,
+            ends: Vec::new(),
+            reports: Reports::default(),
+            windows: BTreeMap::new(),
+            executed: BTreeMap::new(),
+            executed_calls: BTreeSet::new(),
+            refused: BTreeSet::new(),
+            cached: BTreeMap::new(),
+            evicted: BTreeMap::new(),
+            verdict,
+            situations,
+        }
+    }
+
+    /// The last sequence number that the model has executed.
+    pub const fn through(&self) -> SequenceNumber {
+        SequenceNumber(self.outcomes.len() as u64 - 1)
+    }
+
+    /// The epoch of the next batch.
+    pub fn epoch(&self) -> Epoch {
+        self.configuration.epoch()
+    }
+
+    /// The epoch that executes this sequence number, as far as the model knows.
+    pub fn epoch_of(&self, sequence: SequenceNumber) -> Epoch {
+        Epoch(self.ends.iter().filter(|(end, _)| *end < sequence).count() as u64)
+    }
+
+    /// The last sequence number and the change of each epoch whose change has been executed.
+    pub fn ends(&self) -> &[(SequenceNumber, Digest)] {
+        &self.ends
+    }
+
+    /// The agreed time after `sequence`, or `None` if the model has not executed it yet.
+    pub fn time_at(&self, sequence: SequenceNumber) -> Option<u64> {
+        self.outcomes.get(sequence.0 as usize).map(|(time, _)| *time)
+    }
+
+    /// The store's revision after `sequence`, or `None` if the model has not executed it yet.
+    pub fn revision_at(&self, sequence: SequenceNumber) -> Option<u64> {
+        self.outcomes.get(sequence.0 as usize).map(|(_, revision)| *revision)
+    }
+
+    pub fn executed(&self, client: ClientId, timestamp: Timestamp) -> Option<&Executed> {
+        self.executed.get(&(client, timestamp))
+    }
+
+    /// Executes the next batch. `None` is the null request. `clock` is the latest reading of any correct replica's clock.
+    pub fn execute(&mut self, batch: Option<&Batch>, clock: u64) {
+        let (sequence, before) = (self.through().next(), self.time_at(self.through()).unwrap_or(0));
+        let time = batch.map_or(before, |batch| batch.time().max(before + 1));
+        if let Some(batch) = batch {
+            self.store.begin_batch(sequence, batch.time(), time, clock);
+            (0..).zip(batch.requests()).for_each(|(index, request)| self.execute_request((sequence, index), time, request));
+        }
+        self.outcomes.push((time, self.store.model.revision()));
+        if let Some(change) = self.pending.take_if(|_| self.ends.last().is_some_and(|(end, _)| *end == sequence)) {
+            self.complete_change(&change);
+        }
+    }
+
+    fn execute_request(&mut self, position: (SequenceNumber, usize), time: u64, request: &Signed<Request>) {
+        let (id, digest) = ((request.client, request.timestamp), request.digest(&self.domain));
+        let is_report = self.reports.admits(request.client, &self.configuration);
+        let mut refuse = |refusal| _ = self.refused.insert((id, position.0, refusal));
+        if !is_report && !self.clients.is_authorised(request.client) {
+            return refuse(RequestRefusal::UnknownClient);
+        }
+        let (window, size) = (self.windows.entry(id.0).or_default(), self.configuration.amended().parameters.requests_in_flight);
+        if window.contains(&id.1) {
+            if self.executed[&id].request != digest {
+                refuse(RequestRefusal::TimestampReused);
+            }
+            return;
+        }
+        if window.len() >= size && window.first().is_some_and(|lowest| id.1 <= *lowest) {
+            return refuse(RequestRefusal::TooOld);
+        }
+        let is_permitted = !is_report && self.clients.is_permitted(id.0, request.operations.each());
+        if !is_permitted {
+            refuse(RequestRefusal::ReadOnly);
+        }
+        window.insert(id.1);
+        if let Some(forgotten) = (window.len() > size).then(|| window.pop_first()).flatten() {
+            self.cached.remove(&self.executed[&(id.0, forgotten)].position);
+        }
+        let results = if is_permitted { self.run(position.0, time, request) } else { Vec::new() };
+        // A revoked client's results are dropped.
+        self.cached.retain(|_, ((client, _), _)| self.clients.is_authorised(*client));
+        if is_permitted {
+            self.cached.insert(position, (id, results.iter().map(|result| result.len() + RESULT_OVERHEAD).sum()));
+        }
+        self.executed.insert(id, Executed { request: digest, position, results });
+        self.evict(position.0);
+        if is_report {
+            self.reports.execute(request, &self.configuration, time, &mut self.store);
+        }
+    }
+
+    fn run(&mut self, sequence: SequenceNumber, time: u64, request: &Request) -> Vec<Blob> {
+        for call in self.calls.get(&(request.client, request.timestamp)).into_iter().flatten() {
+            self.verdict.expect(self.executed_calls.insert(*call), Invariant::ExecutedOnceInOrder, || {
+                format!("client {} signed call {call} twice, and it runs again at {sequence}", request.client)
+            });
+        }
+        if self.begin_change(sequence, request) {
+            return vec![ClusterOperation::DONE.into()];
+        }
+        let max_result_bytes = self.configuration.amended().service.max_result_bytes;
+        let context = Context { client: request.client, time, sequence, max_result_bytes };
+        let results = request.operations.each().map(|operation| match operation {
+            _ if self.clients.is_operator(request.client) => self.clients.apply(operation).encode(),
+            CLOCK_OPERATION => time.to_le_bytes().to_vec(),
+            _ => self.store.execute(&context, operation),
+        });
+        results.map(Blob::from).collect()
+    }
+
+    /// Starts to end the epoch, if the request is a valid change of this epoch and no other came first.
+    fn begin_change(&mut self, sequence: SequenceNumber, request: &Request) -> bool {
+        let operations = request.operations.parts();
+        let [operation] = operations.as_slice() else { return false };
+        let change = self.valid_changes.get(operation).filter(|change| change.epoch == self.epoch() && self.pending.is_none());
+        let Some(change) = change else {
+            self.situations.reach_if(ClusterOperation::decode(operation).is_some(), Situation::InvalidChange);
+            return false;
+        };
+        let end = sequence.0.next_multiple_of(self.configuration.amended().parameters.checkpoint_interval);
+        self.ends.push((SequenceNumber(end), change.digest()));
+        self.pending = Some(change.clone());
+        true
+    }
+
+    fn complete_change(&mut self, change: &Change) {
+        let next = self.configuration.apply(change).expect("the operators approve only valid changes");
+        self.situations.reach_if(next.service_version() > self.configuration.service_version(), Situation::StoreUpgraded);
+        if let Amendment::Operators { add, remove, .. } = &change.amendment {
+            self.clients.change_operators(add, remove);
+        }
+        self.store.configure(next.service_settings());
+        self.configuration = Arc::new(next);
+    }
+
+    /// Evicts the oldest results until the cache is within its limit.
+    fn evict(&mut self, sequence: SequenceNumber) {
+        let mut bytes: usize = self.cached.values().map(|(_, bytes)| bytes).sum();
+        while bytes > self.configuration.amended().parameters.max_cached_result_bytes {
+            let Some((_, (id, freed))) = self.cached.pop_first() else { return };
+            bytes -= freed;
+            self.evicted.insert(id, sequence);
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! The rare situations that seeds must reach for their passing to mean anything.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+/// Defines [`Situation`] from rows of variant and description.
+macro_rules! situations {
+    ($($variant:ident, $description:literal;)*) => {
+        /// A situation in which a bug is likely, and that only some runs reach.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[non_exhaustive]
+        pub enum Situation {
+            $(#[doc = $description] $variant,)*
+        }
+
+        impl Situation {
+            /// All situations.
+            pub const ALL: &[Self] = &[$(Self::$variant,)*];
+
+            /// A short description.
+            pub const fn description(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $description,)*
+                }
+            }
+        }
+    };
+}
+
+situations! {
+    ChangeOfMembers, "a replica is added, removed or replaced";
+    ChangeWithFaultyReplica, "an epoch ends although one of its replicas is faulty";
+    FaultyReplicaEvicted, "a faulty replica is removed or replaced";
+    KeysRotated, "a replica restarts with new keys";
+    StoreUpgraded, "the store switches to a later version";
+    WireUpgraded, "a replica restarts with a later wire version";
+    InvalidChange, "an invalid change is ordered";
+    VoidBatch, "a batch is committed beyond the end of its epoch";
+    ViewChangeWhileEpochEnds, "a view changes between a change and the end of its epoch";
+    CrashBeforeHandOffIsDurable, "a replica crashes in a new epoch whose hand-off is not durable";
+    CrashBeforeFirstVote, "a replica crashes after a durable hand-off, before it votes again";
+    SkippedEpoch, "a replica skips an epoch";
+    StateFetchedInLaterEpoch, "a replica fetches a state after a change";
+    RestartInLaterEpoch, "a replica restarts from its disk after a change";
+    RequestAboveNewLimit, "a change lowers a limit below the size of a request in flight";
+    CoalescedRequest, "operations of several callers share a request";
+    QuotaReached, "the quota refuses a write";
+    ReadAccepted, "an unordered read is accepted";
+    ReadWaits, "a read waits for its barrier";
+    ReadAtEndOfEpoch, "a read reaches a replica that has executed the end of its epoch";
+    StaleReadAnswer, "a replica answers a read with a state that is too old";
+    Receipt, "a client obtains a receipt";
+    ReceiptOfLaterEpoch, "a receipt needs hand-offs";
+    FalseAttestation, "a liar attests a false result";
+    FalseEvents, "a liar sends events that never happened";
+    WatchWithinRevision, "an agreed page of events ends within a revision";
+    WatchCompacted, "a watch is told of a compaction";
+    LeaseExpired, "a lease expires";
+    LateRenewal, "a renewal arrives after its lease has expired";
+    RenewalAtFalseTime, "a primary dates a renewal more than a second before its sending";
+    LockHandedOver, "a lock passes to a waiting contender";
+    FencedWrite, "a lock's holder writes under its fencing token";
+    BackupRestored, "a backup of a running replica is restored";
+    CompleteSalvage, "a salvage claims that it holds every acknowledged write";
+    SalvageOfPreparedBatch, "a salvage executes a batch that is only prepared";
+}
+
+/// The situations that a run has reached. All clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct Situations(Rc<RefCell<BTreeSet<Situation>>>);
+
+impl Situations {
+    pub fn reach(&self, situation: Situation) {
+        self.0.borrow_mut().insert(situation);
+    }
+
+    pub fn reach_if(&self, is_reached: bool, situation: Situation) {
+        if is_reached {
+            self.reach(situation);
+        }
+    }
+
+    pub fn reached(&self) -> BTreeSet<Situation> {
+        self.0.borrow().clone()
+    }
+}
