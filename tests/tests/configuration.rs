@@ -1,4 +1,4 @@
-//! Generates docs/configuration.md from the settings' doc comments and defaults, and checks that the file is up to date.
+//! Generates docs/reference/configuration.md from the settings' doc comments and defaults, and checks that the file is up to date.
 //! To rewrite it, run `PBFT_WRITE_DOCS=1 cargo test -p pbft-tests --test configuration`.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
@@ -111,10 +111,10 @@ fn document() -> String {
 
 #[test]
 fn the_configuration_reference_is_up_to_date() {
-    let path = root().join("docs/configuration.md");
+    let path = root().join("docs/reference/configuration.md");
     if std::env::var_os("PBFT_WRITE_DOCS").is_some() {
         fs::write(&path, document()).unwrap();
     }
-    let written = fs::read_to_string(&path).expect("cannot read docs/configuration.md");
-    assert!(written == document(), "docs/configuration.md is out of date: run this test with PBFT_WRITE_DOCS=1");
+    let written = fs::read_to_string(&path).expect("cannot read docs/reference/configuration.md");
+    assert!(written == document(), "docs/reference/configuration.md is out of date: run this test with PBFT_WRITE_DOCS=1");
 }

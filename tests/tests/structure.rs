@@ -87,9 +87,9 @@ fn every_code_is_in_the_reference() {
         .filter(|code| code.len() > 1)
         .collect();
     assert!(codes.len() > 40, "{codes:?}");
-    let reference = std::fs::read_to_string(root().join("docs/errors.md")).unwrap();
+    let reference = std::fs::read_to_string(root().join("docs/reference/errors.md")).unwrap();
     let missing: Vec<&String> = codes.iter().filter(|code| !reference.contains(&format!("`{code}`"))).collect();
-    assert!(missing.is_empty(), "docs/errors.md lacks {missing:?}");
+    assert!(missing.is_empty(), "docs/reference/errors.md lacks {missing:?}");
 }
 
 #[test]

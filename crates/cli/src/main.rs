@@ -28,7 +28,7 @@ use commands::{
     testnet_command, top, version,
 };
 
-// jemalloc is faster than glibc's allocator and retains less memory (docs/performance.md).
+// jemalloc is faster than glibc's allocator and retains less memory (docs/internals/performance.md).
 #[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

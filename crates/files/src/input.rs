@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-/// The maximum size of one kind of input. `docs/limits.md` lists them.
+/// The maximum size of one kind of input. `docs/reference/limits.md` lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit {
     /// The kind of input, with its article: "a genesis".

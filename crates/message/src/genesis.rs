@@ -1,6 +1,6 @@
 //! The genesis document, which defines a cluster, and the quorum sizes derived from it.
 //!
-//! `docs/configuration.md` is generated from the field comments in this file.
+//! `docs/reference/configuration.md` is generated from the field comments in this file.
 
 use crate::{ClientId, ReplicaId, Request, RequestRefusal, Signed, View, codec};
 use pbft_crypto::{Digest, PublicKey};

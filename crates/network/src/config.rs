@@ -1,6 +1,6 @@
 //! The `[network]` table of a replica's or a client's `config.toml`.
 //!
-//! The field comments are the source of `docs/configuration.md`.
+//! The field comments are the source of `docs/reference/configuration.md`.
 
 use pbft_files::size;
 use serde::de::Error;
@@ -16,7 +16,7 @@ const MIN_BANDWIDTH_RANGE: RangeInclusive<u32> = 16 << 10..=1 << 30;
 #[non_exhaustive]
 pub struct NetworkConfig {
     /// Bytes a second that each link sustains while all links are busy, from 16 KiB to 1 GiB. Deadlines for large messages grow
-    /// with their size at this rate. Use the same value everywhere; see [wide-area networks](wide-area.md).
+    /// with their size at this rate. Use the same value everywhere; see [wide-area networks](../operate/wide-area.md).
     #[serde(serialize_with = "serialize_bandwidth", deserialize_with = "deserialize_bandwidth")]
     pub min_bandwidth: u32,
 }

@@ -7,7 +7,7 @@ use pbft_node::{
 };
 use std::io::{ErrorKind, Write};
 
-// jemalloc is faster than glibc's allocator and uses less memory (docs/performance.md). Other systems use their own.
+// jemalloc is faster than glibc's allocator and uses less memory (docs/internals/performance.md). Other systems use their own.
 #[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

@@ -1,4 +1,4 @@
-//! A deterministic simulator for a whole cluster. See docs/testing.md.
+//! A deterministic simulator for a whole cluster. See docs/internals/testing.md.
 //!
 //! It runs the daemon's real replica, journal, executor, service and client session. One seed determines time, network, disks,
 //! crashes and Byzantine behaviour. [`run()`] runs one seed and is the place to start reading: `plan` draws the configuration,

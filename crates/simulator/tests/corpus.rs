@@ -81,8 +81,8 @@ fn fault_names_parse() {
 
 #[test]
 fn the_testing_page_lists_all_faults_strategies_and_invariants() {
-    let page = include_str!("../../../docs/testing.md");
-    let expect_listed = |what: &str| assert!(page.contains(what), "docs/testing.md does not contain {what:?}");
+    let page = include_str!("../../../docs/internals/testing.md");
+    let expect_listed = |what: &str| assert!(page.contains(what), "docs/internals/testing.md does not contain {what:?}");
     for fault in Fault::ALL {
         expect_listed(&format!("\n| `{}` | ", fault.name()));
     }

@@ -290,7 +290,7 @@ async fn every_metric_is_documented_and_every_metric_in_documents_and_alerts_exi
     // This metric appears only after the first ignored message, and there may be none here.
     exported.insert("pbft_messages_ignored_total".to_owned());
 
-    let manual = fs::read_to_string(repository().join("docs/metrics.md")).unwrap();
+    let manual = fs::read_to_string(repository().join("docs/reference/metrics.md")).unwrap();
     // Each metric has a table row: | `name` | type | ...
     let rows: BTreeSet<String> = manual
         .lines()
@@ -298,20 +298,20 @@ async fn every_metric_is_documented_and_every_metric_in_documents_and_alerts_exi
         .map(|name| name.split('{').next().unwrap_or(name).to_owned())
         .filter(|name| name.starts_with("pbft_") || name.starts_with("process_"))
         .collect();
-    assert_eq!(rows, exported, "docs/metrics.md and /metrics name different metrics");
+    assert_eq!(rows, exported, "docs/reference/metrics.md and /metrics name different metrics");
 
     let alerts = fs::read_to_string(repository().join("deploy/prometheus/alerts.yml")).unwrap();
     // This log filter names a crate, not a metric.
     let used = metrics_in(&alerts.replace("pbft_network=debug", ""));
     assert!(used.len() > 20);
     assert_eq!(used.difference(&exported).collect::<Vec<_>>(), Vec::<&String>::new(), "alerts name metrics that do not exist");
-    let documented = fs::read_to_string(repository().join("docs/alerts.md")).unwrap();
+    let documented = fs::read_to_string(repository().join("docs/operate/alerts.md")).unwrap();
     for alert in alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
-        assert!(documented.contains(&format!("| `{alert}` |")), "docs/alerts.md does not say what {alert} means");
+        assert!(documented.contains(&format!("| `{alert}` |")), "docs/operate/alerts.md does not say what {alert} means");
     }
 }
 
-/// All keys of a JSON value, recursively. Refusal reasons are skipped, because docs/errors.md documents them.
+/// All keys of a JSON value, recursively. Refusal reasons are skipped, because docs/reference/errors.md documents them.
 fn keys(value: &Value) -> BTreeSet<String> {
     match value {
         Value::Object(fields) => {
@@ -342,7 +342,7 @@ async fn every_value_of_a_label_and_every_field_of_the_status_is_documented() {
     let kinds = EvidenceKind::ALL.map(|kind| kind.name().to_owned());
     assert!(values.len() > 30 && fields.len() > 60, "{values:?} {fields:?}");
     let page = |name| fs::read_to_string(repository().join(format!("docs/{name}.md"))).unwrap();
-    let manual = ["monitoring", "alerts", "metrics"].map(page).concat();
+    let manual = ["operate/monitoring", "operate/alerts", "reference/metrics"].map(page).concat();
     let missing = |name: &&String| !manual.contains(&format!("`{name}`"));
     assert_eq!(values.iter().chain(&fields).chain(&kinds).filter(missing).collect::<Vec<_>>(), Vec::<&String>::new());
 }

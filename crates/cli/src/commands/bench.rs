@@ -144,7 +144,7 @@ fn after_help() -> String {
   pbft bench --floor
 
 Exits 0 if operations were answered, 1 if none were, and with a higher code if nothing could be measured.
-docs/performance.md describes the method.";
+docs/internals/performance.md describes the method.";
     format!("{}\n\n{examples}", strategies())
 }
 

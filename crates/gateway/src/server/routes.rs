@@ -67,7 +67,7 @@ pub async fn respond(request: Request<Incoming>, connection: Arc<Connection>, sh
         "Auth/AuthStatus" | "auth/status" => call.unary("AuthStatus", |request| api.auth_status(request)).await,
         "Auth/Authenticate" | "auth/authenticate" => call.unary("Authenticate", |request| api.authenticate(request)).await,
         _ => {
-            call.fail(OTHER, &gateway_error(Code::Unimplemented, "the gateway does not implement this call: see docs/etcd.md"))
+            call.fail(OTHER, &gateway_error(Code::Unimplemented, "the gateway does not implement this call: see docs/use/etcd.md"))
                 .await
         }
     }

@@ -1,6 +1,6 @@
 //! A replica's local settings, with their defaults and validation.
 //!
-//! The field comments of the `*Config` structs are the source of `docs/configuration.md`.
+//! The field comments of the `*Config` structs are the source of `docs/reference/configuration.md`.
 
 use pbft_files::{address_mistake, duration, is_host_and_port, size};
 use pbft_message::{Genesis, Parameters, ReplicaId};
@@ -63,7 +63,7 @@ impl From<ConfigFile> for ReplicaConfig {
     }
 }
 
-/// Timeouts and intervals. The defaults suit a single site; `docs/wide-area.md` has those for distant sites.
+/// Timeouts and intervals. The defaults suit a single site; `docs/operate/wide-area.md` has those for distant sites.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TimingConfig {

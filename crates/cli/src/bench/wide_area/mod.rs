@@ -105,7 +105,7 @@ impl WideArea {
             "catch-up / stream, MB/s",
         ];
         print_table(&header, self.rows.iter().map(Row::cells));
-        print_text("docs/wide-area.md explains the columns.");
+        print_text("docs/operate/wide-area.md explains the columns.");
     }
 }
 

@@ -119,7 +119,7 @@ fn quorum(observed: &Observation) -> Option<Finding> {
         let gone = observed.genesis.replica_ids().filter(|id| observed.never_votes_again(*id));
         format!(
             "The quorum is short by {lacking}, and {} will never vote again: see \"Permanent loss of quorum\" in \
-             docs/recovery.md",
+             docs/operate/recovery.md",
             name_replicas(gone)
         )
     } else {

@@ -14,7 +14,7 @@ const ROUND_TRIPS_PER_TIMEOUT: u32 = 5;
 const RELIABLE_WINDOW: f64 = 65_536.0;
 /// The recommendation is the `wan` profile, slowed down by one of these factors.
 const SLOWDOWNS: [u32; 4] = [1, 2, 4, 8];
-const HOW: &str = "in config.toml, then restart the replicas one at a time (docs/wide-area.md)";
+const HOW: &str = "in config.toml, then restart the replicas one at a time (docs/operate/wide-area.md)";
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
     [short_timeouts(observed), high_bandwidths(observed)].into_iter().flatten().collect()

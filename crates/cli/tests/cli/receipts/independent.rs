@@ -1,4 +1,4 @@
-//! A verifier of the receipts of epoch 0, written from docs/receipts.md. It uses none of this project's crates.
+//! A verifier of the receipts of epoch 0, written from docs/use/receipts.md. It uses none of this project's crates.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
