@@ -2,6 +2,7 @@
 
 use pbft_message::Parameters;
 use pbft_node::{LimitsConfig, TimingConfig};
+use pbft_services::kv::NEWEST_STORE_VERSION;
 
 /// The settings from which a [`Network`](crate::Network) is created.
 #[derive(Clone, Debug)]
@@ -28,7 +29,7 @@ impl Plan {
         Self {
             replicas,
             parameters: Parameters::default(),
-            store_version: 1,
+            store_version: NEWEST_STORE_VERSION,
             timing: TimingConfig::default(),
             limits: LimitsConfig::default(),
             links: None,

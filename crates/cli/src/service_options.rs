@@ -4,11 +4,10 @@ use crate::failure::Failure;
 use pbft_files::size;
 use pbft_message::{DEFAULT_QUOTA_BYTES, Genesis, QUOTA_BYTES, ServiceSettings};
 use pbft_node::ExitCode;
+use pbft_services::kv::NEWEST_STORE_VERSION;
 
 /// The first version of the key-value store with history, leases and a quota.
 pub const STORE_VERSION: u32 = 2;
-/// The version with which new clusters start.
-pub const NEWEST_STORE_VERSION: u32 = 3;
 
 /// The service version and quota of a new cluster.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]

@@ -3,9 +3,9 @@
 use crate::checks::{Invariant, Situation, Violation};
 use crate::options::Options;
 use crate::plan::{Plan, Workload};
-use crate::world::{TICK, World};
 use crate::world::event::Event;
 use crate::world::trace::Trace;
+use crate::world::{TICK, World};
 use pbft_message::Epoch;
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -130,5 +130,56 @@ impl World {
             self.expect_snapshots();
             self.run_scenarios();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pbft_services::kv::NEWEST_STORE_VERSION;
+
+    /// Runs seeds of a workload until they have reached all of `wanted`. None of them may fail.
+    fn expect_reached(workload: Workload, wanted: &[Situation]) {
+        let mut missing: BTreeSet<Situation> = wanted.iter().copied().collect();
+        for seed in 0..200 {
+            let mut world = draw_world(workload, seed, &Options::default(), false);
+            assert_eq!(run_catching_panics(seed, &mut world, run_phases).violation, None, "seed {seed}");
+            missing = &missing - &world.situations.reached();
+            if missing.is_empty() {
+                return;
+            }
+        }
+        panic!("no seed reaches {missing:?}");
+    }
+
+    #[test]
+    fn r21_r22_r27_changes_reads_and_receipts_are_safe_in_every_risky_situation() {
+        let (changes_and_queries, _) = Situation::ALL.split_at(Situation::FalseEvents as usize);
+        expect_reached(Workload::Membership, changes_and_queries);
+    }
+
+    #[test]
+    fn r25_r26_watches_leases_locks_and_salvage_are_safe_in_every_risky_situation() {
+        let (_, store_and_salvage) = Situation::ALL.split_at(Situation::FalseEvents as usize);
+        expect_reached(Workload::Store, store_and_salvage);
+    }
+
+    #[test]
+    fn most_seeds_run_the_newest_versions_and_some_combine_everything() {
+        let plans: Vec<Plan> = (0..1000).map(|seed| Plan::draw(seed, &Options::default())).collect();
+        let count = |matches: fn(&Plan) -> bool| plans.iter().filter(|plan| matches(plan)).count();
+        assert!(count(|plan| plan.activities.store.version == NEWEST_STORE_VERSION && plan.old_replicas.is_empty()) > 700);
+        assert!(count(|plan| plan.activities.store.version == 1 && plan.activities.changes > 0) > 20);
+        let does_everything = |plan: &Plan| {
+            let (activities, is_lying) = (&plan.activities, !plan.liars.is_empty());
+            is_lying && plan.trouble.crash > 0 && activities.changes > 0 && activities.gateways > 0 && activities.has_queries
+        };
+        assert!(count(does_everything) > 0);
+    }
+
+    #[test]
+    fn the_same_seed_of_a_workload_gives_the_same_run() {
+        assert_eq!(run_membership(3, false), run_membership(3, false));
+        assert_eq!(run_store(5, false), run_store(5, false));
     }
 }

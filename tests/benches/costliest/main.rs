@@ -21,12 +21,12 @@ use data::{DATA, Data};
 use flood::{QUESTIONS, flood_with_questions, flood_with_requests};
 use pbft_client::Client;
 use pbft_message::{ClientRole, MembershipOperation};
+use pbft_services::kv::NEWEST_STORE_VERSION;
 use pbft_tests::{Keys, Network, Plan};
 use search::search;
 use std::time::Duration;
 use tokio::time::sleep;
 
-const NEWEST_STORE_VERSION: u32 = 3;
 const SNAPSHOT_TIME: Duration = Duration::from_secs(3);
 
 /// A cluster that holds one kind of data, and its clients.

@@ -323,7 +323,7 @@ async fn r25_leases_expire_after_all_clocks_were_an_hour_ahead() {
         println!("SKIPPED: no libfaketime, so nothing was tested");
         return;
     }
-    let mut network = Network::new(&Plan { store_version: 3, ..Plan::of(4) }).await;
+    let mut network = Network::new(&Plan::of(4)).await;
     let ahead = [("LD_PRELOAD", FAKE_TIME), ("FAKETIME", "+1h"), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")];
     network.ids().into_iter().for_each(|id| network.start_with(id, &ahead));
     let client = network.client(0);

@@ -47,4 +47,4 @@ pub use limits::MAX_TRANSACTION_STEPS;
 pub use model::Model;
 pub use operation::{Compare, Expected, Operation, RangeEnd, Relation, Step, Target};
 pub use result::{Entry, KvError, KvResult, StepResult};
-pub use store::KeyValueStore;
+pub use store::{KeyValueStore, NEWEST_STORE_VERSION};

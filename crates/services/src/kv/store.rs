@@ -19,6 +19,9 @@ use pbft_message::{Blobs, ClientId, SequenceNumber, ServiceParameters, codec};
 use pbft_protocol::service::{ClockReading, Context, Readout, RestoreError, Service, Snapshot, Usage};
 use std::sync::Arc;
 
+/// The store's newest version, which new clusters get.
+pub const NEWEST_STORE_VERSION: u32 = 3;
+
 /// The revision of a new store, as in etcd. In comparisons, 0 means "absent".
 pub(super) const FIRST_REVISION: u64 = 1;
 
@@ -164,7 +167,7 @@ impl Service for KeyValueStore {
     }
 
     fn max_version(&self) -> u32 {
-        3
+        NEWEST_STORE_VERSION
     }
 
     /// Each version keeps the entries and revisions. The history starts at the switch from version 1.

@@ -78,7 +78,8 @@ impl History {
             // The client must have created the request, and the signature must be valid. For a client that a liar invented, and for
             // a replica's clock report, only the signature can be checked.
             let is_valid = || authenticator.verify_requests(vec![request.clone()]).iter().all(Result::is_ok);
-            let is_created = !self.clients.contains(&request.client) || self.signed.contains(&request.digest(&self.reference.domain));
+            let is_created =
+                !self.clients.contains(&request.client) || self.signed.contains(&request.digest(&self.reference.domain));
             self.verdict.expect(is_created && is_valid(), Invariant::RequestsAreSigned, || {
                 format!("batch {sequence} contains a request that {} never signed", request.client)
             });

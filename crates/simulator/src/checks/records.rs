@@ -36,6 +36,7 @@ pub fn split_by_epoch(mut records: &[Record], first: Epoch) -> Vec<(Epoch, &[Rec
 pub fn records_in(records: &[Record], epoch: Epoch) -> Vec<Record> {
     let carries_over = |record: &Record| matches!(record, Record::Halted(_) | Record::Repaired | Record::Learner);
     let parts = split_by_epoch(records, Epoch(0)).into_iter().filter(|(written_in, _)| *written_in <= epoch);
-    let binding = parts.flat_map(|(written_in, part)| part.iter().filter(move |record| written_in == epoch || carries_over(record)));
+    let binding =
+        parts.flat_map(|(written_in, part)| part.iter().filter(move |record| written_in == epoch || carries_over(record)));
     binding.cloned().collect()
 }

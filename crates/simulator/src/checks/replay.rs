@@ -103,7 +103,10 @@ impl Replay {
         // A hand-off that survived the crash without a sync shows which batches were void.
         let before = self.durable.extend(records).map_or(self.reach, |end| self.reach.min(end));
         verdict.expect(reach >= before && found.epoch >= epoch, Invariant::Recovers, || {
-            format!("a replica replays up to {reach} in {:?} after a restart, but reached {before} in {epoch:?} before", found.epoch)
+            format!(
+                "a replica replays up to {reach} in {:?} after a restart, but reached {before} in {epoch:?} before",
+                found.epoch
+            )
         });
         *self = Self { durable: found, saved: executed, reach, ..Self::default() };
     }

@@ -4,7 +4,9 @@ use crate::genesis::{DYNAMIC_CLIENTS, FIRST_DYNAMIC_CLIENT, client_entry, client
 use crate::plan::Plan;
 use crate::plan::wide_area::LARGE_VALUE_BYTES;
 use crate::service::CLOCK_OPERATION;
-use pbft_message::{Authenticator, Blob, Blobs, ClientEntry, ClientId, ClientRole, MembershipOperation, Request, Signed, Timestamp};
+use pbft_message::{
+    Authenticator, Blob, Blobs, ClientEntry, ClientId, ClientRole, MembershipOperation, Request, Signed, Timestamp,
+};
 use pbft_random::Rng;
 use pbft_services::kv::{Compare, Expected, Operation, RangeEnd, Relation, Step, Target};
 

@@ -6,7 +6,9 @@ use crate::clients::gateway::draw_range;
 use crate::world::World;
 use pbft_message::{Blobs, ClientMessage, Epoch, Read, ReadAnswer, ReplicaId, codec};
 use pbft_protocol::session::ReadTally;
-use pbft_services::kv::{Action, ActionResult, Command, Entry, KeyRange, KvResult, Operation, Range, Response, ResponseBody, StepResult};
+use pbft_services::kv::{
+    Action, ActionResult, Command, Entry, KeyRange, KvResult, Operation, Range, Response, ResponseBody, StepResult,
+};
 use std::time::Duration;
 
 /// A client waits this long, much longer than a real one, so that late answers count too.
@@ -47,7 +49,8 @@ impl World {
             return;
         }
         let (head, key) = (client.session.chain().head().clone(), client.operations.key());
-        let keys = if self.plan.activities.gateways > 0 && self.rng.percent(50) { draw_range(&mut self.rng) } else { KeyRange::key(&key) };
+        let keys =
+            if self.plan.activities.gateways > 0 && self.rng.percent(50) { draw_range(&mut self.rng) } else { KeyRange::key(&key) };
         let is_command = head.service_version() >= 2 && (keys != KeyRange::key(&key) || self.rng.percent(50));
         let (keys, operation) = if is_command {
             (keys.clone(), Command::Action(Action::Range(Range::new(keys))).encode())
@@ -70,7 +73,8 @@ impl World {
         let (floor, newest) = (read.floor, model.revision());
         if let Some(result) = read.tally.result(0) {
             let is_fresh = (floor..=newest).any(|revision| held_at(model, &read.keys, result, revision));
-            self.verdict.expect(is_fresh, Invariant::ReadsAreFresh, || format!("client {id} read a result that is false since {floor}"));
+            self.verdict
+                .expect(is_fresh, Invariant::ReadsAreFresh, || format!("client {id} read a result that is false since {floor}"));
         }
         if let Some((result, revision)) = read.tally.result_with_revision(0) {
             let is_true = (floor..=newest).contains(&revision) && held_at(model, &read.keys, result, revision);

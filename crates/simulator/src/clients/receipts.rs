@@ -89,7 +89,8 @@ impl World {
         }
         self.situations.reach(Situation::Receipt);
         self.situations.reach_if(receipt.epoch > Epoch(0), Situation::ReceiptOfLaterEpoch);
-        let (signers, needed) = (receipt.signatures.len(), chain.up_to(receipt.epoch).map(|then| then.head().amended().weak_quorum()));
+        let (signers, needed) =
+            (receipt.signatures.len(), chain.up_to(receipt.epoch).map(|then| then.head().amended().weak_quorum()));
         let verified = verify(receipt);
         self.verdict.expect(verified.is_ok() && Some(signers) >= needed, Invariant::ReceiptsAreSound, || {
             format!("a true receipt with {signers} signatures gives {verified:?}")

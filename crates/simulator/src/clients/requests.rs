@@ -97,7 +97,10 @@ impl World {
                 continue;
             };
             self.situations.reach_if(is_coalesced && calls.len() > 1, Situation::CoalescedRequest);
-            self.history.reference.calls.insert((client.session.client(), timestamp), calls.iter().map(|(_, call)| call.id).collect());
+            self.history
+                .reference
+                .calls
+                .insert((client.session.client(), timestamp), calls.iter().map(|(_, call)| call.id).collect());
             client.in_flight.insert(timestamp, InFlight { calls, is_coalesced });
             self.note_submission(id, timestamp);
             self.order_receipt(id, timestamp);
@@ -183,9 +186,11 @@ impl World {
         // A client learns views from the replies of any epoch.
         let highest = self.checkers.0.iter().map(|checker| checker.highest_view()).max();
         let (view, timeout) = (session.view(), session.poll_timeout());
-        self.verdict
-            .expect(Some(view) <= highest, Invariant::AnswersAreRight, || format!("client {id} assumes view {view}, which is too high"));
-        let latest = self.now + RETRY_MAX + self.request_transmission_time() * (self.plan.in_flight as u32).max(session.in_flight() as u32);
+        self.verdict.expect(Some(view) <= highest, Invariant::AnswersAreRight, || {
+            format!("client {id} assumes view {view}, which is too high")
+        });
+        let latest =
+            self.now + RETRY_MAX + self.request_transmission_time() * (self.plan.in_flight as u32).max(session.in_flight() as u32);
         let retries = session.in_flight() == 0 || timeout.is_some_and(|timeout| timeout <= latest);
         self.verdict.expect(retries, Invariant::RequestsAreAnswered, || format!("client {id} does not retry before {timeout:?}"));
     }
@@ -219,11 +224,12 @@ impl World {
             return;
         }
         let asked = self.rng.choose(&known.head().amended().replicas).and_then(|entry| self.process_with(entry.signing_key));
-        let offered = match asked.filter(|process| self.network.connects_client(id, process.index)).and_then(|process| process.replica()) {
-            _ if self.healed && !self.knows_reliable_member(&known, None) => self.chain().hand_offs().to_vec(),
-            Some(replica) => replica.chain().page(known.epoch()),
-            None => return,
-        };
+        let offered =
+            match asked.filter(|process| self.network.connects_client(id, process.index)).and_then(|process| process.replica()) {
+                _ if self.healed && !self.knows_reliable_member(&known, None) => self.chain().hand_offs().to_vec(),
+                Some(replica) => replica.chain().page(known.epoch()),
+                None => return,
+            };
         if let Some(chain) = known.extend(&offered).ok().filter(|chain| chain.epoch() > known.epoch()) {
             self.adopt(&chain);
             self.clients[id as usize].session.enter_epoch(self.now, chain);
@@ -231,5 +237,4 @@ impl World {
             self.drain_client(id);
         }
     }
-
 }

@@ -53,7 +53,11 @@ impl World {
                 {
                     None
                 }
-                Some((records, _)) if before.has_lost_only_copies(node.running.as_ref().map_or(0, |running| running.core.id.0), &records) => None,
+                Some((records, _))
+                    if before.has_lost_only_copies(node.running.as_ref().map_or(0, |running| running.core.id.0), &records) =>
+                {
+                    None
+                }
                 Some((records, _)) => Some(format!("only {} of {} records were recovered", records.len(), before.records.len())),
                 None => Some("the replica started from an unreadable journal".to_owned()),
             },

@@ -24,8 +24,9 @@ impl World {
 
     fn forge_hand_off(&mut self, chain: &Chain) {
         let (current, key) = (chain.head(), self.operators.new_key());
-        let mut change =
-            self.operators.sign(current, Amendment::ReplaceReplica { replica: ReplicaId(0), keys: replica_entry(key), address: None });
+        let mut change = self
+            .operators
+            .sign(current, Amendment::ReplaceReplica { replica: ReplicaId(0), keys: replica_entry(key), address: None });
         let (mut signers, quorum) = (self.operators.signers(current), current.amended().quorum());
         signers.truncate(quorum);
         let mut state = CheckpointState {
@@ -82,7 +83,8 @@ impl World {
     }
 
     fn forge_ready_quorum(&mut self, current: &Configuration) {
-        let action = ClusterAction::Change(Box::new(self.operators.sign(current, Amendment::RemoveReplica { replica: ReplicaId(0) })));
+        let action =
+            ClusterAction::Change(Box::new(self.operators.sign(current, Amendment::RemoveReplica { replica: ReplicaId(0) })));
         let mut ready = self.operators.sign_ready(current, &action);
         ready.truncate(current.amended().quorum());
         let (first, second) = (ready[0], ready[1]);

@@ -9,7 +9,7 @@ pub use keys::Operators;
 use crate::checks::Situation;
 use crate::clients::Purpose;
 use crate::genesis::{APPROVERS, client_entry, replica_entry, replica_key};
-use crate::plan::{NEWEST_STORE_VERSION, SMALL_QUOTAS};
+use crate::plan::SMALL_QUOTAS;
 use crate::world::World;
 use crate::world::event::Event;
 use pbft_crypto::PublicKey;
@@ -17,6 +17,7 @@ use pbft_message::{
     Address, Amendment, Blob, ClusterAction, ClusterOperation, Configuration, DEFAULT_QUOTA_BYTES, Parameters, ReplicaId,
     SignatureList, WIRE_VERSIONS,
 };
+use pbft_services::kv::NEWEST_STORE_VERSION;
 
 /// The client that submits the changes.
 const SUBMITTER: u32 = 0;
@@ -150,7 +151,9 @@ impl World {
         let (key, count) = (self.operators.new_key(), members.replica_count());
         let staying_unreliable = unreliable.iter().filter(|id| **id != replica).count();
         match self.rng.below(6) {
-            0 | 1 if count < MAX_REPLICAS => Amendment::AddReplica { keys: replica_entry(key), address: Address::Configured(ReplicaId(0)) },
+            0 | 1 if count < MAX_REPLICAS => {
+                Amendment::AddReplica { keys: replica_entry(key), address: Address::Configured(ReplicaId(0)) }
+            }
             0..4 if count > 4 && staying_unreliable <= (count - 2) / 3 => Amendment::RemoveReplica { replica },
             choice => {
                 let old = members.replicas[replica.0 as usize].signing_key;

@@ -1,15 +1,14 @@
 //! The part of a plan that says what clients and operators do besides ordinary requests.
 
-use super::{Plan, TimeLie};
+use super::{NetworkConditions, Plan, TimeLie};
 use crate::genesis::APPROVERS;
 use crate::options::Options;
 use pbft_byzantine::{Lie, Strategy};
 use pbft_message::{DEFAULT_QUOTA_BYTES, ServiceSettings};
 use pbft_random::Rng;
+use pbft_services::kv::NEWEST_STORE_VERSION;
 use std::time::Duration;
 
-/// The newest version of the store.
-pub const NEWEST_STORE_VERSION: u32 = 3;
 /// Quotas that a workload reaches.
 pub const SMALL_QUOTAS: [u64; 3] = [1 << 10, 2 << 10, 4 << 10];
 
@@ -62,7 +61,12 @@ impl Activities {
 /// Draws the activities of a plan, and gives some of its liars the lies that bear on them.
 pub fn add(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: Workload) {
     // The release that speaks only wire version 1 also has only store version 1.
-    let version = if plan.old_replicas.is_empty() { rng.pick(&[1, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3]) } else { 1 };
+    let version = match rng.below(16) {
+        _ if !plan.old_replicas.is_empty() => 1,
+        0 => 1,
+        1 | 2 => 2,
+        _ => NEWEST_STORE_VERSION,
+    };
     // Every watch gets every value from every replica, which the links of a wide-area run could not carry.
     let has_gateways = workload == Workload::Store || (!plan.is_wide_area && rng.percent(20));
     let upgrades = version < NEWEST_STORE_VERSION && (rng.percent(50) || (has_gateways && version == 1));
@@ -86,6 +90,10 @@ pub fn add(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: Workload
     favour_wrong_replier(plan, rng, options);
     if has_gateways {
         add_time_lies(plan, rng);
+        // With about one batch a second, tiny batches could not even carry the replicas' clock reports.
+        if plan.healed_delay != NetworkConditions::calm().delay {
+            plan.limits.batch_requests = 64;
+        }
     }
 }
 

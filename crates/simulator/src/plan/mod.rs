@@ -7,7 +7,7 @@ mod activities;
 mod time_lie;
 pub mod wide_area;
 
-pub use activities::{Activities, NEWEST_STORE_VERSION, SMALL_QUOTAS, Workload};
+pub use activities::{Activities, SMALL_QUOTAS, Workload};
 pub use time_lie::{ClockReports, TimeLie};
 
 use crate::options::{Fault, Options};
@@ -299,7 +299,13 @@ impl Plan {
 
     /// The replicas that count as faulty: Byzantine, with a damaged disk, or with a [`ReplicaFault`].
     pub fn faulty(&self) -> BTreeSet<u32> {
-        self.liars.keys().chain(self.time_liars.keys()).chain(self.damaged.keys()).chain(self.replica_faults.keys()).copied().collect()
+        self.liars
+            .keys()
+            .chain(self.time_liars.keys())
+            .chain(self.damaged.keys())
+            .chain(self.replica_faults.keys())
+            .copied()
+            .collect()
     }
 
     /// Whether the run has no faults of any kind. Such a run must show no suspicion, view change or evidence.

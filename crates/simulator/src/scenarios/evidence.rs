@@ -55,7 +55,8 @@ impl World {
 
     /// The ids of the correct replicas that run in the newest epoch, and have no outage other than `tolerated`.
     fn correct_ids(&self, tolerated: Outage) -> impl Iterator<Item = u32> {
-        let is_usable = move |process: &&Process| process.correct && self.plan.lost.get(&process.index).is_none_or(|loss| *loss == tolerated);
+        let is_usable =
+            move |process: &&Process| process.correct && self.plan.lost.get(&process.index).is_none_or(|loss| *loss == tolerated);
         let running = self.processes.iter().filter(is_usable).filter_map(|process| process.running.as_ref());
         running.filter(|running| self.checker().is_current(&running.replica)).map(|running| running.core.id.0)
     }

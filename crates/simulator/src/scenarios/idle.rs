@@ -23,7 +23,9 @@ impl World {
     /// Whether all processes are correct, voting and active in the same view, on a fast network. Each one's number must be its id.
     pub fn is_healthy(&self) -> bool {
         let participates = |process: &Process| {
-            let votes = |replica: &Replica| self.checker().is_current(replica) && replica.is_active() && replica.non_voting_reason().is_none();
+            let votes = |replica: &Replica| {
+                self.checker().is_current(replica) && replica.is_active() && replica.non_voting_reason().is_none()
+            };
             let id = self.chain().head().replica_with(process.key);
             process.correct && id == Some(ReplicaId(process.index)) && process.replica().is_some_and(votes)
         };
@@ -176,7 +178,8 @@ impl World {
             self.verdict.expect(*known == executed, Invariant::ClientsAreKnown, || {
                 format!("replica {} has the client windows {known:?} in agreement, but {executed:?} in its state", process.index)
             });
-            let mismatch = self.history.reference.wrong_request_state(|client, timestamp| running.execution.request_state(client, timestamp));
+            let mismatch =
+                self.history.reference.wrong_request_state(|client, timestamp| running.execution.request_state(client, timestamp));
             self.verdict.expect(mismatch.is_none(), Invariant::ClientsAreKnown, || {
                 format!("replica {} reports a wrong state for an executed request: {mismatch:?}", process.index)
             });

@@ -23,7 +23,8 @@ const EXTRA_VIEWS: u64 = 1;
 impl World {
     /// The replicas that must converge: the members that are correct or repaired and have no permanent outage.
     fn available_replicas(&self) -> impl Iterator<Item = &Process> {
-        let is_available = |process: &&Process| (process.correct || process.is_repaired) && !self.plan.lost.contains_key(&process.index);
+        let is_available =
+            |process: &&Process| (process.correct || process.is_repaired) && !self.plan.lost.contains_key(&process.index);
         self.processes.iter().filter(is_available).filter(|process| self.is_member(process))
     }
 
@@ -87,8 +88,8 @@ impl World {
         self.expect_read_succeeds();
         // A new epoch may have to wait for a newcomer.
         if !self.plan.is_faultless() || self.plan.activities.changes > 0 {
- return;
-}
+            return;
+        }
         // Two cases can cause suspicion without a fault. A queue of only four requests may refuse one for longer than the timeout.
         // A lagging replica may wait for a request without knowing that its client has been revoked.
         let revokes_early = self.plan.operators > 0 && self.plan.slow_executor.is_some();

@@ -22,7 +22,9 @@ impl World {
             return self.fail_stuck(Invariant::LeasesExpire);
         }
         let lagging = |world: &Self| world.gateways.lagging_watch(world.history.reference.store.model.revision());
-        if self.history.reference.store.model.version() >= 2 && !self.wait_for(self.now + self.time_limit(), |world| lagging(world).is_none()) {
+        if self.history.reference.store.model.version() >= 2
+            && !self.wait_for(self.now + self.time_limit(), |world| lagging(world).is_none())
+        {
             self.verdict.fail(Invariant::WatchesAreExact, || format!("a watch stays at revision {:?}", lagging(self)));
         }
         self.gateways.stop();

@@ -36,7 +36,12 @@ impl World {
     /// If the only fault is a first primary that trickles large proposals, checks that it is replaced in time.
     pub fn expect_trickler_replaced(&mut self) {
         let trickles = self.plan.liars.get(&0) == Some(&Lie::from(Strategy::Trickler));
-        if !self.plan.is_wide_area || !trickles || self.plan.liars.len() > 1 || self.plan.activities.changes > 0 || !self.plan.safety.is_zero() {
+        if !self.plan.is_wide_area
+            || !trickles
+            || self.plan.liars.len() > 1
+            || self.plan.activities.changes > 0
+            || !self.plan.safety.is_zero()
+        {
             return;
         }
         // The client waits for three transmissions and broadcasts behind its other requests. The backups allow for f + 1 relays
@@ -62,7 +67,11 @@ mod tests {
     fn slow_plan(matches: impl Fn(&Plan) -> bool) -> Plan {
         let options = Options { replicas: Some(4), ..Options::default() };
         let mut plans = (0..).map(|seed| Plan::draw(seed, &options));
-        plans.find(|plan| !plan.activities.needs_ticks() && plan.min_bandwidth < Bandwidth::WAN && plan.clients == 2 && matches(plan)).unwrap()
+        plans
+            .find(|plan| {
+                !plan.activities.needs_ticks() && plan.min_bandwidth < Bandwidth::WAN && plan.clients == 2 && matches(plan)
+            })
+            .unwrap()
     }
 
     fn world(plan: Plan) -> World {

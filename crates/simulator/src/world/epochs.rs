@@ -152,11 +152,13 @@ impl World {
     /// Stops or re-keys the replicas that have left, and helps those that can learn of a change from nobody.
     pub(super) fn tend_members(&mut self) {
         let chain = self.chain().clone();
-        let is_durable = |process: &Process| process.running.as_ref().is_some_and(|running| running.journal.epoch() == chain.epoch());
+        let is_durable =
+            |process: &Process| process.running.as_ref().is_some_and(|running| running.journal.epoch() == chain.epoch());
         let has_spread = self.processes.iter().any(|process| !self.is_unreliable(process) && is_durable(process));
         for process in 0..self.processes.len() as u32 {
             let node = &self.processes[process as usize];
-            let has_retired = node.running.as_ref().and_then(|running| running.replica.retirement()).is_some_and(Retirement::is_complete);
+            let has_retired =
+                node.running.as_ref().and_then(|running| running.replica.retirement()).is_some_and(Retirement::is_complete);
             if chain.head().replica_with(node.key).is_some() {
                 self.give_hand_offs_if_stranded(process, &chain);
             // A replica that has missed its removal is stopped by a timeout or by hand.
@@ -182,7 +184,10 @@ impl World {
             return;
         }
         let local = node.now(self.now);
-        self.processes[process as usize].running.iter_mut().for_each(|running| running.replica.handle_hand_offs(local, chain.hand_offs()));
+        self.processes[process as usize]
+            .running
+            .iter_mut()
+            .for_each(|running| running.replica.handle_hand_offs(local, chain.hand_offs()));
         self.drain_effects(process);
     }
 

@@ -118,7 +118,9 @@ impl World {
                 self.attest_replies(process, &replies);
                 for reply in replies {
                     let client = self.client_named(reply.client);
-                    client.into_iter().for_each(|client| self.answer(process, client, ReplicaMessage::Replies(vec![reply.clone()])));
+                    client
+                        .into_iter()
+                        .for_each(|client| self.answer(process, client, ReplicaMessage::Replies(vec![reply.clone()])));
                 }
             }
             // The simulated network admits every client. The list is kept only so that it can be checked.

@@ -88,7 +88,8 @@ impl World {
         let mut rng = Rng::new(seed);
         let authenticator = Authenticator::with_memory(genesis(&plan), 1 << 16);
         let (verdict, situations) = (Verdict::default(), Situations::default());
-        let checker = Checker::new(authenticator.clone(), &plan.limits, (0..plan.replicas).map(|id| !is_faulty(id)), verdict.clone());
+        let checker =
+            Checker::new(authenticator.clone(), &plan.limits, (0..plan.replicas).map(|id| !is_faulty(id)), verdict.clone());
         let process = |(index, id): (u32, &u32)| Process::new(index, replica_key(*id), !is_faulty(*id), &plan, &authenticator);
         let mut processes: Vec<Process> = (0..).zip(ids).map(process).collect();
         processes.iter_mut().for_each(|process| process.set_lie(plan.liars.get(&process.index).copied(), &mut rng));

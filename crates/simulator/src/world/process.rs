@@ -238,10 +238,11 @@ impl Process {
         self.incarnation += 1;
         if self.is_new {
             // Key generation creates the journal before the daemon first runs.
-            let secret = [self.index as u8; 32];
-            if Journal::create(self.disk.clone(), &self.identity, &secret, plan.segment_bytes).is_ok() {
-                self.is_new = false;
-            }
+            self.disk.clear_failure();
+            self.disk.set_free_space(None);
+            Journal::create(self.disk.clone(), &self.identity, &[self.index as u8; 32], plan.segment_bytes)
+                .expect("the disk is sound");
+            self.is_new = false;
         }
         let authenticator = self.config.authenticator.clone();
         let service = TestService { diverges_at: self.diverges_at, ..TestService::new(&authenticator.genesis().service) };

@@ -42,7 +42,9 @@ impl World {
         self.verdict.expect(running.replica.non_voting_reason().is_none(), Invariant::ReadsAreFresh, || {
             format!("replica {id} does not vote, but accepts a read")
         });
-        running.barriers.entry((asker, read.nonce)).or_insert(barrier.sequence());
+        // The network may duplicate a read, and a view change may lower the barrier between the copies.
+        let lowest = running.barriers.entry((asker, read.nonce)).or_insert(barrier.sequence());
+        *lowest = barrier.sequence().min(*lowest);
         running.reads.push(now, asker, ArrivedRead { read, peer: client_entry(asker).transport_key, barrier });
     }
 
@@ -72,9 +74,11 @@ impl World {
     fn check_read_answer(&self, answer: &ReadAnswer, barrier: SequenceNumber, executed: SequenceNumber) {
         let reference = &self.history.reference;
         let is_current = executed >= barrier && reference.epoch_of(executed.next()) == answer.epoch;
-        self.verdict.expect(is_current && reference.revision_at(executed) == Some(answer.revision), Invariant::ReadsAreFresh, || {
-            format!("a replica at {executed} answers a read with the barrier {barrier} at revision {}", answer.revision)
-        });
+        self.verdict.expect(
+            is_current && reference.revision_at(executed) == Some(answer.revision),
+            Invariant::ReadsAreFresh,
+            || format!("a replica at {executed} answers a read with the barrier {barrier} at revision {}", answer.revision),
+        );
     }
 
     /// Sends the attestations that waited for these replies.

@@ -154,7 +154,9 @@ impl World {
                 if !self.survives_step(process) {
                     return;
                 }
-                let Some(seat) = self.processes[process as usize].running.as_ref().map(|running| running.core.clone()) else { return };
+                let Some(seat) = self.processes[process as usize].running.as_ref().map(|running| running.core.clone()) else {
+                    return;
+                };
                 match (executor_command(&action, view), action) {
                     (Some(command), _) => {
                         if let ExecutorCommand::Execute(ordered) = &command {

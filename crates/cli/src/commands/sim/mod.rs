@@ -56,13 +56,13 @@ pub struct Sim {
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["seed", "seeds", "replicas", "byzantine", "faults", "requests"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     twins: Option<u64>,
-    /// Run this many seeds in which the membership changes, starting at --seed-start. Replicas are added, removed, replaced and
-    /// given new keys amid crashes, lost messages and a liar.
+    /// Run this many seeds in which the operators always make several changes, starting at --seed-start. Replicas are added,
+    /// removed, replaced and given new keys, amid all faults and strategies.
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["seed", "seeds", "twins", "replicas", "byzantine", "faults", "requests"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
     membership: Option<u64>,
-    /// Run this many seeds in which gateways use watches, leases and locks, starting at --seed-start. Up to f replicas lie about
-    /// time and events, amid skewed clocks, crashes and lost messages.
+    /// Run this many seeds in which gateways always use watches, leases and locks, starting at --seed-start. Liars also lie about
+    /// time and events.
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["seed", "seeds", "twins", "membership"])]
     #[arg(conflicts_with_all = ["replicas", "byzantine", "faults", "requests"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]

@@ -1,8 +1,8 @@
 //! Tracks the provable lies that each correct replica has seen, and checks that it holds evidence of each (R17).
 
 use super::Checker;
-use crate::checks::invariant::Invariant;
 use super::view_changes::expected_proposals;
+use crate::checks::invariant::Invariant;
 use crate::checks::votes::{Vote, VoteKind};
 use pbft_crypto::Digest;
 use pbft_message::{

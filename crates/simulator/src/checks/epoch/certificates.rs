@@ -77,7 +77,8 @@ impl Checker {
         let StableCertificate { sequence, digest, checkpoints } = certificate;
         if self.is_start(*sequence) {
             let is_same = self.chain().start_certificate().is_some_and(|start| start.digest == *digest);
-            return self.expect(is_same, Invariant::OneChain, || format!("another state than the hand-off's is stable at {sequence}"));
+            return self
+                .expect(is_same, Invariant::OneChain, || format!("another state than the hand-off's is stable at {sequence}"));
         }
         self.check_signers(VoteKind::Checkpoint, (View(0), *sequence, *digest), checkpoints, self.genesis.quorum());
         self.check_signatures(self.authenticator.verify_stable(certificate.clone()).is_ok(), "stable", *sequence);

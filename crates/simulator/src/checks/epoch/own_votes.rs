@@ -128,8 +128,8 @@ impl Checker {
                 self.left_view(id, change.view);
                 let prepared: Vec<Digest> = change.prepared.iter().map(|certificate| certificate.digest).collect();
                 if self.is_current(replica) {
- self.check_served(id, &prepared, replica);
-}
+                    self.check_served(id, &prepared, replica);
+                }
                 self.check_view_change(id, change);
             }
             Record::NewView(new_view) => {

@@ -31,7 +31,10 @@ impl Checker {
     fn check_bursts(&mut self) {
         let commit = |key| {
             let vote = Commit { view: View(0), sequence: SequenceNumber(1), digest: NULL_DIGEST, replica: ReplicaId(0) };
-            (ReplicaId(0), Message::Commit(Signer::new(ReplicaId(0), *self.authenticator.domain(), replica_key(key)).sign(vote).into_inner()))
+            (
+                ReplicaId(0),
+                Message::Commit(Signer::new(ReplicaId(0), *self.authenticator.domain(), replica_key(key)).sign(vote).into_inner()),
+            )
         };
         let verdicts = self.authenticator.verify_messages([1, 2, 0].map(commit).into());
         let valid: Vec<bool> = verdicts.iter().map(Result::is_ok).collect();

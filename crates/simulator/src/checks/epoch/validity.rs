@@ -1,9 +1,9 @@
 //! Validates messages independently of the authenticator's rules, so that a missing rule shows even if the core survives it.
 
-use super::accusations::hides;
 use super::Checker;
-use crate::checks::invariant::Invariant;
+use super::accusations::hides;
 use super::view_changes::expected_proposals;
+use crate::checks::invariant::Invariant;
 use pbft_crypto::Digest;
 use pbft_message::{
     Blob, CommitCertificate, Evidence, Message, NULL_DIGEST, NewView, PrePrepare, PreparedCertificate, ReplicaId, SignatureList,

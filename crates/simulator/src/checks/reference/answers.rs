@@ -45,8 +45,9 @@ impl ReferenceModel {
             // A correct client neither reuses a timestamp nor exceeds its window.
             Err(RequestError::Refused(_)) => false,
         });
-        self.verdict
-            .expect(is_right, Invariant::Linearizable, || format!("client {} accepted {:?} for {}", id.0, completed.result, id.1.0));
+        self.verdict.expect(is_right, Invariant::Linearizable, || {
+            format!("client {} accepted {:?} for {}", id.0, completed.result, id.1.0)
+        });
     }
 
     /// Checks a reply from a correct replica that has executed all batches up to `through`.

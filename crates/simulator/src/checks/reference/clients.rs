@@ -42,7 +42,8 @@ impl Clients {
     /// Applies a change of the operators (R22).
     pub fn change_operators(&mut self, add: &[ClientEntry], remove: &[ClientId]) {
         self.statuses.extend(remove.iter().map(|operator| (*operator, ClientStatus::Revoked)));
-        self.statuses.extend(add.iter().map(|entry| (entry.signing_key, ClientStatus::Operator { transport_key: entry.transport_key })));
+        self.statuses
+            .extend(add.iter().map(|entry| (entry.signing_key, ClientStatus::Operator { transport_key: entry.transport_key })));
     }
 
     /// Applies an operator's operation. `List` is not modelled, because simulated operators never send it.

@@ -109,7 +109,8 @@ impl Oracle {
 
     fn follow_operation(&mut self, operation: &[u8], result: &[u8]) {
         let operation = Operation::decode(operation);
-        let expected = operation.as_ref().map_or(KvResult::Error(KvError::Malformed), |operation| self.model.apply_operation(operation));
+        let expected =
+            operation.as_ref().map_or(KvResult::Error(KvError::Malformed), |operation| self.model.apply_operation(operation));
         let mut found: Option<KvResult> = codec::decode(result).ok();
         if let Some(KvResult::Error(KvError::TooLarge { limit, .. })) = &mut found {
             self.situations.reach(Situation::QuotaReached);
@@ -130,8 +131,9 @@ impl Oracle {
             lease.ttl = 0;
         }
         let expected = self.model.apply(command);
-        self.verdict
-            .expect(found == expected, Invariant::AnswersAreRight, || format!("{command:?} gave {found:?}; the model gives {expected:?}"));
+        self.verdict.expect(found == expected, Invariant::AnswersAreRight, || {
+            format!("{command:?} gave {found:?}; the model gives {expected:?}")
+        });
         match (command, expected) {
             (Command::Grant { sent, .. } | Command::Renew { sent, .. }, Ok(Response { body: ResponseBody::Lease(lease), .. })) => {
                 let promised = self.promised.entry(lease.id).or_default();
@@ -157,7 +159,8 @@ mod tests {
     fn r25_a_refusal_as_ahead_is_judged_by_the_proposed_time() {
         let sent = 1000 * SECOND;
         let is_allowed = |proposed| {
-            let (configuration, verdict) = (Configuration::of_genesis(genesis(&Plan::draw(0, &Options::default()))), Verdict::default());
+            let (configuration, verdict) =
+                (Configuration::of_genesis(genesis(&Plan::draw(0, &Options::default()))), Verdict::default());
             let mut oracle = Oracle::new(&configuration, verdict.clone(), Situations::default());
             oracle.configure(ServiceSettings { version: 3, ..ServiceSettings::default() });
             oracle.begin_batch(SequenceNumber(1), proposed, sent, sent);

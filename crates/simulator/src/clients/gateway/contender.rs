@@ -111,12 +111,7 @@ impl Contender {
     }
 
     /// Handles the result of any other step. Returns the revision if the result shows it to be the holder.
-    pub fn on_step(
-        &mut self,
-        now: Duration,
-        result: Result<Response, StoreError>,
-        rng: &mut Rng,
-    ) -> Option<u64> {
+    pub fn on_step(&mut self, now: Duration, result: Result<Response, StoreError>, rng: &mut Rng) -> Option<u64> {
         let phase = std::mem::replace(&mut self.phase, Phase::Ended);
         let Ok(Response { revision, body: ResponseBody::Actions(results) }) = result else { return None };
         self.phase = match (phase, &results[0]) {

@@ -107,7 +107,8 @@ impl World {
         let contenders = self.gateways.gateways.iter().flat_map(|gateway| &gateway.contenders);
         let mut held = BTreeSet::new();
         for holder in contenders.filter(|contender| contender.phase == Phase::Hold && self.now + skew < contender.lease_ends_at) {
-            self.verdict.expect(held.insert(holder.lock), Invariant::LocksExclude, || format!("two contenders hold {}", holder.lock));
+            self.verdict
+                .expect(held.insert(holder.lock), Invariant::LocksExclude, || format!("two contenders hold {}", holder.lock));
         }
     }
 
@@ -117,11 +118,12 @@ impl World {
             let start = (gateway.revision + 5).saturating_sub(self.rng.below(60)).max(FIRST_CHANGE);
             gateway.wanderer = Watch::new(start, self.now + self.rng.micros(0, 500_000));
         }
+        let repeat_at = self.now + Duration::from_millis(if self.network.is_slow() { 2000 } else { 500 });
         let (epoch, mut queries) = (self.clients[id as usize].session.chain().epoch(), Vec::new());
         for watch in [&mut gateway.feed, &mut gateway.wanderer].into_iter().filter(|watch| watch.poll_at <= self.now) {
             self.gateways.last_query += 1;
             let query = self.gateways.last_query;
-            let question = Query::Events(watch.begin_poll(self.now, query, epoch)).encode().into();
+            let question = Query::Events(watch.begin_poll(repeat_at, query, epoch)).encode().into();
             queries.push(ClientMessage::ServiceQuery { query, question });
         }
         queries.iter().for_each(|query| self.send_to_all(id, query));

@@ -7,8 +7,6 @@ use pbft_services::kv::{Cursor, Event, EventPage, Revision, RevisionAssembler, a
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The interval at which an unanswered query is repeated.
-const REPEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// The first revision with events.
 pub const FIRST_CHANGE: u64 = 2;
 
@@ -35,9 +33,9 @@ impl Watch {
         Self { assembler: RevisionAssembler::new(start), next: start, start, poll_at, poll: None }
     }
 
-    /// Begins a query, and returns the position to ask for.
-    pub fn begin_poll(&mut self, now: Duration, id: u64, epoch: Epoch) -> Cursor {
-        (self.poll, self.poll_at) = (Some(Poll { id, epoch, pages: BTreeMap::new() }), now + REPEAT_INTERVAL);
+    /// Begins a query that is repeated at `repeat_at` if it has no answer by then. Returns the position to ask for.
+    pub fn begin_poll(&mut self, repeat_at: Duration, id: u64, epoch: Epoch) -> Cursor {
+        (self.poll, self.poll_at) = (Some(Poll { id, epoch, pages: BTreeMap::new() }), repeat_at);
         self.assembler.cursor()
     }
 
