@@ -257,6 +257,11 @@ impl Output {
         self.deferred.push_back((self.recorded, deferred));
     }
 
+    /// Drops the steps that still wait. They name no epoch, so in the next one they would make votes count too early.
+    pub fn forget_deferred(&mut self) {
+        self.deferred.clear();
+    }
+
     pub fn next_durable(&mut self, position: JournalPosition) -> Option<Deferred> {
         let (due, _) = self.deferred.front()?;
         if *due > position {

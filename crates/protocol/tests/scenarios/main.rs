@@ -11,6 +11,7 @@ mod bounds;
 mod catch_up;
 mod checkpoints;
 mod divergence;
+mod epoch_switch;
 mod faulty_clients;
 mod large_bodies;
 mod missing_bodies;

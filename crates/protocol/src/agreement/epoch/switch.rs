@@ -83,6 +83,7 @@ impl Replica {
         }
         hand_offs.iter().for_each(|hand_off| self.output.record(Record::HandOff(Box::new(hand_off.clone()))));
         self.output.after(Action::Broadcast(Message::HandOffs(chain.page(self.chain().epoch()))));
+        self.output.forget_deferred();
         match self.signer.in_epoch(chain.head()) {
             Some(signer) => self.enter_epoch(chain, signer),
             None => self.retire(chain),

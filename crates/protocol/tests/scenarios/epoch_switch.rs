@@ -1,0 +1,91 @@
+//! Tests of one replica that leaves its epoch while its journal still syncs that epoch's votes (R15, R22).
+
+use crate::cluster::{genesis, key};
+use pbft_crypto::Digest;
+use pbft_message::*;
+use pbft_protocol::Now;
+use pbft_protocol::agreement::{Config, JournalPosition, Limits, Record, Replica, Timing};
+use std::sync::Arc;
+use std::time::Duration;
+
+const OWN: u32 = 2;
+const OPERATOR: u64 = 4000;
+const END: SequenceNumber = SequenceNumber(1);
+/// The first sequence number after the epoch. Both epochs order a batch there, in their view 0.
+const VOID: SequenceNumber = SequenceNumber(2);
+
+struct Backup {
+    replica: Replica,
+    authenticator: Authenticator,
+    now: Now,
+}
+
+impl Backup {
+    fn new() -> Self {
+        let operator = ClientEntry { signing_key: ClientId(key(OPERATOR).public()), transport_key: key(OPERATOR + 1).public() };
+        let base = genesis(4, Parameters { checkpoint_interval: 1, ..Parameters::default() });
+        let authenticator = Authenticator::new(Arc::new(Genesis { operators: vec![operator], ..(*base).clone() }));
+        let config = Config { authenticator: authenticator.clone(), timing: Timing::default(), limits: Limits::default() };
+        let (now, signer) = (Now { monotonic: Duration::ZERO, wall: 1 }, authenticator.signer(ReplicaId(OWN), key(OWN.into())));
+        Self { replica: Replica::new(config, signer, now), authenticator, now }
+    }
+
+    fn signer(&self, id: u32) -> Signer {
+        self.authenticator.signer(ReplicaId(id), key(id.into()))
+    }
+
+    fn receive(&mut self, from: u32, message: Message) {
+        let verified = self.authenticator.verify_message(ReplicaId(from), message).unwrap();
+        self.replica.handle_message(self.now, ReplicaId(from), verified).unwrap();
+    }
+
+    /// Delivers a proposal and one PREPARE, so that only the replica's own is missing. Returns the position of that vote.
+    fn almost_prepare(&mut self) -> JournalPosition {
+        let (view, sequence, digest) = (View(0), VOID, NULL_DIGEST);
+        let header = self.signer(0).sign(PrePrepare { view, sequence, digest, replica: ReplicaId(0) }).into_inner();
+        let prepare = self.signer(1).sign(Prepare { view, sequence, digest, replica: ReplicaId(1) }).into_inner();
+        let pre_prepare = header.signature();
+        self.receive(0, Message::PrePrepare { header, body: Blob::default() });
+        self.receive(1, Message::Prepare { prepare, pre_prepare });
+        self.replica.poll_effects().split().1.position()
+    }
+
+    /// Ends the epoch with this amendment.
+    fn switch(&mut self, amendment: Amendment) {
+        let change = SignedChange::new(self.replica.chain().head().propose(amendment), [&key(OPERATOR)]);
+        let configuration = HandOff::configuration_digest(&change.change, View(0));
+        let (service_root, clients_root) = (Digest::ZERO, Digest::ZERO);
+        let state = CheckpointState { sequence: END, epoch: Epoch(0), configuration, service_root, clients_root, time: 0 };
+        let vote = |id| {
+            let checkpoint = Checkpoint { sequence: END, digest: state.digest(), replica: ReplicaId(id) };
+            (ReplicaId(id), self.signer(id).sign(checkpoint).signature())
+        };
+        let certificate = StableCertificate { sequence: END, digest: state.digest(), checkpoints: [0, 1, 3].map(vote).into() };
+        self.replica.handle_hand_offs(self.now, &[HandOff { change, first_view: View(0), state, certificate }]);
+        // The replica first waits for the epoch's last batch.
+        self.now.monotonic += Timing::default().status * 2;
+        self.replica.handle_timeout(self.now);
+        assert!(self.replica.poll_effects().split().1.records().iter().any(|record| matches!(record, Record::HandOff(_))));
+        self.authenticator = self.authenticator.with_chain(self.replica.chain().clone());
+    }
+
+    /// Reports a sync, and returns whether the replica then holds a prepared certificate.
+    fn prepares_after(&mut self, position: JournalPosition) -> bool {
+        self.replica.handle_durable(self.now, position);
+        self.replica.poll_effects().split().1.records().iter().any(|record| matches!(record, Record::Prepared(_)))
+    }
+}
+
+#[test]
+fn r15_a_sync_of_the_old_epoch_does_not_make_a_vote_of_the_new_one_count() {
+    let mut backup = Backup::new();
+    let old_vote = backup.almost_prepare();
+    backup.switch(Amendment::Quota { bytes: 1 << 20 });
+    let asked = backup.replica.status().asks.unwrap();
+    for peer in [0, 1] {
+        backup.receive(peer, Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() })));
+    }
+    let new_vote = backup.almost_prepare();
+    assert!(!backup.prepares_after(old_vote));
+    assert!(backup.prepares_after(new_vote));
+}
