@@ -1,4 +1,4 @@
-"""Runs etcd-diff and kube-smoke, which are not part of this repository."""
+"""Runs the scripts etcd-diff and kube-smoke, and injects a scenario's faults while they run."""
 
 import base64
 import json
@@ -12,17 +12,19 @@ from clusters import start_etcd
 from harness import ENVIRONMENT, TIMEOUT, Failure, Process, expect, free_ports, post, prefix_range, revision, wait_until
 from scenarios import Scenario
 
+ETCD_DIFF = Path(__file__).resolve().with_name("etcd-diff")
+KUBE_SMOKE = ETCD_DIFF.with_name("kube-smoke")
 SEED_TIMEOUT = 600
 # etcd starts a watcher before it records the watcher's options. On a busy machine, the first events can then lack their prev_kv.
 REFERENCE_RACE = re.compile(r"\(watch\) differs at answer\[\d+\]\.prev_kv: A None")
 
 
-def etcd_diff(scenario: Scenario, program: Path, seeds: range) -> str:
+def etcd_diff(scenario: Scenario, seeds: range) -> str:
     """Compares the answers to seeded operations with those of a real etcd. Each seed has one fault."""
     reference = start_etcd(scenario.space, 1, "--unsafe-no-fsync")[0]
     operations = 0
     for seed in seeds:
-        diff = _run_seed(scenario, [sys.executable, program, reference.url, scenario.endpoint.url, f"--seed={seed}"], seed)
+        diff = _run_seed(scenario, [sys.executable, ETCD_DIFF, reference.url, scenario.endpoint.url, f"--seed={seed}"], seed)
         # A fault of the gateway would show again.
         if REFERENCE_RACE.search(diff.output()):
             print(f"  repeating seed {seed}: etcd itself omitted a prev_kv", flush=True)
@@ -44,11 +46,11 @@ def _run_seed(scenario: Scenario, command: list[object], seed: int) -> Process:
     return diff
 
 
-def kube_smoke(scenario: Scenario, program: Path) -> str:
+def kube_smoke(scenario: Scenario) -> str:
     """Runs a kube-apiserver, with one fault before its lists and watches and one while an event's lease runs out."""
     start = revision(scenario.endpoint.port)
     environment = ENVIRONMENT | {"KUBE_LOG": str(scenario.space.folder / "kube-apiserver.log")}
-    smoke = scenario.space.spawn("kube-smoke", sys.executable, program, scenario.endpoint.url, free_ports(), env=environment)
+    smoke = scenario.space.spawn("kube-smoke", sys.executable, KUBE_SMOKE, scenario.endpoint.url, free_ports(), env=environment)
     try:
         # No write follows these two at once. A write in flight when the gateway dies has an unknown outcome, with etcd too.
         for key in ("/namespaces/smoke", "/events/smoke/brief") if scenario.stalls else ():
