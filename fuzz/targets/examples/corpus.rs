@@ -5,13 +5,15 @@
 
 use pbft_crypto::Digest;
 use pbft_fuzz_targets::cluster::cluster;
+use pbft_fuzz_targets::epochs::chain;
+use pbft_fuzz_targets::{hand_offs, proposals, receipts};
 use pbft_message::{
-    Blob, Blobs, ChunkPiece, ClientMessage, Epoch, Evidence, FetchState, Hello, Message, NULL_DIGEST, Outcome, ReplicaId,
-    ReplicaMessage, Reply, RequestRefusal, Role, SequenceNumber, Signed, StatePart, StateReply, Status, View, ViewChange,
-    batch_digest, codec,
+    Blob, Blobs, ChunkPiece, ClientMessage, ClusterAction, ClusterOperation, Epoch, Evidence, FetchState, Hello, Message,
+    NULL_DIGEST, Outcome, ReplicaId, ReplicaMessage, Reply, RequestRefusal, Role, SequenceNumber, Signed, StatePart, StateReply,
+    Status, View, ViewChange, batch_digest, codec,
 };
 use pbft_protocol::agreement::{Alarm, Record};
-use pbft_services::kv::{Compare, Expected, KvResult, Operation, RangeEnd, Relation, Step, Target};
+use pbft_services::kv::{Command, Compare, Expected, KeyRange, KvResult, Operation, Put, Range, RangeEnd, Relation, Step, Target};
 use serde::Serialize;
 use std::fs;
 use std::path::Path;
@@ -32,6 +34,11 @@ fn main() {
     write("snapshots", (0..8).map(|kind| [vec![kind], choices(kind, 40)].concat()).collect());
     write("transfer", (0..8).map(|kind| choices(kind, 50)).chain([vec![0], vec![1], vec![2], vec![3]]).collect());
     write("replica", pbft_fuzz_targets::replica::seeds());
+    write("commands", commands());
+    write("gateway_framing", request_bodies());
+    write("hand_offs", hand_offs::seeds());
+    write("proposals", proposals::seeds());
+    write("receipts", receipts::seeds());
 }
 
 fn write(target: &str, inputs: Vec<Vec<u8>>) {
@@ -157,6 +164,7 @@ fn others() -> Vec<Vec<u8>> {
         success: vec![Step::put("k", "v")],
         failure: vec![Step::range("a", RangeEnd::before("z"), 2)],
     };
+    let hand_off = chain().hand_offs().first().unwrap();
     let encoded: Vec<Vec<u8>> = vec![
         bytes(&ClientMessage::Request(request)),
         bytes(&ClientMessage::RequestStatus { query: 1, client, timestamp }),
@@ -172,6 +180,10 @@ fn others() -> Vec<Vec<u8>> {
         Operation::compare_and_swap("k", Expected::Absent, "v").encode(),
         KvResult::decode(&[]).map(|result| result.encode()).unwrap_or_default(),
         cluster().body(3).to_vec(),
+        Command::from(Put::new("k", "v")).encode(),
+        bytes(hand_off),
+        ClusterOperation::Apply { action: ClusterAction::Change(Box::new(hand_off.change.clone())), ready: vec![] }.encode(),
+        bytes(&receipts::genuine(Epoch(0))),
     ];
     encoded
 }
@@ -224,4 +236,30 @@ fn frames(messages: &[Vec<u8>]) -> Vec<Vec<u8>> {
 fn forged_segments(kind: u8) -> Vec<u8> {
     let segment = |number: u8| [vec![80, 0, 100, 0, number, 0], choices(kind + number, 80)].concat();
     [vec![kind], segment(0), segment(1), segment(2)].concat()
+}
+
+/// Series of choices, and one series of encoded requests.
+fn commands() -> Vec<Vec<u8>> {
+    let requests = [
+        Command::Grant { id: 1, ttl: 2, sent: 0 }.encode(),
+        Command::from(Put { lease: Some(1), ..Put::new("a", "1") }).encode(),
+        Operation::put("b", "2").encode(),
+        Command::from(Range::new(KeyRange::prefix(""))).encode(),
+        Command::Revoke { id: 1 }.encode(),
+    ];
+    let step = |request: &Vec<u8>| [&[0, request.len() as u8, 0], &request[..]].concat();
+    let encoded = [0].into_iter().chain(requests.iter().flat_map(step)).collect();
+    (0..8).map(|kind| [vec![kind], choices(kind, 300)].concat()).chain([encoded]).collect()
+}
+
+/// The encoding, four sizes of pieces, and a body.
+fn request_bodies() -> Vec<Vec<u8>> {
+    let grpc = |length: u8| [vec![0, 0, 0, 0, length], vec![b'x'; length.into()]].concat();
+    let json = |length: usize| format!(r#"{{"key":"{}"}}"#, "x".repeat(length - 10)).into_bytes();
+    vec![
+        [vec![0, 0, 3, 100, 255], grpc(2), grpc(0), grpc(40), vec![0, 0, 0]].concat(),
+        [vec![0, 7, 7, 7, 7], grpc(128), grpc(129)].concat(),
+        [&[1, 0, 3, 100, 255], &br#" {"a":{"b":"}\"\\"}} {}{"#[..]].concat(),
+        [vec![1, 7, 7, 7, 7], json(192), json(193)].concat(),
+    ]
 }

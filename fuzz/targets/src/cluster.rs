@@ -4,8 +4,11 @@ use pbft_crypto::{Digest, SecretKey, Signature};
 use pbft_message::{
     Authenticator, Batch, Blob, Blobs, Checkpoint, ClientEntry, ClientId, Commit, CommitCertificate, Genesis, NULL_DIGEST, NewView,
     NewViewPlan, Parameters, PrePrepare, Prepare, PreparedCertificate, ReplicaEntry, ReplicaId, Request, SequenceNumber,
-    ServiceParameters, SignatureList, Signed, Signer, StableCertificate, Timestamp, Verified, View, ViewChange, sign_request,
+    ServiceParameters, ServiceSettings, SignatureList, Signed, Signer, StableCertificate, Timestamp, Verified, View, ViewChange,
+    sign_request,
 };
+use pbft_protocol::service::Service;
+use pbft_services::kv::KeyValueStore;
 use std::sync::{Arc, LazyLock};
 
 /// The checkpoint interval, K.
@@ -39,11 +42,12 @@ pub fn client_key(number: u64) -> SecretKey {
     key(200 + number)
 }
 
+/// Like the genesis that `pbft testnet` writes, it starts at the newest store version.
 fn genesis() -> Genesis {
     let replica = |id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(100 + id).public() };
     let client =
         |number| ClientEntry { signing_key: ClientId(client_key(number).public()), transport_key: key(300 + number).public() };
-    Genesis {
+    let mut genesis = Genesis {
         name: "fuzz".into(),
         test_network: true,
         parameters: Parameters { checkpoint_interval: CHECKPOINT_INTERVAL, log_window: LOG_WINDOW, ..Parameters::default() },
@@ -51,7 +55,10 @@ fn genesis() -> Genesis {
         replicas: (0..4).map(replica).collect(),
         operators: vec![ClientEntry { signing_key: ClientId(key(400).public()), transport_key: key(401).public() }],
         clients: (0..3).map(client).collect(),
-    }
+    };
+    let version = KeyValueStore::new(&genesis.service).max_version();
+    genesis.set_service_settings(ServiceSettings { version, ..ServiceSettings::default() });
+    genesis
 }
 
 impl Cluster {

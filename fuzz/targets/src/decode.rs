@@ -3,12 +3,12 @@
 use crate::allocation::within;
 use crate::cluster::cluster;
 use pbft_message::{
-    Batch, Blob, Checkpoint, CheckpointState, ClientMessage, Commit, CommitCertificate, Evidence, FetchState, Genesis, Hello,
-    Message, NULL_DIGEST, NewView, PrePrepare, Prepare, PreparedCertificate, Proposal, ReplicaMessage, ReplicaReport, Reply,
-    Request, Signed, StableCertificate, StateReply, Status, ViewChange, batch_digest, codec,
+    Batch, Blob, Checkpoint, CheckpointState, ClientMessage, ClusterOperation, Commit, CommitCertificate, Evidence, FetchState,
+    Genesis, HandOff, Hello, Message, NULL_DIGEST, NewView, PrePrepare, Prepare, PreparedCertificate, Proposal, Receipt,
+    ReplicaMessage, ReplicaReport, Reply, Request, Signed, StableCertificate, StateReply, Status, ViewChange, batch_digest, codec,
 };
 use pbft_protocol::agreement::Record;
-use pbft_services::kv::{KvResult, Operation};
+use pbft_services::kv::{Command, EventPage, KvResult, Operation, Query, Response, StoreError};
 use serde::{Serialize, de::DeserializeOwned};
 
 /// Memory allowed for any input. A decoder may preallocate 1 MiB for a list from its claimed length, and lists nest.
@@ -17,7 +17,7 @@ const BASE_MEMORY: usize = 4 << 20;
 const MEMORY_PER_BYTE: usize = 64;
 
 pub fn run(data: &[u8]) {
-    let decoders: [fn(&[u8]); 26] = [
+    let decoders: [fn(&[u8]); 33] = [
         canonical::<Message>,
         canonical::<ClientMessage>,
         canonical::<ReplicaMessage>,
@@ -41,6 +41,13 @@ pub fn run(data: &[u8]) {
         canonical::<StateReply>,
         canonical::<Reply>,
         canonical::<ReplicaReport>,
+        canonical::<HandOff>,
+        canonical::<Receipt>,
+        canonical::<Query>,
+        canonical::<EventPage>,
+        canonical::<Result<Response, StoreError>>,
+        cluster_operation,
+        command,
         operation,
         result,
         body,
@@ -53,6 +60,18 @@ pub fn run(data: &[u8]) {
 fn canonical<T: Serialize + DeserializeOwned>(data: &[u8]) {
     if let Ok(value) = codec::decode::<T>(data) {
         assert_eq!(codec::encode(&value), data, "two encodings of one {}", std::any::type_name::<T>());
+    }
+}
+
+fn cluster_operation(data: &[u8]) {
+    if let Some(operation) = ClusterOperation::decode(data) {
+        assert_eq!(operation.encode(), data);
+    }
+}
+
+fn command(data: &[u8]) {
+    if let Some(command) = Command::decode(data) {
+        assert_eq!(command.encode(), data);
     }
 }
 

@@ -15,34 +15,48 @@
 
 pub mod allocation;
 pub mod cluster;
+pub mod epochs;
 pub mod input;
 pub mod model;
 
 pub mod authenticate;
 pub mod certificates;
+pub mod commands;
 pub mod config;
 pub mod decode;
 pub mod frames;
+pub mod gateway_framing;
+pub mod hand_offs;
 pub mod journal_damage;
 pub mod journal_forgery;
+pub mod proposals;
+pub mod receipts;
 pub mod replica;
 pub mod signatures;
 pub mod snapshots;
 pub mod transfer;
 pub mod view_changes;
 
+// The gateway's splitter imports these from the root of its crate.
+use gateway_framing::{errors, limits};
+
 /// A target's name, which is also the name of its corpus folder, and its `run` function.
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.
-pub const TARGETS: [Target; 12] = [
+pub const TARGETS: [Target; 17] = [
     ("authenticate", authenticate::run),
     ("certificates", certificates::run),
+    ("commands", commands::run),
     ("config", config::run),
     ("decode", decode::run),
     ("frames", frames::run),
+    ("gateway_framing", gateway_framing::run),
+    ("hand_offs", hand_offs::run),
     ("journal_damage", journal_damage::run),
     ("journal_forgery", journal_forgery::run),
+    ("proposals", proposals::run),
+    ("receipts", receipts::run),
     ("replica", replica::run),
     ("signatures", signatures::run),
     ("snapshots", snapshots::run),

@@ -73,6 +73,31 @@ fn a_new_view_is_valid_exactly_by_the_rules() {
 }
 
 #[test]
+fn a_refused_command_changes_nothing_and_a_restored_store_answers_alike() {
+    smoke("commands", 300);
+}
+
+#[test]
+fn the_gateway_finds_messages_however_the_body_is_split() {
+    smoke("gateway_framing", 4000);
+}
+
+#[test]
+fn a_forged_hand_off_never_extends_the_chain() {
+    smoke("hand_offs", 700);
+}
+
+#[test]
+fn an_edited_proposal_is_never_approved() {
+    smoke("proposals", 1500);
+}
+
+#[test]
+fn a_forged_receipt_never_verifies() {
+    smoke("receipts", 700);
+}
+
+#[test]
 fn every_target_has_a_test_here_a_corpus_and_a_binary() {
     let smoke = include_str!("smoke.rs");
     for (name, _) in targets::TARGETS {

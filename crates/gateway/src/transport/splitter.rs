@@ -1,4 +1,6 @@
 //! Finds the messages in a request body that arrives in arbitrary pieces.
+//!
+//! The fuzz target `gateway_framing` compiles this file too, and has stand-ins for its imports from this crate.
 
 use super::encoding::{Encoding, GRPC_PREFIX_BYTES, malformed};
 use crate::errors::gateway_error;

@@ -1,0 +1,98 @@
+//! The contents of a proposal file, and their form as text.
+//!
+//! The fuzz target `proposals` compiles this file too, so it imports nothing from this crate.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use pbft_crypto::Digest;
+use pbft_files::parse_toml;
+use pbft_message::{Approval, Chain, Change, Epoch, HandOff, Succession, codec};
+use serde::{Deserialize, Serialize};
+
+const HEADER: &str = "# pbft proposal. Read it with pbft proposal show; an edit voids its signatures.";
+const FORMAT: u32 = 1;
+/// Base64 digits in a line, few enough to survive mail.
+const LINE_DIGITS: usize = 72;
+
+/// The thing that operators sign.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Subject {
+    Change(Change),
+    Succession(Box<Succession>),
+}
+
+impl Subject {
+    pub fn digest(&self) -> Digest {
+        match self {
+            Self::Change(change) => change.digest(),
+            Self::Succession(succession) => succession.digest(),
+        }
+    }
+
+    /// The cluster, epoch and configuration whose operators must sign.
+    pub(super) const fn target(&self) -> (Digest, Epoch, Digest) {
+        match self {
+            Self::Change(change) => (change.cluster, change.epoch, change.configuration),
+            Self::Succession(succession) => (succession.cluster, succession.epoch, succession.configuration),
+        }
+    }
+}
+
+/// The contents of a proposal file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Proposal {
+    pub subject: Subject,
+    pub approvals: Vec<Approval>,
+    pub(super) hand_offs: Vec<HandOff>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Document {
+    format: u32,
+    /// Base64.
+    hand_offs: String,
+    subject: Subject,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    signatures: Vec<Approval>,
+}
+
+/// The one setting that every format of the file has.
+#[derive(Deserialize)]
+struct Version {
+    format: Option<i64>,
+}
+
+impl Proposal {
+    /// An unsigned proposal for the newest epoch of `chain`.
+    pub fn new(subject: Subject, chain: &Chain) -> Self {
+        Self { subject, approvals: Vec::new(), hand_offs: chain.hand_offs().to_vec() }
+    }
+
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        // Check before parsing, because a parser's message may quote the text.
+        if text.contains("ed25519-secret:") || text.contains("PRIVATE KEY-----") {
+            return Err("it holds a secret key, not a proposal".to_owned());
+        }
+        match parse_toml::<Version>(text).map_err(|error| error.to_string())?.format {
+            None => return Err("it is not a proposal: pbft member, operator, change and recover write those".to_owned()),
+            Some(format) if format != i64::from(FORMAT) => {
+                return Err(format!("it has format {format}: use the pbft that wrote it"));
+            }
+            Some(_) => {}
+        }
+        let Document { hand_offs, subject, signatures, .. } = parse_toml(text).map_err(|error| error.to_string())?;
+        let bytes = STANDARD.decode(hand_offs.split_whitespace().collect::<String>()).ok();
+        let hand_offs = bytes.and_then(|bytes| codec::decode(&bytes).ok()).ok_or("hand_offs is damaged: copy the file again")?;
+        Ok(Self { subject, approvals: signatures, hand_offs })
+    }
+
+    pub(super) fn text(&self) -> Result<String, toml::ser::Error> {
+        let digits = STANDARD.encode(codec::encode(&self.hand_offs));
+        let lines: Vec<_> = digits.as_bytes().chunks(LINE_DIGITS).map(String::from_utf8_lossy).collect();
+        let (subject, signatures) = (self.subject.clone(), self.approvals.clone());
+        let document = Document { format: FORMAT, hand_offs: lines.join("\n"), subject, signatures };
+        Ok(format!("{HEADER}\n{}", toml::to_string_pretty(&document)?))
+    }
+}
