@@ -3,13 +3,20 @@
 use pbft_client::Client;
 use pbft_services::kv::{KvResult, Operation};
 use std::error::Error;
+use std::path::Path;
 use std::time::Duration;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let folder = std::env::args().nth(1).ok_or("usage: put CLIENT-FOLDER")?;
-    let client = Client::open(folder)?;
-    client.wait_for_quorum(Duration::from_secs(5)).await?;
+    let home = std::env::args().nth(1).ok_or("usage: put CLIENT-FOLDER")?;
+    println!("{:?}", run(Path::new(&home)).await?);
+    Ok(())
+}
+
+/// Writes two keys, and returns the result of reading one of them.
+pub async fn run(home: &Path) -> Result<KvResult, Box<dyn Error>> {
+    let client = Client::open(home)?;
+    client.wait_for_quorum(Duration::from_secs(30)).await?;
 
     // Several requests may be in flight. Each is executed at most once, even if it is retransmitted.
     let put = |key| client.request(vec![Operation::put(key, "from a program").encode()]);
@@ -17,8 +24,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     println!("ordered at {} and {}", one.sequence, other.sequence);
 
     let read = client.request(vec![Operation::get("colour").encode()]).await?;
-    let result = read.results.first().ok_or("the reply contains no result")?;
-    println!("{:?}", KvResult::decode(result)?);
     client.close().await;
-    Ok(())
+    let result = read.results.first().ok_or("the reply contains no result")?;
+    Ok(KvResult::decode(result)?)
 }

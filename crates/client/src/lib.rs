@@ -1,27 +1,19 @@
 //! The client library: signs requests, sends them over QUIC, and accepts a result once f + 1 replicas agree on it (R2).
 //!
-//! ```no_run
-//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! // The home directory that `pbft testnet` or the key ceremony wrote.
-//! let client = pbft_client::Client::open("net/client-0")?;
-//! client.wait_for_quorum(std::time::Duration::from_secs(5)).await?;
-//! let (first, second) = tokio::join!(
-//!     client.request(vec![b"an operation".to_vec()]),
-//!     client.request(vec![b"another, in flight at the same time".to_vec()]),
-//! );
-//! println!("ordered at {} and {}", first?.sequence, second?.sequence);
-//! # Ok(())
-//! # }
-//! ```
-//!
-//! `crates/cli/examples/put.rs` is a complete program.
-//!
 //! ```text
 //! Client (handle, cloneable) ── Command ──> Driver (one task) ── frames ──> pbft_network::Endpoint
 //!     <── results, one by one ──────────────   owns the Session  <── Inbound ──
 //! ```
 //!
 //! The retransmission and acceptance logic is in [`pbft_protocol::session`], which the simulator also runs.
+//!
+//! # Example
+//!
+//! This program needs a running cluster. The test suite runs it against four replicas.
+//!
+//! ```no_run
+#![doc = include_str!("../doc/put.rs")]
+//! ```
 
 mod client;
 mod clock;

@@ -10,6 +10,7 @@ mod counter;
 mod devnet;
 mod epochs;
 mod evidence;
+mod examples;
 mod files;
 mod gateway;
 mod harness;

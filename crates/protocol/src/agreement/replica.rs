@@ -32,6 +32,8 @@ use std::collections::BTreeMap;
 /// 3. calls [`poll_effects`](Self::poll_effects), performs the immediate actions in order, writes the rest to the journal and
 ///    reports the durable position with `handle_durable`;
 /// 4. calls [`handle_timeout`](Self::handle_timeout) by the deadline from [`poll_timeout`](Self::poll_timeout).
+///
+#[doc = include_str!("driver_example.md")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replica {
     pub(super) config: Config,

@@ -1,0 +1,28 @@
+//! Runs the programs that the API documentation of `pbft-client` and `pbft-kv` shows against real replicas.
+
+#[allow(dead_code, reason = "the example's `main` is not called")]
+#[path = "../../examples/put.rs"]
+mod put;
+#[allow(dead_code, reason = "the example's `main` is not called")]
+#[path = "../../examples/store.rs"]
+mod store;
+
+use crate::harness::Network;
+use pbft_services::kv::{KvResult, StepResult};
+use tokio::runtime::Runtime;
+
+#[test]
+fn the_client_example_reads_what_it_wrote() {
+    let network = Network::start(None);
+    let result = Runtime::new().unwrap().block_on(put::run(&network.client())).unwrap();
+    let KvResult::Step(StepResult::Get { entry: Some(entry), .. }) = result else { panic!("{result:?}") };
+    assert_eq!((&*entry.key, &*entry.value), (&b"colour"[..], &b"from a program"[..]));
+}
+
+#[test]
+fn the_store_example_finishes_a_job_and_replays_its_history() {
+    let (network, mut lines) = (Network::start(None), Vec::new());
+    Runtime::new().unwrap().block_on(store::run(&network.client(), |line| lines.push(line))).unwrap();
+    // Revision 3 created the lock's key.
+    assert_eq!(lines, ["jobs/1 is done", "revision 2: waiting", "revision 4: done"]);
+}

@@ -1,0 +1,1 @@
+../../cli/examples/store.rs
