@@ -1,7 +1,8 @@
 //! The `trickler` strategy: abuses the notices about large bodies (R24).
 //!
 //! It offers requests that it never sends, also those that others offered, and with inflated sizes. It announces large bodies and
-//! then sends them at 1 KiB/s, or never if its seed is odd. As primary it also announces proposals that do not exist.
+//! then sends them at 1 KiB/s, or never if its seed is odd. As primary it also announces proposals that do not exist, which with
+//! every fourth seed exceed the size limit.
 
 use crate::support::{Context, send_to};
 use pbft_crypto::Digest;
@@ -85,9 +86,10 @@ impl Trickler {
             [body, Descriptor::new(body.digest, parameters.max_request_bytes)].map(|body| Notice::Offer(item, body))
         });
         let sequences = (1..=ANNOUNCED).map(|ahead| status.executed.plus(ahead)).filter(|_| self.context.is_primary(status.view));
+        let bytes = if self.context.seed % 4 == 3 { usize::MAX } else { parameters.max_batch_bytes };
         let proposals = sequences.map(|sequence| {
             let digest = Digest::of("a batch that does not exist", &[&sequence.0.to_le_bytes()]);
-            Notice::Proposing(status.view, sequence, Descriptor::new(digest, parameters.max_batch_bytes))
+            Notice::Proposing(status.view, sequence, Descriptor::new(digest, bytes))
         });
         offers.chain(proposals).collect()
     }

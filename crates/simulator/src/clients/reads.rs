@@ -58,9 +58,14 @@ impl World {
             (KeyRange::key(&key), Operation::get(key).encode())
         };
         client.reads_sent += 1;
-        let (nonce, tally, deadline) = (client.reads_sent, ReadTally::new(&head, 1), self.now + PATIENCE);
+        // Every fourth read also holds a write, at which a replica must stop.
+        let operations = match client.reads_sent % 4 {
+            0 => vec![operation.clone(), Operation::delete("k0").encode(), operation],
+            _ => vec![operation],
+        };
+        let (nonce, tally, deadline) = (client.reads_sent, ReadTally::new(&head, operations.len()), self.now + PATIENCE);
         client.read = Some(OpenRead { nonce, epoch: head.epoch(), keys, tally, floor: model.revision(), deadline });
-        let read = Read { nonce, client: client.session.client(), operations: Blobs::new(&[operation]) };
+        let read = Read { nonce, client: client.session.client(), operations: Blobs::new(&operations) };
         self.send_to_all(id, &ClientMessage::Read(read));
     }
 
@@ -70,6 +75,9 @@ impl World {
         let Some(read) = client.read.as_mut().filter(|read| (read.nonce, read.epoch) == (answer.nonce, epoch)) else { return };
         self.situations.reach_if(answer.revision < read.floor, Situation::StaleReadAnswer);
         read.tally.add(from, answer);
+        self.verdict.expect(read.tally.result(1).is_none(), Invariant::ReadsAreFresh, || {
+            format!("client {id} accepts a result for a write in its read")
+        });
         let (floor, newest) = (read.floor, model.revision());
         if let Some(result) = read.tally.result(0) {
             let is_fresh = (floor..=newest).any(|revision| held_at(model, &read.keys, result, revision));

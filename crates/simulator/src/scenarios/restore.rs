@@ -1,4 +1,4 @@
-//! Restores and salvages copies of the correct replicas' disks, as a power failure would leave them at any moment (R14, R22).
+//! Restores and salvages copies of the disks of correct replicas and learners, as a power failure would leave them (R14, R22).
 
 use crate::checks::{Invariant, Situation};
 use crate::service::TestService;
@@ -43,10 +43,18 @@ impl World {
             let disk = process.disk.after_power_failure();
             salvage.add_data((disk.clone(), disk))?;
         }
+        for learner in self.processes.iter().filter(|process| process.is_learner) {
+            let disk = learner.disk.after_power_failure();
+            // A learner's disk may be damaged again, and is then of no use.
+            let _ = salvage.add_data((disk.clone(), disk));
+        }
         let salvaged = salvage.finish(self.new_service())?;
         let (loss, committed) = (salvaged.loss, self.history.reference.through());
         self.situations.reach_if(loss.is_complete(), Situation::CompleteSalvage);
         self.situations.reach_if(loss.prepared_only > 0, Situation::SalvageOfPreparedBatch);
+        if loss.journals > sources.len() {
+            return Err(format!("{loss:?} counts the journal of a learner").into());
+        }
         if loss.is_complete() && loss.recovered < committed {
             return Err(format!("{loss:?} counts as complete, although {committed} is committed").into());
         }
