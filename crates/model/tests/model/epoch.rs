@@ -40,7 +40,7 @@ fn r22_the_new_epoch_replaces_a_batch_committed_beyond_the_end() {
 
 #[test]
 fn r22_a_replica_never_votes_in_the_old_epoch_after_the_switch() {
-    assert_safe(stayer(&[ChangeCommitted, VoidProposed]), &[SWITCHES_WITHOUT_LAST_BATCH, VOTES_IN_NEW_EPOCH], 5_022);
+    assert_safe(stayer(&[ChangeCommitted, VoidProposed]), &[SWITCHES_WITHOUT_LAST_BATCH, VOTES_IN_NEW_EPOCH], 3_982);
 }
 
 #[test]

@@ -83,7 +83,6 @@ impl Replica {
         }
         hand_offs.iter().for_each(|hand_off| self.output.record(Record::HandOff(Box::new(hand_off.clone()))));
         self.output.after(Action::Broadcast(Message::HandOffs(chain.page(self.chain().epoch()))));
-        self.output.forget_deferred();
         match self.signer.in_epoch(chain.head()) {
             Some(signer) => self.enter_epoch(chain, signer),
             None => self.retire(chain),
@@ -116,6 +115,7 @@ impl Replica {
         let recovery = (!old.voting.learner).then(|| Recovery { asked: self.now.wall, answered: BTreeSet::new() });
         self.voting = VotingState { recovery, ..old.voting };
         (self.bandwidth, self.compaction, self.output) = (old.bandwidth, old.compaction, old.output);
+        self.output.forget_deferred();
         self.view_changes.count = old.view_changes.count;
         self.ordering.executed = old.ordering.executed;
         self.ordering.dispatched = old.ordering.dispatched.max(old.ordering.executed);
