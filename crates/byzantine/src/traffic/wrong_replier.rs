@@ -94,7 +94,7 @@ fn false_page(page: EventPage) -> EventPage {
     let Some(first) = events.first().cloned() else { return EventPage::Events(events) };
     let lie = || b"a lie".as_slice().into();
     match first.revision % 6 {
-        0 => events.iter_mut().filter_map(|event| event.entry.as_mut()).for_each(|entry| entry.value = lie()),
+        0 => events.iter_mut().filter_map(|event| event.entry.as_mut()).take(1).for_each(|entry| entry.value = lie()),
         1 => _ = events.remove(0),
         2 => events.insert(0, first),
         3 => events.insert(0, Event { key: lie(), entry: None, ends_revision: false, ..first }),

@@ -138,6 +138,7 @@ impl World {
         self.on_receipt_result(id, completed);
         match &completed.result {
             Err(error) if may_resend_alone(calls.len(), error) => {
+                self.history.reference.client_signs_again((completed.client, completed.timestamp));
                 self.clients[id as usize].queued.extend(calls.into_iter().map(|call| vec![call]));
             }
             Err(_) => calls.into_iter().for_each(|(_, call)| self.end_call(id, call, None)),

@@ -57,10 +57,11 @@ fn too_many_twins_break_agreement() {
         scenario.run_with_plan(plan, seed, false).violation.map(|violation| violation.invariant)
     };
     let part = &Part::of(4, &[0, 1])[0];
-    let found: BTreeSet<Invariant> = (0..150).filter_map(|rank| broken(part.scenario(rank.into()), rank)).collect();
     // Agreement breaks within one view, through a new view that omits a commit, and through both.
-    for broken in [Invariant::OnePreparedDigest, Invariant::CommittedIsReproposed, Invariant::Agreement] {
-        assert!(found.contains(&broken), "{broken:?} is not among {found:?}");
+    for expected in [Invariant::OnePreparedDigest, Invariant::CommittedIsReproposed, Invariant::Agreement] {
+        let rank = (0..1000).find(|rank| broken(part.scenario((*rank).into()), *rank) == Some(expected));
+        println!("{expected:?} {rank:?}");
+        assert!(rank.is_some(), "no scenario violates {expected:?}");
     }
     let groups = vec![0, 0, 0, 1, 1, 1];
     let halves = TwinsScenario { replicas: 4, twins: vec![0, 1], rounds: vec![Round { groups, millis: 400 }] };

@@ -50,6 +50,13 @@ impl ReferenceModel {
         });
     }
 
+    /// Checks that a client signs a request's operations again only if the request was ordered and refused (R2).
+    pub fn client_signs_again(&self, id: RequestId) {
+        self.verdict.expect(self.refused.iter().any(|(refused, ..)| *refused == id), Invariant::ExecutedOnceInOrder, || {
+            format!("client {} signs the operations of {} again, although that request may run", id.0, id.1.0)
+        });
+    }
+
     /// Checks a reply from a correct replica that has executed all batches up to `through`.
     pub fn replied(&self, reply: &Reply, through: SequenceNumber) {
         if let Err(defect) = self.judge(reply, through) {

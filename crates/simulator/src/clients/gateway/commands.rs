@@ -1,21 +1,37 @@
-//! Random reads, writes, transactions and compactions on a few keys, so that the gateways conflict.
+//! Random reads, writes, transactions, compactions and renewals on a few keys, so that the gateways conflict.
 
 use pbft_random::Rng;
 use pbft_services::kv::{Action, Command, Condition, KeyRange, LeaseId, Operand, Put, Range, RangeEnd, Relation, Transaction};
 
-/// Draws a command. `revision` is the newest that the gateway has seen, and `last_lease` the newest lease id.
-pub fn draw(rng: &mut Rng, revision: u64, last_lease: LeaseId) -> Command {
+/// The values near which a command's arguments are drawn.
+pub struct Latest {
+    /// The newest revision that the gateway has seen.
+    pub revision: u64,
+    /// The revision of the last compaction.
+    pub compacted: u64,
+    pub last_lease: LeaseId,
+    /// The gateway's wall clock.
+    pub clock: u64,
+}
+
+/// Draws a command.
+pub fn draw(rng: &mut Rng, &Latest { revision, compacted, last_lease, clock }: &Latest) -> Command {
     // The lease may have expired, or not be granted yet.
     let lease = last_lease.saturating_sub(rng.below(8)).max(1);
     let near = (revision + 2).saturating_sub(rng.below(30)).max(1);
     let group = rng.pick(&['a', 'b', 'c']);
-    match rng.below(20) {
+    match rng.below(26) {
         0..7 => Command::Action(put(rng, group, lease)),
         7..9 => Command::Action(delete(rng, group)),
         9..11 => Range { limit: rng.below(3), ..Range::new(keys(rng, group)) }.into(),
         11..13 => Range { revision: near, ..Range::new(keys(rng, group)) }.into(),
         13 => Command::Compact { revision: near },
         14 => rng.choose(&[Command::Leases, Command::TimeToLive { id: lease, keys: true }]).unwrap().clone(),
+        // Small compactions take another path than large ones, and their errors show first at the oldest revision.
+        15..17 => Command::Compact { revision: compacted + 1 },
+        17..19 => Range { revision: compacted.max(1), ..Range::new(KeyRange::prefix("")) }.into(),
+        // A renewal that was delayed, and may be ordered after a newer one.
+        19..21 => Command::Renew { id: lease, sent: clock - rng.below(2_000_000) },
         _ => transaction(rng, near, lease),
     }
 }
