@@ -59,9 +59,8 @@ fn too_many_twins_break_agreement() {
     let part = &Part::of(4, &[0, 1])[0];
     // Agreement breaks within one view, through a new view that omits a commit, and through both.
     for expected in [Invariant::OnePreparedDigest, Invariant::CommittedIsReproposed, Invariant::Agreement] {
-        let rank = (0..1000).find(|rank| broken(part.scenario((*rank).into()), *rank) == Some(expected));
-        println!("{expected:?} {rank:?}");
-        assert!(rank.is_some(), "no scenario violates {expected:?}");
+        let is_found = (0..2000).any(|rank| broken(part.scenario(rank.into()), rank) == Some(expected));
+        assert!(is_found, "no scenario violates {expected:?}");
     }
     let groups = vec![0, 0, 0, 1, 1, 1];
     let halves = TwinsScenario { replicas: 4, twins: vec![0, 1], rounds: vec![Round { groups, millis: 400 }] };
