@@ -18,7 +18,7 @@ pub struct ChangeCommand {
 
 #[derive(clap::Subcommand)]
 enum ChangeSubcommand {
-    /// Change any of the genesis's [parameters], except requests_in_flight.
+    /// Change any of the genesis's parameters, except requests_in_flight.
     #[command(after_help = "Example:\n  pbft change parameters max_clients=20000 max_batch_bytes=8MiB --home net/operator")]
     Parameters {
         /// The new values. `pbft member list -o json` shows the current ones.

@@ -43,7 +43,7 @@ pub fn write(path: &Path, proof: &Proof) -> Result<(), Failure> {
     EVIDENCE.write(path, &encode_proof(proof)).map_err(|error| write_failure(path, &error))
 }
 
-/// Like [`write`], in the text form.
+/// Like [`write()`], in the text form.
 pub fn write_text(path: &Path, proof: &Proof) -> Result<(), Failure> {
     EVIDENCE.write(path, to_text(proof).as_bytes()).map_err(|error| write_failure(path, &error))
 }
