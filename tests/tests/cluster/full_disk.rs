@@ -92,8 +92,8 @@ async fn r15_a_primary_with_a_full_disk_is_replaced_uses_bounded_memory_and_reco
     plan.limits.journal_bytes = 8 * MIB;
     let mut network = Network::new(&plan).await;
     let full = replica(0);
-    // Leave a margin: the journal keeps growing while a snapshot is written.
-    let Some(disk) = SmallDisk::mount(&network, full, 256 * MIB) else { return };
+    // The store's history keeps the 120 MiB of overwritten values, and the disk must hold several snapshots of that.
+    let Some(disk) = SmallDisk::mount(&network, full, 768 * MIB) else { return };
     network.start_all();
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 71);
@@ -121,7 +121,7 @@ async fn r15_a_primary_with_a_full_disk_is_replaced_uses_bounded_memory_and_reco
 async fn r14_a_state_transfer_waits_for_free_space_and_resumes() {
     let mut network = Network::new(&Plan::of(4).with_short_log()).await;
     let lagging = replica(3);
-    let Some(disk) = SmallDisk::mount(&network, lagging, 256 * MIB) else { return };
+    let Some(disk) = SmallDisk::mount(&network, lagging, 384 * MIB) else { return };
     network.start_all();
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 72);
@@ -144,7 +144,7 @@ async fn r14_a_state_transfer_waits_for_free_space_and_resumes() {
 async fn a_snapshot_that_did_not_fit_is_retried_in_an_idle_cluster() {
     let mut network = Network::new(&Plan::of(4).with_short_log()).await;
     let full = replica(2);
-    let Some(disk) = SmallDisk::mount(&network, full, 160 * MIB) else { return };
+    let Some(disk) = SmallDisk::mount(&network, full, 384 * MIB) else { return };
     network.start_all();
     let observer = network.client(OBSERVER);
     write(&observer, 25 * MIB, 1000).await;
@@ -162,5 +162,5 @@ async fn a_snapshot_that_did_not_fit_is_retried_in_an_idle_cluster() {
     wait_for_disk_full(&network, &observer, full, true).await;
     disk.free();
     wait_for_disk_full(&network, &observer, full, false).await;
-    assert!(used_bytes(&network.home(full).join("data")) < 160 * MIB);
+    assert!(used_bytes(&network.home(full).join("data")) < 384 * MIB);
 }
