@@ -168,7 +168,9 @@ async fn r16_an_old_copy_of_the_disk_halts_the_replica_before_it_votes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn r09_a_diverged_replica_votes_again_after_the_operator_repairs_it() {
-    let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 63, 40).await;
+    // `DivergingStore` passes on neither versions nor clocks, so with a later store it would diverge before it is armed.
+    let plan = Plan { store_version: 1, ..Plan::of(4).with_short_log() };
+    let (mut network, observer, mut load) = start_under_load(&plan, 63, 40).await;
     let id = replica(1);
     let home = network.home(id);
     let repair = ["repair", "--from-certificate"];

@@ -69,7 +69,8 @@ impl Service for GatedStore {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hung_service_is_named() {
-    let (mut network, id) = (Network::new(&Plan::of(4)).await, replica(2));
+    // `GatedStore` passes on neither versions nor clocks, which later stores need.
+    let (mut network, id) = (Network::new(&Plan { store_version: 1, ..Plan::of(4) }).await, replica(2));
     network.others(id).into_iter().for_each(|other| network.start(other));
     let ((gate, closed), stop) = (mpsc::channel(), CancellationToken::new());
     let service = GatedStore(KeyValueStore::new(&network.genesis.service), closed);
