@@ -1,6 +1,6 @@
 //! The harness for tests with real replica processes, sockets and disks. It builds on `pbft-localnet` and does not need root.
 //!
-//! - [`Network`]: a cluster's files and processes; kills, pauses and restarts replicas.
+//! - [`Network`]: a `Cluster` whose files come from a [`Plan`]; kills, pauses and restarts replicas.
 //! - [`Links`]: emulated links between the replicas that drop, delay and duplicate datagrams.
 //! - [`Load`]: clients that keep reading and writing, and record a [`History`].
 //! - [`RawPeer`]: a bare QUIC connection, for sending malformed input.
@@ -12,6 +12,7 @@
 
 mod binaries;
 mod checks;
+mod hooked_store;
 mod http;
 mod load;
 mod network;
@@ -20,6 +21,7 @@ mod raw_peer;
 
 pub use binaries::{pbft, pbftd, pbftd_with_fail_points};
 pub use checks::Agreement;
+pub use hooked_store::HookedStore;
 pub use http::{Page, Samples, page};
 pub use load::Load;
 pub use network::Network;

@@ -1,16 +1,16 @@
-//! A test cluster: creates its files, and starts, kills, pauses and restarts its `pbftd` processes.
+//! A [`Cluster`] for a test: its files come from a [`Plan`], and its replicas run `pbftd` in the ways that tests need.
 
 use crate::{Links, MAX_WAIT, Plan, free_port, pbft, pbftd, pbftd_with_fail_points, write_toml};
-use pbft_client::{Client, ClientConfig};
-use pbft_localnet::{Keys, Process, Signal, free_ports, write_home, write_replica_home};
+use pbft_client::Client;
+use pbft_localnet::{Cluster, Keys, Process, Signal, free_ports, write_home, write_replica_home};
 use pbft_message::{Genesis, ReplicaId, ServiceParameters, ServiceSettings};
 use pbft_node::ReplicaConfig;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
 use tempfile::TempDir;
 
 /// The number of clients in the genesis.
@@ -19,19 +19,27 @@ const CLIENTS: usize = 5;
 /// A cluster of real processes, with its files in a temporary directory. Dropping it kills the processes.
 #[derive(Debug)]
 pub struct Network {
-    /// The cluster's genesis.
-    pub genesis: Arc<Genesis>,
-    /// The proxies between the replicas, if the plan asks for them.
-    pub links: Option<Links>,
-    /// The most recent process of each replica, running or not.
-    processes: BTreeMap<ReplicaId, Process>,
+    cluster: Cluster,
     /// The number of processes started so far, for naming their logs.
     starts: u32,
-    addresses: Vec<SocketAddr>,
     replica_keys: Vec<Keys>,
     client_keys: Vec<Keys>,
     operator_keys: Keys,
     folder: TempDir,
+}
+
+impl Deref for Network {
+    type Target = Cluster;
+
+    fn deref(&self) -> &Cluster {
+        &self.cluster
+    }
+}
+
+impl DerefMut for Network {
+    fn deref_mut(&mut self) -> &mut Cluster {
+        &mut self.cluster
+    }
 }
 
 impl Network {
@@ -55,11 +63,8 @@ impl Network {
         let addresses: Vec<SocketAddr> = replica_keys.iter().map(|_| free_port()).collect();
         let links = plan.links.map(|seed| Links::start(&addresses, &free_ports(plan.replicas).unwrap(), seed).unwrap());
         let network = Self {
-            genesis: Arc::new(genesis),
-            links,
-            processes: BTreeMap::new(),
+            cluster: Cluster::new(folder.path(), genesis, addresses, links).unwrap(),
             starts: 0,
-            addresses,
             replica_keys,
             client_keys,
             operator_keys,
@@ -109,7 +114,7 @@ impl Network {
         self.starts += 1;
         let home = self.home(id);
         let process = Process::spawn(command.arg("--home").arg(&home), home.join(format!("log-{}", self.starts)));
-        self.processes.insert(id, process.expect("cannot start the replica"));
+        self.adopt(id, process.expect("cannot start the replica"));
     }
 
     /// Starts `pbftd`.
@@ -148,59 +153,37 @@ impl Network {
         self.spawn(id, pbft().args(["byzantine", "--strategy", strategy]));
     }
 
-    /// Sends SIGKILL, if the replica is running.
-    pub fn kill(&mut self, id: ReplicaId) {
-        if let Some(process) = self.processes.get_mut(&id) {
-            process.kill();
-        }
-    }
-
     /// Sends SIGTERM and returns the exit code.
     pub fn stop(&mut self, id: ReplicaId) -> Option<i32> {
-        self.process(id).signal(Signal::TERM).unwrap();
-        self.process(id).wait().unwrap().code()
+        self.signal(id, Signal::TERM).unwrap();
+        self.process(id).unwrap().wait().unwrap().code()
     }
 
     /// Runs `pbft drain` and returns the replica's exit code.
     pub fn drain(&mut self, id: ReplicaId) -> Option<i32> {
         let drained = pbft().args(["drain", "--home"]).arg(self.home(id)).status().expect("cannot run pbft");
         assert!(drained.success(), "pbft drain: {drained}");
-        self.process(id).wait().unwrap().code()
-    }
-
-    /// Sends a signal.
-    pub fn signal(&mut self, id: ReplicaId, signal: Signal) {
-        self.process(id).signal(signal).unwrap();
+        self.process(id).unwrap().wait().unwrap().code()
     }
 
     /// Sends SIGSTOP.
     pub fn pause(&mut self, id: ReplicaId) {
-        self.process(id).signal(Signal::STOP).unwrap();
+        self.signal(id, Signal::STOP).unwrap();
     }
 
     /// Sends SIGCONT.
     pub fn resume(&mut self, id: ReplicaId) {
-        self.process(id).signal(Signal::CONT).unwrap();
+        self.signal(id, Signal::CONT).unwrap();
     }
 
     /// The exit code of a replica that has exited, or `None` if a signal killed it.
     pub fn exit_code(&mut self, id: ReplicaId) -> Option<i32> {
-        self.process(id).exit_status().unwrap_or_else(|| panic!("replica {id} is still running")).code()
+        self.process(id).unwrap().exit_status().unwrap_or_else(|| panic!("replica {id} is still running")).code()
     }
 
     /// Whether the replica's process is running.
     pub fn is_running(&mut self, id: ReplicaId) -> bool {
-        self.processes.get_mut(&id).is_some_and(|process| process.exit_status().is_none())
-    }
-
-    /// The log of the replica's most recent process.
-    pub fn log(&self, id: ReplicaId) -> String {
-        self.processes.get(&id).map(Process::log).unwrap_or_default()
-    }
-
-    /// A replica's home directory.
-    pub fn home(&self, id: ReplicaId) -> PathBuf {
-        self.folder.path().join(format!("replica-{id}"))
+        self.process(id).is_some_and(|process| process.exit_status().is_none())
     }
 
     /// A replica's listen address, for both QUIC and HTTP.
@@ -225,14 +208,12 @@ impl Network {
 
     /// Connects a client with the given keys.
     pub fn client_with(&self, keys: Keys) -> Client {
-        let mut config = ClientConfig::new(self.genesis.clone(), keys.signing, keys.transport, self.addresses.clone());
-        config.timeout = MAX_WAIT;
-        Client::connect(config).expect("cannot create a client")
+        self.connect(keys, MAX_WAIT).expect("cannot create a client")
     }
 
     /// Writes the home of a genesis client, for use with `pbft` commands.
     pub fn client_home(&self, number: usize) -> PathBuf {
-        let home = self.folder.path().join(format!("client-{number}"));
+        let home = self.client_homes[number].clone();
         write_home(&home, &self.client_keys[number], &client_config(&self.addresses), &self.genesis).unwrap();
         home
     }
@@ -251,16 +232,12 @@ impl Network {
 
     /// The ID of the replica's most recent process.
     pub fn process_id(&self, id: ReplicaId) -> u32 {
-        self.processes[&id].pid()
+        self.pid(id).expect("the replica is not running")
     }
 
     /// The resident memory of a running replica, in bytes.
     pub fn memory(&self, id: ReplicaId) -> u64 {
         resident_kib(self.process_id(id)) << 10
-    }
-
-    fn process(&mut self, id: ReplicaId) -> &mut Process {
-        self.processes.get_mut(&id).expect("the replica was never started")
     }
 }
 

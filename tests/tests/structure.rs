@@ -75,7 +75,7 @@ fn every_rule_has_a_test_that_is_named_after_it() {
 /// Programs rely on the codes of errors and of doctor's findings.
 #[test]
 fn every_code_is_in_the_reference() {
-    let source: String = sources(&["crates/cli/src"]).into_values().collect();
+    let source: String = sources(&["crates/cli/src", "crates/tools"]).into_values().collect();
     let of = |call: &str| -> BTreeSet<String> {
         let calls = source.split(call).skip(1).filter_map(|rest| rest.split_once('"').filter(|(before, _)| before.len() < 60));
         let codes = calls.filter_map(|(_, rest)| rest.split('"').next());

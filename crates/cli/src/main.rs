@@ -1,32 +1,18 @@
 //! The `pbft` command-line tool: creates networks, runs honest and Byzantine replicas, and acts as a client of a cluster.
 
-mod bench;
-mod client_home;
-mod cluster;
 mod commands;
-mod demo;
-mod failure;
-mod files;
 mod id_prefix;
 mod json;
-mod link_options;
 mod membership;
-mod observer;
-mod output;
-mod profile;
-mod progress;
 mod public_keys;
-mod service_options;
-mod signals;
-mod testnet;
 mod usage;
-mod web;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use commands::{
     audit, devnet, doctor, drain, evidence, genesis, journal, keygen, kv, manual, replica, request, sim, snapshot, status,
     testnet_command, top, version,
 };
+use pbft_toolkit::output;
 
 // jemalloc is faster than glibc's allocator and retains less memory (docs/internals/performance.md).
 #[cfg(target_os = "linux")]
@@ -43,7 +29,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    Demo(commands::demo::Demo),
+    Demo(pbft_demo::Demo),
     Devnet(devnet::Devnet),
     Testnet(testnet_command::Testnet),
     Keygen(keygen::Keygen),
@@ -82,7 +68,7 @@ enum Command {
     Replica(replica::Replica),
     Byzantine(replica::Byzantine),
     Sim(sim::Sim),
-    Bench(commands::bench::Bench),
+    Bench(pbft_bench::Bench),
     Man(manual::Man),
     Completions(manual::Completions),
     Version(version::Version),
@@ -134,8 +120,8 @@ fn main() -> std::process::ExitCode {
         Command::Byzantine(command) => command.run(),
         Command::Sim(command) => command.run(),
         Command::Bench(command) => command.run(),
-        Command::Man(command) => command.run(),
-        Command::Completions(command) => command.run(),
+        Command::Man(command) => command.run(&Arguments::command()),
+        Command::Completions(command) => command.run(&Arguments::command()),
         Command::Version(command) => command.run(),
     };
     output::end(ended).into()

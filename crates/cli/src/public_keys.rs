@@ -1,10 +1,10 @@
 //! A member's public keys, in the forms that `pbft keygen` and `pbft key` print and that other commands read.
 
-use crate::failure::Failure;
-use crate::files::{input_name, read_input};
 use crate::json::parse_json;
 use pbft_crypto::PublicKey;
 use pbft_files::{Limit, ReadError, decode_text, parse_toml};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::{input_name, read_input};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::fmt;

@@ -15,17 +15,17 @@ use crate::driver::{AnswerSender, Command, Driver, QueuedRequest, ReceiptOrder, 
 use crate::handshake::ClientHandshake;
 use crate::members::Members;
 use crate::query_wait::QueryWait;
-use crate::{Accepted, ClientConfig, ClientError, ClientHome, HomeError};
+use crate::{Accepted, ClientConfig, ClientError, Executed};
 use pbft_message::{
     Authenticator, Blob, CHECKPOINT_QUERY, Chain, ClientId, ClientMessage, Evidence, LinkReport, ReplicaId, ReplicaMessage,
-    ReplicaReport, Request, RequestRefusal, RequestState, SequenceNumber, Signed, Timestamp,
+    ReplicaReport, Request, RequestRefusal, RequestState, Signed, Timestamp,
 };
 use pbft_network::{Channels, DialProblem, Directory, Endpoint, NetworkConfig};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::session::Session;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -47,17 +47,6 @@ const QUERY_RETRY: Duration = Duration::from_secs(1);
 /// Time that a refused request waits for the replicas to report the timestamp floor.
 const FLOOR_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The result of one operation, which may have shared its request with others.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Executed {
-    /// The request's timestamp.
-    pub timestamp: Timestamp,
-    /// The sequence number at which the request was ordered.
-    pub sequence: SequenceNumber,
-    /// The service's result.
-    pub result: Blob,
-}
-
 /// A client of a cluster. Clones are the same client; the connections are closed when the last one is dropped.
 ///
 /// Any number of requests may be submitted concurrently. Those beyond the cluster's `requests_in_flight` limit are queued.
@@ -77,11 +66,6 @@ pub struct Client {
 }
 
 impl Client {
-    /// Loads a client's home directory and [connects](Self::connect) to its cluster. To change the timeout, use [`ClientHome`].
-    pub fn open(home: impl AsRef<Path>) -> Result<Self, HomeError> {
-        Ok(ClientHome::load(home)?.connect()?)
-    }
-
     /// Opens a socket and connects to all replicas in the background, reconnecting when a connection is lost.
     /// Returns immediately; requests submitted in the meantime are sent as soon as the connections are up.
     /// Must be called within a tokio runtime.

@@ -1,7 +1,7 @@
-//! The channels through which the callers of coalesced operations get their results.
+//! The result of a coalesced operation, and the channels through which its caller gets it.
 
-use crate::{Accepted, ClientError, Executed};
-use pbft_message::Timestamp;
+use crate::{Accepted, ClientError};
+use pbft_message::{Blob, SequenceNumber, Timestamp};
 use pbft_protocol::session::{RequestError, may_resend_alone};
 use tokio::sync::oneshot;
 
@@ -28,4 +28,15 @@ pub(crate) fn send_results(operations: Vec<ResultSender>, timestamp: Timestamp, 
     for (done, result) in operations.into_iter().zip(results) {
         let _ = done.send(Ok(Some(Executed { timestamp, sequence, result })));
     }
+}
+
+/// The result of one operation, which may have shared its request with others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Executed {
+    /// The request's timestamp.
+    pub timestamp: Timestamp,
+    /// The sequence number at which the request was ordered.
+    pub sequence: SequenceNumber,
+    /// The service's result.
+    pub result: Blob,
 }

@@ -1,20 +1,19 @@
 //! The background task that owns the session and moves requests, queries and replies between handles and the network.
 
+mod commands;
 mod epochs;
 mod receipts;
 
-pub(crate) use receipts::ReceiptOrder;
+pub(crate) use commands::{AnswerSender, Command, QueuedRequest, ReceiptOrder, Submission};
 
 use crate::clock::Clock;
 use crate::coalesce::{Caller, ResultSender, send_results};
+use crate::legacy::answer_of_older_build;
 use crate::members::Members;
-use crate::reads::{PendingRead, Reads};
+use crate::reads::Reads;
 use crate::{Accepted, ClientError};
-use epochs::answer_of_older_build;
 use pbft_crypto::PublicKey;
-use pbft_message::{
-    Blob, Chain, ClientId, ClientMessage, Epoch, Hello, READ_VERSION, ReplicaId, ReplicaMessage, Request, Signed, Timestamp, codec,
-};
+use pbft_message::{Blob, Chain, ClientId, ClientMessage, Epoch, Hello, READ_VERSION, ReplicaId, ReplicaMessage, Timestamp, codec};
 use pbft_network::{ConnectionId, Endpoint, Inbound, Lane};
 use pbft_protocol::session::{Coalescer, RequestError, Session, SubmitError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -27,35 +26,6 @@ use tokio::time::{Instant, sleep_until};
 
 /// Maximum number of commands or inbound events received before the driver transmits.
 const MAX_BURST: usize = 256;
-
-/// Receives the first answer of each replica to a query.
-pub(crate) type AnswerSender = mpsc::Sender<(ReplicaId, ReplicaMessage)>;
-
-/// A command from a [`Client`](crate::Client) handle to the driver.
-pub(crate) enum Command {
-    Request(QueuedRequest),
-    Operation(Blob, Caller),
-    Read(PendingRead),
-    Query { query: u64, message: ClientMessage, answers: AnswerSender },
-    Repeat(u64),
-    Close(oneshot::Sender<()>),
-}
-
-/// A request that has not been passed to the session yet.
-pub(crate) struct QueuedRequest {
-    pub submission: Submission,
-    pub receipt: Option<ReceiptOrder>,
-    /// Receives the timestamp before the request is sent. If the receiver is gone, the request is not sent.
-    pub submitted: oneshot::Sender<Timestamp>,
-    pub done: oneshot::Sender<Result<Accepted, ClientError>>,
-}
-
-/// The content of a request: new operations, a retry, or an already signed request.
-pub(crate) enum Submission {
-    New(Vec<Blob>),
-    Retry(Timestamp, Vec<Blob>),
-    Raw(Signed<Request>),
-}
 
 /// A request that the session is sending.
 struct InFlight {

@@ -63,6 +63,13 @@ pub struct ConfigFile {
     network: NetworkConfig,
 }
 
+impl Client {
+    /// Loads a client's home directory and [connects](Self::connect) to its cluster. To change the timeout, use [`ClientHome`].
+    pub fn open(home: impl AsRef<Path>) -> Result<Self, HomeError> {
+        Ok(ClientHome::load(home)?.connect()?)
+    }
+}
+
 impl ClientHome {
     /// Reads and validates a client's home directory.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, HomeError> {

@@ -25,13 +25,15 @@ mod error;
 mod hand_offs_file;
 mod handshake;
 mod home;
+mod legacy;
 mod members;
 mod query_wait;
 mod reads;
 #[cfg(test)]
 mod tests;
 
-pub use client::{Client, Executed, ReceiptError, ServiceAnswers};
+pub use client::{Client, ReceiptError, ServiceAnswers};
+pub use coalesce::Executed;
 pub use config::ClientConfig;
 pub use error::ClientError;
 pub use hand_offs_file::SaveError;

@@ -1,41 +1,9 @@
 //! Reads files and streams up to a size limit.
 
-use crate::{decode_text, size};
+use crate::{Limit, ReadError, decode_text};
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::Read;
 use std::path::Path;
-
-/// The maximum size of one kind of input. `docs/reference/limits.md` lists them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limit {
-    /// The kind of input, with its article: "a genesis".
-    pub name: &'static str,
-    /// The maximum size in bytes.
-    pub bytes: u64,
-}
-
-impl Limit {
-    /// A replica's or client's `config.toml`.
-    pub const CONFIG: Self = Self { name: "a configuration file", bytes: 1 << 20 };
-    /// A genesis or a draft. The largest valid one has a million clients.
-    pub const GENESIS: Self = Self { name: "a genesis", bytes: 256 << 20 };
-    /// A secret key, or a member's public keys.
-    pub const KEY: Self = Self { name: "a key file", bytes: 64 << 10 };
-}
-
-/// An error reading an input.
-#[derive(Debug, thiserror::Error)]
-pub enum ReadError {
-    /// The input is missing or unreadable.
-    #[error("cannot be read: {0}")]
-    Io(#[from] io::Error),
-    /// The input exceeds its limit.
-    #[error("too large: the limit for {} is {}", .0.name, size::display(.0.bytes))]
-    TooLarge(Limit),
-    /// The input is not text, or does not have the expected form.
-    #[error("{0}")]
-    Invalid(String),
-}
 
 /// Reads a file, pipe or device. An oversized file is refused without reading it.
 pub fn read_bytes(path: &Path, limit: Limit) -> Result<Vec<u8>, ReadError> {
@@ -67,6 +35,7 @@ fn read_into(mut bytes: Vec<u8>, stream: impl Read, limit: Limit) -> Result<Vec<
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::io;
 
     #[test]
     fn an_input_may_reach_its_limit_but_not_exceed_it() {

@@ -17,12 +17,14 @@ mod input;
 mod outline;
 mod output;
 mod pieces;
+mod read_error;
 pub mod size;
 mod text;
 
 pub use address::{address_mistake, is_host_and_port};
 pub use directory::{create_directory, parent_directory, sync_directory};
 pub use document::{ListPlace, find_toml_list, located_mistake, parse_toml, read_toml, toml_mistake};
-pub use input::{Limit, ReadError, read_bytes, read_stream, read_text};
+pub use input::{read_bytes, read_stream, read_text};
 pub use output::{Kind, Output, is_stream};
+pub use read_error::{Limit, ReadError};
 pub use text::{decode_text, decode_text_lossy};

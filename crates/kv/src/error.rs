@@ -1,6 +1,5 @@
-//! The error type of the store's client.
+//! The error type of the store's client, and the reasons for which a lease is lost.
 
-use crate::Loss;
 use pbft_client::{ClientError, ReceiptError};
 use pbft_services::kv::StoreError;
 
@@ -32,4 +31,16 @@ impl From<ReceiptError> for Error {
             error => Self::Receipt(error),
         }
     }
+}
+
+/// The reason that a lease, a lock or a leadership can no longer be relied on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Loss {
+    /// No renewal was acknowledged in time, so the lease may be about to expire.
+    #[error("the cluster acknowledged no renewal of the lease in time")]
+    Unconfirmed,
+    /// The lease or the key no longer exists.
+    #[error("the lease expired or was revoked, or the key was deleted")]
+    Ended,
 }

@@ -1,7 +1,7 @@
-//! [`Lease`], which a background task keeps alive, and [`Loss`], the reason that its holder must stop.
+//! [`Lease`], which a background task keeps alive.
 
 use crate::retry::RETRY_PAUSE;
-use crate::{Error, Store};
+use crate::{Error, Loss, Store};
 use pbft_client::ClientError;
 use pbft_services::kv::{Command, LeaseId, StoreError};
 use std::time::{Duration, SystemTime};
@@ -15,18 +15,6 @@ const RENEWALS_PER_TTL: u32 = 4;
 const MARGIN_DIVISOR: u32 = 5;
 /// The longest sleep between two checks of the wall clock. Timers stand still while the machine is suspended.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The reason that a lease, a lock or a leadership can no longer be relied on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum Loss {
-    /// No renewal was acknowledged in time, so the lease may be about to expire.
-    #[error("the cluster acknowledged no renewal of the lease in time")]
-    Unconfirmed,
-    /// The lease or the key no longer exists.
-    #[error("the lease expired or was revoked, or the key was deleted")]
-    Ended,
-}
 
 /// A lease that is renewed in the background. Dropping it ends the renewals, and the lease then expires.
 ///

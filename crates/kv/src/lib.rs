@@ -22,9 +22,9 @@ mod tests;
 mod watch;
 
 pub use election::{Election, Leadership, Observer};
-pub use error::Error;
+pub use error::{Error, Loss};
 pub use feed::Feed;
-pub use lease::{Lease, Loss};
+pub use lease::Lease;
 pub use lock::Lock;
 pub use store::{Pages, Store};
 pub use watch::Watch;

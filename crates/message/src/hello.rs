@@ -1,22 +1,8 @@
 //! The first message on a connection, and wire version negotiation.
 
-use crate::{ReplicaId, Status};
+use crate::{ReplicaId, Status, WIRE_VERSIONS};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
-use std::ops::RangeInclusive;
-
-/// The wire versions that this build supports. Two peers use their highest common version, which allows rolling upgrades.
-/// Signatures always use the epoch's protocol version.
-pub const WIRE_VERSIONS: RangeInclusive<u16> = 1..=if cfg!(pbft_next_wire) { 7 } else { 6 };
-
-/// The wire version that adds service queries, quotas and clock reports (R25, R26).
-pub const QUERY_VERSION: u16 = 4;
-
-/// The wire version that adds attestations (R27).
-pub const RECEIPT_VERSION: u16 = 5;
-
-/// The wire version that adds the query for the replicas' addresses.
-pub const ADDRESS_VERSION: u16 = 6;
 
 /// The ALPN protocol names with which the TLS handshake negotiates the wire version, highest first.
 pub fn alpn() -> Vec<Vec<u8>> {

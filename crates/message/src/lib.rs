@@ -15,54 +15,62 @@ mod certificate;
 mod client;
 pub mod codec;
 mod compat;
+mod envelope;
 mod epoch;
 mod evidence;
 mod genesis;
 mod hazard;
 mod hello;
 mod ids;
+mod invalid;
 mod membership;
 mod plan;
 mod read;
 mod receipt;
 mod recovery;
+mod refusal;
 mod report;
 mod request;
+mod signature_cache;
 mod signed;
 mod state;
 mod statement;
 mod transfer;
+mod versions;
 mod wire;
 
 pub use agreement::{Checkpoint, Commit, NewView, PrePrepare, Prepare, Status, ViewChange};
-pub use authenticator::{Authenticator, Invalid};
+pub use authenticator::Authenticator;
 pub use batch::{Batch, InvalidBatch, NULL_DIGEST, batch_digest};
 pub use blob::Blob;
 pub use blobs::Blobs;
 pub use certificate::{CommitCertificate, PreparedCertificate, SignatureList, StableCertificate};
-pub use client::{CHECKPOINT_QUERY, ClientMessage, Outcome, PeerAddresses, ReplicaMessage, Reply, RequestRefusal, RequestState};
+pub use client::{CHECKPOINT_QUERY, ClientMessage, Outcome, PeerAddresses, ReplicaMessage, Reply, RequestState};
 pub use compat::*;
+pub use envelope::Envelope;
 pub use epoch::{
     Address, Amendment, Approval, Chain, ChainError, Change, ChangeError, ClusterAction, ClusterOperation, Configuration,
-    DEFAULT_QUOTA_BYTES, EPOCH_VERSION, Envelope, HandOff, MAX_EPOCH, MAX_NAME_BYTES, QUOTA_BYTES, Ready, ServiceSettings,
-    SignedChange, Succession,
+    DEFAULT_QUOTA_BYTES, HandOff, MAX_EPOCH, MAX_NAME_BYTES, QUOTA_BYTES, Ready, ServiceSettings, SignedChange, Succession,
 };
 pub use evidence::{Evidence, EvidenceKind, Lie};
 pub use genesis::{ClientEntry, Genesis, GenesisError, Parameters, ReplicaEntry, ServiceParameters};
 pub use hazard::Hazard;
-pub use hello::{ADDRESS_VERSION, Hello, HelloRefused, QUERY_VERSION, RECEIPT_VERSION, Role, WIRE_VERSIONS, alpn};
+pub use hello::{Hello, HelloRefused, Role, alpn};
 pub use ids::{ClientId, Epoch, ReplicaId, SequenceNumber, Timestamp, View};
+pub use invalid::Invalid;
 pub use membership::{ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
 pub use plan::{NewViewPlan, TooManyFaults};
-pub use read::{MAX_READ_BYTES, READ_VERSION, Read, ReadAnswer};
+pub use read::{MAX_READ_BYTES, Read, ReadAnswer};
 pub use receipt::{Attestation, InvalidReceipt, Receipt};
 pub use recovery::{RecoveryResponse, Votes};
+pub use refusal::RequestRefusal;
 pub use report::{Awaited, Condition, LinkReport, PeerReport, ReplicaReport};
 pub use request::Request;
 pub use signed::{Body, Domain, Party, Signed, Signer, Verified, sign_request};
 pub use state::{CheckpointState, ChunkPiece, FetchState, StatePart, StateReply};
 pub use statement::{Statement, StatementKey, StatementKind};
-pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice, TRANSFER_VERSION};
+pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice};
+pub use versions::{ADDRESS_VERSION, EPOCH_VERSION, QUERY_VERSION, READ_VERSION, RECEIPT_VERSION, TRANSFER_VERSION, WIRE_VERSIONS};
 pub use wire::{Message, Proposal, VerifiedMessage};
 
 /// The protocol version, which every signature covers (R1).

@@ -3,9 +3,6 @@
 use crate::{Blobs, ClientId, Epoch};
 use serde::{Deserialize, Serialize};
 
-/// The wire version that adds unordered reads.
-pub const READ_VERSION: u16 = 5;
-
 /// The size limit of a read's encoded operations, in bytes.
 pub const MAX_READ_BYTES: usize = 16 << 10;
 

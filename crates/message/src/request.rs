@@ -1,6 +1,6 @@
 //! Client requests.
 
-use crate::{Blobs, Body, ClientId, Party, Timestamp};
+use crate::{Blobs, ClientId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// An ordered list of operations under one client signature (R2). The operations run consecutively, with no others in between. Only
@@ -13,12 +13,4 @@ pub struct Request {
     pub timestamp: Timestamp,
     /// At least one operation.
     pub operations: Blobs,
-}
-
-impl Body for Request {
-    const TYPE: u8 = 1;
-
-    fn signer(&self) -> Party {
-        Party::Client(self.client)
-    }
 }

@@ -1,9 +1,10 @@
 //! Signing, signature domains, and the [`Signed`] and [`Verified`] wrappers.
 
-use crate::authenticator::SignatureCache;
-use crate::{Blob, Blobs, ClientId, Configuration, Epoch, PROTOCOL_VERSION, ReplicaId, Request, codec};
+use crate::signature_cache::SignatureCache;
+use crate::{Blob, Blobs, ClientId, Epoch, PROTOCOL_VERSION, ReplicaId, Request, codec};
 use pbft_crypto::{Digest, PublicKey, SecretKey, Signature, SignedDigest};
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de::DeserializeOwned};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
@@ -208,10 +209,9 @@ impl Signer {
         self.key.public()
     }
 
-    /// A signer with the same key for an epoch, or `None` if the key is not a member's in that epoch (R22).
-    pub fn in_epoch(&self, configuration: &Configuration) -> Option<Self> {
-        let replica = configuration.replica_with(self.public_key())?;
-        Some(Self { replica, domain: *configuration.domain(), ..self.clone() })
+    /// A signer with the same key for another replica id and domain.
+    pub(crate) fn reseated(&self, replica: ReplicaId, domain: Domain) -> Self {
+        Self { replica, domain, ..self.clone() }
     }
 
     /// A signer with the same replica and key for another domain, such as another epoch (R22).
@@ -233,4 +233,12 @@ impl Signer {
 /// Signs a request with its client's key.
 pub fn sign_request(request: Request, domain: &Domain, key: &SecretKey) -> Signed<Request> {
     Signed::sign(request, domain, key)
+}
+
+impl Body for Request {
+    const TYPE: u8 = 1;
+
+    fn signer(&self) -> Party {
+        Party::Client(self.client)
+    }
 }

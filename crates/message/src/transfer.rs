@@ -1,11 +1,8 @@
 //! The unsigned notices with which replicas avoid sending a large body twice (R24).
 
-use crate::{ClientId, Message, Request, SequenceNumber, Signed, Timestamp, View, batch_digest};
+use crate::{ClientId, Request, SequenceNumber, Signed, Timestamp, View};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
-
-/// The wire version that introduced notices and transfers.
-pub const TRANSFER_VERSION: u16 = 2;
 
 /// A body of this size or more is *large*: it is announced, and travels as a transfer that can be cancelled.
 pub const LARGE_BODY_BYTES: usize = 32 << 10;
@@ -63,16 +60,4 @@ pub enum Notice {
     Sending(Descriptor),
     /// The sender no longer needs the body with this digest. The transport aborts its transfer.
     Cancel(Digest),
-}
-
-impl Message {
-    /// The digest that names this message's transfer, if it carries a large body.
-    pub fn transfer_digest(&self) -> Option<Digest> {
-        match self {
-            Self::PrePrepare { header, body } if body.len() >= LARGE_BODY_BYTES => Some(header.digest),
-            Self::Body(body) if body.len() >= LARGE_BODY_BYTES => Some(batch_digest(body)),
-            Self::Request(request) if request.size() >= LARGE_BODY_BYTES => Some(Descriptor::of_request(request).digest),
-            _ => None,
-        }
-    }
 }

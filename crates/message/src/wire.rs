@@ -1,9 +1,9 @@
 //! Messages between replicas, before and after verification.
 
 use crate::{
-    Batch, Blob, Chain, Checkpoint, Commit, CommitCertificate, EPOCH_VERSION, Evidence, FetchState, HandOff, InvalidBatch,
-    NULL_DIGEST, NewView, Notice, PrePrepare, Prepare, RecoveryResponse, Request, Signed, StableCertificate, StateReply, Status,
-    TRANSFER_VERSION, Verified, View, ViewChange,
+    Batch, Blob, Chain, Checkpoint, Commit, CommitCertificate, Descriptor, EPOCH_VERSION, Evidence, FetchState, HandOff,
+    InvalidBatch, LARGE_BODY_BYTES, NULL_DIGEST, NewView, Notice, PrePrepare, Prepare, RecoveryResponse, Request, Signed,
+    StableCertificate, StateReply, Status, TRANSFER_VERSION, Verified, View, ViewChange, batch_digest,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -124,6 +124,16 @@ impl Message {
             Self::HandOffs(_) | Self::FetchHandOffs => "hand-offs",
             #[cfg(pbft_next_wire)]
             Self::Note => "note",
+        }
+    }
+
+    /// The digest that names this message's transfer, if it carries a large body.
+    pub fn transfer_digest(&self) -> Option<Digest> {
+        match self {
+            Self::PrePrepare { header, body } if body.len() >= LARGE_BODY_BYTES => Some(header.digest),
+            Self::Body(body) if body.len() >= LARGE_BODY_BYTES => Some(batch_digest(body)),
+            Self::Request(request) if request.size() >= LARGE_BODY_BYTES => Some(Descriptor::of_request(request).digest),
+            _ => None,
         }
     }
 }

@@ -2,11 +2,11 @@
 
 use crate::budget::Budget;
 use crate::directory::Class;
-use crate::endpoint::Shared;
 use crate::fault::Fault;
 use crate::frame::{Assembler, ChunkReader, coalesce};
 use crate::inbound::Inbound;
 use crate::lane::Lane;
+use crate::shared::Shared;
 use crate::table::Link;
 use crate::{incumbent, tls, transfer};
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! Counts refused and failed connections by reason.
 
+use crate::contest::KEY_USED_TWICE;
 use crate::fault::Fault;
-use crate::incumbent::KEY_USED_TWICE;
 use quinn::{ConnectionError, TransportErrorCode, VarInt};
 use rustls::AlertDescription;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,21 +1,21 @@
 //! The [`Endpoint`]: opens the sockets, accepts connections and queues frames for sending.
 
-use crate::budget::{Budget, TotalBudget};
+use crate::budget::TotalBudget;
+use crate::contest::Contest;
 use crate::counters::Counters;
-use crate::dial::{Dial, DialProblem, DialProblems, Dialler};
+use crate::dial::{Dial, Dialler};
+use crate::dial_problem::{DialProblem, DialProblems};
 use crate::directory::{Class, Directory};
 use crate::fault::Fault;
-use crate::handshake_limiter::{HandshakeLimiter, HandshakeSlot};
 use crate::inbound::{Channels, ConnectionId, Handshake};
-use crate::incumbent::Contest;
 use crate::lane::Lane;
-use crate::settings::{CLIENT_BUDGET_BYTES, ClassSettings, Settings};
-use crate::table::{Link, Table};
+use crate::settings::{CLIENT_BUDGET_BYTES, Settings};
+use crate::shared::Shared;
+use crate::socket;
+use crate::table::Link;
 use crate::usage::Usage;
-use crate::{connection, socket};
 use bytes::Bytes;
 use pbft_crypto::{Digest, PublicKey};
-use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -41,30 +41,6 @@ pub struct Endpoint {
     pub(crate) shared: Arc<Shared>,
     runtime: Handle,
     _stop: Arc<DropGuard>,
-}
-
-/// State shared by the tasks of an endpoint.
-pub(crate) struct Shared {
-    pub settings: Settings,
-    /// The limits for new connections with replicas and with clients.
-    limits: Mutex<[ClassSettings; 2]>,
-    pub directory: Directory,
-    pub handshake: Arc<dyn Handshake>,
-    pub channels: Channels,
-    pub table: Arc<Table>,
-    pub client_budget: Arc<TotalBudget>,
-    min_bandwidth: AtomicU32,
-    pub counters: Counters,
-    pub problems: DialProblems,
-    /// The last time that a peer refused this process in favour of another with its key.
-    pub own_contest: Contest,
-    /// The configured `host:port` of each replica that dials this endpoint.
-    pub expected: Mutex<BTreeMap<PublicKey, String>>,
-    pub quinn: quinn::Endpoint,
-    /// The separate socket for clients, if there is one.
-    pub for_clients: Option<quinn::Endpoint>,
-    pub stop: CancellationToken,
-    pub tasks: TaskTracker,
 }
 
 /// Formats the address and a hint for [`BindError::Socket`].
@@ -335,65 +311,4 @@ fn open(
     let port = socket.local_addr().map_err(refused)?.port();
     let config = socket::endpoint_config(socket::reset_key(settings, address.map(|_| (port, only)))?)?;
     quinn::Endpoint::new(config, server, socket, runtime).map_err(refused)
-}
-
-impl Shared {
-    pub fn limits(&self, class: Class) -> ClassSettings {
-        let [replicas, clients] = &*self.limits.lock().unwrap_or_else(PoisonError::into_inner);
-        if class == Class::Replica { replicas.clone() } else { clients.clone() }
-    }
-
-    pub fn min_bandwidth(&self) -> u32 {
-        self.min_bandwidth.load(Ordering::Relaxed)
-    }
-
-    /// Creates the budget for a peer's first connection.
-    pub fn budget(&self, class: Class) -> Budget {
-        match class {
-            Class::Replica => Budget::NONE,
-            Class::Client => Budget::for_client(&self.client_budget, self.limits(class).max_frame as usize),
-        }
-    }
-
-    async fn accept(self: Arc<Self>, quinn: quinn::Endpoint) {
-        let handshake_limiter = Arc::new(HandshakeLimiter::default());
-        loop {
-            let incoming = tokio::select! {
-                () = self.stop.cancelled() => return,
-                incoming = quinn.accept() => incoming,
-            };
-            let Some(incoming) = incoming else { return };
-            if !incoming.remote_address_validated() {
-                let _ = incoming.retry(); // cannot fail for an address that is not validated
-                continue;
-            }
-            let Some(slot) = handshake_limiter.begin(incoming.remote_address().ip(), socket::MAX_HANDSHAKES) else {
-                self.counters.too_many_connections.add();
-                incoming.refuse();
-                continue;
-            };
-            self.tasks.spawn(self.clone().receive(incoming, slot));
-        }
-    }
-
-    /// Completes the TLS handshake of an incoming connection and runs the connection.
-    async fn receive(self: Arc<Self>, incoming: quinn::Incoming, slot: HandshakeSlot) {
-        let address = incoming.remote_address();
-        let connected = tokio::select! {
-            () = self.stop.cancelled() => return,
-            connected = timeout(self.settings.hello_timeout, incoming.into_future()) => connected,
-        };
-        drop(slot);
-        match connected {
-            Ok(Ok(connection)) => {
-                connection::run(&self, connection, &self.stop).await;
-            }
-            Ok(Err(error)) => {
-                let reason = error.to_string();
-                tracing::debug!(event = "handshake_refused", %address, error = %reason.escape_debug(), "handshake refused");
-                self.counters.add_refusal(&error);
-            }
-            Err(_) => self.counters.handshake_failed.add(),
-        }
-    }
 }

@@ -1,6 +1,6 @@
 //! The reasons for closing a connection, and their QUIC close codes.
 
-use crate::frame::FrameError;
+use crate::lane::Lane;
 use quinn::{ConnectionError, ReadError, VarInt, WriteError};
 
 /// The reason why a connection ends. Its text is sent to the peer and reported in the `Down` event.
@@ -97,4 +97,22 @@ impl From<WriteError> for Fault {
             _ => Self::LANE_ENDED,
         }
     }
+}
+
+/// An invalid frame length.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FrameError {
+    /// The length is zero.
+    #[error("an empty frame")]
+    Empty,
+    /// The length is over the limit.
+    #[error("a frame of {length} bytes on the {lane} lane, where at most {max} are allowed")]
+    Oversize {
+        /// The lane on which the frame arrived.
+        lane: Lane,
+        /// The length in the frame's header.
+        length: u32,
+        /// The limit.
+        max: u32,
+    },
 }

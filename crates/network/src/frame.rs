@@ -1,7 +1,7 @@
 //! Framing on a QUIC stream. A frame is a four-byte little-endian length, at least 1, followed by that many bytes.
 
 use crate::budget::{Budget, Permit};
-use crate::fault::Fault;
+use crate::fault::{Fault, FrameError};
 use crate::lane::Lane;
 use crate::settings::SMALL_FRAME;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -14,24 +14,6 @@ const COPY_BELOW: usize = 16 << 10;
 
 /// Time allowed for a client's large frame to arrive once it holds a permit, besides its transmission time.
 const LARGE_FRAME_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// An invalid frame length.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum FrameError {
-    /// The length is zero.
-    #[error("an empty frame")]
-    Empty,
-    /// The length is over the limit.
-    #[error("a frame of {length} bytes on the {lane} lane, where at most {max} are allowed")]
-    Oversize {
-        /// The lane on which the frame arrived.
-        lane: Lane,
-        /// The length in the frame's header.
-        length: u32,
-        /// The limit.
-        max: u32,
-    },
-}
 
 /// Adds length prefixes and returns the chunks to write. Small frames are merged; large frames are not copied.
 pub fn coalesce(frames: Vec<Bytes>) -> Vec<Bytes> {

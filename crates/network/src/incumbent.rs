@@ -4,19 +4,15 @@
 //! running process. It stays, or the two would keep displacing each other. Only a process at the replica's configured address
 //! displaces one that is elsewhere.
 
-use crate::endpoint::Shared;
+use crate::contest::KEY_USED_TWICE;
+use crate::shared::Shared;
 use crate::table::Link;
 use quinn::{Connection, VarInt};
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::PoisonError;
 use std::time::Duration;
 use tokio::net::lookup_host;
 use tokio::time::{Instant, sleep, timeout};
-
-/// The name under which counters and status reports show a key that two processes use.
-pub const KEY_USED_TWICE: &str = "key_used_twice";
-/// The same for the process that its peers refuse.
-pub const OWN_KEY_USED_TWICE: &str = "own_key_used_twice";
 
 /// Time allowed for an acknowledgement, in addition to four round trips.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
@@ -26,26 +22,6 @@ const CONTESTED_PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// A key counts as used twice for this long after a refusal. A running clone tries again at least every 2 s.
-const CONTEST_DURATION: Duration = Duration::from_secs(10);
-
-/// The time at which a second process was last refused in favour of a connection.
-#[derive(Debug, Default)]
-pub(crate) struct Contest(Mutex<Option<Instant>>);
-
-impl Contest {
-    pub fn record(&self) {
-        *self.lock() = Some(Instant::now());
-    }
-
-    pub fn is_recent(&self) -> bool {
-        self.lock().is_some_and(|refused| refused.elapsed() < CONTEST_DURATION)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// Returns whether `challenger` must be refused in favour of `incumbent`, and records that if so.
 pub(crate) async fn stays(shared: &Shared, incumbent: &Link, challenger: &Connection) -> bool {

@@ -15,13 +15,16 @@
 //! - If a peer stops reading, only its own queues fill: each connection has its own writers and queues.
 //! - A peer that violates the framing rules is disconnected, and a [counter](Endpoint::counters) records the reason.
 
+mod accept;
 mod budget;
 mod compat;
 mod config;
 mod congestion;
 mod connection;
+mod contest;
 mod counters;
 mod dial;
+mod dial_problem;
 mod directory;
 mod endpoint;
 mod fault;
@@ -32,6 +35,7 @@ mod incumbent;
 mod lane;
 mod queue;
 mod settings;
+mod shared;
 mod socket;
 mod table;
 #[cfg(test)]
@@ -43,12 +47,14 @@ mod usage;
 #[allow(deprecated)]
 pub use compat::*;
 pub use config::NetworkConfig;
-pub use dial::{Dial, DialProblem};
+pub use contest::{KEY_USED_TWICE, OWN_KEY_USED_TWICE};
+pub use dial::Dial;
+pub use dial_problem::DialProblem;
 pub use directory::{Class, Directory};
 pub use endpoint::{BindError, Endpoint, SendError};
-pub use frame::{Assembler, FrameError, coalesce};
+pub use fault::FrameError;
+pub use frame::{Assembler, coalesce};
 pub use inbound::{Channels, ConnectionId, Handshake, Inbound, LARGE_FRAMES};
-pub use incumbent::{KEY_USED_TWICE, OWN_KEY_USED_TWICE};
 pub use lane::Lane;
 pub use settings::{ClassSettings, SMALL_FRAME, Settings};
 pub use usage::{Traffic, Usage};

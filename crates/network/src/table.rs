@@ -1,10 +1,10 @@
 //! The table of open connections, which also enforces the connection limits.
 
 use crate::budget::Budget;
+use crate::contest::Contest;
 use crate::directory::Class;
 use crate::fault::Fault;
 use crate::inbound::ConnectionId;
-use crate::incumbent::Contest;
 use crate::lane::Lane;
 use crate::queue::LaneQueue;
 use crate::settings::{ClassSettings, Settings};

@@ -2,7 +2,8 @@
 
 use crate::clock::Clock;
 use crate::error::RunError;
-use crate::setup::home::{Home, HomeError};
+use crate::setup::home::Home;
+use crate::setup::home_error::HomeError;
 use crate::setup::membership::was_admitted;
 use crate::setup::warnings::{config_warnings, genesis_warnings};
 use crate::startup::{check_limits, recover_replica, verification_pool};

@@ -27,3 +27,7 @@ impl Clock {
         Now { monotonic: self.0.elapsed(), wall: u64::try_from(wall.as_micros()).unwrap_or(u64::MAX) }
     }
 }
+
+pub fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,7 +1,7 @@
 //! The errors that stop a replica.
 
 use crate::exit::{ExitCode, recovery_exit_code};
-use crate::setup::home::HomeError;
+use crate::setup::home_error::HomeError;
 use crate::telemetry::http::HttpError;
 use pbft_network::BindError;
 use pbft_replica::{ExecutionError, RecoveryError};

@@ -30,10 +30,7 @@ mod shared;
 mod startup;
 mod telemetry;
 mod threads;
-
-/// The version of this build. A build with fail points has a suffix, so that it is not mistaken for a release.
-pub const VERSION: &str =
-    if cfg!(pbft_fail_points) { concat!(env!("CARGO_PKG_VERSION"), "+fail-points") } else { env!("CARGO_PKG_VERSION") };
+mod version;
 
 pub use check::{check, check_with};
 pub use error::RunError;
@@ -44,7 +41,8 @@ pub use pbft_network::NetworkConfig;
 pub use setup::arguments;
 pub use setup::command_line::parse_command_line;
 pub use setup::config::{LimitsConfig, LogFormat, ReplicaConfig, TimingConfig, malformed_address};
-pub use setup::home::{Home, HomeError, initialise_data, is_development_key, toml_mistake};
+pub use setup::home::{Home, initialise_data, is_development_key, toml_mistake};
+pub use setup::home_error::HomeError;
 pub use setup::keys::NEXT_KEY_FILES;
 pub use setup::rejoin::{OperatorError, rejoin, repair};
 pub use setup::runtime::block_on;
@@ -56,3 +54,4 @@ pub use telemetry::local_report::{LocalReport, PeerStatus, local_report};
 pub use telemetry::log::output::print_error;
 pub use telemetry::log::start_logging;
 pub use telemetry::status_page::StatusPage;
+pub use version::VERSION;

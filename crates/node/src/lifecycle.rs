@@ -3,7 +3,8 @@
 use crate::epoch::join::{Admission, find_admission};
 use crate::error::RunError;
 use crate::run::{Ended, run_with_keys};
-use crate::setup::home::{Home, HomeError};
+use crate::setup::home::Home;
+use crate::setup::home_error::HomeError;
 use crate::setup::membership::was_admitted;
 use crate::setup::safe_range::make_safe;
 use crate::setup::warnings::config_warnings;
@@ -17,6 +18,7 @@ use pbft_protocol::service::Service;
 use pbft_services::kv::KeyValueStore;
 use pbft_services::null::NullService;
 use pbft_storage::{Identity, LockError};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -31,14 +33,26 @@ pub const BUILT_IN_SERVICES: [&str; 2] = ["kv", "null"];
 
 /// Runs a replica of the built-in service that its genesis names, until `stop` is cancelled.
 pub async fn run_named_service(home: Home, outbound: Option<Outbound>, stop: CancellationToken) -> Result<(), RunError> {
-    match home.genesis.service.name.as_str() {
-        "kv" => {
-            let parameters = home.genesis.service.clone();
-            run_with(home, || KeyValueStore::new(&parameters), outbound, stop).await
+    named_service(home, outbound, stop).await
+}
+
+/// The box has the daemon compiled once, here. A bare future would be compiled again in each program that awaits it.
+#[inline(never)]
+fn named_service(
+    home: Home,
+    outbound: Option<Outbound>,
+    stop: CancellationToken,
+) -> Pin<Box<dyn Future<Output = Result<(), RunError>> + Send>> {
+    Box::pin(async move {
+        match home.genesis.service.name.as_str() {
+            "kv" => {
+                let parameters = home.genesis.service.clone();
+                run_with(home, || KeyValueStore::new(&parameters), outbound, stop).await
+            }
+            "null" => run_with(home, || NullService, outbound, stop).await,
+            other => Err(RunError::UnknownService(other.to_owned())),
         }
-        "null" => run_with(home, || NullService, outbound, stop).await,
-        other => Err(RunError::UnknownService(other.to_owned())),
-    }
+    })
 }
 
 /// Runs one replica of `service` until `stop` is cancelled or a change removes it. Needs a multi-threaded tokio runtime.

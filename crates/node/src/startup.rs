@@ -2,7 +2,8 @@
 
 use crate::clock::Clock;
 use crate::error::RunError;
-use crate::setup::home::{Home, HomeError};
+use crate::setup::home::Home;
+use crate::setup::home_error::HomeError;
 use crate::setup::recovery;
 use pbft_message::{Authenticator, Chain, Signer};
 use pbft_protocol::agreement::Config;

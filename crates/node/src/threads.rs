@@ -2,18 +2,20 @@
 
 use crate::clock::Clock;
 use crate::error::RunError;
-use crate::ingress::burst::IngressRunner;
-use crate::ingress::known_evidence::KnownEvidence;
+use crate::ingress::clients::{ClientIngress, QUERIES_PER_SECOND};
+use crate::ingress::context::Context;
+use crate::ingress::peer_limits::PeerLimits;
 use crate::ingress::queries::Queries;
 use crate::ingress::rate_limit::ClientRateLimiter;
-use crate::ingress::verify::{Ingress, QUERIES_PER_SECOND};
-use crate::ingress::verify_budget::VerifyBudget;
+use crate::ingress::replicas::Ingress;
+use crate::ingress::runner::IngressRunner;
+use crate::ingress::verifier::Verifier;
 use crate::pipeline::attestations::AttestationServer;
 use crate::pipeline::backlog::Backlog;
 use crate::pipeline::channels::{DurablePosition, ExecutorMessage, QUERY_QUEUE_CAPACITY};
 use crate::pipeline::consensus::{Core, HANDOVER_TIMEOUT, LastExecution};
 use crate::pipeline::core_runner::CoreRunner;
-use crate::pipeline::executor::ExecutorThread;
+use crate::pipeline::executor::ExecutionThread;
 use crate::pipeline::inbox::Inbox;
 use crate::pipeline::journal;
 use crate::pipeline::reads::ReadServer;
@@ -30,7 +32,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use pbft_message::{Authenticator, Parameters, ReplicaId};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::service::Service;
-use pbft_replica::{Execution, ReclaimPolicy, Recovered, SnapshotPolicy, Throttle};
+use pbft_replica::{ExecutionStage, ReclaimPolicy, Recovered, SnapshotPolicy};
 use pbft_storage::{FileDisk, Identity};
 use rayon::ThreadPool;
 use std::sync::Arc;
@@ -178,12 +180,12 @@ pub fn start<S: Service>(
         stop_deadline: None,
         wakes_at: Duration::ZERO,
     };
-    let mut execution = Execution::new(executor, others, fetched, home.config.limits.transfer_bytes_per_second);
+    let mut execution = ExecutionStage::new(executor, others, fetched, home.config.limits.transfer_bytes_per_second);
     execution.set_min_bandwidth(bandwidth);
     let (service_queries, query_server) = QueryServer::new();
     let (reads, read_server) = ReadServer::new();
     let (attestation_queries, attestations) = AttestationServer::new(home.signing_key.clone(), shared.clone());
-    let execution = ExecutorThread {
+    let execution = ExecutionThread {
         execution,
         inbox: Inbox::new(executor_inbox, query_inbox),
         core: for_core,
@@ -204,31 +206,21 @@ pub fn start<S: Service>(
     let Parameters { max_batch_bytes, log_window, .. } = roster.members().parameters;
     let signatures = (log_window as usize).saturating_mul(roster.members().replica_count().saturating_add(2));
     let max_burst_batches = home.config.limits.pipeline.saturating_add(1) as usize;
-    let max_burst_bytes_per_peer = max_batch_bytes.saturating_mul(max_burst_batches);
     let caching = || Authenticator::with_memory(home.genesis.clone(), signatures).with_chain(roster.chain.clone());
+    let verifier = Verifier::new(authenticator, caching, pool, shared.clone());
     let ingress = Ingress {
-        service_queries,
-        attestation_queries,
-        reads,
-        authenticator,
-        relays: caching(),
-        views: caching(),
-        from_clients,
-        core: core_runner.clone(),
+        context: Context { verifier, queries, core: core_runner.clone(), executor: for_queries, clock, is_burst_small: false },
+        clients: ClientIngress {
+            inbound: from_clients,
+            core_clients: for_core_clients,
+            service_queries,
+            reads,
+            attestation_queries,
+            request_limiter: ClientRateLimiter::new(home.config.limits.client_requests_per_second),
+            query_limiter: ClientRateLimiter::new(QUERIES_PER_SECOND),
+        },
+        peer_limits: PeerLimits::new(max_batch_bytes, max_burst_batches),
         core_replicas: for_core_replicas,
-        core_clients: for_core_clients,
-        executor: for_queries,
-        queries,
-        throttle: Throttle::default(),
-        request_limiter: ClientRateLimiter::new(home.config.limits.client_requests_per_second),
-        query_limiter: ClientRateLimiter::new(QUERIES_PER_SECOND),
-        max_burst_bytes_per_peer,
-        max_burst_batches,
-        verify_budget: VerifyBudget::new(max_burst_bytes_per_peer),
-        known_evidence: KnownEvidence::default(),
-        pool,
-        clock,
-        is_burst_small: false,
     };
     let (network, ingress) =
         (tokio::runtime::Handle::current(), IngressRunner { ingress, from_replicas, stop: stop_ingress.clone() });

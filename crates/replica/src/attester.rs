@@ -1,6 +1,6 @@
 //! Signs attestations of executed requests, for the clients that ask for a receipt (R27).
 
-use crate::execution::Execution;
+use crate::execution::ExecutionStage;
 use crate::token_bucket::Bucket;
 use crate::waiting::WaitingList;
 use pbft_crypto::SecretKey;
@@ -60,7 +60,7 @@ impl<A: Copy + PartialEq> Attester<A> {
         &mut self,
         now: Duration,
         query: AttestationQuery<A>,
-        execution: &Execution<S, D>,
+        execution: &ExecutionStage<S, D>,
     ) -> Option<ReplicaMessage> {
         let (client, timestamp) = query.request;
         let Some(reply) = execution.executor().answer(client, timestamp, View(0)) else {

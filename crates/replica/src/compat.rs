@@ -1,6 +1,6 @@
 //! Deprecated names of renamed public items.
 
-use crate::{Execution, ExecutorCommand, RecordLocation, executor_command};
+use crate::{ExecutionStage, ExecutorCommand, RecordLocation, executor_command};
 use pbft_message::View;
 use pbft_protocol::agreement::Action;
 use pbft_protocol::service::Service;
@@ -8,6 +8,10 @@ use pbft_storage::Disk;
 
 #[deprecated(note = "renamed to `ExecutorCommand`")]
 pub use crate::ExecutorCommand as Order;
+
+/// Former name of [`ExecutionStage`].
+#[deprecated(note = "renamed to `ExecutionStage`")]
+pub type Execution<S, D> = ExecutionStage<S, D>;
 
 /// Former name of [`RecordLocation`].
 #[deprecated(note = "renamed to `RecordLocation`")]
@@ -19,7 +23,7 @@ pub fn order_of(action: &Action, view: View) -> Option<ExecutorCommand> {
     executor_command(action, view)
 }
 
-impl<S: Service, D: Disk> Execution<S, D> {
+impl<S: Service, D: Disk> ExecutionStage<S, D> {
     /// Former name of [`waits_for_space`](Self::waits_for_space).
     #[deprecated(note = "renamed to `waits_for_space`")]
     pub const fn waits_for_room(&self) -> bool {

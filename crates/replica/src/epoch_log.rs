@@ -3,7 +3,7 @@
 use crate::commit_log::CommitLog;
 use pbft_message::{Authenticator, Chain, ChainError, Epoch, HandOff, codec};
 use pbft_protocol::agreement::Record;
-use pbft_protocol::execution::Executor;
+use pbft_protocol::execution::BatchExecutor;
 use pbft_protocol::service::Service;
 use pbft_storage::{Disk, Identity, Journal, OpenError};
 
@@ -54,7 +54,7 @@ pub fn records_in(records: &[Record], epoch: Epoch) -> impl Iterator<Item = &Rec
 }
 
 /// Executes the journal's batches up to the start of the authenticator's epoch, or up to the first one that is missing.
-pub fn replay_ended_epochs<S: Service>(executor: &mut Executor<S>, records: &[Record], authenticator: &Authenticator) {
+pub fn replay_ended_epochs<S: Service>(executor: &mut BatchExecutor<S>, records: &[Record], authenticator: &Authenticator) {
     for hand_off in authenticator.chain().hand_offs() {
         let epoch = hand_off.epoch();
         let Some(authenticator) = authenticator.in_epoch(epoch).filter(|_| executor.executed() < hand_off.end()) else { continue };

@@ -1,188 +1,34 @@
 //! The execution stage: runs committed batches, and fetches, installs and serves state transfers (R14).
 //!
-//! [`Execution`] takes [`ExecutorCommand`]s and returns [`ExecutionEffect`]s for its caller to carry out.
+//! [`ExecutionStage`] takes [`ExecutorCommand`]s and returns [`ExecutionEffect`]s for its caller to carry out.
 
 mod clock;
 mod epochs;
+mod messages;
+mod state;
 
-pub use epochs::EpochNotice;
+pub use messages::{EpochNotice, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, executor_command};
 
 use crate::reply_limiter::ReplyLimiter;
 use crate::state_server::StateServer;
-use clock::Reporter;
-use epochs::Announced;
-use pbft_crypto::{Digest, PublicKey};
+use pbft_crypto::PublicKey;
 use pbft_message::{
-    ClientId, FetchState, Message, ReplicaId, Reply, RequestState, SequenceNumber, StableCertificate, StateReply, Timestamp,
-    Verified, View,
+    ClientId, Message, ReplicaId, RequestState, SequenceNumber, StableCertificate, StateReply, Timestamp, Verified,
 };
 use pbft_protocol::Bandwidth;
-use pbft_protocol::Now;
-use pbft_protocol::agreement::{Action, Replica};
-use pbft_protocol::execution::{Executor, FrozenState, InstallError, Ordered, OutOfOrder, Poison, RequestWindow, Transfer};
+use pbft_protocol::execution::{BatchExecutor, InstallError, Poison, RequestWindow, Transfer};
 use pbft_protocol::service::{Service, Usage};
-use pbft_storage::{Disk, DiskError, FetchedChunks};
+use pbft_storage::{Disk, FetchedChunks};
+use state::{Announced, Reporter};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The delay before retrying a state transfer that stopped on a full disk.
 const FULL_DISK_RETRY: Duration = Duration::from_secs(1);
 
-/// An input to [`Execution`].
-#[derive(Debug)]
-pub enum ExecutorCommand {
-    /// Execute the next batch.
-    Execute(Ordered),
-    /// A checkpoint is stable.
-    Stable(Verified<StableCertificate>),
-    /// Fetch the state of this checkpoint (R14).
-    Transfer(Verified<StableCertificate>),
-    /// Resend the reply to an executed request.
-    Answer {
-        /// The request's client.
-        client: ClientId,
-        /// The request's timestamp.
-        timestamp: Timestamp,
-        /// The view to put in the reply.
-        view: View,
-    },
-    /// A peer requests state.
-    Fetch {
-        /// The requesting peer.
-        from: ReplicaId,
-        /// The requested part of the state.
-        question: FetchState,
-    },
-    /// A peer replies to a state request.
-    State {
-        /// The replying peer.
-        from: ReplicaId,
-        /// The reply.
-        reply: Box<StateReply>,
-    },
-    /// The snapshot at this sequence number is durable, so the chunks fetched for it can be removed.
-    Saved(SequenceNumber),
-}
-
-/// A notification from the executor to the agreement core.
-#[derive(Debug)]
-pub enum FromExecutor {
-    /// A batch was executed.
-    Executed {
-        /// The batch's sequence number.
-        sequence: SequenceNumber,
-        /// The state digest, if the sequence number is a checkpoint.
-        checkpoint: Option<Digest>,
-    },
-    /// An operator's request may have changed the set of authorised clients.
-    Clients {
-        /// The sequence number of the batch with that request.
-        sequence: SequenceNumber,
-        /// The authorised clients, each with its window of executed requests.
-        windows: BTreeMap<ClientId, RequestWindow>,
-    },
-    /// A fetched state was installed.
-    Installed {
-        /// The state's sequence number.
-        sequence: SequenceNumber,
-        /// The state's clients, each with its window of executed requests.
-        windows: BTreeMap<ClientId, RequestWindow>,
-        /// The bytes of chunks that this process fetched for the transfer.
-        fetched_bytes: u64,
-    },
-    /// The state at a stable checkpoint is not the certified one.
-    Diverged(SequenceNumber),
-    /// A fetched state was not installed, because it is not newer than the local state.
-    TransferFailed,
-    /// The peers no longer serve the state being fetched.
-    TransferStalled,
-    /// A snapshot is being written.
-    SnapshotStarted(SequenceNumber),
-    /// A snapshot is durable.
-    Snapshot(SequenceNumber),
-}
-
-impl FromExecutor {
-    /// Passes the notification to the matching handler of `replica`.
-    pub fn tell(self, replica: &mut Replica, now: Now) {
-        match self {
-            Self::Executed { sequence, checkpoint } => replica.handle_executed(now, sequence, checkpoint),
-            Self::Clients { sequence, windows } => replica.handle_clients(now, sequence, windows),
-            Self::Installed { sequence, windows, .. } => replica.handle_installed(now, sequence, windows),
-            Self::Diverged(sequence) => replica.handle_diverged(now, sequence),
-            Self::TransferFailed => replica.handle_transfer_failed(now),
-            Self::TransferStalled => replica.handle_transfer_stalled(now),
-            Self::SnapshotStarted(sequence) => replica.handle_snapshot_started(now, sequence),
-            Self::Snapshot(sequence) => replica.handle_snapshot(now, sequence),
-        }
-    }
-}
-
-/// Converts an action of the core into a command, or returns `None` if it is not for the executor. `view` is the core's view.
-pub fn executor_command(action: &Action, view: View) -> Option<ExecutorCommand> {
-    match action {
-        Action::Execute(ordered) => Some(ExecutorCommand::Execute(ordered.clone())),
-        Action::Stable(certificate) => Some(ExecutorCommand::Stable(certificate.clone())),
-        Action::TransferState(certificate) => Some(ExecutorCommand::Transfer(certificate.clone())),
-        Action::Answer(client, timestamp) => Some(ExecutorCommand::Answer { client: *client, timestamp: *timestamp, view }),
-        Action::Broadcast(_) | Action::Send(..) | Action::Tell(_) => None,
-    }
-}
-
-/// An output of [`Execution`]. The caller must carry out effects in order.
-#[derive(Debug)]
-pub enum ExecutionEffect {
-    /// Send these replies to their clients.
-    Reply(Vec<Reply>),
-    /// Send a message to a peer.
-    Send(ReplicaId, Message),
-    /// Notify the agreement core.
-    Tell(FromExecutor),
-    /// Replace the set of clients that may connect.
-    Authorise(BTreeMap<ClientId, PublicKey>),
-    /// A stable state that may be saved as a snapshot. An installed state must be saved, because journal replay cannot rebuild
-    /// it.
-    Save {
-        /// The state.
-        state: FrozenState,
-        /// The state's checkpoint certificate.
-        certificate: StableCertificate,
-        /// Whether the state came from a state transfer.
-        installed: bool,
-    },
-    /// The local state differs from the certified one and should be saved for investigation (R9).
-    Diverged {
-        /// The local state.
-        state: FrozenState,
-        /// The certificate that it contradicts.
-        certificate: StableCertificate,
-    },
-    /// A peer sent invalid state data.
-    Poisoned {
-        /// The peer.
-        peer: ReplicaId,
-        /// The defect in the data.
-        what: Poison,
-    },
-}
-
-/// A fatal execution error.
-#[derive(Debug, thiserror::Error)]
-pub enum ExecutionError {
-    /// The core delivered batches out of order, which is a bug in this program.
-    #[error(transparent)]
-    OutOfOrder(#[from] OutOfOrder),
-    /// A certified state could not be installed.
-    #[error("cannot install the fetched state: {0}")]
-    Install(InstallError),
-    /// The fetched chunks could not be stored or read.
-    #[error("cannot store the state that is being fetched: {0}")]
-    Disk(#[from] DiskError),
-}
-
 /// The executor, together with the fetching and serving sides of state transfer (R14).
-pub struct Execution<S, D> {
-    executor: Executor<S>,
+pub struct ExecutionStage<S, D> {
+    executor: BatchExecutor<S>,
     others: Vec<ReplicaId>,
     transfer: Option<Transfer>,
     /// The target of a transfer that stopped on a full disk, and the time of the next attempt.
@@ -198,10 +44,10 @@ pub struct Execution<S, D> {
     reporter: Option<Reporter>,
 }
 
-impl<S: Service, D: Disk> Execution<S, D> {
+impl<S: Service, D: Disk> ExecutionStage<S, D> {
     /// Wraps an executor. `others` are the peers to fetch state from, and `fetched` stores the chunks received.
     /// `bytes_per_second` limits the state served to all peers together.
-    pub const fn new(executor: Executor<S>, others: Vec<ReplicaId>, fetched: FetchedChunks<D>, bytes_per_second: u64) -> Self {
+    pub const fn new(executor: BatchExecutor<S>, others: Vec<ReplicaId>, fetched: FetchedChunks<D>, bytes_per_second: u64) -> Self {
         let state_server = StateServer::new(bytes_per_second);
         let reply_limiter = ReplyLimiter::new();
         Self {
@@ -314,7 +160,7 @@ impl<S: Service, D: Disk> Execution<S, D> {
         self.executor.request_state(client, timestamp)
     }
 
-    pub(crate) const fn executor(&self) -> &Executor<S> {
+    pub(crate) const fn executor(&self) -> &BatchExecutor<S> {
         &self.executor
     }
 

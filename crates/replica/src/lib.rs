@@ -7,7 +7,7 @@
 //! message -> Throttle -> Authenticator -> Replica -> Unpersisted -> JournalWriter -> actions, position -> Replica
 //!                                            | ExecutorCommand                                            ^
 //!                                            v                                                            |
-//!                                         Execution -> ExecutionEffect (replies, messages, FromExecutor) -+
+//!                                    ExecutionStage -> ExecutionEffect (replies, messages, FromExecutor) -+
 //!                                            | Save
 //!                                            v
 //!                                         SnapshotPolicy, save_snapshot
@@ -46,7 +46,9 @@ pub use backup::{
 };
 pub use compat::*;
 pub use epoch_log::{EpochCursor, read_hand_offs};
-pub use execution::{EpochNotice, Execution, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, executor_command};
+pub use execution::{
+    EpochNotice, ExecutionEffect, ExecutionError, ExecutionStage, ExecutorCommand, FromExecutor, executor_command,
+};
 pub use forensics::keep_for_forensics;
 pub use journal::{GROUP_BYTES, JournalWriter};
 pub use needed_snapshot::NeededSnapshot;

@@ -1,6 +1,6 @@
 //! The unordered reads that wait for execution to pass their barriers (R21).
 
-use crate::execution::Execution;
+use crate::execution::ExecutionStage;
 use crate::waiting::WaitingList;
 use pbft_crypto::PublicKey;
 use pbft_message::{Read, ReadAnswer};
@@ -43,7 +43,7 @@ impl<A: Copy + PartialEq> Reads<A> {
     }
 
     /// Answers the oldest read whose barrier is passed.
-    pub fn poll<S: Service, D: Disk>(&mut self, now: Duration, execution: &Execution<S, D>) -> Option<(A, ReadAnswer)> {
+    pub fn poll<S: Service, D: Disk>(&mut self, now: Duration, execution: &ExecutionStage<S, D>) -> Option<(A, ReadAnswer)> {
         let executor = execution.executor();
         let (asker, ArrivedRead { read, peer, barrier }) = self.0.take_first(now, |read| executor.has_passed(read.barrier))?;
         Some((asker, executor.read(&read, peer, barrier)?))

@@ -6,7 +6,7 @@ use crate::snapshots::choose_snapshot;
 use pbft_message::{Authenticator, Chain, Epoch, Invalid, Signer, codec};
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Config, Record, RecoverError, Replica, VerifiedRecord, verify_records};
-use pbft_protocol::execution::{Executor, InstallError, InstalledState, SavedStateError, saved_hand_offs};
+use pbft_protocol::execution::{BatchExecutor, InstallError, InstalledState, SavedStateError, saved_hand_offs};
 use pbft_protocol::service::Service;
 use pbft_storage::{
     Disk, DiskError, FetchedChunks, Identity, Journal, JournalError, OpenError, SnapshotError, Snapshots, TornTail,
@@ -85,7 +85,7 @@ pub struct Recovered<D, S> {
     /// The chunks of an unfinished state transfer.
     pub fetched: FetchedChunks<D>,
     /// The executor, at the newest snapshot.
-    pub executor: Executor<S>,
+    pub executor: BatchExecutor<S>,
     /// The agreement core. It will make the executor replay the batches committed after the snapshot.
     pub replica: Replica,
     /// The torn tail that was discarded from the journal.
@@ -145,13 +145,13 @@ pub fn recover_with<D: Disk, S: Service>(
             let saved = InstalledState::from_saved(&snapshot.header, snapshot.chunks, &newest);
             let saved = saved.map_err(|source| RecoveryError::SavedState { sequence, source })?;
             let executor =
-                Executor::restore(genesis, service, saved).map_err(|source| RecoveryError::Install { sequence, source })?;
+                BatchExecutor::restore(genesis, service, saved).map_err(|source| RecoveryError::Install { sequence, source })?;
             snapshots.remove_above(sequence)?;
             // A crash may have undone the removal of an older snapshot.
             snapshots.keep_newest(2, sequence)?;
             executor
         }
-        None => Executor::new(genesis, service),
+        None => BatchExecutor::new(genesis, service),
     };
     let mut fetched = FetchedChunks::new(fetched_disk);
     fetched.forget(executor.executed().0)?;

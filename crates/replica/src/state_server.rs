@@ -2,7 +2,7 @@
 
 use crate::rate_limiter::RateLimiter;
 use pbft_message::{FetchState, ReplicaId, SequenceNumber, StateReply};
-use pbft_protocol::execution::Executor;
+use pbft_protocol::execution::BatchExecutor;
 use pbft_protocol::service::Service;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,7 +33,7 @@ impl StateServer {
     }
 
     /// Queues a request, replacing the peer's pending one.
-    pub fn enqueue<S: Service>(&mut self, now: Duration, from: ReplicaId, request: FetchState, executor: &mut Executor<S>) {
+    pub fn enqueue<S: Service>(&mut self, now: Duration, from: ReplicaId, request: FetchState, executor: &mut BatchExecutor<S>) {
         self.fetching.insert(from, (request.sequence(), now));
         self.prune(now, executor);
         self.arrivals = self.arrivals.saturating_add(1);
@@ -46,13 +46,13 @@ impl StateServer {
     }
 
     /// Unpins the states that no peer has requested recently.
-    pub fn prune<S: Service>(&mut self, now: Duration, executor: &mut Executor<S>) {
+    pub fn prune<S: Service>(&mut self, now: Duration, executor: &mut BatchExecutor<S>) {
         self.fetching.retain(|_, (_, at)| now.saturating_sub(*at) < PIN_TIMEOUT);
         executor.pin(self.fetching.values().map(|(sequence, _)| *sequence).collect());
     }
 
     /// The next reply and its recipient, if the rate limit allows one now.
-    pub fn next_reply<S: Service>(&mut self, now: Duration, executor: &mut Executor<S>) -> Option<(ReplicaId, StateReply)> {
+    pub fn next_reply<S: Service>(&mut self, now: Duration, executor: &mut BatchExecutor<S>) -> Option<(ReplicaId, StateReply)> {
         let first = self.waiting.iter().min_by_key(|(_, (arrival, _))| *arrival).map(|(from, _)| *from)?;
         if self.rate_limiter.free_at() > now {
             return None;

@@ -6,7 +6,7 @@ use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use pbft_protocol::Now;
 use pbft_protocol::agreement::*;
-use pbft_protocol::execution::{Executor, Ordered};
+use pbft_protocol::execution::{BatchExecutor, Ordered};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use pbft_replica::*;
 use pbft_storage::{FetchedChunks, Identity, Journal, MemoryDisk, SnapshotReader};
@@ -65,13 +65,13 @@ fn certified(sequence: SequenceNumber, digest: Digest) -> Verified<StableCertifi
     Verified::<StableCertificate>::assemble(&vote, &votes, &genesis()).unwrap()
 }
 
-fn execution(salt: u8) -> Execution<Salted, MemoryDisk> {
+fn execution(salt: u8) -> ExecutionStage<Salted, MemoryDisk> {
     let fetched = FetchedChunks::new(MemoryDisk::default());
-    Execution::new(Executor::new(genesis(), Salted(salt)), vec![ReplicaId(1)], fetched, 1 << 20)
+    ExecutionStage::new(BatchExecutor::new(genesis(), Salted(salt)), vec![ReplicaId(1)], fetched, 1 << 20)
 }
 
 /// Executes up to the first checkpoint. Returns the execution stage, the state digest and the last batch's effects.
-fn executed(salt: u8) -> (Execution<Salted, MemoryDisk>, Digest, Vec<ExecutionEffect>) {
+fn executed(salt: u8) -> (ExecutionStage<Salted, MemoryDisk>, Digest, Vec<ExecutionEffect>) {
     let mut execution = execution(salt);
     let (mut digest, mut last) = (Digest::ZERO, Vec::new());
     for sequence in (1..=4).map(SequenceNumber) {

@@ -4,17 +4,18 @@ mod compaction;
 mod end;
 mod error;
 mod frame;
+mod inspection;
 mod recovery;
+mod seal;
 mod segment;
 #[cfg(test)]
 mod tests;
 
-pub use end::END_FILE;
 pub use error::{CreateError, JournalError, OpenError};
-pub use segment::is_segment;
+pub use inspection::{Inspection, Location, Summary, TornTail};
+pub use segment::{END_FILE, is_segment};
 
 use crate::{Disk, DiskError, Identity};
-use compaction::PendingCompaction;
 use end::{End, EndFile};
 use frame::{Chain, FrameKey};
 use pbft_crypto::Digest;
@@ -66,56 +67,6 @@ pub struct Journal<D> {
     is_compacted: bool,
 }
 
-/// A partly written last frame, left by a crash. It was never acknowledged, and opening the journal discards it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TornTail {
-    /// The segment's file name.
-    pub file: String,
-    /// The offset of the torn frame in the file.
-    pub offset: u64,
-    /// The number of bytes discarded.
-    pub bytes: u64,
-}
-
-/// The location of a record in the journal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Location<'a> {
-    /// The segment's file name.
-    pub file: &'a str,
-    /// The record's byte offset in the file.
-    pub offset: u64,
-}
-
-/// A summary of a journal's contents.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Summary {
-    /// The journal's owner.
-    pub identity: Identity,
-    /// The number of segments from the compaction point on.
-    pub segments: u64,
-    /// The number of frames. A frame is a group of records made durable together.
-    pub frames: u64,
-    /// The number of records.
-    pub records: u64,
-    /// The total size of the frames in bytes.
-    pub bytes: u64,
-    /// The torn tail that [`Journal::open`] would discard.
-    pub torn: Option<TornTail>,
-}
-
-/// A journal's summary, and what its files prove about the records that it lacks.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Inspection {
-    /// The journal's contents.
-    pub summary: Summary,
-    /// Whether a compaction has discarded earlier records.
-    pub is_compacted: bool,
-    /// Whether the [end file](END_FILE) confirms that the newest segment is the last. It does not if a release without that file
-    /// wrote the segment. A later one may then be missing unnoticed.
-    pub is_end_recorded: bool,
-}
-
 impl<D: Disk> Journal<D> {
     /// Reads any replica's journal without modifying it, and calls `on_record` for each live record in order. On an error,
     /// `on_record` has seen the records before the damage.
@@ -147,7 +98,7 @@ impl<D: Disk> Journal<D> {
         let marker = Digest::of("pbft journal marker", &[seed.as_bytes()]);
         let chain = Chain { counter: 1, digest: Digest::of("pbft journal chain", &[seed.as_bytes()]) };
         let marker = marker.as_bytes().first_chunk().copied().unwrap_or_default();
-        let sector = segment::SECTOR as u64;
+        let sector = frame::SECTOR as u64;
         let size = segment_size.max(sector).checked_next_multiple_of(sector).unwrap_or(SEGMENT_SIZE);
         let (compaction_frames, identity) = (Some(0), *identity);
         let header = Header { compaction_frames, number: 1, size, default_size: size, has_end_file: true, chain, identity, marker };
@@ -407,4 +358,13 @@ fn finish_segment(disk: &mut impl Disk, header: &Header) -> Result<(), DiskError
     disk.sync(&temporary)?;
     disk.rename(&temporary, &segment::name(header.number))?;
     disk.sync_directory()
+}
+
+/// A compaction that has begun but not finished.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct PendingCompaction {
+    /// The header that will mark the segment as the compaction point.
+    pub header: Header,
+    /// The value of [`Journal::bytes`] just after the records were copied.
+    bytes: u64,
 }

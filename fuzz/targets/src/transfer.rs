@@ -6,7 +6,7 @@ use crate::cluster::{CHECKPOINT_INTERVAL, Cluster, cluster};
 use crate::input::Input;
 use pbft_crypto::Digest;
 use pbft_message::{Blob, FetchState, ReplicaId, SequenceNumber, StableCertificate, StatePart, StateReply, Verified, View, codec};
-use pbft_protocol::execution::{Executor, FrozenState, Ordered, Transfer};
+use pbft_protocol::execution::{BatchExecutor, FrozenState, Ordered, Transfer};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
@@ -49,7 +49,7 @@ impl Snapshot for Frozen {
 
 /// A correct executor with two stable states and their certificates.
 pub struct Source {
-    executor: Executor<Chunks>,
+    executor: BatchExecutor<Chunks>,
     certificates: Vec<Verified<StableCertificate>>,
 }
 
@@ -62,7 +62,7 @@ pub fn source() -> MutexGuard<'static, Source> {
 
 impl Source {
     fn new(cluster: &Cluster) -> Self {
-        let mut executor = Executor::new(cluster.genesis.clone(), Chunks::default());
+        let mut executor = BatchExecutor::new(cluster.genesis.clone(), Chunks::default());
         let mut certificates = Vec::new();
         for number in 1..=2 * CHECKPOINT_INTERVAL {
             let batch = cluster.batch(number, 100 * number, &[(number % 3, number, 1)]);
@@ -89,7 +89,7 @@ const MAX_MEMORY: usize = 4 << 20;
 pub fn run(data: &[u8]) {
     let mut source = source();
     let target = source.certificates[usize::from(data.first().is_some_and(|byte| byte % 2 == 1))].clone();
-    let nothing = || Executor::new(cluster().genesis.clone(), Chunks::default()).local();
+    let nothing = || BatchExecutor::new(cluster().genesis.clone(), Chunks::default()).local();
     let local = if data.first().is_some_and(|byte| byte % 4 > 1) { source.frozen().0 } else { nothing() };
     let transfer = Transfer::new(target, (1..4).map(ReplicaId), local, BTreeSet::new());
     let mut run = Run { transfer, now: Duration::ZERO, unanswered: VecDeque::new(), chunks: BTreeMap::new() };
@@ -167,7 +167,7 @@ impl Run {
         let target = self.transfer.target();
         assert_eq!((installed.certificate(), installed.state().digest()), (target, target.digest));
         let (certified, _) = source.executor.frozen(target.sequence).expect("kept");
-        let mut executor = Executor::new(cluster().genesis.clone(), Chunks::default());
+        let mut executor = BatchExecutor::new(cluster().genesis.clone(), Chunks::default());
         executor.install(installed).expect("a certified state can be installed");
         let local = executor.local();
         assert_eq!((&local.state, local.service_leaves), (&certified.state, certified.service_leaves));

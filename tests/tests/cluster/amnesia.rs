@@ -6,10 +6,10 @@ use pbft_client::Client;
 use pbft_message::{ReplicaId, ReplicaReport, codec};
 use pbft_node::{Home, run};
 use pbft_protocol::agreement::Record;
-use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
-use pbft_services::kv::{KeyValueStore, Operation};
+use pbft_protocol::service::Service;
+use pbft_services::kv::Operation;
 use pbft_storage::{FileDisk, Identity, Journal};
-use pbft_tests::{Load, Network, Plan, eventually};
+use pbft_tests::{HookedStore, Load, Network, Plan, eventually};
 use std::fs;
 use std::net::UdpSocket;
 use std::path::Path;
@@ -72,32 +72,13 @@ fn diverged_state_file(home: &Path) -> Option<String> {
 }
 
 /// A store that makes one extra write once it is armed, and again after each restore, which would undo the divergence.
-struct DivergingStore {
-    is_armed: Arc<AtomicBool>,
-    inner: KeyValueStore,
-    has_diverged: bool,
-}
-
-impl Service for DivergingStore {
-    fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
-        if self.is_armed.load(Ordering::Relaxed) && !std::mem::replace(&mut self.has_diverged, true) {
-            self.inner.execute(context, &Operation::put("nobody", "asked for this").encode());
+fn diverging_store(network: &Network, is_armed: Arc<AtomicBool>) -> impl Service {
+    let mut diverged_after = None;
+    HookedStore::new(&network.genesis.service, move |store, context, restores| {
+        if is_armed.load(Ordering::Relaxed) && diverged_after.replace(restores) != Some(restores) {
+            store.execute(context, &Operation::put("nobody", "asked for this").encode());
         }
-        self.inner.execute(context, operation)
-    }
-
-    fn snapshot(&self) -> Arc<dyn Snapshot> {
-        self.inner.snapshot()
-    }
-
-    fn changed_chunks(&mut self) -> Vec<u32> {
-        self.inner.changed_chunks()
-    }
-
-    fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
-        self.has_diverged = false;
-        self.inner.restore(chunks)
-    }
+    })
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -168,8 +149,7 @@ async fn r16_an_old_copy_of_the_disk_halts_the_replica_before_it_votes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn r09_a_diverged_replica_votes_again_after_the_operator_repairs_it() {
-    // `DivergingStore` passes on neither versions nor clocks, so with a later store it would diverge before it is armed.
-    let plan = Plan { store_version: 1, ..Plan::of(4).with_short_log() };
+    let plan = Plan::of(4).with_short_log();
     let (mut network, observer, mut load) = start_under_load(&plan, 63, 40).await;
     let id = replica(1);
     let home = network.home(id);
@@ -182,8 +162,7 @@ async fn r09_a_diverged_replica_votes_again_after_the_operator_repairs_it() {
     // Run the same replica in this process, with a service that diverges.
     let stop = CancellationToken::new();
     let is_armed = Arc::new(AtomicBool::new(false));
-    let service =
-        DivergingStore { is_armed: is_armed.clone(), inner: KeyValueStore::new(&network.genesis.service), has_diverged: false };
+    let service = diverging_store(&network, is_armed.clone());
     let running = tokio::spawn(run(Home::load(&home).unwrap(), service, None, stop.clone()));
     // Diverging in the replay of a checkpoint that it had signed would raise another alarm.
     wait_until_caught_up(&network, &observer, id, replica(0)).await;

@@ -49,9 +49,9 @@ async fn only_a_termination_signal_stops_a_replica_and_its_last_lines_are_logged
     let (mut network, id) = (Network::new(&Plan::of(4)).await, replica(1));
     network.start(id);
     wait_for_event(&network, id, "ready").await;
-    network.signal(id, Signal::XFSZ);
+    network.signal(id, Signal::XFSZ).unwrap();
     for (signal, name) in [(Signal::HUP, "SIGHUP"), (Signal::USR1, "SIGUSR1"), (Signal::USR2, "SIGUSR2")] {
-        network.signal(id, signal);
+        network.signal(id, signal).unwrap();
         let line = format!("event=\"signal_ignored\" signal=\"{name}\"");
         eventually(&format!("{name} is logged"), async || network.log(id).contains(&line).then_some(())).await;
     }

@@ -4,10 +4,9 @@ use crate::doctor::{DOCTOR, wait_for_finding};
 use crate::http::wait_until_ready;
 use crate::replica;
 use pbft_node::Home;
-use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
-use pbft_services::kv::{KeyValueStore, Operation};
-use pbft_tests::{Network, Plan};
-use std::sync::{Arc, mpsc};
+use pbft_services::kv::Operation;
+use pbft_tests::{HookedStore, Network, Plan};
+use std::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
@@ -49,31 +48,13 @@ async fn a_hung_journal_and_a_hung_snapshot_are_named_even_when_all_queues_are_f
     assert_healthy(&network, &network.client(OBSERVER), history).await;
 }
 
-/// A key-value store that executes nothing until the sender of its channel is dropped.
-struct GatedStore(KeyValueStore, mpsc::Receiver<()>);
-
-impl Service for GatedStore {
-    fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
-        let _ = self.1.recv();
-        self.0.execute(context, operation)
-    }
-
-    fn snapshot(&self) -> Arc<dyn Snapshot> {
-        self.0.snapshot()
-    }
-
-    fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
-        self.0.restore(chunks)
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hung_service_is_named() {
-    // `GatedStore` passes on neither versions nor clocks, which later stores need.
-    let (mut network, id) = (Network::new(&Plan { store_version: 1, ..Plan::of(4) }).await, replica(2));
+    let (mut network, id) = (Network::new(&Plan::of(4)).await, replica(2));
     network.others(id).into_iter().for_each(|other| network.start(other));
-    let ((gate, closed), stop) = (mpsc::channel(), CancellationToken::new());
-    let service = GatedStore(KeyValueStore::new(&network.genesis.service), closed);
+    let ((gate, closed), stop) = (mpsc::channel::<()>(), CancellationToken::new());
+    // The store executes nothing until the gate is dropped.
+    let service = HookedStore::new(&network.genesis.service, move |_, _, _| _ = closed.recv());
     let running = tokio::spawn(pbft_node::run(Home::load(&network.home(id)).unwrap(), service, None, stop.clone()));
     wait_until_ready(&network).await;
 

@@ -3,7 +3,7 @@
 use crate::{key, keys, percentile, value};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
-use pbft_protocol::execution::{Executor, InstalledState, Ordered};
+use pbft_protocol::execution::{BatchExecutor, InstalledState, Ordered};
 use pbft_replica::save_snapshot;
 use pbft_services::kv::{KeyValueStore, Operation};
 use pbft_storage::{FileDisk, Identity, Snapshots};
@@ -19,7 +19,7 @@ struct Store {
     keys: Vec<Keys>,
     client: SecretKey,
     authenticator: Authenticator,
-    executor: Executor<KeyValueStore>,
+    executor: BatchExecutor<KeyValueStore>,
     timestamp: u64,
 }
 
@@ -40,7 +40,7 @@ impl Store {
                 transport_key: Keys::generate().unwrap().transport.public(),
             }],
         });
-        let executor = Executor::new(genesis.clone(), KeyValueStore::new(&genesis.service));
+        let executor = BatchExecutor::new(genesis.clone(), KeyValueStore::new(&genesis.service));
         Self { keys, client, authenticator: Authenticator::new(genesis), executor, timestamp: 0 }
     }
 
@@ -164,7 +164,7 @@ fn the_longest_pause_of_execution_at_checkpoints_and_while_a_snapshot_is_saved()
     let read = began.elapsed();
     let saved = InstalledState::from_saved(&snapshot.header, snapshot.chunks, &authenticator).unwrap();
     let checked = began.elapsed();
-    let executor = Executor::restore(genesis.clone(), KeyValueStore::new(&genesis.service), saved).unwrap();
+    let executor = BatchExecutor::restore(genesis.clone(), KeyValueStore::new(&genesis.service), saved).unwrap();
     println!("restored {} in {:.1?}: read in {read:.1?}, checked at {checked:.1?}", executor.executed(), began.elapsed());
     println!("resident {} MB, at most {} MB", memory("VmRSS"), memory("VmHWM"));
 }

@@ -1,16 +1,17 @@
 //! `pbft audit`: compares replicas' journals offline to find conflicting signed messages.
 
 use super::data::open_to_read;
-use super::evidence::{Item, Proof, file, print_items};
-use crate::client_home::read_genesis;
-use crate::failure::Failure;
-use crate::output::{FormatOption, escape_path, print_stderr, print_text, print_warning};
+use super::evidence::{Item, print_items};
 use pbft_crypto::Digest;
 use pbft_message::{Authenticator, Chain, Epoch, codec};
 use pbft_node::ExitCode;
 use pbft_protocol::agreement::Record;
 use pbft_replica::{Audit, EpochCursor, NeededSnapshot, read_hand_offs};
 use pbft_storage::Journal;
+use pbft_toolkit::client_home::read_genesis;
+use pbft_toolkit::evidence::{Proof, file};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{FormatOption, escape_path, print_stderr, print_text, print_warning};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

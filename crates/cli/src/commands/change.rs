@@ -1,10 +1,10 @@
 //! `pbft change`: proposes new parameters, versions, a quota or a threshold (R22).
 
-use crate::failure::Failure;
 use crate::membership::propose::ProposeOptions;
-use crate::service_options::{STORE_VERSION, parse_quota};
 use pbft_message::{Amendment, Configuration, Parameters};
 use pbft_node::ExitCode;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::service_options::{STORE_VERSION, parse_quota};
 use toml::{Table, Value};
 
 /// Change the cluster's parameters, its versions, its quota, or the number of operators that must sign.

@@ -1,10 +1,10 @@
 //! `pbft drain`: stops a local replica with SIGTERM and waits for its process to exit.
 
 use super::replica::home_failure;
-use crate::failure::Failure;
-use crate::output::{FormatOption, print_text};
 use pbft_node::{ExitCode, Home};
 use pbft_storage::{FileDisk, LockError};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{FormatOption, print_text};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde::Serialize;
@@ -28,7 +28,7 @@ pub struct Drain {
     #[arg(long, env = "PBFT_HOME")]
     home: PathBuf,
     /// How long to wait for the process to exit.
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = crate::client_home::parse_time)]
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = pbft_toolkit::client_home::parse_time)]
     timeout: Duration,
     #[command(flatten)]
     output: FormatOption,
@@ -108,7 +108,7 @@ fn terminate_by_pid(process: Pid, timeout: Duration) -> Result<bool, Errno> {
 /// Process control through pidfd and `/proc`.
 #[cfg(target_os = "linux")]
 mod platform {
-    use crate::failure::Failure;
+    use pbft_toolkit::failure::Failure;
     use rustix::event::{PollFd, PollFlags, poll};
     use rustix::io::Errno;
     use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
@@ -150,7 +150,7 @@ mod platform {
 /// Process inspection through `lsof` and `ps`, both of which macOS includes.
 #[cfg(not(target_os = "linux"))]
 mod platform {
-    use crate::failure::Failure;
+    use pbft_toolkit::failure::Failure;
     use rustix::process::Pid;
     use std::path::Path;
     use std::process::Command;

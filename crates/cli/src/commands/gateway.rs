@@ -1,12 +1,12 @@
 //! `pbft gateway`: serves etcd's API for a cluster.
 
-use crate::client_home::{ClientOptions, connect, load_client_home};
-use crate::failure::Failure;
-use crate::output::{Format, print_json, print_text};
 use pbft_client::{Client, ClientHome};
 use pbft_gateway::{BindError, GatewayConfig, TlsFiles};
 use pbft_message::Genesis;
 use pbft_node::{ExitCode, LogFormat, start_logging, stop_on_signals};
+use pbft_toolkit::client_home::{ClientOptions, connect, load_client_home};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{Format, print_json, print_text};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::net::SocketAddr;
 use std::path::PathBuf;

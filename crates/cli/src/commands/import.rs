@@ -2,14 +2,14 @@
 
 use super::gateway::{DEFAULT_ADDRESS, require_store};
 use super::kv::store_failure;
-use crate::client_home::{ClientOptions, Cluster};
-use crate::failure::Failure;
-use crate::output::print_text;
-use crate::progress::Progress;
 use pbft_files::size;
 use pbft_gateway::import::{ImportError, SourceConfig, Summary, import};
 use pbft_kv::Store;
 use pbft_node::ExitCode;
+use pbft_toolkit::client_home::{ClientOptions, Cluster};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::print_text;
+use pbft_toolkit::progress::Progress;
 use serde::Serialize;
 use std::path::PathBuf;
 

@@ -3,13 +3,13 @@
 //! In a cluster with separate client ports, `replicas` in a client's home and in a replica's list different addresses. A new
 //! replica that starts from a client's home therefore asks the running replicas for theirs.
 
-use crate::client_home::{ClientOptions, local_chain, read_toml};
-use crate::failure::Failure;
-use crate::files::write_failure;
-use crate::output::{Format, print_stderr, print_warning};
 use pbft_files::{Kind, Limit, address_mistake, read_bytes};
 use pbft_message::{Chain, PeerAddresses};
 use pbft_node::ExitCode;
+use pbft_toolkit::client_home::{ClientOptions, local_chain, read_toml};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::write_failure;
+use pbft_toolkit::output::{Format, print_stderr, print_warning};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;

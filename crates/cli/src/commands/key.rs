@@ -1,14 +1,14 @@
 //! `pbft key`: shows a home's public keys, and does its owner's side of a key rotation.
 
 use super::replica::home_failure;
-use crate::client_home::{ClientOptions, Cluster, load_client_home};
-use crate::failure::Failure;
-use crate::output::{FormatOption, escape_path, print_stderr, print_text};
 use crate::public_keys::{PREDECESSOR_COMMENT, PublicKeys};
-use crate::testnet::random_key;
 use pbft_crypto::{PublicKey, key_path, read_secret_key, write_secret_key};
 use pbft_files::sync_directory;
 use pbft_node::{ExitCode, Home, NEXT_KEY_FILES};
+use pbft_toolkit::client_home::{ClientOptions, Cluster, load_client_home};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{FormatOption, escape_path, print_stderr, print_text};
+use pbft_toolkit::testnet::random_key;
 use serde::Serialize;
 use std::fs;
 use std::path::{Path, PathBuf};

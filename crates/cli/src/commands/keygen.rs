@@ -1,12 +1,12 @@
 //! `pbft keygen`: generates the signing and transport keys of a replica or client.
 
 use super::join::{HomeFiles, Listen};
-use crate::failure::Failure;
-use crate::output::{FormatOption, escape_path, print_stderr, print_text};
 use crate::public_keys::PublicKeys;
-use crate::testnet::{make_folder, random_key};
 use pbft_crypto::{Digest, SecretKey, write_secret_key};
 use pbft_node::{ExitCode, initialise_data, is_development_key};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{FormatOption, escape_path, print_stderr, print_text};
+use pbft_toolkit::testnet::{make_folder, random_key};
 use serde::Serialize;
 use std::net::SocketAddr;
 use std::path::PathBuf;

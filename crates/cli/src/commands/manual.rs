@@ -1,10 +1,10 @@
 //! `pbft man` and `pbft completions`: generate man pages and shell completions from the clap definitions.
 
-use crate::failure::Failure;
-use crate::output::print_bytes;
 use clap::{CommandFactory, ValueEnum};
 use clap_complete::Shell;
 use pbft_node::ExitCode;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::print_bytes;
 use std::fs;
 use std::path::PathBuf;
 
@@ -38,35 +38,35 @@ enum Program {
 }
 
 impl Program {
-    fn command(self) -> clap::Command {
+    fn command(self, pbft: &clap::Command) -> clap::Command {
         match self {
-            Self::Pbft => crate::Arguments::command(),
+            Self::Pbft => pbft.clone(),
             Self::Pbftd => pbft_node::arguments::Arguments::command(),
         }
     }
 }
 
 impl Man {
-    pub fn run(self) -> ExitCode {
+    pub fn run(self, pbft: &clap::Command) -> ExitCode {
         let write = || {
             fs::create_dir_all(&self.folder)?;
             [Program::Pbft, Program::Pbftd]
                 .into_iter()
-                .try_for_each(|program| clap_mangen::generate_to(program.command(), &self.folder))
+                .try_for_each(|program| clap_mangen::generate_to(program.command(pbft), &self.folder))
         };
         match write() {
             Ok(()) => ExitCode::Yes,
             Err(error) => {
                 let failure = Failure::io(format!("cannot write man pages to {}: {error}", self.folder.display()));
-                crate::output::Format::Table.fail(&failure)
+                pbft_toolkit::output::Format::Table.fail(&failure)
             }
         }
     }
 }
 
 impl Completions {
-    pub fn run(self) -> ExitCode {
-        let mut command = self.program.command();
+    pub fn run(self, pbft: &clap::Command) -> ExitCode {
+        let mut command = self.program.command(pbft);
         let name = command.get_name().to_owned();
         let mut text = Vec::new();
         clap_complete::generate(self.shell, &mut command, name, &mut text);

@@ -1,11 +1,9 @@
 //! The subcommands of `pbft`, with one module per command or group of commands.
 
 pub mod audit;
-pub mod bench;
 pub mod change;
 pub mod client;
 mod data;
-pub mod demo;
 pub mod devnet;
 pub mod doctor;
 pub mod drain;
@@ -29,7 +27,6 @@ pub mod request;
 pub mod sim;
 pub mod snapshot;
 pub mod status;
-mod strategies;
 pub mod testnet_command;
 pub mod top;
 pub mod version;

@@ -1,11 +1,11 @@
 //! `pbft operator`: proposes adding and removing operators (R22).
 
 use super::client::read_entry;
-use crate::failure::Failure;
 use crate::id_prefix::{ClientArgument, find_by_prefix};
 use crate::membership::propose::ProposeOptions;
 use pbft_message::{Amendment, ClientId, Configuration};
 use pbft_node::ExitCode;
+use pbft_toolkit::failure::Failure;
 use std::path::PathBuf;
 
 /// Add and remove operators. `pbft member list` shows them.

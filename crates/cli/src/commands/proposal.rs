@@ -1,16 +1,17 @@
 //! `pbft proposal`: shows, signs and submits a proposed change (R22).
 
 use super::recover::write_successor;
-use crate::client_home::{ClientOptions, known_chain, read_genesis};
-use crate::failure::Failure;
 use crate::membership::describe::Description;
-use crate::membership::proposal::{Proposal, Subject, refusal};
+use crate::membership::proposal::{Proposal, Subject};
 use crate::membership::propose::Outcome;
-use crate::output::{FormatOption, escape_path, print_text};
 use pbft_crypto::{Digest, key_path, read_secret_key};
 use pbft_files::parent_directory;
 use pbft_message::{Approval, Chain, ChangeError, ClientId, SignedChange};
 use pbft_node::ExitCode;
+use pbft_toolkit::client_home::{ClientOptions, known_chain, read_genesis};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{FormatOption, escape_path, print_text};
+use pbft_toolkit::submit_change::refusal;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 

@@ -1,14 +1,14 @@
 //! `pbft replica` and `pbft byzantine`: run one honest or Byzantine replica in the foreground.
 
-use super::strategies::strategies;
-use crate::failure::Failure;
-use crate::web::trace::tap;
 use pbft_byzantine::{Context, Lie};
+use pbft_live_view::trace::tap;
 use pbft_message::{Authenticator, Chain, Signer};
 use pbft_node::{
     ExitCode, Home, HomeError, LogFormat, block_on, escape, print_error, run_named_service, start_logging, stop_on_signals,
 };
 use pbft_protocol::Outbound;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::strategies::strategies;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;

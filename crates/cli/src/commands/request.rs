@@ -2,13 +2,13 @@
 
 use super::kv::result_json;
 use super::{client, kv};
-use crate::client_home::{ClientOptions, Cluster};
-use crate::failure::Failure;
 use crate::id_prefix::{ClientArgument, find_by_prefix};
-use crate::output::{by_ok, print_stderr, print_text};
 use pbft_crypto::Digest;
 use pbft_message::{Blobs, ClientId, Outcome, RequestRefusal, RequestState, Timestamp};
 use pbft_node::ExitCode;
+use pbft_toolkit::client_home::{ClientOptions, Cluster};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{by_ok, print_stderr, print_text};
 use serde::Serialize;
 use serde_json::Value;
 

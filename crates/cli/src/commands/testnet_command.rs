@@ -1,12 +1,12 @@
-//! `pbft testnet`: turns the command line into a plan for [`crate::testnet`], which writes the files.
+//! `pbft testnet`: turns the command line into a plan for [`pbft_toolkit::testnet`], which writes the files.
 
-use crate::failure::Failure;
-use crate::output::{FormatOption, escape_path, print_text};
-use crate::profile::Profile;
-use crate::service_options::ServiceOptions;
-use crate::testnet::{self, Network, Plan, Service};
 use pbft_crypto::Digest;
 use pbft_node::ExitCode;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{FormatOption, escape_path, print_text};
+use pbft_toolkit::profile::Profile;
+use pbft_toolkit::service_options::ServiceOptions;
+use pbft_toolkit::testnet::{self, Network, Plan, Service};
 use serde::Serialize;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;

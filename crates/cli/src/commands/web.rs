@@ -1,13 +1,13 @@
 //! `pbft web`: serves the read-only live view of a cluster.
 
-use crate::client_home::{ClientOptions, connect, load_client_home};
-use crate::failure::Failure;
-use crate::output::{Format, print_json, print_text};
-use crate::signals::exit_signal;
-use crate::web::hub::Hub;
-use crate::web::monitor::Monitor;
-use crate::web::server::Server;
+use pbft_live_view::hub::Hub;
+use pbft_live_view::monitor::Monitor;
+use pbft_live_view::server::Server;
 use pbft_node::ExitCode;
+use pbft_toolkit::client_home::{ClientOptions, connect, load_client_home};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{Format, print_json, print_text};
+use pbft_toolkit::signals::exit_signal;
 use std::net::SocketAddr;
 use tokio::runtime::Runtime;
 

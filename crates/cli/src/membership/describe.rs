@@ -1,12 +1,13 @@
 //! Says in plain words what a proposal does.
 
-use super::proposal::{Subject, refusal};
-use crate::failure::Failure;
-use crate::output::{print_text, print_warning};
-use crate::service_options::{describe_settings, enforced_quota};
+use super::proposal::Subject;
 use pbft_crypto::PublicKey;
 use pbft_files::size;
 use pbft_message::{Address, Amendment, Chain, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{print_text, print_warning};
+use pbft_toolkit::service_options::{describe_settings, enforced_quota};
+use pbft_toolkit::submit_change::refusal;
 use serde::Serialize;
 use std::sync::Arc;
 

@@ -1,7 +1,6 @@
-//! Changes of membership, as the commands share them: proposing, describing, storing and submitting one (R22).
+//! Changes of membership, as the commands share them: proposing, describing and storing one (R22).
 
 pub mod describe;
 pub mod proposal;
 pub mod propose;
 pub mod repeat;
-pub mod submit;

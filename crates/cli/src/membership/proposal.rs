@@ -4,12 +4,12 @@ mod format;
 
 pub use format::{Proposal, Subject};
 
-use super::repeat::newest_change;
-use crate::failure::Failure;
-use crate::files::write_failure;
 use pbft_files::{Kind, Limit, read_text};
 use pbft_message::{Approval, Chain, ChangeError, Configuration};
 use pbft_node::ExitCode;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::write_failure;
+use pbft_toolkit::submit_change::{newest_change, refusal};
 use std::path::Path;
 
 const LIMIT: Limit = Limit { name: "a proposal", bytes: Limit::GENESIS.bytes };
@@ -69,9 +69,4 @@ impl Proposal {
             Err(error) => Err(refusal(&error)),
         }
     }
-}
-
-/// The failure for a change that is refused.
-pub fn refusal(error: &ChangeError) -> Failure {
-    Failure::new(ExitCode::Refused, error.name(), format!("{error}. Nothing was changed"))
 }

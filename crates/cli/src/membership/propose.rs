@@ -1,14 +1,14 @@
 //! The common part of the commands that propose a change: it is written to a file, or made at once if one signature suffices.
 
 use super::describe::Description;
-use super::proposal::{Proposal, Subject, refusal};
+use super::proposal::{Proposal, Subject};
 use super::repeat::{Intent, Removals, Stage};
-use super::submit::{MadeBy, submit_change};
-use crate::client_home::{ClientOptions, Cluster, load_client_home, warn_of_stale_chain};
-use crate::failure::Failure;
-use crate::output::{Format, escape_path, is_output_lost, print_stderr, print_text, print_warning};
 use pbft_message::{Amendment, Chain, Change, ChangeError, Configuration, SignedChange};
 use pbft_node::ExitCode;
+use pbft_toolkit::client_home::{ClientOptions, Cluster, load_client_home, warn_of_stale_chain};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{Format, escape_path, is_output_lost, print_stderr, print_text, print_warning};
+use pbft_toolkit::submit_change::{MadeBy, refusal, submit_change};
 use serde::Serialize;
 use std::path::PathBuf;
 

@@ -3,12 +3,13 @@
 //! The hand-offs list every change, so most repeats can be recognised from any home. The exception is a removal by id: ids move
 //! down, so the same words can also ask for the removal of the next replica.
 
-use crate::failure::Failure;
-use crate::output::print_warning;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_files::{create_directory, sync_directory};
 use pbft_message::{Amendment, Chain, Change, Configuration, ReplicaId};
 use pbft_node::ExitCode;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::print_warning;
+use pbft_toolkit::submit_change::newest_change;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -54,11 +55,6 @@ impl Intent {
             }
         }
     }
-}
-
-/// The newest change in the chain that `matches` accepts.
-pub fn newest_change(chain: &Chain, matches: impl Fn(&Change) -> bool) -> Option<&Change> {
-    chain.hand_offs().iter().rev().map(|hand_off| &hand_off.change.change).find(|change| matches(change))
 }
 
 fn is_in_effect(amendment: &Amendment, current: &Configuration) -> bool {

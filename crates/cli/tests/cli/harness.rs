@@ -1,6 +1,7 @@
 //! Runs `pbft` commands, and starts a cluster the way a user does: with `pbft testnet` and `pbft replica`.
 
-use pbft_localnet::{Process, free_ports, wait_until};
+use pbft_localnet::{Cluster, free_ports, wait_until};
+use pbft_message::ReplicaId;
 use pbft_node::ReplicaConfig;
 use serde_json::Value;
 use std::fs;
@@ -64,9 +65,13 @@ pub fn path(path: &Path) -> &str {
     path.to_str().unwrap()
 }
 
-/// Four running replicas, with homes for two clients and an operator. Dropping it kills the replicas.
+fn id(replica: usize) -> ReplicaId {
+    ReplicaId(replica as u32)
+}
+
+/// A [`Cluster`] of four running replicas, with homes for two clients and an operator. Dropping it kills the replicas.
 pub struct Network {
-    replicas: Vec<Process>,
+    cluster: Cluster,
     folder: TempDir,
 }
 
@@ -78,18 +83,25 @@ impl Network {
 
     /// Like [`Self::start`], with further options for `pbft testnet`.
     pub fn start_with(strategy: Option<&str>, options: &[&str]) -> Self {
-        let mut network = Self { replicas: Vec::new(), folder: tempfile::tempdir().unwrap() };
+        let folder = tempfile::tempdir().unwrap();
         // `--base-port` needs consecutive ports.
         let mut candidates = std::iter::repeat_with(|| free_ports(4).unwrap());
-        let base_port = candidates.find(|ports| ports[0].port() + 3 == ports[3].port()).unwrap()[0].port().to_string();
-        let output = network.folder().join("net");
+        let addresses = candidates.find(|ports| ports[0].port() + 3 == ports[3].port()).unwrap();
+        let (output, base_port) = (folder.path().join("net"), addresses[0].port().to_string());
         let testnet = ["testnet", "--replicas", "4", "--clients", "2", "--output", path(&output), "--base-port", &base_port];
         let made = pbft(&[&testnet, options].concat());
         assert_eq!(made.code, 0, "{made:?}");
-        if strategy.is_some() {
-            (0..4).for_each(|replica| network.raise_timeouts(replica));
+        let genesis = toml::from_str(&fs::read_to_string(output.join("genesis.toml")).unwrap()).unwrap();
+        let mut network = Self { cluster: Cluster::new(&output, genesis, addresses, None).unwrap(), folder };
+        network.cluster.program = env!("CARGO_BIN_EXE_pbft").into();
+        match strategy {
+            Some(strategy) => {
+                (0..4).for_each(|replica| network.raise_timeouts(replica));
+                network.restart_as(0, strategy);
+            }
+            None => network.restart(0),
         }
-        network.replicas = (0..4).map(|replica| network.spawn(replica, strategy.filter(|_| replica == 0))).collect();
+        (1..4).for_each(|replica| network.restart(replica));
         let stable = network.pbft(&["status", "--wait-stable", "--timeout", "60s"]);
         assert_eq!(stable.code, 0, "{stable:?}");
         network
@@ -104,27 +116,18 @@ impl Network {
         fs::write(file, toml::to_string(&config).unwrap()).unwrap();
     }
 
-    fn spawn(&self, replica: usize, strategy: Option<&str>) -> Process {
-        let (mut command, home) = (command(), self.home(replica));
-        match strategy {
-            Some(strategy) => command.args(["byzantine", "--strategy", strategy]),
-            None => command.arg("replica"),
-        };
-        Process::spawn_supervised(command.arg("--home").arg(&home), home.join("replica.log")).unwrap()
-    }
-
     /// Starts a replica in the folder `name`. Returns the number under which it can be killed.
     pub fn start_home(&mut self, name: &str) -> usize {
-        let home = self.folder().join(name);
-        let process = Process::spawn_supervised(command().args(["replica", "--home"]).arg(&home), home.join("replica.log"));
-        self.replicas.push(process.unwrap());
-        self.replicas.len() - 1
+        let replica = self.cluster.homes.len();
+        self.cluster.homes.push(self.folder.path().join(name));
+        self.restart(replica);
+        replica
     }
 
     /// Waits for a replica to exit, and returns its exit code and its log.
     pub fn wait_for_exit(&mut self, replica: usize) -> (Option<i32>, String) {
-        let status = eventually("the replica to exit", || self.replicas[replica].exit_status());
-        (status.code(), self.replicas[replica].log())
+        let status = eventually("the replica to exit", || self.cluster.process(id(replica))?.exit_status());
+        (status.code(), self.cluster.log(id(replica)))
     }
 
     /// Runs a command line in the network's folder, by default as client 0.
@@ -159,24 +162,24 @@ impl Network {
 
     /// Kills a replica with SIGKILL.
     pub fn kill(&mut self, replica: usize) {
-        self.replicas[replica].kill();
+        self.cluster.kill(id(replica));
     }
 
     /// Kills all replicas with SIGKILL.
     pub fn kill_all(&mut self) {
-        self.replicas.iter_mut().for_each(Process::kill);
+        self.cluster.kill_all();
     }
 
     /// Kills a replica if it is running, and starts it again.
     pub fn restart(&mut self, replica: usize) {
         self.kill(replica);
-        self.replicas[replica] = self.spawn(replica, None);
+        self.cluster.start(id(replica)).unwrap();
     }
 
     /// Kills a replica, and starts it again as a Byzantine one.
     pub fn restart_as(&mut self, replica: usize, strategy: &str) {
         self.kill(replica);
-        self.replicas[replica] = self.spawn(replica, Some(strategy));
+        self.cluster.start_byzantine(id(replica), strategy).unwrap();
     }
 
     /// The home of client 0.
@@ -189,7 +192,7 @@ impl Network {
     }
 
     pub fn home(&self, replica: usize) -> PathBuf {
-        self.folder.path().join(format!("net/replica-{replica}"))
+        self.cluster.home(id(replica))
     }
 
     pub fn genesis(&self) -> PathBuf {

@@ -2,7 +2,7 @@
 
 use super::Driver;
 use pbft_crypto::PublicKey;
-use pbft_message::{Blob, Chain, ChangeError, ClientMessage, Epoch, HandOff, PeerAddresses, ReplicaMessage};
+use pbft_message::{Chain, ClientMessage, Epoch, HandOff};
 
 /// The id of the driver's own queries. It is above all those of the handles.
 const OWN_QUERY: u64 = u64::MAX - 1;
@@ -49,20 +49,5 @@ impl Driver {
         self.queries.clear();
         self.reads.abandon();
         self.fetch_hand_offs();
-    }
-}
-
-/// The answer that stands in for that of a replica whose build does not know the query.
-pub(super) fn answer_of_older_build(message: &ClientMessage) -> Option<ReplicaMessage> {
-    match *message {
-        ClientMessage::HandOffs { query, .. } => Some(ReplicaMessage::HandOffs { query, hand_offs: Vec::new() }),
-        ClientMessage::PastEvidence { query } => Some(ReplicaMessage::PastEvidence { query, evidence: Vec::new() }),
-        ClientMessage::Addresses { query } => Some(ReplicaMessage::Addresses { query, addresses: PeerAddresses::default() }),
-        ClientMessage::ServiceQuery { query, .. } => Some(ReplicaMessage::ServiceAnswer { query, answer: Blob::default() }),
-        ClientMessage::Ready { query, .. } => {
-            let objection = ChangeError::Unsupported("it runs a build without membership changes: upgrade it first".to_owned());
-            Some(ReplicaMessage::Ready { query, answer: Err(objection) })
-        }
-        _ => None,
     }
 }

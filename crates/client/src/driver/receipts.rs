@@ -1,7 +1,8 @@
 //! Sends the first query for a request's attestations, and keeps its result cached while the receipt is signed (R27).
 
-use super::{AnswerSender, Driver};
-use pbft_message::{Chain, ClientId, ClientMessage, Request, Signed, Timestamp};
+use super::Driver;
+use super::commands::ReceiptOrder;
+use pbft_message::{ClientId, ClientMessage, Timestamp};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -9,16 +10,6 @@ use tokio::time::timeout;
 /// The longest time that a result stays pinned after its request has ended. It covers two repeated queries, and keeps a receipt that
 /// cannot be signed from delaying the client's other requests, such as lease renewals, for longer.
 const MAX_PIN: Duration = Duration::from_secs(2);
-
-/// The query for attestations that is sent together with a request.
-pub(crate) struct ReceiptOrder {
-    pub query: u64,
-    pub answers: AnswerSender,
-    /// Receives the signed request, and the chain whose replicas were asked.
-    pub signed: oneshot::Sender<(Signed<Request>, Chain)>,
-    /// Closes when the caller has the receipt or gives up.
-    pub finished: oneshot::Receiver<()>,
-}
 
 impl Driver {
     /// Returns a guard, to be dropped when the request ends.

@@ -1,69 +1,17 @@
 //! Copies the keys of a running etcd into the store.
 
+mod outcome;
 mod source;
 mod writer;
 
+pub use outcome::{ImportError, Summary};
 pub use source::SourceConfig;
 pub(crate) use source::root_cause;
 
-use crate::pem::PemError;
 use pbft_kv::Store;
 use pbft_services::kv::{KeyRange, Range};
 use source::Source;
 use writer::Writer;
-
-/// The result of an import, or its progress so far.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
-#[non_exhaustive]
-pub struct Summary {
-    /// The etcd revision at which the keys were read.
-    pub source_revision: u64,
-    /// The number of keys that etcd had under the prefix.
-    pub source_keys: u64,
-    /// The number of keys copied.
-    pub keys: u64,
-    /// The size of their keys and values.
-    pub bytes: u64,
-    /// The number of leases created.
-    pub leases: u64,
-    /// The number of keys left out because their lease had expired.
-    pub expired_keys: u64,
-    /// The number of keys that the store had under the prefix before.
-    pub existing_keys: u64,
-    /// The store's revision after the last write.
-    pub revision: u64,
-}
-
-/// A failed import. The keys copied before the failure stay.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum ImportError {
-    /// A TLS file cannot be used.
-    #[error(transparent)]
-    Tls(#[from] PemError),
-    /// An endpoint is invalid, or does not suit the TLS settings.
-    #[error("{0}")]
-    Endpoint(String),
-    /// etcd cannot be reached, or has refused a call.
-    #[error("cannot read from etcd: {0}")]
-    Source(String),
-    /// The store has keys under the prefix, and overwriting was not allowed.
-    #[error("the store already has keys where the import would write ({0} of them)")]
-    NotEmpty(u64),
-    /// etcd has a key that is longer than the store allows.
-    #[error("etcd's key \"{start}...\" has {bytes} bytes, and the store allows {maximum}: remove it from etcd, or use --prefix")]
-    KeyTooLong {
-        /// The key's first bytes, escaped.
-        start: String,
-        /// The key's length.
-        bytes: usize,
-        /// The store's limit.
-        maximum: usize,
-    },
-    /// A command to the store failed.
-    #[error(transparent)]
-    Store(#[from] pbft_kv::Error),
-}
 
 /// Copies the keys under `prefix`, all as of one etcd revision, and recreates their leases with the remaining time to live.
 ///

@@ -1,6 +1,6 @@
 //! Reads a prefix of a running etcd in pages, all at one revision.
 
-use super::ImportError;
+use super::outcome::ImportError;
 use crate::errors::EtcdError;
 use crate::etcd_address::parse_endpoint;
 use crate::pem::{read_certificates, read_key};

@@ -1,7 +1,7 @@
 //! Writes imported keys in transactions, after creating their leases.
 
+use super::outcome::{ImportError, Summary};
 use super::source::Source;
-use super::{ImportError, Summary};
 use crate::limits::{ENTRY_OVERHEAD_BYTES, MAX_TXN_OPERATIONS};
 use crate::proto::KeyValue;
 use pbft_kv::{Error, Store};

@@ -17,6 +17,7 @@ use crate::transport::SendBudget;
 use crate::watch::Hub;
 use call::Shared;
 use pbft_client::Client;
+use std::pin::Pin;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
@@ -48,6 +49,16 @@ impl Gateway {
 
     /// Serves calls through `client` until `stop` completes. Calls in progress then get a few seconds to finish.
     pub async fn serve(self, client: Client, stop: impl Future<Output = ()>) {
+        let stopped = CancellationToken::new();
+        tokio::join!(self.serve_until(client, stopped.clone()), async {
+            stop.await;
+            stopped.cancel();
+        });
+    }
+
+    /// The box has the server compiled here, with this crate's optimisations, and not in the program that awaits it.
+    #[inline(never)]
+    fn serve_until(self, client: Client, stop: CancellationToken) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         let (api, metrics) = (Arc::new(Api::new(client)), Arc::new(Metrics::new()));
         let shared = Arc::new(Shared {
             hub: Hub::new(api.store().clone(), metrics.clone()),
@@ -62,6 +73,6 @@ impl Gateway {
             api,
             metrics,
         });
-        connections::serve(self.listener, self.tls, shared, stop).await;
+        Box::pin(connections::serve(self.listener, self.tls, shared, stop.cancelled_owned()))
     }
 }

@@ -1,10 +1,10 @@
 //! Structural validity rules for signed messages. Signatures are not verified here, but appended to `claims` for the caller.
 
-use super::{Authenticator, Check, Invalid};
+use super::{Authenticator, Check};
 use crate::{
-    Batch, Blob, Body, Checkpoint, Commit, CommitCertificate, Epoch, Evidence, NewView, NewViewPlan, Party, PrePrepare, Prepare,
-    PreparedCertificate, Proposal, ReplicaId, SequenceNumber, SignatureList, Signed, StableCertificate, TooManyFaults, Verified,
-    View, ViewChange, Votes, batch_digest,
+    Batch, Blob, Body, Checkpoint, Commit, CommitCertificate, Epoch, Evidence, Invalid, NewView, NewViewPlan, Party, PrePrepare,
+    Prepare, PreparedCertificate, Proposal, ReplicaId, SequenceNumber, SignatureList, Signed, StableCertificate, TooManyFaults,
+    Verified, View, ViewChange, Votes, batch_digest,
 };
 use pbft_crypto::{Digest, PublicKey, SignedDigest};
 

@@ -1,6 +1,6 @@
 //! A change to the configuration, and the operators' signatures on it.
 
-use super::configuration::Address;
+use super::address::Address;
 use crate::{ClientEntry, ClientId, EPOCH_VERSION, Epoch, Parameters, QUERY_VERSION, ReplicaEntry, ReplicaId, codec};
 use pbft_crypto::{Digest, PublicKey, SecretKey, Signature, SignedDigest, verify};
 use serde::{Deserialize, Serialize};

@@ -1,66 +1,16 @@
 //! The configuration of one epoch, and the rules for amending it.
 
+use super::address::Address;
 use super::change::{Amendment, Approval, Change, SignedChange};
 use super::error::ChangeError;
+use super::limits::MAX_EPOCH;
 use super::service_settings::{QUOTA_BYTES, ServiceSettings};
-use crate::{ClientId, Domain, Epoch, Genesis, GenesisError, PROTOCOL_VERSION, ReplicaId};
+use crate::{ClientId, Domain, Epoch, Genesis, GenesisError, PROTOCOL_VERSION, ReplicaId, Signer};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_files::address_mistake;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::iter::successors;
 use std::sync::Arc;
-
-/// The highest epoch. It bounds the size of a chain.
-pub const MAX_EPOCH: u64 = 1000;
-/// The longest host name, with a port.
-const MAX_ADDRESS_BYTES: usize = 259;
-
-/// The place at which a replica is reached.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum Address {
-    /// The address that each `config.toml` lists for this replica of the genesis.
-    Configured(ReplicaId),
-    /// Addresses that a change announced, as `host:port`.
-    Announced {
-        /// The address that replicas dial.
-        replicas: String,
-        /// The address that clients dial.
-        clients: String,
-    },
-}
-
-impl Address {
-    /// The address that replicas dial, given the list in a replica's `config.toml`.
-    pub fn for_replicas<'a>(&'a self, configured: &'a [String]) -> Option<&'a String> {
-        match self {
-            Self::Configured(replica) => configured.get(replica.0 as usize),
-            Self::Announced { replicas, .. } => Some(replicas),
-        }
-    }
-
-    /// The address that clients dial, given the list in a client's `config.toml`.
-    pub fn for_clients<'a>(&'a self, configured: &'a [String]) -> Option<&'a String> {
-        match self {
-            Self::Configured(_) => self.for_replicas(configured),
-            Self::Announced { clients, .. } => Some(clients),
-        }
-    }
-
-    fn mistake(&self, genesis: &Genesis) -> Option<String> {
-        match self {
-            Self::Configured(replica) => {
-                genesis.replica(*replica).is_none().then(|| format!("the genesis has no replica {replica}"))
-            }
-            Self::Announced { replicas, clients } if replicas.len().max(clients.len()) > MAX_ADDRESS_BYTES => {
-                Some(format!("an address has at most {MAX_ADDRESS_BYTES} bytes"))
-            }
-            Self::Announced { replicas, clients } => address_mistake(replicas).or_else(|| address_mistake(clients)),
-        }
-    }
-}
 
 /// The members and parameters of a cluster in one epoch (R22). It links to all earlier configurations.
 ///
@@ -294,6 +244,14 @@ impl Configuration {
             return Ok(());
         };
         Err(ChangeError::Invalid(problem))
+    }
+}
+
+impl Signer {
+    /// A signer with the same key for an epoch, or `None` if the key is not a member's in that epoch (R22).
+    pub fn in_epoch(&self, configuration: &Configuration) -> Option<Self> {
+        let replica = configuration.replica_with(self.public_key())?;
+        Some(self.reseated(replica, *configuration.domain()))
     }
 }
 

@@ -1,7 +1,6 @@
 //! The reasons why a change or a hand-off is refused.
 
-use super::configuration::MAX_EPOCH;
-use super::operation::MAX_NAME_BYTES;
+use super::limits::{MAX_EPOCH, MAX_NAME_BYTES};
 use crate::{ClientId, Epoch, ReplicaId};
 use pbft_crypto::{Digest, PublicKey};
 use serde::{Deserialize, Serialize};

@@ -3,12 +3,11 @@
 use super::change::SignedChange;
 use super::configuration::Configuration;
 use super::error::ChangeError;
+use super::limits::MAX_NAME_BYTES;
 use crate::{Body, ClientId, Party, ReplicaId, SignatureList, codec};
 use pbft_crypto::{Digest, Signature, SignedDigest, verify};
 use serde::{Deserialize, Serialize};
 
-/// The longest name of a client.
-pub const MAX_NAME_BYTES: usize = 64;
 /// The first bytes of an encoded [`ClusterOperation`].
 const PREFIX: &[u8] = b"\xff\xff\xff\xffpbft cluster";
 

@@ -1,9 +1,14 @@
 //! The inbound path: handshakes, rate limits, signature verification and client queries.
 
 pub mod burst;
+pub mod clients;
+pub mod context;
 pub mod handshake;
 pub mod known_evidence;
+pub mod peer_limits;
 pub mod queries;
 pub mod rate_limit;
-pub mod verify;
+pub mod replicas;
+pub mod runner;
+pub mod verifier;
 pub mod verify_budget;

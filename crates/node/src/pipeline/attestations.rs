@@ -7,7 +7,7 @@ use pbft_crypto::SecretKey;
 use pbft_message::{ReplicaMessage, Reply};
 use pbft_network::ConnectionId;
 use pbft_protocol::service::Service;
-use pbft_replica::{AttestationQuery, Attester, Execution, MAX_WAITING_ATTESTATIONS};
+use pbft_replica::{AttestationQuery, Attester, ExecutionStage, MAX_WAITING_ATTESTATIONS};
 use pbft_storage::FileDisk;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ impl AttestationServer {
     }
 
     /// Takes the new queries, and answers those whose requests have run.
-    pub fn receive<S: Service>(&mut self, now: Duration, execution: &Execution<S, FileDisk>, sender: &MessageSender) {
+    pub fn receive<S: Service>(&mut self, now: Duration, execution: &ExecutionStage<S, FileDisk>, sender: &MessageSender) {
         for query in self.arrivals.try_iter().take(self.arrivals.len()) {
             if let Some(answer) = self.attester.handle_query(now, query, execution) {
                 self.send(query.asker, &answer, sender);
@@ -39,7 +39,7 @@ impl AttestationServer {
         &mut self,
         now: Duration,
         replies: &[Reply],
-        execution: &Execution<S, FileDisk>,
+        execution: &ExecutionStage<S, FileDisk>,
         sender: &MessageSender,
     ) {
         for (connection, answer) in self.attester.handle_replies(now, replies, execution.configuration()) {

@@ -20,7 +20,7 @@ use crossbeam_channel::{RecvTimeoutError, Sender};
 use pbft_message::{Authenticator, ReplicaMessage, StableCertificate};
 use pbft_protocol::execution::{FrozenState, Ordered};
 use pbft_protocol::service::Service;
-use pbft_replica::{Execution, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, keep_for_forensics};
+use pbft_replica::{ExecutionEffect, ExecutionError, ExecutionStage, ExecutorCommand, FromExecutor, keep_for_forensics};
 use pbft_storage::{FileDisk, Identity, fail_point};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -30,8 +30,8 @@ use std::time::Duration;
 const RECLAIM_AFTER: Duration = Duration::from_secs(2);
 
 /// The service and the channel ends that the executor thread owns.
-pub struct ExecutorThread<S> {
-    pub execution: Execution<S, FileDisk>,
+pub struct ExecutionThread<S> {
+    pub execution: ExecutionStage<S, FileDisk>,
     pub inbox: Inbox<ExecutorMessage>,
     pub core: Sender<ExecutorReport>,
     pub ready: ReadySigner,
@@ -51,7 +51,7 @@ pub struct ExecutorThread<S> {
     pub hashing: HashingStart,
 }
 
-impl<S: Service> ExecutorThread<S> {
+impl<S: Service> ExecutionThread<S> {
     /// Runs until a stop is requested or the core exits.
     pub fn run(mut self) -> Result<(), ExecutionError> {
         let (mut cpu, shared) = (CpuClock::start(), self.shared.clone());
@@ -219,7 +219,7 @@ impl<S: Service> ExecutorThread<S> {
 }
 
 /// Returns the time until the next execution timer expires.
-fn next_timeout<S: Service>(execution: &Execution<S, FileDisk>, clock: Clock) -> Duration {
+fn next_timeout<S: Service>(execution: &ExecutionStage<S, FileDisk>, clock: Clock) -> Duration {
     let now = clock.now();
     let timer = execution.poll_timeout().map(|deadline| deadline.saturating_sub(now.monotonic));
     let shortest = timer.into_iter().chain(execution.clock_report_timeout(now)).min();

@@ -7,7 +7,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use pbft_message::ReplicaMessage;
 use pbft_network::ConnectionId;
 use pbft_protocol::service::Service;
-use pbft_replica::{ArrivedRead, Execution, MAX_WAITING_READS, Reads};
+use pbft_replica::{ArrivedRead, ExecutionStage, MAX_WAITING_READS, Reads};
 use pbft_storage::FileDisk;
 
 /// The executor thread's end.
@@ -26,7 +26,7 @@ impl ReadServer {
     pub fn serve<S: Service>(
         &mut self,
         slice: TimeSlice,
-        execution: &Execution<S, FileDisk>,
+        execution: &ExecutionStage<S, FileDisk>,
         sender: &MessageSender,
         meters: &Meters,
     ) -> bool {

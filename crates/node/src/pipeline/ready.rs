@@ -5,7 +5,7 @@ use crate::shared::roster::Roster;
 use pbft_crypto::{SecretKey, Signature};
 use pbft_message::{ChangeError, ClusterAction, Ready, Signer};
 use pbft_protocol::service::Service;
-use pbft_replica::Execution;
+use pbft_replica::ExecutionStage;
 use pbft_storage::FileDisk;
 
 /// The key and the local limits with which a replica answers READY queries.
@@ -19,7 +19,7 @@ impl ReadySigner {
     pub fn answer<S: Service>(
         &self,
         action: &ClusterAction,
-        execution: &Execution<S, FileDisk>,
+        execution: &ExecutionStage<S, FileDisk>,
         roster: &Roster,
     ) -> Result<Signature, ChangeError> {
         if let Some(next) = execution.check_action(action)? {

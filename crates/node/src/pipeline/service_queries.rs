@@ -7,7 +7,7 @@ use pbft_crypto::PublicKey;
 use pbft_message::{Blob, ReplicaMessage};
 use pbft_network::ConnectionId;
 use pbft_protocol::service::Service;
-use pbft_replica::{Execution, MAX_WAITING_QUERIES, ServiceQueries, ServiceQuery};
+use pbft_replica::{ExecutionStage, MAX_WAITING_QUERIES, ServiceQueries, ServiceQuery};
 use pbft_storage::FileDisk;
 
 /// A query, and the transport key of its connection.
@@ -26,7 +26,7 @@ impl QueryServer {
     }
 
     /// Sends the answers that the service has. Returns whether some may be left for another call.
-    pub fn serve<S: Service>(&mut self, slice: TimeSlice, execution: &Execution<S, FileDisk>, sender: &MessageSender) -> bool {
+    pub fn serve<S: Service>(&mut self, slice: TimeSlice, execution: &ExecutionStage<S, FileDisk>, sender: &MessageSender) -> bool {
         for (peer, query) in self.arrivals.try_iter().take(self.arrivals.len()) {
             if execution.may_query(peer, &query.question) {
                 self.waiting.push(slice.began, query);

@@ -1,18 +1,17 @@
 //! Loading, checking and initialising a replica's home directory.
 
-use crate::exit::ExitCode;
 use crate::setup::config::ReplicaConfig;
+use crate::setup::home_error::{HomeError, read_error};
 use crate::setup::keys::read_keys;
-use pbft_crypto::{Digest, KeyFileError, PublicKey, SecretKey};
-use pbft_files::{Limit, ReadError, create_directory, parse_toml, read_text, read_toml};
-use pbft_message::{Genesis, GenesisError, ReplicaId};
+use pbft_crypto::{Digest, PublicKey, SecretKey};
+use pbft_files::{Limit, create_directory, parse_toml, read_text, read_toml};
+use pbft_message::Genesis;
 use pbft_network::NetworkConfig;
-use pbft_storage::{CreateError, END_FILE, FileDisk, Identity, Journal, LockError, SEGMENT_SIZE, is_segment, is_snapshot};
+use pbft_storage::{END_FILE, FileDisk, Identity, Journal, SEGMENT_SIZE, is_segment, is_snapshot};
 use serde::Deserialize;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 
 /// A replica's validated home directory: `config.toml`, `genesis.toml`, `keys/signing.key`, `keys/transport.key` and `data/`.
 #[derive(Debug)]
@@ -27,104 +26,6 @@ pub struct Home {
     pub signing_key: SecretKey,
     /// Authenticates connections.
     pub transport_key: SecretKey,
-}
-
-/// An error from loading or initialising a home.
-#[derive(Debug, thiserror::Error)]
-pub enum HomeError {
-    /// A file is missing or unreadable.
-    #[error("cannot read {path}: {source}{}", hint(source))]
-    Read {
-        /// The file.
-        path: PathBuf,
-        /// The underlying error.
-        source: io::Error,
-    },
-    /// A file is not valid TOML or does not have the expected fields.
-    #[error("{path} is not valid: {reason}")]
-    Syntax {
-        /// The file.
-        path: PathBuf,
-        /// The error, with its line and column.
-        reason: String,
-    },
-    /// The genesis is invalid.
-    #[error("{path}: {source}")]
-    Genesis {
-        /// The file.
-        path: PathBuf,
-        /// The validation error.
-        source: GenesisError,
-    },
-    /// A key file is unusable.
-    #[error(transparent)]
-    Key(#[from] KeyFileError),
-    /// The configuration contradicts itself or the genesis.
-    #[error("{path}: {reason}")]
-    Config {
-        /// The file.
-        path: PathBuf,
-        /// The validation error.
-        reason: String,
-    },
-    /// The key is not the one that the genesis names.
-    #[error("{path} is not the key that the genesis names for replica {replica}: use the home that was made for it")]
-    WrongKey {
-        /// The key file.
-        path: PathBuf,
-        /// The replica.
-        replica: ReplicaId,
-    },
-    /// A published development key is used outside a test network.
-    #[error("{path} is a published development key, but this genesis is not a test network: create keys with pbft keygen")]
-    DevelopmentKey {
-        /// The key file.
-        path: PathBuf,
-    },
-    /// There is no journal.
-    #[error(
-        "{path} holds no journal, and a replica must not vote without its journal. Check that this is the right home. \
-         If the disk was lost, replace the replica (pbft member replace), or start with --rejoin: it then follows the cluster but \
-         never votes. \
-         For a new replica, pbft keygen --replica creates the key and the journal together"
-    )]
-    NoJournal {
-        /// The data directory.
-        path: PathBuf,
-    },
-    /// The data directory could not be created.
-    #[error("cannot initialise {path}: {source}")]
-    CreateData {
-        /// The directory.
-        path: PathBuf,
-        /// The underlying error.
-        source: io::Error,
-    },
-    /// The data directory is in use or not accessible.
-    #[error(transparent)]
-    Lock(#[from] LockError),
-    /// The journal already exists or cannot be written.
-    #[error(transparent)]
-    CreateJournal(#[from] CreateError),
-}
-
-/// Returns a hint to append to the error for a file that cannot be opened.
-fn hint(error: &io::Error) -> &'static str {
-    match error.kind() {
-        io::ErrorKind::PermissionDenied => "; make the user that runs the replica its owner (chown)",
-        io::ErrorKind::NotFound => "; is this a replica's home? pbftd keeps config.toml, genesis.toml, keys/ and data/ there",
-        _ => "",
-    }
-}
-
-impl HomeError {
-    /// The process's exit code for this error.
-    pub const fn exit_code(&self) -> ExitCode {
-        match self {
-            Self::CreateData { .. } | Self::Lock(_) | Self::CreateJournal(_) => ExitCode::Io,
-            _ => ExitCode::Configuration,
-        }
-    }
 }
 
 impl Home {
@@ -227,13 +128,6 @@ pub(crate) fn random_secret() -> io::Result<[u8; 32]> {
 /// Returns `true` for the published development keys, which are derived from guessable seeds.
 pub fn is_development_key(key: &SecretKey) -> bool {
     key.is_development()
-}
-
-pub(super) fn read_error(path: &Path, error: ReadError) -> HomeError {
-    match error {
-        ReadError::Io(source) => HomeError::Read { path: path.to_owned(), source },
-        error => HomeError::Syntax { path: path.to_owned(), reason: error.to_string() },
-    }
 }
 
 /// Formats a TOML error as one line, with its position in `text`.

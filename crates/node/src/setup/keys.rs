@@ -1,16 +1,13 @@
-//! Reads a replica's keys, and switches to the next ones after a rotation (R22).
+//! Reads a replica's keys.
 
-use crate::setup::home::{Home, HomeError};
+use crate::setup::home_error::HomeError;
 use pbft_crypto::{PublicKey, SecretKey, key_path, read_secret_key};
-use pbft_files::sync_directory;
 use pbft_message::{Genesis, ReplicaId};
-use std::fs;
-use std::io::ErrorKind;
 use std::path::Path;
 
 /// The files in `keys/` that hold the signing key and the transport key that a rotation will bring in.
 pub const NEXT_KEY_FILES: [&str; 2] = ["signing.next.key", "transport.next.key"];
-const KEY_FILES: [&str; 2] = ["signing.key", "transport.key"];
+pub(super) const KEY_FILES: [&str; 2] = ["signing.key", "transport.key"];
 
 /// Reads the signing key and the transport key. They must be those that the genesis names for `replica`, or both be new.
 pub(super) fn read_keys(home: &Path, genesis: &Genesis, replica: ReplicaId) -> Result<[SecretKey; 2], HomeError> {
@@ -32,7 +29,7 @@ pub(super) fn read_keys(home: &Path, genesis: &Genesis, replica: ReplicaId) -> R
     Ok([signing, transport])
 }
 
-fn read_key(path: &Path, genesis: &Genesis) -> Result<SecretKey, HomeError> {
+pub(super) fn read_key(path: &Path, genesis: &Genesis) -> Result<SecretKey, HomeError> {
     let key = read_secret_key(path)?;
     if key.is_development() && !genesis.test_network {
         return Err(HomeError::DevelopmentKey { path: path.to_owned() });
@@ -45,38 +42,4 @@ pub(super) fn is_listed(genesis: &Genesis, key: PublicKey) -> bool {
     let mut clients = genesis.clients.iter().chain(&genesis.operators);
     genesis.replicas.iter().any(|entry| [entry.signing_key, entry.transport_key].contains(&key))
         || clients.any(|entry| [entry.signing_key.0, entry.transport_key].contains(&key))
-}
-
-impl Home {
-    /// The signing key and the transport key that wait for a rotation, if both exist.
-    pub(crate) fn next_keys(&self) -> Result<Option<[SecretKey; 2]>, HomeError> {
-        let [signing, transport] = NEXT_KEY_FILES.map(|name| self.path.join("keys").join(name));
-        if !signing.exists() || !transport.exists() {
-            return Ok(None);
-        }
-        Ok(Some([read_key(&signing, &self.genesis)?, read_key(&transport, &self.genesis)?]))
-    }
-
-    /// Overwrites the key files with the next ones. The old signing key is thereby erased.
-    pub(crate) fn promote(&self, [signing_key, transport_key]: [SecretKey; 2]) -> Result<Self, HomeError> {
-        let folder = self.path.join("keys");
-        for (next, current) in NEXT_KEY_FILES.into_iter().zip(KEY_FILES) {
-            match fs::rename(folder.join(next), folder.join(current)).and_then(|()| sync_directory(&folder)) {
-                Err(source) if source.kind() != ErrorKind::NotFound => {
-                    return Err(HomeError::CreateData { path: folder.join(current), source });
-                }
-                _ => {}
-            }
-        }
-        Ok(Self { path: self.path.clone(), config: self.config.clone(), genesis: self.genesis.clone(), signing_key, transport_key })
-    }
-
-    /// Completes a promotion that a crash interrupted.
-    pub(crate) fn finish_promotion(self) -> Result<Self, HomeError> {
-        let next = self.path.join("keys").join(NEXT_KEY_FILES[1]);
-        if !read_secret_key(&next).is_ok_and(|key| key.public() == self.transport_key.public()) {
-            return Ok(self);
-        }
-        self.promote([self.signing_key.clone(), self.transport_key.clone()])
-    }
 }

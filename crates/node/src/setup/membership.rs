@@ -1,6 +1,7 @@
 //! The membership changes recorded in a replica's home (R22).
 
-use crate::setup::home::{Home, HomeError, read_error};
+use crate::setup::home::Home;
+use crate::setup::home_error::{HomeError, read_error};
 use crate::setup::keys::is_listed;
 use pbft_crypto::{PublicKey, key_path};
 use pbft_message::{Chain, ReplicaId};

@@ -1,7 +1,8 @@
 //! Operator actions: rejoining after a lost disk (R16) and repairing a diverged state (R9).
 
 use crate::exit::{ExitCode, recovery_exit_code};
-use crate::setup::home::{Home, HomeError, random_secret};
+use crate::setup::home::{Home, random_secret};
+use crate::setup::home_error::HomeError;
 use pbft_files::create_directory;
 use pbft_replica::{RejoinError, RepairError, create_learner, import_restored_batches};
 use pbft_storage::{

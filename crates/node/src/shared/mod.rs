@@ -7,6 +7,7 @@ pub mod requested_bodies;
 pub mod roster;
 pub mod watchdog;
 
+use crate::clock::millis;
 use crate::shared::byte_budget::ByteBudget;
 use crate::shared::meters::Meters;
 use crate::shared::refusals::Refusals;
@@ -214,10 +215,6 @@ impl Shared {
         };
         Self::new(Roster::new(Chain::new(Arc::new(genesis)), key(0), ReplicaId(0)))
     }
-}
-
-pub fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

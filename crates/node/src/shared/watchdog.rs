@@ -1,6 +1,6 @@
 //! Detects threads that are stuck in their work, for example in a system call on a hung disk.
 
-use crate::shared::millis;
+use crate::clock::millis;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 

@@ -1,6 +1,7 @@
 //! Builds the report that `pbft doctor` and other clients request.
 
-use crate::shared::{StatusDetails, millis};
+use crate::clock::millis;
+use crate::shared::StatusDetails;
 use crate::telemetry::inspector::Inspector;
 use pbft_crypto::Digest;
 use pbft_message::{Condition, LinkReport, PeerReport, ReplicaReport};

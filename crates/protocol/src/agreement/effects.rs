@@ -242,6 +242,10 @@ impl Output {
         self.at_once.push(action);
     }
 
+    pub fn report(&mut self, event: Event) {
+        self.at_once(Action::Tell(event));
+    }
+
     pub fn record(&mut self, record: Record) {
         self.recorded.0 = self.recorded.0.saturating_add(1);
         self.records.push(record);

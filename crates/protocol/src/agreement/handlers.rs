@@ -11,7 +11,10 @@ use super::timers::Timer;
 use crate::Now;
 use crate::execution::RequestWindow;
 use pbft_crypto::Digest;
-use pbft_message::{ClientId, Message, ReplicaId, SequenceNumber, Signer, VerifiedMessage};
+use pbft_message::{
+    ClientId, Message, Notice, ReplicaId, Request, RequestRefusal, SequenceNumber, Signed, Signer, TRANSFER_VERSION, Verified,
+    VerifiedMessage,
+};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -25,30 +28,30 @@ impl Replica {
 
     /// Starts the status timer. In an active view, a backup also starts to watch the primary, and the primary opens the view.
     pub(super) fn start(&mut self) {
-        self.timers.set(Timer::Status, self.now.monotonic);
-        if !self.active {
+        self.timers.set(Timer::Status, self.context.now.monotonic);
+        if !self.context.active {
             return;
         }
-        if !self.is_primary() {
+        if !self.context.is_primary() {
             self.reset_primary_timer();
-        } else if self.is_voting() {
-            self.open_view();
+        } else if self.context.is_voting() {
+            self.as_primary().open_view();
         }
     }
 
     /// Handles a verified message that arrived on the connection of replica `from`.
     pub fn handle_message(&mut self, now: Now, from: ReplicaId, message: VerifiedMessage) -> Result<(), Rejection> {
-        self.now = now;
+        self.context.now = now;
         if !self.peers.contains_key(&from) {
             return Err(Rejection::Unsolicited);
         }
         if self.retirement().is_some() {
             return self.on_message_in_retirement(from, &message);
         }
-        self.record_votes(from, &message);
+        self.peers.record_votes(from, &message);
         let statement = statement_of(&message);
         if let Some(statement) = &statement {
-            self.compare(std::slice::from_ref(statement));
+            self.accuser().compare(std::slice::from_ref(statement));
         }
         let result = self.route_message(from, message);
         if let (Err(rejection), Some(statement)) = (result, statement)
@@ -60,10 +63,10 @@ impl Replica {
     }
 
     fn route_message(&mut self, from: ReplicaId, message: VerifiedMessage) -> Result<(), Rejection> {
-        if self.is_recovering() && !Self::accepts_while_recovering(&message) {
+        if self.context.is_recovering() && !Self::accepts_while_recovering(&message) {
             return Err(Rejection::Recovering);
         }
-        if self.has_diverged() && !self.accepts_while_diverged(&message) {
+        if self.context.has_diverged() && !self.context.accepts_while_diverged(&message) {
             return Err(Rejection::Diverged);
         }
         match message {
@@ -73,15 +76,15 @@ impl Replica {
             VerifiedMessage::Checkpoint(checkpoint) => self.on_checkpoint(checkpoint),
             VerifiedMessage::ViewChange(change) => self.on_view_change(change),
             VerifiedMessage::NewView(new_view) => self.on_new_view(new_view),
-            VerifiedMessage::Suspect { view } => self.on_suspect(from, view),
+            VerifiedMessage::Suspect { view } => self.view_changer().on_suspect(from, view),
             VerifiedMessage::Heartbeat { view, counter } => self.on_heartbeat(from, view, counter),
-            VerifiedMessage::Status(status) => self.on_status(from, status),
-            VerifiedMessage::Request(request) => self.on_relayed_request(request),
-            VerifiedMessage::FetchBody { digest } => self.on_fetch_body(from, digest),
+            VerifiedMessage::Status(status) => self.responder().on_status(from, status),
+            VerifiedMessage::Request(request) => self.relayer().on_relayed_request(request),
+            VerifiedMessage::FetchBody { digest } => self.responder().on_fetch_body(from, digest),
             VerifiedMessage::Body(body) => self.on_body(body),
             VerifiedMessage::Committed { certificate, body } => self.on_committed(certificate, body),
             VerifiedMessage::Stable(certificate) => self.on_stable(certificate),
-            VerifiedMessage::Evidence(evidence) => self.on_evidence(evidence),
+            VerifiedMessage::Evidence(evidence) => self.accuser().on_evidence(evidence),
             VerifiedMessage::Witness(response) => self.on_recovery_response(from, &response),
             VerifiedMessage::Notice(notice) => self.on_notice(from, notice),
             VerifiedMessage::HandOffs(chain) => self.on_hand_offs(from, chain),
@@ -91,10 +94,10 @@ impl Replica {
 
     /// Reports that all records up to `position` are durable (R15).
     pub fn handle_durable(&mut self, now: Now, position: JournalPosition) {
-        self.now = now;
+        self.context.now = now;
         while let Some(deferred) = self.output.next_durable(position) {
             match deferred {
-                Deferred::Prepare(view, sequence) => self.own_prepare_durable(view, sequence),
+                Deferred::Prepare(view, sequence) => self.voter().own_prepare_durable(view, sequence),
                 Deferred::Commit(view, sequence) => self.own_commit_durable(view, sequence),
                 Deferred::Checkpoint(sequence) => self.own_checkpoint_durable(sequence),
                 Deferred::ViewChange(view) => self.own_view_change_durable(view),
@@ -106,59 +109,59 @@ impl Replica {
 
     /// Reports that the executor has executed `sequence`. At a checkpoint, `checkpoint` is the digest of its state.
     pub fn handle_executed(&mut self, now: Now, sequence: SequenceNumber, checkpoint: Option<Digest>) {
-        self.now = now;
-        self.measure_execution(sequence, checkpoint.is_some());
+        self.context.now = now;
+        self.as_primary().measure_execution(sequence, checkpoint.is_some());
         self.ordering.executed = self.ordering.executed.max(sequence);
         if let Some(digest) = checkpoint {
             self.on_own_checkpoint(sequence, digest);
         }
-        self.dispatch();
+        self.dispatcher().dispatch();
     }
 
     /// Reports that the executor has installed a fetched state, in which the requests in `windows` are executed (R14).
     pub fn handle_installed(&mut self, now: Now, sequence: SequenceNumber, windows: BTreeMap<ClientId, RequestWindow>) {
-        self.now = now;
+        self.context.now = now;
         self.ordering.installed(sequence);
-        self.prune_skipped(sequence);
+        self.body_memory().prune_skipped(sequence);
         self.repair_installed(sequence);
         self.requests.restore(windows, now.monotonic);
-        self.mark_ordered_above(sequence);
-        self.advance_frontier();
-        self.dispatch();
+        self.dispatcher().mark_ordered_above(sequence);
+        self.dispatcher().advance_frontier();
+        self.dispatcher().dispatch();
     }
 
     /// Reports the authorised clients after `sequence`, where an operator may have changed them (R8).
     pub fn handle_clients(&mut self, now: Now, sequence: SequenceNumber, windows: BTreeMap<ClientId, RequestWindow>) {
-        self.now = now;
+        self.context.now = now;
         self.requests.restore(windows, now.monotonic);
-        self.mark_ordered_above(sequence);
+        self.dispatcher().mark_ordered_above(sequence);
     }
 
     /// Reports that the state transfer failed. The replica starts another when one is due.
     pub fn handle_transfer_failed(&mut self, now: Now) {
-        self.now = now;
+        self.context.now = now;
         self.ordering.transfer_failed();
-        self.advance_frontier();
-        self.dispatch();
+        self.dispatcher().advance_frontier();
+        self.dispatcher().dispatch();
     }
 
     /// Reports that the executor's state at a stable checkpoint differs from the certified one, even if h has moved on (R9).
     pub fn handle_diverged(&mut self, now: Now, sequence: SequenceNumber) {
-        self.now = now;
+        self.context.now = now;
         self.halt(Alarm::Diverged(sequence));
     }
 
     /// Reports that no peer serves the state being fetched any more. The replica switches to a newer one if it knows of one.
     pub fn handle_transfer_stalled(&mut self, now: Now) {
-        self.now = now;
+        self.context.now = now;
         if self.ordering.transferring.is_some() {
-            self.fetch_newest_state();
+            self.dispatcher().fetch_newest_state();
         }
     }
 
     /// Reports a new connection to `peer`. Sends it a status, and all evidence, which it may have missed (R17).
     pub fn handle_peer_up(&mut self, now: Now, peer: ReplicaId) {
-        self.now = now;
+        self.context.now = now;
         if let Some(peer) = self.peers.get_mut(&peer) {
             // Messages in flight were lost with the old connection.
             (peer.proposals_until, peer.served) = Default::default();
@@ -166,7 +169,7 @@ impl Replica {
         }
         let mut status = self.status();
         // Ask even after a quorum has answered: this peer may hold votes that the others lack (R16).
-        let unanswered = self.voting.recovery.as_ref().filter(|recovery| !recovery.answered.contains(&peer));
+        let unanswered = self.context.voting.recovery.as_ref().filter(|recovery| !recovery.answered.contains(&peer));
         status.asks = unanswered.map(|recovery| recovery.asked);
         self.output.at_once(Action::Send(peer, Message::Status(status)));
         for evidence in &self.evidence {
@@ -181,12 +184,12 @@ impl Replica {
             return self.output.take(None, false);
         }
         self.track_ending();
-        self.propose();
-        self.relay_new_lowest();
+        self.as_primary().propose();
+        self.relayer().relay_new_lowest();
         self.monitor_primary();
         self.track_committed();
-        self.timers.set_at_most(Timer::Status, self.now.monotonic.saturating_add(self.status_period()));
-        let (base, adopt) = self.poll_compaction();
+        self.timers.set_at_most(Timer::Status, self.context.now.monotonic.saturating_add(self.status_period()));
+        let (base, adopt) = self.compactor().poll_compaction();
         self.output.take(base, adopt)
     }
 
@@ -195,18 +198,18 @@ impl Replica {
         if self.retirement().is_some() {
             return None;
         }
-        let watched = self.watched_deadline().into_iter().chain(self.switch_deadline());
-        self.timers.next().into_iter().chain(watched).chain(self.probe_deadline()).min()
+        let watched = self.deadlines().watched_deadline().into_iter().chain(self.switch_deadline());
+        self.timers.next().into_iter().chain(watched).chain(self.deadlines().probe_deadline()).min()
     }
 
     /// Handles all expired timers.
     pub fn handle_timeout(&mut self, now: Now) {
-        self.now = now;
+        self.context.now = now;
         if self.retirement().is_some() {
             return;
         }
-        if self.watched_deadline().is_some_and(|deadline| deadline <= now.monotonic) {
-            let recently = now.monotonic.saturating_sub(self.timeout().checked_div(2).unwrap_or_default());
+        if self.deadlines().watched_deadline().is_some_and(|deadline| deadline <= now.monotonic) {
+            let recently = now.monotonic.saturating_sub(self.context.timeout().checked_div(2).unwrap_or_default());
             if self.waits_for_execution(recently) {
                 self.requests.postpone_timers(recently);
                 self.epochs.postpone_timer(recently);
@@ -225,17 +228,61 @@ impl Replica {
 
     fn on_timer(&mut self, timer: Timer) {
         match timer {
-            Timer::Heartbeat => self.send_heartbeat(),
+            Timer::Heartbeat => self.as_primary().send_heartbeat(),
             Timer::PrimaryAlive => self.on_primary_late(Reason::NoHeartbeat),
             Timer::Reproposed => self.on_reproposal_timeout(),
             // `Request` and `Measure` are computed on demand. `CatchUp` matters only while it runs.
             Timer::Request | Timer::Measure | Timer::CatchUp => {}
-            Timer::NewView => self.start_view_change(self.view.next(), Reason::NoNewView),
+            Timer::NewView => self.view_changer().leave_view(Reason::NoNewView),
             Timer::Resend => self.on_resend_timeout(),
             Timer::Status => self.on_status_timeout(),
-            Timer::Fetch => self.on_fetch_timeout(),
+            Timer::Fetch => self.downloader().on_fetch_timeout(),
             Timer::Parked => self.retry_parked(),
-            Timer::IdleCheckpoint => self.fill_to_checkpoint(),
+            Timer::IdleCheckpoint => self.as_primary().fill_to_checkpoint(),
+        }
+    }
+
+    fn on_notice(&mut self, from: ReplicaId, notice: Notice) -> Result<(), Rejection> {
+        match notice {
+            Notice::Offer(item, body) => self.downloader().on_offer(from, item, body),
+            Notice::Pull(item) => self.responder().on_pull(from, item),
+            Notice::Proposing(view, sequence, body) => self.downloader().on_proposing(from, view, sequence, body),
+            Notice::Sending(body) => self.downloader().on_sending(from, body),
+            Notice::Cancel(_) => Err(Rejection::NotForAgreement),
+        }
+    }
+
+    /// Handles a request that came directly from its client.
+    pub fn handle_request(&mut self, now: Now, request: Verified<Signed<Request>>) -> Result<(), RequestRefusal> {
+        self.context.now = now;
+        self.relayer().on_request(request)
+    }
+
+    /// Reports that a client waits for a stable checkpoint. The primary then pads the log once it has been idle for
+    /// `timing.idle_checkpoint`, at most a second, however long the recent pauses between requests were (R9).
+    pub fn handle_checkpoint_request(&mut self, now: Now) {
+        self.context.now = now;
+        self.as_primary().hasten_padding();
+    }
+
+    /// Reports that a snapshot at this stable checkpoint is about to be written. The next poll collects the journal's
+    /// compaction point, while all later batches are still in memory.
+    pub fn handle_snapshot_started(&mut self, now: Now, sequence: SequenceNumber) {
+        self.context.now = now;
+        self.compaction.started_snapshot = Some(sequence);
+    }
+
+    /// Reports that the snapshot started last is durable, so older journal records can be deleted (R9).
+    pub fn handle_snapshot(&mut self, now: Now, sequence: SequenceNumber) {
+        self.context.now = now;
+        self.compaction.durable_snapshot = Some(sequence);
+        self.repair_durable(sequence);
+    }
+
+    /// Reports the highest wire version that `peer` speaks. Until then it is assumed to be 1, and the peer is sent whole bodies.
+    pub fn handle_peer_version(&mut self, peer: ReplicaId, version: u16) {
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            peer.takes_notices = version >= TRANSFER_VERSION;
         }
     }
 }

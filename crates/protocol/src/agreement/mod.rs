@@ -16,7 +16,8 @@
 //! - `evidence`: two contradictory messages of one signer are stored and broadcast once (R17).
 //! - `epoch`: an ordered change ends the epoch, and a hand-off starts the next one with other members (R22).
 //!
-//! Within a folder, files that define state do not import `Replica`. The others add methods to it.
+//! A *handler* does the work of one concern. Its type lists the parts of the state that it reads and those that it changes, and
+//! `lend` gives it no others. A step that spans concerns, such as entering a view, is a method of `Replica` that calls them in turn.
 //!
 //! # Terms
 //!
@@ -40,10 +41,12 @@ mod alarm;
 mod checkpoint;
 mod compat;
 mod config;
+mod context;
 mod effects;
 mod epoch;
 mod evidence;
 mod handlers;
+mod lend;
 mod ordering;
 mod reason;
 mod record;

@@ -3,14 +3,15 @@
 use super::alarm::Alarm;
 use super::checkpoint::state::{Checkpoints, Compaction};
 use super::config::Config;
-use super::effects::{Action, Event, Output};
+use super::context::Context;
+use super::effects::Output;
 use super::epoch::state::Epochs;
 use super::evidence::cache::EquivocationCache;
 use super::ordering::log::{Bodies, Log};
 use super::ordering::state::{Ordering, Proposer};
-use super::recovery::state::VotingState;
+use super::recovery::state::NonVotingReason;
 use super::requests::pool::RequestPool;
-use super::status::peer::Peer;
+use super::status::peer::Peers;
 use super::status::state::CatchUp;
 use super::timers::Timers;
 use super::transfer::flights::Flights;
@@ -18,7 +19,7 @@ use super::view_change::monitor::PrimaryMonitor;
 use super::view_change::state::ViewChanges;
 use crate::execution::RequestWindow;
 use crate::{Bandwidth, Now};
-use pbft_message::{ClientId, Evidence, Genesis, ReplicaId, SequenceNumber, Signer, StableCertificate, Verified, View};
+use pbft_message::{Chain, ClientId, Evidence, SequenceNumber, Signer, StableCertificate, Verified, View};
 use std::collections::BTreeMap;
 
 /// One replica's side of the agreement protocol, as a pure state machine.
@@ -36,13 +37,7 @@ use std::collections::BTreeMap;
 #[doc = include_str!("driver_example.md")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replica {
-    pub(super) config: Config,
-    pub(super) bandwidth: Bandwidth,
-    pub(super) signer: Signer,
-    pub(super) now: Now,
-    pub(super) view: View,
-    /// Whether `view` has been entered: by a new-view, or because it is the first of the epoch.
-    pub(super) active: bool,
+    pub(super) context: Context,
     pub(super) log: Log,
     pub(super) bodies: Bodies,
     pub(super) ordering: Ordering,
@@ -53,8 +48,7 @@ pub struct Replica {
     pub(super) checkpoints: Checkpoints,
     pub(super) compaction: Compaction,
     pub(super) view_changes: ViewChanges,
-    pub(super) voting: VotingState,
-    pub(super) peers: BTreeMap<ReplicaId, Peer>,
+    pub(super) peers: Peers,
     pub(super) catch_up: CatchUp,
     pub(super) evidence: Vec<Verified<Evidence>>,
     pub(super) equivocation_cache: EquivocationCache,
@@ -75,34 +69,28 @@ impl Replica {
             requests: RequestPool::new(genesis, config.limits.pending_requests, config.limits.pending_bytes),
             monitor: PrimaryMonitor::default(),
             flights: Flights::default(),
-            bandwidth: Bandwidth::default(),
             checkpoints: Checkpoints::starting_at(chain.start_certificate()),
             compaction: Compaction::default(),
             view_changes: ViewChanges::default(),
-            voting: VotingState::default(),
-            peers: others.map(|replica| (replica, Peer::default())).collect(),
+            peers: Peers::new(others),
             catch_up: CatchUp::default(),
             evidence: Vec::new(),
             equivocation_cache: EquivocationCache::default(),
             epochs: Epochs::default(),
             timers: Timers::default(),
             output: Output::default(),
-            view: chain.first_view(),
-            active: true,
-            now,
-            config,
-            signer,
+            context: Context::new(config, signer, now),
         }
     }
 
     /// The view that this replica is in, or is trying to enter.
     pub fn view(&self) -> View {
-        self.view
+        self.context.view
     }
 
     /// Whether this replica has entered [`view`](Self::view).
     pub fn is_active(&self) -> bool {
-        self.active
+        self.context.active
     }
 
     /// The low watermark h: the sequence number of the last stable checkpoint.
@@ -142,30 +130,21 @@ impl Replica {
 
     /// The alarm that stopped this replica from voting, if any.
     pub fn halted(&self) -> Option<Alarm> {
-        self.voting.halted
+        self.context.voting.halted
     }
 
-    pub(super) fn id(&self) -> ReplicaId {
-        self.signer.replica()
+    /// Sets the bandwidth from which deadlines and retransmission delays are computed. The default is [`Bandwidth::LAN`].
+    pub fn set_min_bandwidth(&mut self, bandwidth: Bandwidth) {
+        self.context.bandwidth = bandwidth;
     }
 
-    pub(super) fn primary(&self) -> ReplicaId {
-        self.config.genesis().primary(self.view)
+    /// The hand-offs that lead to this replica's epoch.
+    pub const fn chain(&self) -> &Chain {
+        self.context.chain()
     }
 
-    pub(super) fn is_primary(&self) -> bool {
-        self.primary() == self.id()
-    }
-
-    pub(super) fn is_active_primary(&self) -> bool {
-        self.active && self.is_primary()
-    }
-
-    pub(super) fn genesis(&self) -> &Genesis {
-        self.config.genesis()
-    }
-
-    pub(super) fn report(&mut self, event: Event) {
-        self.output.at_once(Action::Tell(event));
+    /// The reason why this replica does not vote, or `None` if it votes.
+    pub fn non_voting_reason(&self) -> Option<NonVotingReason> {
+        self.context.non_voting_reason()
     }
 }

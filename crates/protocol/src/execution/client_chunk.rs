@@ -4,10 +4,11 @@
 //! its id, status and number of requests, then one frame per request. Separate frames are needed because a bucket may exceed
 //! the codec's limit for a single value.
 
-use super::client_table::{Bucket, CLIENT_CHUNKS, Entry, Remembered, Requests, bucket_of};
+use super::client_entry::{Bucket, CLIENT_CHUNKS, Entry, Remembered, Requests, bucket_of};
 use pbft_message::codec::{self, DecodeError};
 use pbft_message::{ClientId, ClientStatus, Timestamp};
-use serde::{Serialize, de::DeserializeOwned};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
 /// The reason why chunks do not decode as a client table. A quorum signed them, so this replica must be running different code.

@@ -2,38 +2,21 @@
 
 use super::MAX_CHUNK_BYTES;
 use super::client_chunk::{ClientTableError, decode_bucket, encode_bucket};
+use super::client_entry::{Bucket, CLIENT_CHUNKS, Entry, Remembered, Requests, bucket_of};
 use super::window::{RequestWindow, is_too_old};
 use crate::service::Snapshot;
-use pbft_crypto::Digest;
+use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
-    Blobs, ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, Outcome, Parameters, RequestRefusal, RequestState,
-    SequenceNumber, Timestamp,
+    ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, Parameters, RequestRefusal, RequestState, SequenceNumber, Timestamp,
 };
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// The number of chunks in the client table. Each holds one bucket of clients.
-pub const CLIENT_CHUNKS: u32 = 1024;
-
-/// The memory overhead charged for each result, even an empty one.
-const RESULT_OVERHEAD: usize = 32;
 
 /// No clock reaches this timestamp. One stray request above it must not use up the client's remaining timestamps.
 const MAX_PLAUSIBLE_TIMESTAMP: Timestamp = Timestamp(u64::MAX / 2);
 
-pub(super) type Requests = BTreeMap<Timestamp, Remembered>;
-pub(super) type Bucket = BTreeMap<ClientId, Entry>;
-
 /// The non-empty buckets by index. In most clusters nearly all buckets are empty.
 type Buckets = BTreeMap<u32, Arc<Bucket>>;
-
-/// A client's status and its recent requests.
-#[derive(Clone, Debug)]
-pub(super) struct Entry {
-    pub status: ClientStatus,
-    pub requests: Arc<Requests>,
-}
 
 /// The authorised clients, each with its W (`requests_in_flight`) highest executed timestamps (R8). The table is replicated state:
 /// it contains no view or replica id, and equal histories give equal bytes.
@@ -49,20 +32,6 @@ pub struct ClientTable {
     cached_bytes: usize,
     /// The buckets changed since the last call of [`changed_chunks`](Self::changed_chunks).
     changed: BTreeSet<u32>,
-}
-
-/// The record of an executed request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Remembered {
-    /// The request's digest.
-    pub request: Digest,
-    /// The sequence number at which it was ordered.
-    pub sequence: SequenceNumber,
-    /// Its index in the batch.
-    pub index: u32,
-    /// One result per operation, or `None` after eviction. A request has at least one operation, so an empty list marks a write by
-    /// a read-only client, which was refused for good.
-    pub results: Option<Blobs>,
 }
 
 /// The way in which execution treats an ordered request (R8).
@@ -81,42 +50,6 @@ struct Cached {
     client: ClientId,
     timestamp: Timestamp,
     bytes: usize,
-}
-
-impl Remembered {
-    /// The empty result list that marks a refused write by a read-only client (R8).
-    pub(super) fn refused() -> Blobs {
-        Blobs::new::<Vec<u8>>(&[])
-    }
-
-    /// The outcome to report in a reply.
-    pub fn outcome(&self) -> Outcome {
-        match &self.results {
-            None => Outcome::ExecutedResultGone,
-            Some(results) if results.is_empty() => Outcome::Refused(RequestRefusal::ReadOnly),
-            Some(results) => Outcome::Executed(results.clone()),
-        }
-    }
-
-    /// The size charged to the result cache, or `None` if there are no results to evict.
-    fn cached_bytes(&self) -> Option<usize> {
-        self.results.as_ref().filter(|results| !results.is_empty()).map(size_of_results)
-    }
-
-    fn position(&self) -> (SequenceNumber, u32) {
-        (self.sequence, self.index)
-    }
-}
-
-impl Entry {
-    const fn is_authorised(&self) -> bool {
-        !matches!(self.status, ClientStatus::Revoked)
-    }
-
-    /// A replica's entry names its signing key as its transport key, which no client's may.
-    fn is_replica(&self, client: ClientId) -> bool {
-        self.status.transport_key() == Some(client.0)
-    }
 }
 
 impl ClientTable {
@@ -344,17 +277,6 @@ fn max_cached_bytes(parameters: &Parameters) -> usize {
     parameters.max_cached_result_bytes.min(usize::try_from(MAX_CHUNK_BYTES / 2).unwrap_or(usize::MAX))
 }
 
-/// The size of results for the purpose of byte limits, overhead included.
-pub(super) fn size_of_results(results: &Blobs) -> usize {
-    results.each().fold(0, |sum: usize, result| sum.saturating_add(result.len()).saturating_add(RESULT_OVERHEAD))
-}
-
-/// The index of a client's bucket, from the first two bytes of its key, which are effectively random.
-pub(super) fn bucket_of(client: ClientId) -> u32 {
-    let [first, second, ..] = *client.0.as_bytes();
-    u32::from(u16::from_le_bytes([first, second])) % CLIENT_CHUNKS
-}
-
 struct FrozenTable(Buckets);
 
 impl Snapshot for FrozenTable {
@@ -365,4 +287,14 @@ impl Snapshot for FrozenTable {
     fn chunk(&self, index: u32) -> Vec<u8> {
         self.0.get(&index).map(|bucket| encode_bucket(bucket)).unwrap_or_default()
     }
+}
+
+/// The status of a client or operator. Operators cannot touch the entries of replicas (R25).
+pub fn client_status(table: &ClientTable, client: ClientId) -> Option<ClientStatus> {
+    table.status(client).filter(|_| !table.is_replica(client))
+}
+
+/// Whether a client or operator uses this key, or used it to sign.
+pub fn is_in_table(table: &ClientTable, key: PublicKey) -> bool {
+    table.entries().any(|(client, entry)| client.0 == key || entry.status.transport_key() == Some(key))
 }

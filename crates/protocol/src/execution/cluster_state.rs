@@ -3,8 +3,8 @@
 //! It is one chunk after those of the client table. The chunk is absent until the first [`ClusterAction`], so until then every
 //! byte of the state is as in release a0b3830.
 
-use super::client_table::{CLIENT_CHUNKS, ClientTable};
-use super::membership::{client_status, is_in_table};
+use super::client_entry::CLIENT_CHUNKS;
+use super::client_table::{ClientTable, client_status, is_in_table};
 use crate::service::{Service, Snapshot};
 use pbft_crypto::Digest;
 use pbft_message::{
@@ -202,5 +202,14 @@ impl Snapshot for WithClusterChunk {
 
     fn chunk(&self, index: u32) -> Vec<u8> {
         if index == CLIENT_CHUNKS { self.chunk.to_vec() } else { self.table.chunk(index) }
+    }
+}
+
+/// Passes a configuration's version and quota to a service that implements that version.
+pub(super) fn configure(service: &mut impl Service, configuration: &Configuration) {
+    let version = service_version(configuration, service);
+    if (2..=service.max_version()).contains(&version) {
+        service.set_version(version);
+        service.set_quota(configuration.service_settings().quota_bytes);
     }
 }

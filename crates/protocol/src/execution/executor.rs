@@ -6,8 +6,9 @@ mod reads;
 
 use super::checkpoints::Checkpoints;
 use super::client_chunk::ClientTableError;
-use super::client_table::{CLIENT_CHUNKS, ClientTable, Decision, Remembered, size_of_results};
-use super::cluster_state::ClusterState;
+use super::client_entry::{CLIENT_CHUNKS, Remembered, size_of_results};
+use super::client_table::{ClientTable, Decision};
+use super::cluster_state::{ClusterState, configure};
 use super::frozen::FrozenState;
 use super::installed::{InstalledState, Part};
 use super::membership;
@@ -15,7 +16,6 @@ use super::merkle::MerkleTree;
 use super::server::Server;
 use super::window::RequestWindow;
 use crate::service::{ClockReading, Context, RestoreError, Service, Snapshot, Usage};
-use epochs::configure;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
     Batch, Blobs, Chain, CheckpointState, ClientEntry, ClientId, ClientRole, ClientStatus, Domain, Epoch, FetchState, Genesis,
@@ -44,7 +44,7 @@ const MAX_HASHED_AHEAD: usize = 128;
 /// [`stable`](Self::stable) for every stable certificate. [`answer`](Self::answer), [`request_state`](Self::request_state) and
 /// [`serve`](Self::serve) may be called at any time. A replica that is too far behind fetches a state with a
 /// [`Transfer`](super::Transfer) and calls [`install`](Self::install).
-pub struct Executor<S> {
+pub struct BatchExecutor<S> {
     /// The domain of requests.
     domain: Domain,
     /// The genesis, as amended by the changes in effect.
@@ -131,7 +131,7 @@ pub enum InstallError {
     },
 }
 
-impl<S: Service> Executor<S> {
+impl<S: Service> BatchExecutor<S> {
     /// Starts at the genesis state. `service` must be in its initial state.
     pub fn new(genesis: Arc<Genesis>, mut service: S) -> Self {
         let cluster = ClusterState::new(&Chain::new(genesis.clone()));

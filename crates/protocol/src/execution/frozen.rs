@@ -1,6 +1,6 @@
 //! The immutable state at a checkpoint, for serving to peers and saving to disk.
 
-use super::client_table::CLIENT_CHUNKS;
+use super::client_entry::CLIENT_CHUNKS;
 use super::installed::SavedHeader;
 use crate::service::Snapshot;
 use pbft_crypto::Digest;

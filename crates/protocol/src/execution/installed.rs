@@ -1,6 +1,6 @@
 //! States that are verified and ready to install, and the verification of saved snapshots.
 
-use super::client_table::CLIENT_CHUNKS;
+use super::client_entry::CLIENT_CHUNKS;
 use super::merkle::{chunk_digest, root_of};
 use pbft_crypto::Digest;
 use pbft_message::codec::{self, DecodeError};

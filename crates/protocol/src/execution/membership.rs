@@ -1,6 +1,6 @@
 //! The operations with which operators add, revoke and list clients and rotate their transport keys (R8).
 
-use super::client_table::ClientTable;
+use super::client_table::{ClientTable, client_status, is_in_table};
 use super::cluster_state::ClusterState;
 use pbft_crypto::PublicKey;
 use pbft_message::{ClientEntry, ClientId, ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
@@ -92,11 +92,6 @@ fn list(table: &ClientTable, after: Option<ClientId>, budget: usize) -> Membersh
     MembershipResult::Clients { clients, more }
 }
 
-/// The status of a client or operator. Operators cannot touch the entries of replicas (R25).
-pub fn client_status(table: &ClientTable, client: ClientId) -> Option<ClientStatus> {
-    table.status(client).filter(|_| !table.is_replica(client))
-}
-
 /// Whether a replica, client or operator uses this key, or is about to. All signing and transport keys must be distinct, and a
 /// replica's keys are never reused.
 fn is_used(table: &ClientTable, cluster: &ClusterState, key: PublicKey) -> bool {
@@ -104,9 +99,4 @@ fn is_used(table: &ClientTable, cluster: &ClusterState, key: PublicKey) -> bool 
     let joining = cluster.pending().into_iter().flat_map(|change| change.amendment.new_keys());
     let mut others = replicas.flat_map(|entry| [entry.signing_key, entry.transport_key]).chain(joining);
     others.any(|other| other == key) || is_in_table(table, key)
-}
-
-/// Whether a client or operator uses this key, or used it to sign.
-pub fn is_in_table(table: &ClientTable, key: PublicKey) -> bool {
-    table.entries().any(|(client, entry)| client.0 == key || entry.status.transport_key() == Some(key))
 }

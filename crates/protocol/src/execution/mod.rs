@@ -1,7 +1,7 @@
 //! Executes ordered batches, producing replies and checkpoints. Execution is separate from agreement so that a slow service
 //! never stalls voting.
 //!
-//! - [`Executor`] runs batches in order on the service and the client table (R3, R7, R8), freezes the state at
+//! - [`BatchExecutor`] runs batches in order on the service and the client table (R3, R7, R8), freezes the state at
 //!   every checkpoint (R9), and serves it to peers.
 //! - [`ClientTable`] holds the authorised clients and their executed requests (R8). [`RequestWindow`] mirrors one client's
 //!   timestamps for agreement.
@@ -11,6 +11,7 @@
 
 mod checkpoints;
 mod client_chunk;
+mod client_entry;
 mod client_table;
 mod cluster_state;
 mod compat;
@@ -28,10 +29,11 @@ mod tests;
 mod window;
 
 pub use client_chunk::ClientTableError;
-pub use client_table::{CLIENT_CHUNKS, ClientTable, Decision, Remembered};
+pub use client_entry::{CLIENT_CHUNKS, Remembered};
+pub use client_table::{ClientTable, Decision};
 #[allow(deprecated)]
 pub use compat::*;
-pub use executor::{Executed, Executor, InstallError, Ordered, OutOfOrder};
+pub use executor::{BatchExecutor, Executed, InstallError, Ordered, OutOfOrder};
 pub use frozen::FrozenState;
 pub use installed::{InstalledState, SavedStateError, SnapshotVerifier, saved_hand_offs};
 pub use merkle::{MerkleTree, chunk_digest, root_of};

@@ -6,7 +6,7 @@ use pbft_message::{
     Authenticator, Batch, Blobs, ClientEntry, Genesis, Parameters, ReplicaEntry, ReplicaId, Request, SequenceNumber,
     ServiceParameters,
 };
-use pbft_protocol::execution::{Executor, Ordered};
+use pbft_protocol::execution::{BatchExecutor, Ordered};
 use pbft_protocol::service::{Context, RestoreError, Snapshot};
 use pbft_storage::{FetchedChunks, MemoryDisk};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ impl Service for NullService {
 
 struct Fixture {
     authenticator: Authenticator,
-    execution: Execution<NullService, MemoryDisk>,
+    execution: ExecutionStage<NullService, MemoryDisk>,
     attester: Attester<u8>,
 }
 
@@ -50,8 +50,8 @@ impl Fixture {
             operators: vec![],
             clients: vec![ClientEntry { signing_key: ClientId(key(20).public()), transport_key: key(21).public() }],
         });
-        let executor = Executor::new(genesis.clone(), NullService);
-        let execution = Execution::new(executor, vec![], FetchedChunks::new(MemoryDisk::default()), 1);
+        let executor = BatchExecutor::new(genesis.clone(), NullService);
+        let execution = ExecutionStage::new(executor, vec![], FetchedChunks::new(MemoryDisk::default()), 1);
         Self { authenticator: Authenticator::new(genesis), execution, attester: Attester::new(key(2)) }
     }
 

@@ -6,7 +6,7 @@ use crate::commit_log::CommitLog;
 use crate::epoch_log::{extend_chain, records_in};
 use crate::needed_snapshot::NeededSnapshot;
 use pbft_message::{Authenticator, Epoch, SequenceNumber, StableCertificate};
-use pbft_protocol::execution::{Executor, FrozenState, InstalledState, saved_hand_offs};
+use pbft_protocol::execution::{BatchExecutor, FrozenState, InstalledState, saved_hand_offs};
 use pbft_protocol::service::Service;
 use pbft_storage::{Disk, Identity, write_backup};
 
@@ -38,9 +38,9 @@ impl Backup {
                 chain = chain.extend(&saved_hand_offs(&snapshot.header)).map_err(|_| broken_chain())?;
                 let saved =
                     InstalledState::from_saved(&snapshot.header, snapshot.chunks, &authenticator.with_chain(chain.clone()))?;
-                Executor::restore(genesis, service, saved)?
+                BatchExecutor::restore(genesis, service, saved)?
             }
-            None => Executor::new(genesis, service),
+            None => BatchExecutor::new(genesis, service),
         };
         let mut newest_commit = chain.start();
         let mut batches = Vec::new();
@@ -99,7 +99,7 @@ pub fn newest_stable_state<D: Disk, S: Service>(
 
 /// Executes one epoch's batches up to the first that is missing or void, and returns them.
 fn replay<S: Service>(
-    executor: &mut Executor<S>,
+    executor: &mut BatchExecutor<S>,
     mut log: CommitLog,
     authenticator: &Authenticator,
 ) -> Result<Vec<CommittedBatch>, BackupError> {

@@ -3,7 +3,7 @@
 use super::contents::{BackupContents, CommittedBatch};
 use super::{BackupError, broken_chain};
 use pbft_message::{Authenticator, CheckpointState, Epoch, SequenceNumber, StableCertificate, StatePart, Verified};
-use pbft_protocol::execution::{Executor, InstalledState, SavedStateError, SnapshotVerifier, saved_hand_offs};
+use pbft_protocol::execution::{BatchExecutor, InstalledState, SavedStateError, SnapshotVerifier, saved_hand_offs};
 use pbft_protocol::service::Service;
 use pbft_storage::{Disk, SnapshotReader};
 
@@ -40,7 +40,7 @@ pub fn replay_backup<D: Disk, S: Service>(
     authenticator: &Authenticator,
 ) -> Result<S, InvalidBackup> {
     let (state, contents) = read_backup(file, authenticator)?;
-    let mut executor = Executor::new(authenticator.chain().head().genesis().clone(), service);
+    let mut executor = BatchExecutor::new(authenticator.chain().head().genesis().clone(), service);
     state.map(|state| executor.install(state)).transpose().map_err(BackupError::from)?;
     executor.enter_epoch(Epoch(contents.hand_offs.len() as u64));
     for batch in &contents.batches {

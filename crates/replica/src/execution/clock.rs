@@ -1,8 +1,9 @@
 //! Decides when this replica reports its clock (R25).
 
-use super::Execution;
+use super::ExecutionStage;
+use super::state::Reporter;
 use pbft_crypto::SecretKey;
-use pbft_message::{Authenticator, ClientId, Request, Signed, Timestamp, Verified};
+use pbft_message::{Authenticator, ClientId, Request, Signed, Verified};
 use pbft_protocol::Now;
 use pbft_protocol::service::Service;
 use pbft_storage::Disk;
@@ -15,17 +16,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// A report that is further ahead of the clock, in microseconds, came from a wrong clock and is replaced.
 const MAX_LEAD: u64 = 1_000_000;
 
-/// This replica's part in the reports.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Reporter {
-    replica: ClientId,
-    /// The timestamp of the last report sent, and the monotonic time of sending it.
-    sent: Option<(Timestamp, Duration)>,
-    /// The highest reading of the clock since then.
-    highest_clock: u64,
-}
-
-impl<S: Service, D: Disk> Execution<S, D> {
+impl<S: Service, D: Disk> ExecutionStage<S, D> {
     /// The time until [`poll_clock_report`](Self::poll_clock_report) has a report, unless a batch is executed first.
     pub fn clock_report_timeout(&self, now: Now) -> Option<Duration> {
         // The deadlines of a state that is about to be replaced mean nothing.

@@ -1,40 +1,13 @@
 //! The execution stage's part in a change of epoch (R22).
 
-use super::{Execution, ExecutionEffect, ExecutionError};
-use pbft_message::{Chain, ChangeError, ClusterAction, Configuration, HandOff, ReplicaId, SequenceNumber};
-use pbft_protocol::Now;
-use pbft_protocol::agreement::Replica;
+use super::ExecutionStage;
+use super::messages::{EpochNotice, ExecutionEffect, ExecutionError};
+use pbft_message::{Chain, ChangeError, ClusterAction, Configuration, ReplicaId};
 use pbft_protocol::execution::InstallError;
 use pbft_protocol::service::{RestoreError, Service};
 use pbft_storage::Disk;
 
-/// A notification from the executor that the epoch is ending.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum EpochNotice {
-    /// A change was executed, and the epoch ends at this sequence number.
-    Ending(SequenceNumber),
-    /// The epoch's last checkpoint is stable.
-    Ended(Box<HandOff>),
-}
-
-impl EpochNotice {
-    /// Passes the notification to the matching handler of `replica`.
-    pub fn tell(self, replica: &mut Replica, now: Now) {
-        match self {
-            Self::Ending(end) => replica.handle_end_of_epoch(now, end),
-            Self::Ended(hand_off) => replica.handle_hand_offs(now, &[*hand_off]),
-        }
-    }
-}
-
-/// The ends of epochs for which each notice has been given.
-#[derive(Debug)]
-pub(super) struct Announced {
-    pub ending: Option<SequenceNumber>,
-    pub ended: Option<SequenceNumber>,
-}
-
-impl<S: Service, D: Disk> Execution<S, D> {
+impl<S: Service, D: Disk> ExecutionStage<S, D> {
     /// The configuration under which the next batch runs.
     pub fn configuration(&self) -> &Configuration {
         self.executor.configuration()

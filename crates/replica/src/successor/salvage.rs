@@ -12,7 +12,7 @@ use pbft_message::{
     Succession, codec,
 };
 use pbft_protocol::agreement::Record;
-use pbft_protocol::execution::{Executor, InstalledState, saved_hand_offs};
+use pbft_protocol::execution::{BatchExecutor, InstalledState, saved_hand_offs};
 use pbft_protocol::service::Service;
 use pbft_storage::{Disk, Identity, Journal, Snapshot, SnapshotError, SnapshotReader, Snapshots, is_snapshot};
 use std::collections::BTreeMap;
@@ -163,7 +163,7 @@ impl Salvage {
     /// prepared certificate: the one from the highest view, as a view change would choose. `service` must be in its initial state.
     pub fn finish<S: Service>(self, service: S) -> Result<Salvaged<S>, BackupError> {
         let Self { chain, newest, records, witnesses } = self;
-        let mut executor = Executor::new(chain.head().genesis().clone(), service);
+        let mut executor = BatchExecutor::new(chain.head().genesis().clone(), service);
         newest.map(|state| executor.install(state)).transpose()?;
         let (mut prepared_only, mut highest_seen) = (0_u64, chain.start().max(executor.executed()));
         let (mut time, mut doubts) = (executor.local().state.time, Vec::new());

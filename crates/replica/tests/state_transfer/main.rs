@@ -12,7 +12,7 @@ use disk::SharedDisk;
 use node::{Died, Node};
 use pbft_message::{ReplicaId, SequenceNumber, codec};
 use pbft_protocol::agreement::Record;
-use pbft_replica::{BackupError, Execution, ExecutorCommand, RestoredInto, restore_snapshot, save_snapshot};
+use pbft_replica::{BackupError, ExecutionStage, ExecutorCommand, RestoredInto, restore_snapshot, save_snapshot};
 use pbft_storage::{Disk, FetchedChunks, Journal, SnapshotReader, Snapshots};
 use source::{BEFORE, Source, TARGET, newcomer};
 use std::time::Duration;
@@ -148,7 +148,7 @@ fn r14_a_durable_snapshot_keeps_the_chunks_fetched_for_a_newer_state() {
     let source = Source::new();
     let (disk, newer) = (SharedDisk::default(), SequenceNumber(TARGET.0 + 4));
     let (_, certificate) = source.later(newer);
-    let mut execution = Execution::new(source.executor, vec![ReplicaId(0)], FetchedChunks::new(disk.clone()), 1000);
+    let mut execution = ExecutionStage::new(source.executor, vec![ReplicaId(0)], FetchedChunks::new(disk.clone()), 1000);
     execution.handle(Duration::ZERO, ExecutorCommand::Transfer(certificate)).unwrap();
     let fetched = [format!("transfer-{:020}.bin", newer.0)];
     assert_eq!(disk.transfers(), fetched);

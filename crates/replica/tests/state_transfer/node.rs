@@ -18,7 +18,7 @@ pub struct Died;
 pub struct Node {
     replica: Replica,
     writer: JournalWriter<SharedDisk>,
-    execution: Execution<Chunks, SharedDisk>,
+    execution: ExecutionStage<Chunks, SharedDisk>,
     snapshots: Snapshots<SharedDisk>,
     commands: VecDeque<ExecutorCommand>,
     now: Duration,
@@ -53,7 +53,7 @@ impl Node {
         let mut node = Self {
             replica: recovered.replica,
             writer: JournalWriter::new(recovered.journal),
-            execution: Execution::new(recovered.executor, others, recovered.fetched, 32 << 20),
+            execution: ExecutionStage::new(recovered.executor, others, recovered.fetched, 32 << 20),
             snapshots: recovered.snapshots,
             commands: VecDeque::new(),
             now: now.monotonic,

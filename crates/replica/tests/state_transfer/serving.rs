@@ -4,7 +4,7 @@ use crate::disk::SharedDisk;
 use crate::source::{Chunks, Source, TARGET};
 use pbft_message::*;
 use pbft_protocol::execution::Ordered;
-use pbft_replica::{Execution, ExecutionEffect, ExecutorCommand};
+use pbft_replica::{ExecutionEffect, ExecutionStage, ExecutorCommand};
 use pbft_storage::FetchedChunks;
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ const NOW: Duration = Duration::from_secs(100);
 const OUTLINE: FetchState = FetchState::Outline { sequence: TARGET };
 
 /// Serves the source's states at a thousand bytes a second.
-fn serving(source: Source) -> Execution<Chunks, SharedDisk> {
-    Execution::new(source.executor, (0..3).map(ReplicaId).collect(), FetchedChunks::new(SharedDisk::default()), 1000)
+fn serving(source: Source) -> ExecutionStage<Chunks, SharedDisk> {
+    ExecutionStage::new(source.executor, (0..3).map(ReplicaId).collect(), FetchedChunks::new(SharedDisk::default()), 1000)
 }
 
-fn ask(execution: &mut Execution<Chunks, SharedDisk>, now: Duration, from: u32, question: FetchState) -> Vec<u32> {
+fn ask(execution: &mut ExecutionStage<Chunks, SharedDisk>, now: Duration, from: u32, question: FetchState) -> Vec<u32> {
     answered(&execution.handle(now, ExecutorCommand::Fetch { from: ReplicaId(from), question }).unwrap())
 }
 
@@ -55,7 +55,7 @@ fn r14_a_state_stays_pinned_until_its_fetcher_times_out() {
     let newer: Vec<_> = [16, 20, 24].map(|sequence| source.later(SequenceNumber(sequence))).into();
     let mut execution = serving(source);
     ask(&mut execution, NOW, 0, OUTLINE);
-    let gone = |execution: &mut Execution<Chunks, SharedDisk>, now| {
+    let gone = |execution: &mut ExecutionStage<Chunks, SharedDisk>, now| {
         let mut effects = execution.handle(now, ExecutorCommand::Fetch { from: ReplicaId(1), question: OUTLINE }).unwrap();
         effects.extend(execution.poll_timeout().into_iter().flat_map(|at| execution.handle_timeout(at).unwrap()));
         let mut replies = effects.into_iter().filter_map(|effect| match effect {

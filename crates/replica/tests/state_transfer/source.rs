@@ -3,7 +3,7 @@
 use crate::disk::SharedDisk;
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
-use pbft_protocol::execution::{Executor, Ordered};
+use pbft_protocol::execution::{BatchExecutor, Ordered};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use pbft_storage::{Identity, Journal};
 use std::collections::BTreeMap;
@@ -57,7 +57,7 @@ impl Snapshot for Frozen {
 /// An up-to-date peer that has executed up to `TARGET`.
 pub struct Source {
     pub authenticator: Authenticator,
-    pub executor: Executor<Chunks>,
+    pub executor: BatchExecutor<Chunks>,
     pub stable: Verified<StableCertificate>,
     committed: BTreeMap<SequenceNumber, Verified<Batch>>,
     digests: BTreeMap<SequenceNumber, Digest>,
@@ -108,7 +108,7 @@ fn certificate(authenticator: &Authenticator, sequence: SequenceNumber, digest: 
 impl Source {
     pub fn new() -> Self {
         let authenticator = Authenticator::new(genesis());
-        let mut executor = Executor::new(genesis(), Chunks::default());
+        let mut executor = BatchExecutor::new(genesis(), Chunks::default());
         let mut committed = BTreeMap::new();
         let mut digests = BTreeMap::new();
         for number in 1..=TARGET.0 {
@@ -151,7 +151,7 @@ impl Source {
 
     /// The null batches up to a later checkpoint, and its certificate.
     pub fn later(&self, checkpoint: SequenceNumber) -> (Vec<Ordered>, Verified<StableCertificate>) {
-        let mut executor = Executor::new(genesis(), Chunks::default());
+        let mut executor = BatchExecutor::new(genesis(), Chunks::default());
         let body = |number: u64| self.committed.get(&SequenceNumber(number)).cloned();
         let ordered = |number| Ordered { view: View(0), sequence: SequenceNumber(number), body: body(number) };
         let digest = (1..=checkpoint.0).filter_map(|number| executor.execute(&ordered(number)).unwrap().checkpoint).last();
@@ -163,7 +163,7 @@ impl Source {
         if let Some(digest) = self.digests.get(&sequence) {
             return *digest;
         }
-        let mut executor = Executor::new(genesis(), Chunks::default());
+        let mut executor = BatchExecutor::new(genesis(), Chunks::default());
         for (sequence, batch) in self.committed.range(..=sequence) {
             executor.execute(&Ordered { view: View(0), sequence: *sequence, body: Some(batch.clone()) }).unwrap();
         }

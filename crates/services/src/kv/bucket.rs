@@ -2,14 +2,8 @@
 
 use super::Entry;
 use super::entries::{Entries, StoredEntry};
-use pbft_crypto::Digest;
+use super::legacy::bucket_of;
 use pbft_message::{Blob, codec};
-
-/// The number of the bucket that holds `key` in version 1, in `0..count`.
-pub(super) fn bucket_of(key: &[u8], count: u32) -> u32 {
-    let [first, second, third, fourth, ..] = *Digest::of("pbft kv bucket", &[key]).as_bytes();
-    u32::from_le_bytes([first, second, third, fourth]).checked_rem(count).unwrap_or(0)
-}
 
 /// The entries of one bucket, by key.
 #[derive(Clone, Debug, Default)]

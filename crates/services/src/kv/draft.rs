@@ -7,7 +7,7 @@ use super::limits::{Limits, result_too_large};
 use super::result::{EMPTY_RANGE_BYTES, EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
 use super::table::Table;
 use super::work::{Task, Work};
-use super::{Compare, Entry, Expected, KvError, KvResult, Operation, RangeEnd, Step, StepResult};
+use super::{Compare, Entry, Expected, KvError, KvResult, Operation, RangeEnd, Step, StepResult, Target};
 use pbft_message::Blob;
 
 /// The pending changes of an operation. A key is in at most one of the two sets.
@@ -207,5 +207,31 @@ impl<'a> Draft<'a> {
             (Some(_), _) => unchanged.next(),
             (None, _) => changed.next(),
         })
+    }
+}
+
+impl Expected {
+    fn holds(&self, current: Option<EntryView<'_>>) -> bool {
+        match self {
+            Self::Absent => current.is_none(),
+            Self::Value(value) => current.is_some_and(|entry| *entry.value == **value),
+            Self::ModRevision(revision) => current.map_or(0, |entry| entry.mod_revision) == *revision,
+        }
+    }
+}
+
+impl Compare {
+    fn holds(&self, current: Option<EntryView<'_>>) -> bool {
+        let number = |of: fn(EntryView<'_>) -> u64| current.map_or(0, of);
+        let ordering = match &self.target {
+            Target::Version(version) => number(|entry| entry.version).cmp(version),
+            Target::CreateRevision(revision) => number(|entry| entry.create_revision).cmp(revision),
+            Target::ModRevision(revision) => number(|entry| entry.mod_revision).cmp(revision),
+            Target::Value(value) => match current {
+                Some(entry) => entry.value.cmp(&**value),
+                None => return false,
+            },
+        };
+        self.relation.holds(ordering)
     }
 }

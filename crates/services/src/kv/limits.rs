@@ -4,18 +4,11 @@
 
 use super::{Compare, Expected, KvError, Operation, RangeEnd, Step, Target};
 use pbft_message::ServiceParameters;
-use pbft_protocol::execution::MAX_CHUNK_BYTES;
 use std::collections::BTreeSet;
 
 /// The maximum number of comparisons in a transaction, and of steps in each of its branches.
 pub const MAX_TRANSACTION_STEPS: usize = 1024;
 
-/// The lowest size limit of a bucket, in bytes. The largest entry fits within it.
-const MIN_BUCKET_LIMIT: u64 = 16 << 20;
-/// The bytes that are divided among the buckets to give each its size limit, before clamping.
-const TOTAL_BUCKET_BYTES: u64 = 4 << 30;
-/// The description of the size limit of a bucket.
-pub(super) const BUCKET_LIMIT: &str = "the size in bytes of all entries in one bucket";
 /// The size of the largest request that etcd accepts by default.
 const ETCD_REQUEST_BYTES: usize = 3 << 19;
 
@@ -28,9 +21,6 @@ pub(super) struct Limits {
     pub(super) command_value_bytes: usize,
     range_entries: usize,
     result_bytes: usize,
-    /// The size limit of a bucket in version 1. A bucket is hashed whole after a change and fetched whole in a state transfer (R14), and a
-    /// client can choose keys that all fall into one.
-    pub(super) bucket_bytes: u64,
 }
 
 pub(super) fn too_large(limit: &str, maximum: usize) -> KvError {
@@ -53,10 +43,6 @@ impl Limits {
             value_bytes: parameters.max_value_bytes,
             range_entries: parameters.max_range_entries,
             result_bytes: parameters.max_result_bytes,
-            bucket_bytes: TOTAL_BUCKET_BYTES
-                .checked_div(u64::from(parameters.buckets))
-                .unwrap_or_default()
-                .clamp(MIN_BUCKET_LIMIT, MAX_CHUNK_BYTES),
         }
     }
 

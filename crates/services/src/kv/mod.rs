@@ -13,6 +13,7 @@
 //! without modifying the store, and `state` applies the changes. A refused operation therefore has no effect.
 //!
 //! Version 3 has the commands of version 2. It limits the rate of each client's `work`, and its leases recover from wrong clocks.
+//! The `legacy` modules hold the rules that only versions 1 and 2 use.
 
 mod bounds;
 mod bucket;
@@ -25,6 +26,7 @@ mod evaluate;
 mod feed;
 mod history;
 mod leases;
+mod legacy;
 mod limits;
 mod model;
 mod operation;

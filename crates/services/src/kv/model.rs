@@ -1,7 +1,7 @@
 //! The reference model of the key-value store, used by tests and history checks.
 
 use super::limits::{Limits, result_too_large};
-use super::store::FIRST_REVISION;
+use super::state::FIRST_REVISION;
 use super::{Compare, Entry, Expected, KvResult, Operation, RangeEnd, Relation, Step, StepResult, Target};
 use pbft_message::{Blob, ServiceParameters};
 use std::collections::BTreeMap;

@@ -1,6 +1,5 @@
 //! The operations that clients send to the key-value store.
 
-use super::entries::EntryView;
 use pbft_message::Blob;
 use pbft_message::codec::{self, DecodeError};
 use serde::{Deserialize, Serialize};
@@ -220,34 +219,10 @@ impl RangeEnd {
     }
 }
 
-impl Expected {
-    pub(super) fn holds(&self, current: Option<EntryView<'_>>) -> bool {
-        match self {
-            Self::Absent => current.is_none(),
-            Self::Value(value) => current.is_some_and(|entry| *entry.value == **value),
-            Self::ModRevision(revision) => current.map_or(0, |entry| entry.mod_revision) == *revision,
-        }
-    }
-}
-
 impl Compare {
     /// Creates a comparison of the entry at `key` with `target`.
     pub fn new(key: impl AsRef<[u8]>, relation: Relation, target: Target) -> Self {
         Self { key: key.as_ref().into(), relation, target }
-    }
-
-    pub(super) fn holds(&self, current: Option<EntryView<'_>>) -> bool {
-        let number = |of: fn(EntryView<'_>) -> u64| current.map_or(0, of);
-        let ordering = match &self.target {
-            Target::Version(version) => number(|entry| entry.version).cmp(version),
-            Target::CreateRevision(revision) => number(|entry| entry.create_revision).cmp(revision),
-            Target::ModRevision(revision) => number(|entry| entry.mod_revision).cmp(revision),
-            Target::Value(value) => match current {
-                Some(entry) => entry.value.cmp(&**value),
-                None => return false,
-            },
-        };
-        self.relation.holds(ordering)
     }
 }
 

@@ -7,8 +7,7 @@ use super::bucket::Bucket;
 use super::cow_buckets::CowBuckets;
 use super::history::{Extent, HISTORY_CHUNKS, History, Log};
 use super::leases::{LEASE_CHUNKS, LeaseBuckets, LeaseClock, Leases};
-use super::state::{State, Version3};
-use super::store::FIRST_REVISION;
+use super::state::{FIRST_REVISION, State, Version3};
 use super::table::Table;
 use pbft_message::codec;
 use pbft_protocol::service::{RestoreError, Snapshot};
@@ -84,10 +83,10 @@ impl Snapshot for FrozenStore {
 /// The chunks that may have changed since the last call, in ascending order.
 pub(super) fn take_changed_chunks(state: &mut State) -> Vec<u32> {
     // The header of version 2 is changed by many commands that make no revision.
-    let header = (std::mem::take(&mut state.is_revised) || state.is_version_2()).then_some(0);
+    let header = (std::mem::take(&mut state.is_revised) || state.has_commands()).then_some(0);
     let mut changed: Vec<u32> =
         header.into_iter().chain(std::mem::take(&mut state.entries.changed).into_iter().map(chunk_of)).collect();
-    if state.is_version_2() {
+    if state.has_commands() {
         let first = chunk_of(state.entries.buckets().count());
         let slots = state.history.changed_slots().into_iter().map(|slot| slot.saturating_add(LEASE_CHUNKS));
         changed.extend(state.leases.changed_buckets().into_iter().chain(slots).map(|added| added.saturating_add(first)));
@@ -99,14 +98,14 @@ pub(super) fn take_changed_chunks(state: &mut State) -> Vec<u32> {
 pub(super) fn restore(mut chunks: Vec<Vec<u8>>, count: u32) -> Result<State, RestoreError> {
     let refuse = |chunk: u32, reason: String| RestoreError { chunk, reason };
     let first_added = chunk_of(count);
-    let is_version_2 = chunks.len() == first_added.saturating_add(ADDED_CHUNKS) as usize;
-    if !is_version_2 && chunks.len() != first_added as usize {
+    let has_commands = chunks.len() == first_added.saturating_add(ADDED_CHUNKS) as usize;
+    if !has_commands && chunks.len() != first_added as usize {
         return Err(refuse(0, format!("there are {} chunks; this store has a header and {count} buckets", chunks.len())));
     }
     let mut leases = chunks.split_off(first_added as usize);
     let mut chunks = chunks.into_iter();
     let header = chunks.next().ok_or_else(|| refuse(0, "it is missing".to_owned()))?;
-    let decoded: Result<(Header, Option<Extension>, Option<Version3>), _> = if is_version_2 {
+    let decoded: Result<(Header, Option<Extension>, Option<Version3>), _> = if has_commands {
         let version_2 = codec::decode(&header).map(|(header, extension)| (header, Some(extension), None));
         version_2.or_else(|_| codec::decode(&header).map(|(header, extension, added)| (header, Some(extension), Some(added))))
     } else {
@@ -117,7 +116,7 @@ pub(super) fn restore(mut chunks: Vec<Vec<u8>>, count: u32) -> Result<State, Res
         return Err(refuse(0, format!("the revision is below {FIRST_REVISION}")));
     }
     let buckets = (0..count).zip(chunks).map(|(number, bytes)| {
-        let bucket = Bucket::decode(&bytes, (!is_version_2).then_some((number, count)), header.revision);
+        let bucket = Bucket::decode(&bytes, (!has_commands).then_some((number, count)), header.revision);
         bucket.map(Arc::new).map_err(|reason| refuse(chunk_of(number), reason))
     });
     let entries = Table::new(CowBuckets::of(&buckets.collect::<Result<Vec<_>, _>>()?));

@@ -11,6 +11,9 @@ use pbft_message::{Blob, DEFAULT_QUOTA_BYTES, codec};
 use pbft_protocol::service::Usage;
 use serde::{Deserialize, Serialize};
 
+/// The revision of a new store, as in etcd. In comparisons, 0 means "absent".
+pub(super) const FIRST_REVISION: u64 = 1;
+
 /// The memory of an entry beyond its value and two copies of its key.
 const ENTRY_OVERHEAD: u64 = 128;
 /// The bytes that a lease counts towards the quota.
@@ -64,8 +67,8 @@ impl State {
         }
     }
 
-    /// Whether the version is at least 2.
-    pub const fn is_version_2(&self) -> bool {
+    /// Whether the store has commands, history and leases, as every version after the first does.
+    pub const fn has_commands(&self) -> bool {
         self.entries.open.is_some()
     }
 
@@ -76,7 +79,7 @@ impl State {
 
     /// Refuses growth beyond the quota. Anything that does not grow the store passes, even above the quota.
     pub fn check_quota(&self, growth: u64) -> Result<(), StoreError> {
-        let fits = growth == 0 || !self.is_version_2() || self.usage().bytes.saturating_add(growth) <= self.quota;
+        let fits = growth == 0 || !self.has_commands() || self.usage().bytes.saturating_add(growth) <= self.quota;
         if fits { Ok(()) } else { Err(StoreError::NoSpace { quota: self.quota }) }
     }
 
@@ -104,7 +107,7 @@ impl State {
             };
             let [removed, added] = [&previous, &entry].map(|entry| entry.as_ref().map_or(0, quota_bytes));
             self.entry_bytes = self.entry_bytes.saturating_add(added).saturating_sub(removed);
-            if self.is_version_2() {
+            if self.has_commands() {
                 let [from, to] = [&previous, &entry].map(|entry| entry.as_ref().map_or(0, |entry| entry.view().lease));
                 self.leases.move_key(&key, from, to);
                 self.history.push(Record { revision: self.revision, key, previous });

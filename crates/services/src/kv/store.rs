@@ -1,6 +1,7 @@
 //! [`KeyValueStore`] and its implementation of the [`Service`] trait.
 
 mod commands;
+mod legacy;
 mod metering;
 mod reads;
 
@@ -8,10 +9,9 @@ use super::bucket::framed_size;
 use super::changes::Change;
 use super::cow_buckets::CowBuckets;
 use super::draft::Draft;
-use super::entries::StoredEntry;
-use super::limits::{BUCKET_LIMIT, Limits};
+use super::limits::Limits;
 use super::snapshot::{self, FrozenStore};
-use super::state::{State, Version3};
+use super::state::{FIRST_REVISION, State, Version3};
 use super::table::{MAX_FILL_BYTES, Table};
 use super::work::{BatchBudget, Work};
 use super::{Command, KvError, KvResult, Operation, Query};
@@ -21,9 +21,6 @@ use std::sync::Arc;
 
 /// The store's newest version, which new clusters get.
 pub const NEWEST_STORE_VERSION: u32 = 3;
-
-/// The revision of a new store, as in etcd. In comparisons, 0 means "absent".
-pub(super) const FIRST_REVISION: u64 = 1;
 
 /// The replicated key-value store.
 ///
@@ -93,25 +90,19 @@ impl KeyValueStore {
         Ok(result)
     }
 
-    /// The description and value of the limit on buckets that the puts could exceed. In version 1, each affected bucket is charged
-    /// the growth of all the puts.
+    /// The description and value of the limit on buckets, if the puts could exceed it.
     fn exceeded_bucket_limit(&self, changes: &[Change]) -> Option<(&'static str, u64)> {
-        let (entries, put) = (&self.state.entries, || changes.iter().filter_map(|change| change.entry.as_ref()));
-        if self.state.is_version_2() {
-            let added = put().map(framed_size).sum();
-            let fits = added == 0 || entries.average_bytes(added) < MAX_FILL_BYTES;
-            return (!fits).then_some(("the average size in bytes of a bucket", MAX_FILL_BYTES));
+        if !self.state.has_commands() {
+            return self.exceeded_hashed_bucket_limit(changes);
         }
-        let growth = |entry: &StoredEntry| framed_size(entry).saturating_sub(entries.get(entry.key()).map_or(0, framed_size));
-        let bytes = put().map(growth).fold(0, u64::saturating_add);
-        let mut buckets = put().filter_map(|entry| entries.bucket(entry.key()));
-        let fits = bytes == 0 || buckets.all(|bucket| bucket.bytes().saturating_add(bytes) <= self.limits.bucket_bytes);
-        (!fits).then_some((BUCKET_LIMIT, self.limits.bucket_bytes))
+        let added = changes.iter().filter_map(|change| change.entry.as_ref()).map(framed_size).sum();
+        let fits = added == 0 || self.state.entries.average_bytes(added) < MAX_FILL_BYTES;
+        (!fits).then_some(("the average size in bytes of a bucket", MAX_FILL_BYTES))
     }
 
     /// Decodes a command, if the store's version has commands.
     fn command(&self, bytes: &[u8]) -> Option<Command> {
-        self.state.is_version_2().then(|| Command::decode(bytes)).flatten()
+        self.state.has_commands().then(|| Command::decode(bytes)).flatten()
     }
 
     fn run_operation(&mut self, context: &Context, operation: &[u8]) -> KvResult {
@@ -175,10 +166,10 @@ impl Service for KeyValueStore {
         if version >= 3 {
             self.state.version_3.get_or_insert_with(Version3::default);
         }
-        if version < 2 || self.state.is_version_2() {
+        if version < 2 || self.state.has_commands() {
             return;
         }
-        self.state.entries.open = Some(0);
+        self.state.entries.stop_hashing_keys();
         if self.state.revision > FIRST_REVISION {
             self.state.history.discard_through(self.state.revision);
         }
@@ -193,11 +184,11 @@ impl Service for KeyValueStore {
     }
 
     fn usage(&self) -> Option<Usage> {
-        self.state.is_version_2().then(|| self.state.usage())
+        self.state.has_commands().then(|| self.state.usage())
     }
 
     fn uses_clock(&self) -> bool {
-        self.state.is_version_2()
+        self.state.has_commands()
     }
 
     fn next_deadline(&self) -> Option<u64> {
@@ -222,7 +213,7 @@ impl Service for KeyValueStore {
 
     fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
         match codec::decode(question) {
-            Ok(Query::Events(cursor)) if self.state.is_version_2() => self.state.events(cursor).map(|page| codec::encode(&page)),
+            Ok(Query::Events(cursor)) if self.state.has_commands() => self.state.events(cursor).map(|page| codec::encode(&page)),
             Ok(Query::Usage) => Some(codec::encode(&self.usage())),
             Ok(Query::AgreedTime) => Some(codec::encode(&self.agreed_time)),
             _ => Some(Vec::new()),

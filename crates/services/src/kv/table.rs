@@ -4,9 +4,10 @@
 //! checkpoint rehashes the whole state. Version 2 fills one *open* bucket after another instead, and leaves existing keys in place.
 
 use super::bounds::Bounds;
-use super::bucket::{Bucket, bucket_of, framed_size};
+use super::bucket::{Bucket, framed_size};
 use super::cow_buckets::CowBuckets;
 use super::entries::StoredEntry;
+use super::legacy::bucket_of;
 use pbft_protocol::execution::MAX_CHUNK_BYTES;
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -83,6 +84,11 @@ impl Table {
     /// The average size of a bucket after `added` more bytes.
     pub(super) fn average_bytes(&self, added: u64) -> u64 {
         self.bytes.saturating_add(added).checked_div(self.buckets.count().into()).unwrap_or(u64::MAX)
+    }
+
+    /// Switches from the placement of version 1 to the open bucket.
+    pub(super) const fn stop_hashing_keys(&mut self) {
+        self.open = Some(0);
     }
 
     /// The bucket that holds `key`; in version 1 also the one that would hold it.

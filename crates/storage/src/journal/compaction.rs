@@ -5,7 +5,7 @@
 //! between the two steps already follow the copy, so they need not be copied.
 
 use super::segment::{self, Header};
-use super::{Journal, JournalError, frame};
+use super::{Journal, JournalError, PendingCompaction, frame};
 use crate::Disk;
 
 /// Approximate size in bytes of the frames that hold the copied records.
@@ -15,15 +15,6 @@ pub(super) const COMPACTION_FRAME_BYTES: usize = 4 << 20;
 const REMOVALS_PER_SEGMENT: u64 = 4;
 /// One obsolete segment is also removed every this many frames, however small they are.
 const FRAMES_PER_REMOVAL: u64 = 256;
-
-/// A compaction that has begun but not finished.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct PendingCompaction {
-    /// The header that will mark the segment as the compaction point.
-    pub header: Header,
-    /// The value of [`Journal::bytes`] just after the records were copied.
-    bytes: u64,
-}
 
 impl<D: Disk> Journal<D> {
     /// Starts a compaction by writing `live`, the records that replace all earlier ones, at the start of a new segment.

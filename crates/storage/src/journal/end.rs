@@ -10,14 +10,11 @@
 //! The file is written only after the data that it names is durable. It may therefore lag behind the journal, but a crash never
 //! leaves it ahead. It names a new segment before any record is committed there, and the last frame whenever the journal is sealed.
 
-use super::frame::Marker;
-use super::segment::{Header, SECTOR};
-use super::{Journal, OpenError};
+use super::OpenError;
+use super::frame::{Marker, SECTOR};
+use super::segment::{END_FILE, Header};
 use crate::fields::{FieldReader, append_checksum, strip_checksum};
 use crate::{Damage, Disk, DiskError};
-
-/// The name of the file that records how far the journal in its directory has been written.
-pub const END_FILE: &str = "end-of-journal";
 
 const MAGIC: &[u8; 8] = b"PBFTJEND";
 const FORMAT: u32 = 1;
@@ -96,33 +93,4 @@ pub enum EndFile {
     Inherited,
     /// It is durable and names the newest segment.
     Current,
-}
-
-impl<D: Disk> Journal<D> {
-    /// Takes over the end file before the first commit, or creates it.
-    ///
-    /// This does not happen in `open`, because a journal without the file may already have lost its end. Its replica commits votes
-    /// only after its peers have found none missing (R16).
-    pub(super) fn take_over_end_file(&mut self) -> Result<(), DiskError> {
-        let end = End::new(&self.segment, self.chain.counter);
-        match self.end_file {
-            EndFile::Current => {}
-            EndFile::Inherited => end.write(&mut self.disk)?,
-            EndFile::Absent => match end.create(&mut self.disk) {
-                // The frame may still fit into its segment. The next commit tries again.
-                Err(error) if error.is_full() => return Ok(()),
-                created => created?,
-            },
-        }
-        self.end_file = EndFile::Current;
-        Ok(())
-    }
-
-    /// Records that the newest segment and all frames so far exist.
-    pub(super) fn record_end(&mut self) -> Result<(), DiskError> {
-        if self.end_file != EndFile::Current {
-            return Ok(());
-        }
-        End::new(&self.segment, self.chain.counter).write(&mut self.disk)
-    }
 }

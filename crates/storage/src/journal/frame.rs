@@ -12,9 +12,11 @@
 //! On disk the frame is *whitened*: each sector is XORed with a secret pad. Whatever bytes clients put into records, no sector of
 //! a frame is then all zeros, so a written sector always differs from an unwritten one.
 
-use super::segment::SECTOR;
 use crate::fields::{FieldReader, append_checksum, strip_checksum};
 use pbft_crypto::Digest;
+
+/// The unit that a disk writes atomically, in bytes. Frames start at multiples of it.
+pub const SECTOR: usize = 512;
 
 pub const HEADER: usize = 72;
 const LENGTH_PREFIX: usize = 4;

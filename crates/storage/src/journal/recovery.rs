@@ -9,10 +9,11 @@
 //!
 //! This module only reads. `Journal::open` discards the torn tail and removes leftover files.
 
+use super::OpenError;
 use super::end::End;
 use super::frame::{self, Chain, Frame, FrameKey};
+use super::inspection::{Inspection, Location, Summary, TornTail};
 use super::segment::{self, Header};
-use super::{Inspection, Location, OpenError, Summary, TornTail};
 use crate::fields::HeaderError;
 use crate::{Damage, Disk, Identity};
 use std::ops::Range;

@@ -15,12 +15,13 @@
 //! A segment gets its final name only after its header and any compaction frames are durable. The header is rewritten once if the
 //! segment becomes the compaction point. It fills one sector, so it cannot be torn.
 
-use super::frame::{Chain, Marker};
+use super::frame::{Chain, Marker, SECTOR};
 use crate::Identity;
 use crate::fields::{FieldReader, HeaderError, append_checksum, strip_checksum};
 
-/// The unit that a disk writes atomically, in bytes. Frames start at multiples of it.
-pub const SECTOR: usize = 512;
+/// The name of the file that records how far the journal in its directory has been written.
+pub const END_FILE: &str = "end-of-journal";
+
 pub const HEADER: usize = SECTOR;
 const FIELDS: usize = 168;
 /// The format version. Version 1 is unsupported: its frames were unaligned, so some corruption looked like a torn tail.

@@ -9,7 +9,7 @@ mod obsolete;
 mod torn;
 
 use super::compaction::{COMPACTION_FRAME_BYTES, frame_groups};
-use super::segment::SECTOR;
+use super::frame::SECTOR;
 use super::*;
 use crate::{Damage, FileDisk, MemoryDisk, Unsynced};
 use pbft_crypto::PublicKey;

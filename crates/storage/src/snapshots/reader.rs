@@ -1,6 +1,6 @@
 //! Streaming reader for snapshot files.
 
-use super::SnapshotError;
+use super::error::SnapshotError;
 use super::format::{self, FileDigest, Header};
 use crate::fields::HeaderError;
 use crate::{Damage, Disk, Identity};

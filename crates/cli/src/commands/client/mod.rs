@@ -1,18 +1,20 @@
 //! `pbft client add|name|revoke|rotate|list`: operator commands that manage the cluster's clients (R8).
 
 mod names;
+mod operator;
 
 use super::key;
-use crate::client_home::{ClientOptions, Cluster};
-use crate::failure::Failure;
 use crate::id_prefix::{ClientArgument, find_by_prefix};
-use crate::output::{print_table, print_text};
 use crate::public_keys::PublicKeys;
 use clap::{Subcommand, ValueEnum};
 use names::{Selector, look_up_names, parse_name, set_name};
+use operator::check_operator;
 use pbft_crypto::PublicKey;
 use pbft_message::{ClientEntry, ClientId, ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
 use pbft_node::{ExitCode, escape};
+use pbft_toolkit::client_home::ClientOptions;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{print_table, print_text};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
@@ -317,20 +319,6 @@ fn submit(options: &ClientOptions, operation: &MembershipOperation) -> Result<Me
             result => Ok(result),
         }
     })
-}
-
-/// Refuses a home that is not an operator's, whose operations would go to the service.
-async fn check_operator(cluster: &Cluster) -> Result<(), Failure> {
-    let own = cluster.client.id();
-    let is_founding_client = cluster.genesis.clients.iter().any(|entry| entry.signing_key == own);
-    // The home may not know yet of the change that made it an operator.
-    if cluster.client.chain().head().is_operator(own)
-        || (!is_founding_client && cluster.current_chain().await?.head().is_operator(own))
-    {
-        return Ok(());
-    }
-    let message = "this home's signing key is not an operator's: pass an operator's home with --home";
-    Err(Failure::new(ExitCode::Configuration, "NotAnOperator", message))
 }
 
 /// The error code and message, if the encoded result is a refused membership operation.

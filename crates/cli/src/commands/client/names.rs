@@ -1,11 +1,11 @@
 //! Clients' names: parsing, setting and looking them up.
 
-use super::check_operator;
-use crate::client_home::ClientOptions;
-use crate::failure::Failure;
+use super::operator::check_operator;
 use crate::id_prefix::ClientArgument;
-use crate::membership::submit::submit_action;
 use pbft_message::{ChangeError, ClientId, ClusterAction, ClusterOperation, codec};
+use pbft_toolkit::client_home::ClientOptions;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::submit_change::submit_action;
 use std::str::FromStr;
 
 /// A client on the command line.

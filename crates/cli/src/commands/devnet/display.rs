@@ -1,10 +1,10 @@
 //! The text output of `pbft devnet`: one status line per replica.
 
 use super::events::{ReplicaState, ReplicaStatus};
-use crate::output::print_text;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use pbft_byzantine::Lie;
 use pbft_message::{Configuration, Epoch, ReplicaId};
+use pbft_toolkit::output::print_text;
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 

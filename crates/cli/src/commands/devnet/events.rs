@@ -1,7 +1,6 @@
 //! The events of `pbft devnet`. With `-o json`, each is printed as one line.
 
-use crate::cluster::Cluster;
-use pbft_localnet::ClusterStatus;
+use pbft_localnet::{Cluster, ClusterStatus};
 use pbft_message::{Genesis, ReplicaId, ReplicaReport};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -103,8 +102,8 @@ impl Event {
             home: absolute(&cluster.home(replica)),
         };
         Self::Ready {
-            home: cluster.network.replicas.first().and_then(|home| home.parent()).map(absolute).unwrap_or_default(),
-            clients: cluster.network.clients.iter().map(|home| absolute(home)).collect(),
+            home: cluster.homes.first().and_then(|home| home.parent()).map(absolute).unwrap_or_default(),
+            clients: cluster.client_homes.iter().map(|home| absolute(home)).collect(),
             replicas: cluster.replicas().map(started).collect(),
             etcd,
             web,
@@ -134,7 +133,7 @@ pub fn status(members: &Genesis, status: &ClusterStatus, rates: &mut Rates) -> V
 /// Example client commands, ready to paste into a shell.
 pub fn client_commands(cluster: &Cluster) -> Vec<String> {
     let program = std::env::current_exe().map_or_else(|_| "pbft".to_owned(), |path| quoted(&path));
-    let home = cluster.network.clients.first().map(|home| quoted(&absolute(home))).unwrap_or_default();
+    let home = cluster.client_homes.first().map(|home| quoted(&absolute(home))).unwrap_or_default();
     let command = |verb: &str, rest: &str| format!("{program} {verb} --home {home}{rest}");
     vec![command("put", " colour blue"), command("get", " colour"), command("status", "")]
 }

@@ -2,34 +2,34 @@
 
 mod display;
 mod events;
+mod options;
 mod ports;
 mod restart;
 
-use super::gateway::{self, DEFAULT_ADDRESS};
-use super::strategies::{liars, parse_liar, strategies};
-use crate::cluster::{Cluster, QUERY_TIMEOUT, free_ports, keep_logs};
-use crate::failure::Failure;
-use crate::link_options::{LinkOptions, start_links};
-use crate::output::{Format, FormatOption, print_json, print_text};
-use crate::profile::Profile;
-use crate::signals::exit_signal;
-use crate::testnet::Service;
-use crate::web::control::{MAX_REPLICAS, Spare, Testbed};
-use crate::web::server::Server;
-use crate::web::trace::Collector;
+pub use options::Devnet;
+
+use super::gateway;
 use display::StatusDisplay;
 use events::{Event, Rates};
 use pbft_byzantine::Lie;
 use pbft_client::Client;
 use pbft_gateway::{Gateway, GatewayConfig};
-use pbft_localnet::{ClusterStatus, Link, Links};
+use pbft_live_view::control::{MAX_REPLICAS, Testbed};
+use pbft_live_view::server::Server;
+use pbft_live_view::trace::Collector;
+use pbft_localnet::{Cluster, ClusterStatus, Link, QUERY_TIMEOUT};
 use pbft_message::{Chain, ReplicaId};
 use pbft_node::{ExitCode, escape};
+use pbft_toolkit::cluster::{direct_client, free_ports, keep_logs, make_cluster, start_all};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{Format, print_json, print_text};
+use pbft_toolkit::signals::exit_signal;
+use pbft_toolkit::strategies::liars;
+use pbft_toolkit::testnet::Service;
 use ports::consecutive_ports;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,59 +40,6 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 const REPLICAS: u32 = 4;
 const CLIENTS: u32 = 2;
 const BASE_PORT: u16 = 7100;
-
-/// Run a local cluster in the foreground, for experiments.
-///
-/// Each replica is a separate process and logs to replica.log in its home. Ctrl-C, SIGTERM or SIGHUP stops them all.
-/// Given the same --home again, it restarts that network with its keys, ports, settings and data.
-#[derive(clap::Args)]
-#[command(after_help = after_help())]
-pub struct Devnet {
-    /// Number of replicas, at least 4. A cluster of n replicas tolerates (n - 1) / 3 faulty ones. [default: 4]
-    #[arg(long, value_name = "N")]
-    replicas: Option<u32>,
-    /// Number of clients to create keys and a home for. [default: 2]
-    #[arg(long, value_name = "C", value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    clients: Option<u32>,
-    /// Make a replica Byzantine, for example 0=equivocate or 3=intermittent:mute. Can be repeated.
-    #[arg(long, value_name = "ID=STRATEGY", value_parser = parse_liar)]
-    byzantine: Vec<(ReplicaId, Lie)>,
-    /// Directory for the homes: missing, empty, or holding a network to restart. The default is a temporary directory.
-    #[arg(long, value_name = "DIR")]
-    home: Option<PathBuf>,
-    /// Replica i listens on local port P + i, for both QUIC (UDP) and HTTP monitoring (TCP). 0 picks free ports.
-    /// [default: 7100]
-    #[arg(long, value_name = "P")]
-    base_port: Option<u16>,
-    /// The network between the replicas, which sets the timers and the minimum bandwidth. [default: lan]
-    #[arg(long, value_enum)]
-    profile: Option<Profile>,
-    /// Also serve the etcd API on a loopback address, as the network's last client. [default: 127.0.0.1:2379]
-    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = DEFAULT_ADDRESS)]
-    etcd: Option<SocketAddr>,
-    /// Also serve the live view: a page that shows the messages and injects faults. For 4 to 10 replicas.
-    #[arg(long)]
-    web: bool,
-    /// The live view's IP address and TCP port. Port 0 picks a free port. [default: 127.0.0.1:7080, or a free port]
-    #[arg(long, value_name = "ADDRESS", requires = "web")]
-    web_listen: Option<SocketAddr>,
-    #[command(flatten)]
-    links: LinkOptions,
-    #[command(flatten)]
-    format: FormatOption,
-}
-
-fn after_help() -> String {
-    let examples = "Examples:\n  pbft devnet\n  pbft devnet --web\n  pbft devnet --replicas 7 --byzantine 0=equivocate --byzantine 3=mute\n  \
-                    pbft devnet --home net --base-port 9000 -o json\n  \
-                    pbft devnet --etcd --byzantine 0=equivocate\n  \
-                    pbft devnet --profile wan --latency 150ms --loss 0.5 --bandwidth 100Mbit\n\n\
-                    Emulated links use N more UDP ports, after those of the replicas. --web needs them to cut links.\n\n\
-                    To kill a replica and restart it from its journal: kill -9 PID; pbft replica --home DIR/replica-N\n\
-                    With --web, restart it on the page instead.\n\n\
-                    Exits 0 after SIGTERM or SIGHUP, 130 after Ctrl-C.";
-    format!("{}\n\n{examples}", strategies())
-}
 
 impl Devnet {
     pub fn run(self) -> ExitCode {
@@ -122,7 +69,7 @@ impl Devnet {
         let proxies = addresses.split_off(replicas as usize);
         let links = link.map(|link| self.start_links(&addresses, &proxies, link)).transpose()?;
         let tuning = self.profile.unwrap_or_default().tuning();
-        Cluster::make(home, addresses, links, self.clients.unwrap_or(CLIENTS), Service::Kv, tuning)
+        make_cluster(home, addresses, links, self.clients.unwrap_or(CLIENTS), Service::Kv, tuning)
     }
 
     fn run_in(&self, home: &Path) -> Result<ExitCode, Failure> {
@@ -149,12 +96,6 @@ impl Devnet {
         })
     }
 
-    /// Starts the emulated links. With `--web`, they include those of the replicas that the page may add.
-    fn start_links(&self, addresses: &[SocketAddr], proxies: &[SocketAddr], link: Link) -> Result<Links, Failure> {
-        let spare = if self.web { Spare::reserve(addresses, proxies)? } else { Spare::default() };
-        start_links(&[addresses, &spare.addresses].concat(), &[proxies, &spare.proxies].concat(), link)
-    }
-
     /// Starts the replicas, the gateway and the live view, and prints the status until it is cancelled. Returns only if they fail
     /// to start.
     async fn start_and_watch(
@@ -165,11 +106,11 @@ impl Devnet {
         server: Option<Server>,
     ) -> Result<ExitCode, Failure> {
         let collector = server.as_ref().map(|_| attach_collector(cluster, liars)).transpose()?;
-        let client = cluster.start_all(liars, 0, START_TIMEOUT).await?;
+        let client = start_all(cluster, liars, START_TIMEOUT).await?;
         let (format, etcd, web) = (self.format.format, gateway.as_ref().map(Gateway::url), server.as_ref().map(Server::url));
         if let Some(gateway) = gateway {
             // The example commands use the first client, and each user of an identity takes from its window of timestamps.
-            let client = cluster.client(cluster.network.clients.len().saturating_sub(1))?;
+            let client = direct_client(cluster, cluster.client_homes.len().saturating_sub(1))?;
             tokio::spawn(gateway.serve(client, std::future::pending()));
         }
         match format {
@@ -188,7 +129,7 @@ impl Devnet {
 
 /// Opens the live view's collector, to which the cluster's replicas will connect.
 fn attach_collector(cluster: &mut Cluster, liars: &BTreeMap<ReplicaId, Lie>) -> Result<Arc<Collector>, Failure> {
-    let genesis = Arc::new(cluster.network.genesis.clone());
+    let genesis = cluster.genesis.clone();
     let lies = liars.iter().filter_map(|(id, lie)| Some((genesis.replica(*id)?.signing_key, *lie))).collect();
     let collector = Collector::bind(Chain::new(genesis), lies)
         .map_err(|error| Failure::io(format!("cannot open the live view's socket in the temporary directory: {error}")))?;
@@ -223,7 +164,7 @@ async fn watch(
 }
 
 fn print_introduction(cluster: &Cluster, liars: &BTreeMap<ReplicaId, Lie>, etcd: Option<&str>, web: Option<&str>) {
-    let genesis = &cluster.network.genesis;
+    let genesis = &cluster.genesis;
     let (n, f) = (genesis.replica_count(), genesis.max_faulty());
     print_text(&format!("A cluster of {n} replicas, of which {f} may fail in any way, is ready."));
     if liars.len() > f {

@@ -1,18 +1,16 @@
 //! Finds the network that an earlier `pbft devnet` or `pbft testnet` left in a directory.
 
-use super::Devnet;
-use crate::client_home::read_genesis;
-use crate::cluster::Cluster;
+use super::options::Devnet;
 use crate::commands::replica::load;
-use crate::failure::Failure;
-use crate::output::print_stderr;
-use crate::profile::Profile;
-use crate::testnet::Network;
-use pbft_localnet::check_port;
+use pbft_localnet::{Cluster, check_port};
 use pbft_message::Chain;
 use pbft_node::{ExitCode, Home};
+use pbft_toolkit::client_home::read_genesis;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::print_stderr;
+use pbft_toolkit::profile::Profile;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// Opens the network in `folder`, or returns `None` if it holds none. Options that would change the network are refused.
 pub fn reopen(folder: &Path, options: &Devnet) -> Result<Option<Cluster>, Failure> {
@@ -21,9 +19,8 @@ pub fn reopen(folder: &Path, options: &Devnet) -> Result<Option<Cluster>, Failur
     }
     let refuse = |problem: String| Failure::new(ExitCode::Io, "Exists", format!("{} holds a network {problem}", folder.display()));
     let genesis = read_genesis(&folder.join("genesis.toml"))?;
-    let homes = |role: &str, count: usize| (0..count).map(|id| folder.join(format!("{role}-{id}"))).collect::<Vec<PathBuf>>();
-    let (replicas, clients) = (homes("replica", genesis.replica_count()), homes("client", genesis.clients.len()));
-    let loaded: Vec<Home> = replicas.iter().map(|home| load(home)).collect::<Result<_, _>>()?;
+    let loaded: Vec<Home> =
+        genesis.replica_ids().map(|id| load(&folder.join(format!("replica-{id}")))).collect::<Result<_, _>>()?;
     let addresses: Vec<SocketAddr> = loaded.iter().map(|home| home.config.listen_clients.unwrap_or(home.config.listen)).collect();
     if !genesis.test_network || !addresses.iter().all(|address| address.ip().is_loopback()) {
         return Err(refuse("that is not a local test network: start its replicas with pbftd start".to_owned()));
@@ -35,8 +32,8 @@ pub fn reopen(folder: &Path, options: &Devnet) -> Result<Option<Cluster>, Failur
     }
     let base_port = addresses.first().map_or(0, SocketAddr::port);
     for (option, wanted, found) in [
-        ("--replicas", options.replicas.map(|count| count as usize), replicas.len()),
-        ("--clients", options.clients.map(|count| count as usize), clients.len()),
+        ("--replicas", options.replicas.map(|count| count as usize), loaded.len()),
+        ("--clients", options.clients.map(|count| count as usize), genesis.clients.len()),
         ("--base-port", options.base_port.filter(|port| *port != 0).map(usize::from), base_port.into()),
     ] {
         if wanted.is_some_and(|wanted| wanted != found) {
@@ -65,7 +62,7 @@ pub fn reopen(folder: &Path, options: &Devnet) -> Result<Option<Cluster>, Failur
     if links.is_some() && link.is_none() && !options.web {
         print_stderr("pbft: this network has emulated links, which are perfect without --latency, --loss or --bandwidth");
     }
-    Ok(Some(Cluster::new(Network { genesis, replicas, clients }, addresses, links)))
+    Cluster::new(folder, genesis, addresses, links).map(Some).map_err(Failure::io)
 }
 
 /// The addresses of the proxies, if the network was made with emulated links: no replica is then dialled where it listens.

@@ -1,15 +1,15 @@
 //! `pbft evidence export`: fetches one proof from the cluster and writes it to a file.
 
 use super::list::collect;
-use super::{Proof, file};
-use crate::client_home::{ClientOptions, Cluster};
-use crate::failure::Failure;
 use crate::id_prefix::find_by_prefix;
-use crate::output::{escape_path, print_stderr, print_text};
 use pbft_crypto::Digest;
 use pbft_files::is_stream;
 use pbft_message::{Chain, Epoch};
 use pbft_node::ExitCode;
+use pbft_toolkit::client_home::{ClientOptions, Cluster};
+use pbft_toolkit::evidence::{Proof, file};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{escape_path, print_stderr, print_text};
 use serde::Serialize;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,9 +1,9 @@
 //! One row of the evidence listings of `pbft evidence list` and `pbft audit`.
 
-use super::{Proof, describe_kind};
-use crate::output::{escape_path, print_table, print_text};
 use pbft_crypto::PublicKey;
 use pbft_message::EvidenceKind;
+use pbft_toolkit::evidence::{Proof, describe_kind};
+use pbft_toolkit::output::{escape_path, print_table, print_text};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -1,11 +1,12 @@
 //! `pbft evidence list`: fetches and verifies the replicas' evidence, and saves it to files.
 
-use super::{Item, Proof, file, print_items};
-use crate::client_home::{ClientOptions, Cluster};
-use crate::failure::Failure;
-use crate::output::{print_stderr, print_text};
+use super::{Item, print_items};
 use pbft_message::{Chain, Epoch, Lie};
 use pbft_node::ExitCode;
+use pbft_toolkit::client_home::{ClientOptions, Cluster};
+use pbft_toolkit::evidence::{Proof, file};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{print_stderr, print_text};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -1,16 +1,12 @@
 //! `pbft evidence`: lists, exports and verifies proofs that a replica misbehaved. Verification needs only the genesis.
 
 mod export;
-pub mod file;
 mod item;
 mod list;
-mod proof;
 mod verify;
 
 pub use item::{Item, print_items};
-pub use proof::Proof;
 
-use pbft_message::{Evidence, EvidenceKind};
 use pbft_node::ExitCode;
 
 /// List, export and verify proofs that a replica misbehaved.
@@ -48,29 +44,5 @@ impl EvidenceCommand {
             EvidenceSubcommand::Export(command) => command.run(),
             EvidenceSubcommand::Verify(command) => command.run(),
         }
-    }
-}
-
-/// Describes the proven offence in one sentence.
-pub fn describe(evidence: &Evidence) -> String {
-    let (accused, view, sequence) = evidence.accused();
-    let place = match sequence {
-        Some(sequence) => format!("view {view}, sequence number {sequence}"),
-        None => format!("view {view}"),
-    };
-    format!("replica {accused} signed {}, for {place}", describe_kind(evidence.kind()))
-}
-
-/// Describes the messages that prove an offence.
-pub const fn describe_kind(kind: EvidenceKind) -> &'static str {
-    match kind {
-        EvidenceKind::TwoPrePrepares => "two pre-prepares with different digests",
-        EvidenceKind::TwoPrepares => "two prepares with different digests",
-        EvidenceKind::TwoCommits => "two commits with different digests",
-        EvidenceKind::TwoViewChanges => "two different view change messages",
-        EvidenceKind::TwoNewViews => "two different new-view messages",
-        EvidenceKind::HiddenPrepared => "a commit, and a later view change message that omits its prepared certificate",
-        EvidenceKind::InvalidBatch => "a pre-prepare of an invalid batch",
-        EvidenceKind::FalseNewView => "a new-view message whose pre-prepares do not follow from its view change messages",
     }
 }

@@ -1,14 +1,14 @@
 //! `pbft evidence verify`: checks an evidence file offline against a genesis.
 
-use super::{Proof, file};
-use crate::client_home::find_genesis;
-use crate::failure::Failure;
-use crate::files::input_name;
-use crate::output::{FormatOption, by_ok, print_text};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_files::ReadError;
 use pbft_message::{Chain, Genesis};
 use pbft_node::ExitCode;
+use pbft_toolkit::client_home::find_genesis;
+use pbft_toolkit::evidence::{Proof, file};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::input_name;
+use pbft_toolkit::output::{FormatOption, by_ok, print_text};
 use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,19 +1,20 @@
 //! `pbft genesis add` and `finalise`: the key ceremony, which builds a genesis from the participants' public keys.
 
-use super::{Output, draft};
-use crate::client_home::read_genesis;
+use super::draft;
+use super::output::Output;
 use crate::commands::keygen::development_keys;
-use crate::failure::Failure;
-use crate::files::{input_name, write_failure};
-use crate::output::{FormatOption, escape_path, print_text, print_warning};
 use crate::public_keys::PublicKeys;
-use crate::service_options::{STORE_VERSION, ServiceOptions};
 use clap::ValueEnum;
 use pbft_crypto::PublicKey;
 use pbft_files::{Kind, Limit, parent_directory, parse_toml, read_text};
 use pbft_message::Genesis;
 use pbft_node::{BUILT_IN_SERVICES, ExitCode, genesis_warnings};
 use pbft_services::kv::NEWEST_STORE_VERSION;
+use pbft_toolkit::client_home::read_genesis;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::{input_name, write_failure};
+use pbft_toolkit::output::{FormatOption, escape_path, print_text, print_warning};
+use pbft_toolkit::service_options::{STORE_VERSION, ServiceOptions};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt::Display;

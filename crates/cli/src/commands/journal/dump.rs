@@ -1,9 +1,10 @@
 //! `pbft journal dump`: prints a journal's records as JSON lines.
 
-use super::{read, record};
-use crate::failure::Failure;
-use crate::output::{Format, record_write_error};
+use super::read::read;
+use super::record;
 use pbft_node::ExitCode;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{Format, record_write_error};
 use std::io::{BufWriter, Write};
 use std::path::PathBuf;
 

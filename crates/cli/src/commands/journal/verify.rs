@@ -1,13 +1,14 @@
 //! `pbft journal verify`: checks a journal for damage and summarises it.
 
-use super::{Damage, read, record};
+use super::read::{Damage, read};
+use super::record;
 use crate::commands::data::open_to_read;
-use crate::failure::Failure;
-use crate::output::{FormatOption, by_ok, print_text};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_node::ExitCode;
 use pbft_replica::NeededSnapshot;
 use pbft_storage::{Inspection, SnapshotError, TornTail};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{FormatOption, by_ok, print_text};
 use serde::Serialize;
 use std::io::ErrorKind;
 use std::path::PathBuf;

@@ -1,11 +1,13 @@
 //! `pbft cas`: atomic compare-and-swap of one key.
 
+use super::errors::{ErrorBody, MISMATCH, unexpected};
+use super::input::{bytes, value_bytes};
+use super::request::{Position, RequestOptions};
 use super::text::{EntryJson, line};
-use super::{ErrorBody, MISMATCH, Position, RequestOptions, bytes, unexpected, value_bytes};
-use crate::failure::Failure;
-use crate::output::{by_ok, print_stderr, print_text};
 use pbft_node::ExitCode;
 use pbft_services::kv::{Entry, Expected, KvResult, Operation};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{by_ok, print_stderr, print_text};
 use serde::Serialize;
 
 /// Set a key only if it has the expected value or revision (compare-and-swap).

@@ -1,15 +1,16 @@
 //! Connects the commands of store version 2 to a [`Store`], and converts its errors to failures.
 
-use super::{check_service, command_result_json, unexpected};
-use crate::client_home::{ClientOptions, client_failure, connect, load_client_home};
-use crate::commands::receipt::{ReceiptOption, receipt_failure};
-use crate::failure::Failure;
-use crate::output::print_warning;
-use crate::signals::may_ignore_hangup;
+use super::command_result_json;
+use super::errors::{check_service, unexpected};
+use super::receipt_file::{ReceiptOption, receipt_failure};
 use pbft_client::ReceiptError;
 use pbft_kv::{Error, Loss, Store};
 use pbft_node::ExitCode;
 use pbft_services::kv::StoreError;
+use pbft_toolkit::client_home::{ClientOptions, client_failure, connect, load_client_home};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::print_warning;
+use pbft_toolkit::signals::may_ignore_hangup;
 use rustix::process::Signal;
 use std::time::Duration;
 use tokio::signal::unix::{self, SignalKind};

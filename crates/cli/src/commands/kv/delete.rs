@@ -1,13 +1,14 @@
 //! `pbft delete`: removes a key or a range of keys.
 
+use super::errors::{ErrorBody, unexpected};
 use super::keys::Keys;
+use super::request::{Position, RequestOptions};
 use super::stream::Lines;
 use super::text::EntryJson;
-use super::{ErrorBody, Position, RequestOptions, unexpected};
-use crate::failure::Failure;
-use crate::output::{by_ok, print_stderr};
 use pbft_node::ExitCode;
 use pbft_services::kv::{Action, ActionResult, Entry, KvResult, Operation, StepResult};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{by_ok, print_stderr};
 use serde::Serialize;
 
 const NO_SUCH_KEY: ErrorBody = ErrorBody { code: "NoSuchKey", message: "there is no such key: nothing was deleted" };

@@ -1,14 +1,15 @@
 //! `pbft get`: reads one key, or lists a range.
 
 use super::connection::StoreOptions;
+use super::errors::{ErrorBody, unexpected, usage};
 use super::keys::Keys;
 use super::list::Listing;
+use super::request::{Position, RequestOptions};
 use super::text::{EntryJson, KeyJson, line};
-use super::{ErrorBody, Position, RequestOptions, unexpected, usage};
-use crate::failure::Failure;
-use crate::output::{print_bytes, print_stderr, print_text};
 use pbft_node::ExitCode;
 use pbft_services::kv::{Action, ActionResult, Entry, KeyRange, KvResult, Operation, Range, StepResult};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{print_bytes, print_stderr, print_text};
 use serde::Serialize;
 use std::io::{IsTerminal, stdout};
 

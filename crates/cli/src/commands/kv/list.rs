@@ -3,11 +3,11 @@
 use super::connection::{StoreOptions, with_store};
 use super::stream::Lines;
 use super::text::EntryJson;
-use crate::failure::Failure;
-use crate::output::Format;
 use clap::ValueEnum;
 use pbft_kv::{Error, Store};
 use pbft_services::kv::{KeyRange, Range, RangeResult, Sort, SortField};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::Format;
 use serde_json::json;
 
 /// The options that make `get` print a listing.

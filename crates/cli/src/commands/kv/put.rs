@@ -1,11 +1,13 @@
 //! `pbft put`: writes one key.
 
+use super::errors::{unexpected, usage};
+use super::input::{bytes, value_bytes};
+use super::request::{Position, RequestOptions};
 use super::stream::Lines;
 use super::text::{EntryJson, parse_lease};
-use super::{Position, RequestOptions, bytes, unexpected, usage, value_bytes};
-use crate::failure::Failure;
 use pbft_node::ExitCode;
 use pbft_services::kv::{self, Action, ActionResult, Entry, KvResult, LeaseId, Operation, StepResult};
+use pbft_toolkit::failure::Failure;
 use serde::Serialize;
 use std::io::{IsTerminal, stdin};
 

@@ -1,13 +1,15 @@
 //! `pbft range`: reads a range of keys, page by page.
 
+use super::errors::{unexpected, usage};
+use super::input::bytes;
+use super::receipt_file::ReceiptFile;
+use super::request::{Position, RequestOptions};
 use super::text::{EntryJson, cells};
-use super::{Position, RequestOptions, bytes, unexpected, usage};
-use crate::client_home::Cluster;
-use crate::commands::receipt::ReceiptFile;
-use crate::failure::Failure;
-use crate::output::{print_stderr, print_table, print_text};
 use pbft_node::ExitCode;
 use pbft_services::kv::{Entry, KvResult, Operation, RangeEnd, StepResult};
+use pbft_toolkit::client_home::Cluster;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{print_stderr, print_table, print_text};
 use serde::Serialize;
 
 /// Read a range of keys.

@@ -1,7 +1,11 @@
 //! Formats the results of store version 2 commands for `pbft request status`.
 
-use super::text::{EntryJson, lease_hex};
-use pbft_services::kv::{ActionResult, Entry, Response, ResponseBody, StoreError};
+use super::errors::{COMPARE_FAILED, MISMATCH, error_name};
+use super::response;
+use super::text::{EntryJson, StepJson, lease_hex};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use pbft_services::kv::{ActionResult, Entry, KvResult, Response, ResponseBody, StoreError};
 use serde_json::{Value, json};
 
 /// Decodes the result of a command, or returns `None` for any other bytes.
@@ -47,4 +51,44 @@ fn action_json(result: &ActionResult) -> Value {
         ActionResult::Transaction { succeeded, actions } => json!({ "op": "txn", "succeeded": succeeded, "actions": actions }),
         _ => Value::Null,
     }
+}
+
+/// Converts an encoded result to JSON, falling back to base64 if it is not a key-value result.
+pub fn result_json(bytes: &[u8]) -> Value {
+    match KvResult::decode(bytes) {
+        Ok(KvResult::Step(step)) => json!(StepJson::from(&step)),
+        Ok(KvResult::CompareAndSwap { revision, swapped, current }) => {
+            json!({ "op": "cas", "revision": revision, "swapped": swapped, "current": current.as_ref().map(EntryJson::from) })
+        }
+        Ok(KvResult::Transaction { revision, succeeded, results }) => {
+            let results: Vec<StepJson> = results.iter().map(StepJson::from).collect();
+            json!({ "op": "txn", "revision": revision, "succeeded": succeeded, "results": results })
+        }
+        Ok(KvResult::Error(error)) => json!({ "error": { "code": error_name(&error), "message": error.to_string() } }),
+        Err(_) => command_result_json(bytes),
+    }
+}
+
+/// Like [`result_json`], for the result of a command. A few of those are also valid results of an operation.
+pub fn command_result_json(bytes: &[u8]) -> Value {
+    match response::decode(bytes) {
+        Some(Ok(response)) => response::response_json(&response),
+        Some(Err(error)) => json!({ "error": { "code": error.name(), "message": error.to_string() } }),
+        None => json!({ "base64": BASE64.encode(bytes) }),
+    }
+}
+
+/// The error code and message, if the encoded result is an error or a failed comparison.
+pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
+    let no = match KvResult::decode(result) {
+        Ok(KvResult::Error(error)) => return Some((error_name(&error), error.to_string())),
+        Ok(KvResult::CompareAndSwap { swapped: false, .. }) => MISMATCH,
+        Ok(KvResult::Transaction { succeeded: false, .. }) => COMPARE_FAILED,
+        Ok(_) => return None,
+        Err(_) => match response::decode(result)? {
+            Ok(response) => response::is_failed_transaction(&response).then_some(COMPARE_FAILED)?,
+            Err(error) => return Some((error.name(), error.to_string())),
+        },
+    };
+    Some((no.code, no.message.to_owned()))
 }

@@ -1,12 +1,10 @@
 //! Formats keys, values and results as JSON and as terminal text.
 
-use super::{error_name, response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_node::escape;
-use pbft_services::kv::{Entry, KvResult, LeaseId, StepResult};
+use pbft_services::kv::{Entry, LeaseId, StepResult};
 use serde::Serialize;
-use serde_json::{Value, json};
 
 /// Maximum number of characters of a key or value shown in a table.
 const MAX_CELL_CHARS: usize = 40;
@@ -150,34 +148,12 @@ pub fn step_line(result: &StepResult) -> String {
     }
 }
 
-/// Converts an encoded result to JSON, falling back to base64 if it is not a key-value result.
-pub fn result_json(bytes: &[u8]) -> Value {
-    match KvResult::decode(bytes) {
-        Ok(KvResult::Step(step)) => json!(StepJson::from(&step)),
-        Ok(KvResult::CompareAndSwap { revision, swapped, current }) => {
-            json!({ "op": "cas", "revision": revision, "swapped": swapped, "current": current.as_ref().map(EntryJson::from) })
-        }
-        Ok(KvResult::Transaction { revision, succeeded, results }) => {
-            let results: Vec<StepJson> = results.iter().map(StepJson::from).collect();
-            json!({ "op": "txn", "revision": revision, "succeeded": succeeded, "results": results })
-        }
-        Ok(KvResult::Error(error)) => json!({ "error": { "code": error_name(&error), "message": error.to_string() } }),
-        Err(_) => command_result_json(bytes),
-    }
-}
-
-/// Like [`result_json`], for the result of a command. A few of those are also valid results of an operation.
-pub fn command_result_json(bytes: &[u8]) -> Value {
-    match response::decode(bytes) {
-        Some(Ok(response)) => response::response_json(&response),
-        Some(Err(error)) => json!({ "error": { "code": error.name(), "message": error.to_string() } }),
-        None => json!({ "base64": BASE64.encode(bytes) }),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::kv::response::result_json;
+    use pbft_services::kv::KvResult;
+    use serde_json::json;
 
     fn entry(key: &[u8], value: &[u8]) -> Entry {
         Entry { key: key.into(), value: value.into(), create_revision: 2, mod_revision: 3, version: 4, lease: 0 }

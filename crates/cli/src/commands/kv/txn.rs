@@ -1,13 +1,15 @@
 //! `pbft txn`: parses a transaction from JSON and runs it.
 
+use super::errors::{COMPARE_FAILED, ErrorBody, unexpected, usage};
+use super::input::{bytes, read_text};
+use super::request::{Position, RequestOptions};
 use super::text::{StepJson, step_line};
-use super::{COMPARE_FAILED, ErrorBody, Position, RequestOptions, bytes, read_text, unexpected, usage};
-use crate::failure::Failure;
 use crate::json::parse_json;
-use crate::output::{by_ok, print_stderr, print_text};
 use pbft_message::Blob;
 use pbft_node::ExitCode;
 use pbft_services::kv::{Compare, KvResult, Operation, RangeEnd, Relation, Step, StepResult, Target};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{by_ok, print_stderr, print_text};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::fmt;

@@ -1,14 +1,14 @@
 //! `pbft member list` and `export`: show the current configuration, and write the hand-offs that prove it.
 
-use crate::client_home::warn_of_stale_chain;
-use crate::failure::Failure;
-use crate::files::write_failure;
-use crate::observer::{Observer, ObserverOptions};
-use crate::output::{escape_path, print_table, print_text};
-use crate::service_options::{describe_settings, enforced_quota};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{Chain, ClientId, Parameters};
 use pbft_node::{ExitCode, escape};
+use pbft_toolkit::client_home::warn_of_stale_chain;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::write_failure;
+use pbft_toolkit::observer::{Observer, ObserverOptions};
+use pbft_toolkit::output::{escape_path, print_table, print_text};
+use pbft_toolkit::service_options::{describe_settings, enforced_quota};
 use serde::Serialize;
 use std::path::PathBuf;
 

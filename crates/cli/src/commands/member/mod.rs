@@ -3,13 +3,13 @@
 mod list;
 mod target;
 
-use crate::failure::Failure;
 use crate::membership::propose::ProposeOptions;
 use crate::membership::repeat::Removals;
 use crate::public_keys::PublicKeys;
 use pbft_files::address_mistake;
 use pbft_message::{Address, Amendment, Chain, Configuration, ReplicaEntry, ReplicaId};
 use pbft_node::ExitCode;
+use pbft_toolkit::failure::Failure;
 use std::path::{Path, PathBuf};
 use target::Target;
 

@@ -1,11 +1,12 @@
 //! The replica that a command names: by its id, which changes when a replica is removed, or by its signing key.
 
-use crate::failure::Failure;
 use crate::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
-use crate::membership::repeat::{Intent, Removals, newest_change};
+use crate::membership::repeat::{Intent, Removals};
 use pbft_crypto::PublicKey;
 use pbft_message::{Amendment, Chain, Change, ReplicaEntry, ReplicaId};
 use pbft_node::ExitCode;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::submit_change::newest_change;
 use std::str::FromStr;
 
 /// A replica on the command line.

@@ -1,16 +1,9 @@
 //! `pbft receipt`: verifies the receipts that the key-value commands write.
 
 mod describe;
-mod option;
 mod verify;
 
-pub use option::{ReceiptFile, ReceiptOption, receipt_failure};
-
-use pbft_files::Limit;
 use pbft_node::ExitCode;
-
-/// A listing has a receipt for each of its pages.
-const LIMIT: Limit = Limit { name: "a receipt file", bytes: 256 << 20 };
 
 /// Verify proofs that a request was executed.
 #[derive(clap::Args)]

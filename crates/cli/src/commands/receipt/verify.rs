@@ -1,13 +1,8 @@
 //! `pbft receipt verify`: checks a receipt file offline against a genesis.
 
-use super::LIMIT;
 use super::describe::describe;
-use crate::client_home::find_genesis;
-use crate::commands::evidence::file::is_evidence;
+use crate::commands::kv::RECEIPT_LIMIT;
 use crate::commands::kv::{command_result_json, result_json};
-use crate::failure::Failure;
-use crate::files::{input_name, read_input};
-use crate::output::{FormatOption, by_ok, print_text};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_crypto::Digest;
@@ -15,6 +10,11 @@ use pbft_files::{ReadError, decode_text_lossy};
 use pbft_message::{ClientId, Epoch, Genesis, InvalidReceipt, Receipt, Verified};
 use pbft_node::{ExitCode, escape};
 use pbft_services::kv::Command;
+use pbft_toolkit::client_home::find_genesis;
+use pbft_toolkit::evidence::file::is_evidence;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::{input_name, read_input};
+use pbft_toolkit::output::{FormatOption, by_ok, print_text};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -73,7 +73,7 @@ impl Verify {
 
     fn verify(&self) -> Result<Output, Failure> {
         let genesis = Arc::new(find_genesis(self.genesis.as_deref(), self.home.as_deref())?);
-        let receipts = match read_input(&self.file, LIMIT) {
+        let receipts = match read_input(&self.file, RECEIPT_LIMIT) {
             Ok(bytes) => decode(&bytes),
             Err(ReadError::Io(error)) => return Err(Failure::io(format!("cannot read {}: {error}", input_name(&self.file)))),
             Err(error) => Err(InvalidReceipt::Malformed(error.to_string())),

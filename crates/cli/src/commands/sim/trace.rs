@@ -1,9 +1,9 @@
 //! The file that `pbft sim --trace` writes.
 
-use crate::failure::Failure;
-use crate::files::write_failure;
 use pbft_files::{Kind, Output};
 use pbft_simulator::Outcome;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::write_failure;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 

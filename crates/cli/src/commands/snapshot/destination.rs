@@ -1,9 +1,9 @@
 //! The file that `pbft snapshot save` writes.
 
-use crate::failure::Failure;
-use crate::files::write_failure;
 use pbft_files::{Kind, Output, is_stream, parent_directory};
 use pbft_storage::{Disk, DiskError, is_segment};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::write_failure;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;

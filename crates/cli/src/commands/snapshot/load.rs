@@ -1,10 +1,7 @@
 //! `pbft snapshot load`: copies the keys and values in a lost cluster's snapshot into another cluster.
 
-use super::{invalid, open};
-use crate::client_home::{ClientOptions, Cluster, read_genesis};
+use super::backup_file::{invalid, open};
 use crate::commands::kv::BUSY_PAUSE;
-use crate::failure::Failure;
-use crate::output::{print_stderr, print_text};
 use pbft_message::{Authenticator, Blob, Genesis, ServiceParameters};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
@@ -13,6 +10,9 @@ use pbft_services::kv::{
     Action, ActionResult, Command, Compare, Condition, Entry, KeyRange, KeyValueStore, KvError, KvResult, Operand, Operation, Put,
     RangeEnd, Relation, Response, ResponseBody, Step, StepResult, StoreError, Target, Transaction,
 };
+use pbft_toolkit::client_home::{ClientOptions, Cluster, read_genesis};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{print_stderr, print_text};
 use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -277,7 +277,7 @@ mod tests {
 
     #[test]
     fn a_request_holds_as_many_keys_as_fit_and_none_is_left_out() {
-        let mut genesis = crate::commands::doctor::fixture::healthy().genesis.as_ref().clone();
+        let mut genesis = pbft_toolkit::doctor::fixture::healthy().genesis.as_ref().clone();
         genesis.parameters = Parameters { max_operations: 3, max_request_bytes: 4096, ..Parameters::default() };
         let entry = |number: u8, bytes| Entry {
             key: Blob::from(vec![number]),

@@ -1,5 +1,6 @@
 //! `pbft snapshot`: saves, verifies and restores backups of a replica's state.
 
+mod backup_file;
 mod destination;
 mod freshness;
 mod load;
@@ -7,13 +8,9 @@ mod restore;
 mod save;
 mod verify;
 
-use crate::failure::Failure;
-use pbft_crypto::Digest;
+pub use backup_file::{failure, invalid, open};
+
 use pbft_node::ExitCode;
-use pbft_replica::{BackupContents, BackupError, InvalidBackup};
-use pbft_storage::{FileDisk, SnapshotReader};
-use serde::Serialize;
-use std::path::Path;
 
 /// Save, verify and restore backups of a replica's state.
 #[derive(clap::Args)]
@@ -58,78 +55,4 @@ impl SnapshotCommand {
             SnapshotSubcommand::Load(command) => command.run(),
         }
     }
-}
-
-/// The extent of a backup, as the commands print it.
-#[derive(Serialize)]
-struct Extent {
-    /// The stable checkpoint; 0 if there was none yet.
-    sequence: u64,
-    state_root: Digest,
-    /// The sequence number of the last batch, or else of the checkpoint.
-    last_sequence: u64,
-    /// The epoch of the batches.
-    epoch: usize,
-}
-
-impl Extent {
-    fn of(contents: &BackupContents) -> Self {
-        let state_root = contents.certificate().map_or(Digest::ZERO, |certificate| certificate.digest);
-        Self {
-            sequence: contents.checkpoint().0,
-            state_root,
-            last_sequence: contents.last_sequence().0,
-            epoch: contents.hand_offs().len(),
-        }
-    }
-}
-
-impl std::fmt::Display for Extent {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { sequence, last_sequence, .. } = self;
-        let batches = last_sequence.saturating_sub(*sequence);
-        let noun = if batches == 1 { "batch" } else { "batches" };
-        write!(formatter, "up to sequence number {last_sequence} (the state at {sequence} and {batches} later {noun})")
-    }
-}
-
-/// Splits a snapshot's path into its directory and file name.
-fn folder_and_name(path: &Path) -> Result<(&Path, &str), Failure> {
-    let name = path.file_name().and_then(|name| name.to_str());
-    let name = name.ok_or_else(|| Failure::io(format!("{} is not a valid file name", path.display())))?;
-    Ok((pbft_files::parent_directory(path), name))
-}
-
-pub fn open(path: &Path) -> Result<SnapshotReader<FileDisk>, Failure> {
-    let (folder, name) = folder_and_name(path)?;
-    let folder = FileDisk::open_unlocked_to_read(folder).map_err(Failure::io)?;
-    SnapshotReader::open(folder, name).map_err(|error| failure(error.into()))
-}
-
-pub fn invalid(error: InvalidBackup) -> Failure {
-    match error {
-        InvalidBackup::State(error) => failure(error),
-        other => Failure::new(ExitCode::No, "Invalid", other),
-    }
-}
-
-/// Maps a backup error to an exit code, distinguishing I/O errors, the wrong cluster or replica, and invalid data.
-pub fn failure(error: BackupError) -> Failure {
-    use pbft_storage::{JournalError, OpenError, SnapshotError};
-    let (exit, code) = match &error {
-        BackupError::Snapshot(SnapshotError::Disk(_) | SnapshotError::Full(_))
-        | BackupError::Journal(OpenError::Disk(_))
-        | BackupError::Write(JournalError::Disk(_)) => (ExitCode::Io, "Io"),
-        BackupError::Snapshot(SnapshotError::Foreign { file, found }) => {
-            let message = format!("{file} belongs to {found}, which does not match this genesis or this replica's data directory");
-            return Failure::new(ExitCode::Configuration, "Foreign", message);
-        }
-        BackupError::Journal(OpenError::Foreign { .. }) => (ExitCode::Configuration, "Foreign"),
-        BackupError::Journal(OpenError::Empty) => (ExitCode::Configuration, "Empty"),
-        BackupError::NothingStable => (ExitCode::No, "NothingStable"),
-        BackupError::NotNewer { .. } => (ExitCode::No, "NotNewer"),
-        BackupError::Halted(_) | BackupError::Diverged(_) => (ExitCode::No, "Halted"),
-        _ => (ExitCode::No, "Invalid"),
-    };
-    Failure::new(exit, code, error)
 }

@@ -1,15 +1,15 @@
 //! `pbft snapshot restore`: installs a verified snapshot in a stopped replica's data directory.
 
-use super::{Extent, failure, invalid, open};
+use super::backup_file::{Extent, failure, invalid, open};
 use crate::commands::data::lock_failure;
 use crate::commands::replica::{home_failure, load};
-use crate::failure::Failure;
-use crate::output::{FormatOption, print_text};
-use crate::testnet::make_folder;
 use pbft_message::Authenticator;
 use pbft_node::ExitCode;
 use pbft_replica::{RestoredInto, restore_backup, verify_backup};
 use pbft_storage::{FileDisk, Journal};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{FormatOption, print_text};
+use pbft_toolkit::testnet::make_folder;
 use serde::Serialize;
 use std::path::PathBuf;
 

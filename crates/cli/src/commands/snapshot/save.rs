@@ -1,19 +1,20 @@
 //! `pbft snapshot save`: writes a replica's newest stable state and later batches, with their certificates, to a file.
 
+use super::backup_file::{Extent, failure};
 use super::destination::Destination;
 use super::freshness::acknowledged_sequence;
-use super::{Extent, failure};
-use crate::client_home::read_genesis;
 use crate::commands::data::data_directory;
-use crate::failure::Failure;
-use crate::output::{FormatOption, escape_path, print_text, print_warning};
 use pbft_crypto::Digest;
 use pbft_message::{Authenticator, Genesis, SequenceNumber};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
 use pbft_replica::{Backup, BackupError, INITIAL_STATE_FILE, load_initial_state};
-use pbft_services::{kv::KeyValueStore, null::NullService};
+use pbft_services::kv::KeyValueStore;
+use pbft_services::null::NullService;
 use pbft_storage::{Disk, FileDisk, Journal, LockError, is_snapshot};
+use pbft_toolkit::client_home::read_genesis;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{FormatOption, escape_path, print_text, print_warning};
 use serde::Serialize;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -1,13 +1,13 @@
 //! `pbft snapshot verify`: checks a snapshot file offline against a genesis.
 
-use super::{Extent, invalid, open};
-use crate::client_home::read_genesis;
-use crate::failure::Failure;
-use crate::output::{FormatOption, print_text};
+use super::backup_file::{Extent, invalid, open};
 use pbft_crypto::Digest;
 use pbft_message::Authenticator;
 use pbft_node::ExitCode;
 use pbft_replica::verify_backup;
+use pbft_toolkit::client_home::read_genesis;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{FormatOption, print_text};
 use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;

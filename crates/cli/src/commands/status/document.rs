@@ -1,8 +1,8 @@
 //! The JSON output of `pbft status`, and the check behind `--wait-stable`.
 
-use crate::observer::{NOT_VOTING, Reports};
 use pbft_crypto::Digest;
 use pbft_message::{Chain, Genesis, ReplicaId, ReplicaReport};
+use pbft_toolkit::observer::{NOT_VOTING, Reports};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -152,8 +152,8 @@ pub fn instability(reports: &[&ReplicaReport]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::doctor::fixture::healthy;
     use pbft_message::SequenceNumber;
+    use pbft_toolkit::doctor::fixture::healthy;
 
     fn report(replica: u32, executed: u64, stable: u64, root: u8) -> ReplicaReport {
         ReplicaReport {

@@ -2,14 +2,14 @@
 
 mod document;
 
-use crate::commands::doctor::observation::is_voting;
-use crate::failure::Failure;
-use crate::observer::{NOT_VOTING, Observer, ObserverOptions, Reports, accused, seen_by_note};
-use crate::output::{print_stderr, print_table, print_text};
 use comfy_table::{Cell, Color};
 use document::{ReplicaStatus, StatusDocument, instability};
 use pbft_message::{Genesis, ReplicaReport};
 use pbft_node::{ExitCode, escape};
+use pbft_toolkit::doctor::observation::is_voting;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::observer::{NOT_VOTING, Observer, ObserverOptions, Reports, accused, seen_by_note};
+use pbft_toolkit::output::{print_stderr, print_table, print_text};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -150,9 +150,9 @@ fn row(status: &ReplicaStatus, is_faulty: bool) -> Vec<Cell> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::doctor::fixture::without;
-    use crate::commands::doctor::observation::Observation;
     use pbft_message::ReplicaId;
+    use pbft_toolkit::doctor::fixture::without;
+    use pbft_toolkit::doctor::observation::Observation;
 
     #[test]
     fn non_voting_replicas_do_not_count_towards_a_quorum() {

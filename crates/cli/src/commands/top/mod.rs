@@ -3,11 +3,11 @@
 mod draw;
 mod history;
 
-use crate::failure::Failure;
-use crate::observer::{Observer, ObserverOptions, Reports};
-use crate::output::Format;
 use history::History;
 use pbft_node::ExitCode;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::observer::{Observer, ObserverOptions, Reports};
+use pbft_toolkit::output::Format;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -31,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[command(after_help = "Examples:\n  pbft top --home net/client-0\n  pbft top --interval 2s")]
 pub struct Top {
     /// Refresh interval.
-    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = crate::client_home::parse_time)]
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = pbft_toolkit::client_home::parse_time)]
     interval: Duration,
     #[command(flatten)]
     options: ObserverOptions,

@@ -3,37 +3,41 @@
 //! A compaction point ("base" in the public API) is a set of records that, together with a snapshot, replaces all earlier
 //! records. It is written when the snapshot starts, and adopted, which deletes the earlier records, once the snapshot is durable.
 
-use crate::Now;
+use super::state::{Checkpoints, Compaction};
 use crate::agreement::alarm::Alarm;
-use crate::agreement::effects::Event;
+use crate::agreement::context::Context;
+use crate::agreement::effects::{Event, Output};
+use crate::agreement::epoch::state::Epochs;
+use crate::agreement::ordering::log::{Bodies, Log};
+use crate::agreement::ordering::state::Ordering;
 use crate::agreement::record::Record;
 use crate::agreement::recovery::state::Repair;
-use crate::agreement::replica::Replica;
+use crate::agreement::view_change::state::ViewChanges;
 use pbft_crypto::Digest;
-use pbft_message::SequenceNumber;
+use pbft_message::{Evidence, SequenceNumber, Verified};
 use std::collections::BTreeSet;
 
 /// Number of consecutive snapshots without a compaction point that raises an alarm.
 const MAX_MISSED_COMPACTIONS: u32 = 3;
 
-impl Replica {
-    /// Reports that a snapshot at this stable checkpoint is about to be written. The next poll collects the journal's
-    /// compaction point, while all later batches are still in memory.
-    pub fn handle_snapshot_started(&mut self, now: Now, sequence: SequenceNumber) {
-        self.now = now;
-        self.compaction.started_snapshot = Some(sequence);
-    }
+/// Collects the journal's compaction points.
+pub(crate) struct Compactor<'a> {
+    pub context: &'a Context,
+    pub log: &'a Log,
+    pub ordering: &'a Ordering,
+    pub checkpoints: &'a Checkpoints,
+    pub view_changes: &'a ViewChanges,
+    pub evidence: &'a [Verified<Evidence>],
+    pub epochs: &'a Epochs,
+    pub bodies: &'a mut Bodies,
+    pub compaction: &'a mut Compaction,
+    pub output: &'a mut Output,
+}
 
-    /// Reports that the snapshot started last is durable, so older journal records can be deleted (R9).
-    pub fn handle_snapshot(&mut self, now: Now, sequence: SequenceNumber) {
-        self.now = now;
-        self.compaction.durable_snapshot = Some(sequence);
-        self.repair_durable(sequence);
-    }
-
+impl Compactor<'_> {
     /// Returns the journal's next compaction point, if any, and whether to adopt the newest one. A point is adopted only when
     /// its own snapshot is durable: an earlier or later snapshot does not replace the records that it omits (R9).
-    pub(crate) fn poll_compaction(&mut self) -> (Option<Vec<Record>>, bool) {
+    pub fn poll_compaction(&mut self) -> (Option<Vec<Record>>, bool) {
         let durable = self.compaction.durable_snapshot.take();
         if self.compaction.awaited_snapshot.is_some() && durable == self.compaction.awaited_snapshot {
             self.compaction.awaited_snapshot = None;
@@ -54,7 +58,7 @@ impl Replica {
         let is_missed = base.is_none() && self.ordering.transferring.is_none();
         self.compaction.missed = if is_missed { self.compaction.missed.saturating_add(1) } else { 0 };
         if self.compaction.missed == MAX_MISSED_COMPACTIONS {
-            self.report(Event::Alarm(Alarm::NoBase(snapshot)));
+            self.output.report(Event::Alarm(Alarm::NoBase(snapshot)));
         }
         base
     }
@@ -77,13 +81,13 @@ impl Replica {
             bodies.extend(slot.accepted().map(|header| header.digest));
             bodies.extend(slot.prepared.as_ref().map(|certificate| certificate.digest));
         }
-        records.extend(self.chain().hand_offs().iter().map(|hand_off| Record::HandOff(Box::new(hand_off.clone()))));
-        records.extend(self.past_evidence().map(|(epoch, evidence)| Record::PastEvidence(epoch, evidence.clone())));
-        let opening = self.is_active_primary().then_some(self.view);
+        records.extend(self.context.chain().hand_offs().iter().map(|hand_off| Record::HandOff(Box::new(hand_off.clone()))));
+        records.extend(self.epochs.past_evidence.iter().map(|past| Record::PastEvidence(past.epoch, (*past.evidence).clone())));
+        let opening = self.context.is_active_primary().then_some(self.context.view);
         records.extend(opening.or(self.view_changes.opened).map(Record::Opened));
-        records.extend(self.voting.learner.then_some(Record::Learner));
-        records.extend(self.voting.halted.map(Record::Halted));
-        records.extend((self.voting.repair != Repair::None).then_some(Record::Repair));
+        records.extend(self.context.voting.learner.then_some(Record::Learner));
+        records.extend(self.context.voting.halted.map(Record::Halted));
+        records.extend((self.context.voting.repair != Repair::None).then_some(Record::Repair));
         records.extend(self.checkpoints.stable.as_ref().map(|stable| Record::Stable((**stable).clone())));
         records.extend(bodies.iter().filter_map(|digest| self.bodies.get(digest)).map(|batch| Record::Body(batch.bytes().clone())));
         records.extend(replayed.iter().map(|(_, committed)| Record::Committed((*committed.certificate).clone())));

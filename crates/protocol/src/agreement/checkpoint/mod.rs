@@ -1,5 +1,5 @@
 //! Checkpoints: agreeing on the executed state, so that the log and the journal can be truncated (R9).
 
-mod compaction;
+pub(super) mod compaction;
 mod stable;
 pub(super) mod state;

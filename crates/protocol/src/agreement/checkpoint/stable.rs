@@ -32,10 +32,10 @@ impl Replica {
     }
 
     pub(crate) fn sign_checkpoint(&mut self, sequence: SequenceNumber, digest: Digest) {
-        if !self.is_voting() || self.checkpoints.own.contains_key(&sequence) {
+        if !self.context.is_voting() || self.checkpoints.own.contains_key(&sequence) {
             return;
         }
-        let checkpoint = self.signer.sign(Checkpoint { sequence, digest, replica: self.id() });
+        let checkpoint = self.context.signer.sign(Checkpoint { sequence, digest, replica: self.context.id() });
         self.checkpoints.own.insert(sequence, checkpoint.clone());
         let checkpoint = checkpoint.into_inner();
         self.output.record(Record::Checkpoint(checkpoint.clone()));
@@ -54,7 +54,7 @@ impl Replica {
         if sequence <= self.log.low() {
             return Err(Rejection::Stale);
         }
-        if sequence.0.checked_rem(self.genesis().parameters.checkpoint_interval) != Some(0) {
+        if sequence.0.checked_rem(self.context.genesis().parameters.checkpoint_interval) != Some(0) {
             return Err(Rejection::OutsideWatermarks);
         }
         if sequence > self.log.high() {
@@ -65,7 +65,7 @@ impl Replica {
             if known.digest == checkpoint.digest {
                 return Err(Rejection::Duplicate);
             }
-            self.report(Event::Alarm(Alarm::TwoCheckpoints(sequence, sender)));
+            self.output.report(Event::Alarm(Alarm::TwoCheckpoints(sequence, sender)));
             return Err(Rejection::ConflictingVote);
         }
         votes.insert(sender, checkpoint.clone());
@@ -80,15 +80,15 @@ impl Replica {
             return Err(Rejection::Duplicate);
         }
         self.checkpoints.beyond.insert(sender, checkpoint);
-        if self.checkpoints.beyond.len() >= self.genesis().weak_quorum() {
-            self.timers.set(Timer::Status, self.now.monotonic);
+        if self.checkpoints.beyond.len() >= self.context.genesis().weak_quorum() {
+            self.timers.set(Timer::Status, self.context.now.monotonic);
         }
         Ok(())
     }
 
     fn try_stable(&mut self, vote: &Checkpoint) {
         let Some(votes) = self.checkpoints.votes.get(&vote.sequence) else { return };
-        if let Some(certificate) = Verified::<StableCertificate>::assemble(vote, votes.values(), self.genesis()) {
+        if let Some(certificate) = Verified::<StableCertificate>::assemble(vote, votes.values(), self.context.genesis()) {
             self.apply_stable(certificate);
         }
     }
@@ -98,7 +98,7 @@ impl Replica {
             return Err(Rejection::Stale);
         }
         self.apply_stable(certificate);
-        self.fetch_state_if_batch_is_gone();
+        self.lag_detector().fetch_state_if_batch_is_gone();
         Ok(())
     }
 
@@ -106,7 +106,7 @@ impl Replica {
     fn apply_stable(&mut self, certificate: Verified<StableCertificate>) {
         self.advance_stable(certificate);
         self.collect_garbage();
-        self.dispatch();
+        self.dispatcher().dispatch();
         self.retry_parked();
         // The new-view may have been waiting for a body that is no longer needed (R12).
         self.try_new_view();
@@ -134,13 +134,14 @@ impl Replica {
         let (inside, beyond): (BTreeMap<_, _>, BTreeMap<_, _>) =
             beyond.into_iter().partition(|(_, checkpoint)| checkpoint.sequence <= high);
         self.checkpoints.beyond = beyond;
-        self.view_changes.stable_checkpoint(sequence);
+        self.view_changes.outstanding = self.view_changes.outstanding.split_off(&sequence.next());
+        self.context.backoff.stable_checkpoint();
         self.proposer.next_sequence = self.proposer.next_sequence.max(sequence.next());
         if self.view_changes.outstanding.is_empty() {
             self.timers.clear(Timer::Reproposed);
         }
         self.output.at_once(Action::Stable(certificate));
-        self.report(Event::StableCheckpoint { sequence });
+        self.output.report(Event::StableCheckpoint { sequence });
         for checkpoint in inside.into_values() {
             // Some may be stale by now.
             let _ = self.on_checkpoint(checkpoint);

@@ -23,9 +23,9 @@ pub(crate) struct Checkpoints {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Compaction {
     /// A snapshot that has been started and has no compaction point yet.
-    pub(super) started_snapshot: Option<SequenceNumber>,
+    pub started_snapshot: Option<SequenceNumber>,
     /// A snapshot that has become durable since the last poll.
-    pub(super) durable_snapshot: Option<SequenceNumber>,
+    pub durable_snapshot: Option<SequenceNumber>,
     /// The snapshot that the newest compaction point is waiting for.
     pub(super) awaited_snapshot: Option<SequenceNumber>,
     /// The number of consecutive snapshots without a compaction point.

@@ -7,33 +7,21 @@ use super::state::Ending;
 use crate::Now;
 use crate::agreement::replica::Replica;
 use pbft_message::SequenceNumber;
-use std::time::Duration;
 
 impl Replica {
     /// Reports that the executor has executed a change, so that the epoch ends at `end`.
     pub fn handle_end_of_epoch(&mut self, now: Now, end: SequenceNumber) {
-        self.now = now;
+        self.context.now = now;
         // The executor may still be in the previous epoch.
-        if end > self.chain().start() && self.epochs.ending.is_none() {
+        if end > self.context.chain().start() && self.epochs.ending.is_none() {
             self.epochs.ending = Some(Ending { end, progress: (self.ordering.frontier, now.monotonic) });
         }
-    }
-
-    /// Whether `sequence` is known to be beyond the end of the epoch.
-    pub(crate) fn is_void(&self, sequence: SequenceNumber) -> bool {
-        self.epochs.ending.is_some_and(|ending| sequence > ending.end)
     }
 
     /// Runs at every poll: restarts the timer when the frontier has moved.
     pub(crate) fn track_ending(&mut self) {
         if let Some(ending) = self.epochs.ending.as_mut().filter(|ending| ending.progress.0 != self.ordering.frontier) {
-            ending.progress = (self.ordering.frontier, self.now.monotonic);
+            ending.progress = (self.ordering.frontier, self.context.now.monotonic);
         }
-    }
-
-    /// The start of a backup's wait for the next sequence number before the end.
-    pub(crate) fn ending_since(&self) -> Option<Duration> {
-        let ending = self.epochs.ending.filter(|ending| self.ordering.frontier < ending.end)?;
-        Some(ending.progress.1.max(self.monitor.began))
     }
 }

@@ -16,7 +16,6 @@ pub(crate) struct Epochs {
     pub(super) next: Option<(Chain, Duration)>,
     /// The peers that have announced a hand-off.
     pub(super) informed: BTreeSet<ReplicaId>,
-    pub retirement: Option<Retirement>,
     /// One proof for each accused key, oldest first.
     pub past_evidence: Vec<PastEvidence>,
 }
@@ -26,7 +25,7 @@ pub(crate) struct Epochs {
 pub(crate) struct Ending {
     pub end: SequenceNumber,
     /// The frontier, and the time at which it last moved.
-    pub(super) progress: (SequenceNumber, Duration),
+    pub progress: (SequenceNumber, Duration),
 }
 
 /// The state of a replica whose key a change has removed.
@@ -59,6 +58,11 @@ pub(crate) struct PastEvidence {
 }
 
 impl Epochs {
+    /// Whether `sequence` is known to be beyond the end of the epoch.
+    pub fn is_void(&self, sequence: SequenceNumber) -> bool {
+        self.ending.is_some_and(|ending| sequence > ending.end)
+    }
+
     /// Keeps a proof from an epoch of `chain`, unless there is one against the same key.
     pub fn keep_evidence(&mut self, chain: &Chain, epoch: Epoch, evidence: Verified<Evidence>) {
         let configuration = chain.head().history().find(|configuration| configuration.epoch() == epoch);

@@ -1,117 +1,51 @@
-//! Finding contradictions between a replica's signed statements, and storing them as evidence (R17).
+//! Finding contradictions between a replica's signed statements (R17).
 //!
 //! Each statement is compared with its signer's others in the log, certificates, view-changes, new-views and the cache.
 
 use super::MAX_EVIDENCE_PER_KIND;
-use crate::agreement::effects::{Action, Event};
-use crate::agreement::ordering::log::Slot;
-use crate::agreement::reason::Reason;
-use crate::agreement::record::Record;
-use crate::agreement::rejection::Rejection;
-use crate::agreement::replica::Replica;
-use crate::agreement::view_change::state::Suspicion;
+use super::cache::EquivocationCache;
+use crate::agreement::context::Context;
+use crate::agreement::ordering::log::{Log, Slot};
+use crate::agreement::ordering::state::Ordering;
+use crate::agreement::view_change::state::ViewChanges;
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{
-    Commit, Evidence, EvidenceKind, Lie, Message, NewView, PrePrepare, Prepare, PreparedCertificate, SequenceNumber, Signed,
-    Statement, Verified, View, ViewChange, codec,
+    Commit, Evidence, EvidenceKind, Lie, NewView, PrePrepare, Prepare, PreparedCertificate, SequenceNumber, Signed, Statement,
+    Verified, View, ViewChange, codec,
 };
 
-impl Replica {
-    /// Handles evidence found locally. Its parts are already verified, but it is verified again as a whole, so that only evidence
-    /// that a third party would accept is stored. Known evidence skips that work.
-    pub(crate) fn accuse(&mut self, evidence: Evidence) {
-        if !self.should_store(&evidence) && !self.implicates_primary(&evidence) {
-            return;
-        }
-        if let Ok(evidence) = self.config.authenticator.verify_evidence(evidence) {
-            // Evidence that is not stored still makes this replica suspect the primary.
-            let _ = self.on_evidence(evidence);
-        }
-    }
+/// Searches all that this replica holds for statements that contradict a new one.
+pub(crate) struct Detector<'a> {
+    pub context: &'a Context,
+    pub log: &'a Log,
+    pub ordering: &'a Ordering,
+    pub view_changes: &'a ViewChanges,
+    pub evidence: &'a [Verified<Evidence>],
+    pub equivocation_cache: &'a EquivocationCache,
+}
 
-    /// Whether the evidence would raise a new suspicion of the primary, even if it exceeds the storage limit (R10).
-    fn implicates_primary(&self, evidence: &Evidence) -> bool {
-        let (accused, _, view) = evidence.lie();
-        (accused, view) == (self.primary(), self.view) && self.may_suspect(Suspicion::Proven(Reason::Evidence))
-    }
-
-    /// Suspects the primary if it is the accused (R10). Journals new evidence and broadcasts it once.
-    pub(crate) fn on_evidence(&mut self, evidence: Verified<Evidence>) -> Result<(), Rejection> {
-        let (accused, kind, view) = evidence.lie();
-        if (accused, view) == (self.primary(), self.view) {
-            self.suspect(Suspicion::Proven(Reason::Evidence));
-        }
-        if !self.should_store(&evidence) {
-            return Err(Rejection::Duplicate);
-        }
-        self.evidence.push(evidence.clone());
-        self.output.record(Record::Evidence((*evidence).clone()));
-        self.output.after(Action::Broadcast(Message::Evidence(evidence.into_inner())));
-        self.output.after(Action::Tell(Event::Evidence { accused, kind }));
-        Ok(())
-    }
-
+impl Detector<'_> {
     /// Whether the evidence is unknown, within the limit for its kind, and small enough for peers to accept as a message (R19).
-    fn should_store(&self, evidence: &Evidence) -> bool {
+    pub fn should_store(&self, evidence: &Evidence) -> bool {
         let (accused, kind, _) = evidence.lie();
         let alike = self.evidence.iter().map(|known| known.lie()).filter(|known| (known.0, known.1) == (accused, kind));
-        let fits = || codec::encoded_size(evidence) < self.genesis().max_message_bytes();
+        let fits = || codec::encoded_size(evidence) < self.context.genesis().max_message_bytes();
         alike.count() < MAX_EVIDENCE_PER_KIND && !self.is_known(evidence.lie()) && fits()
     }
 
-    fn is_known(&self, lie: Lie) -> bool {
+    pub fn is_known(&self, lie: Lie) -> bool {
         self.evidence.iter().any(|known| known.lie() == lie)
     }
 
-    /// Compares each statement with everything held from the same signer, and accuses a signer that contradicts itself.
-    pub(crate) fn compare(&mut self, statements: &[Statement]) {
-        let contradictions: Vec<Evidence> = statements.iter().flat_map(|statement| self.contradictions(statement)).collect();
-        for evidence in contradictions {
-            self.accuse(evidence);
-        }
-    }
-
-    /// Checks the prepared certificates in a view-change for contradictions.
-    pub(crate) fn compare_view_change(&mut self, change: &Signed<ViewChange>) {
-        let genesis = self.config.authenticator.genesis().clone();
-        for certificate in &change.prepared {
-            if self.is_disputed(certificate.view, certificate.sequence, certificate.digest) {
-                self.compare(&certificate.statements(&genesis).collect::<Vec<_>>());
-            }
-        }
-    }
-
-    /// Checks the view-changes and pre-prepares in a new-view for contradictions.
-    pub(crate) fn compare_new_view(&mut self, new_view: &Signed<NewView>) {
-        for change in &new_view.view_changes {
-            self.compare(&[Statement::ViewChange(Box::new(change.clone()))]);
-            self.compare_view_change(change);
-        }
-        self.compare(&new_view.pre_prepares.iter().cloned().map(Statement::PrePrepare).collect::<Vec<_>>());
-    }
-
-    /// Checks the primary's signature in a prepare with a conflicting digest: it may be the other half of an equivocation (R5).
-    pub(crate) fn compare_proposals(&mut self, prepare: &Prepare, pre_prepare: Signature) {
-        let Prepare { view, sequence, digest, .. } = *prepare;
-        let primary = self.genesis().primary(view);
-        if self.is_known((primary, EvidenceKind::TwoPrePrepares, view)) || !self.is_disputed(view, sequence, digest) {
-            return;
-        }
-        let half = PrePrepare { view, sequence, digest, replica: primary };
-        if let Ok(half) = self.config.authenticator.verify_header(half, pre_prepare) {
-            self.compare(&[Statement::PrePrepare(half.into_inner())]);
-        }
-    }
-
     /// Whether a proposal or prepare with another digest is held for this view and sequence number.
-    fn is_disputed(&self, view: View, sequence: SequenceNumber, digest: Digest) -> bool {
+    pub fn is_disputed(&self, view: View, sequence: SequenceNumber, digest: Digest) -> bool {
         let prepared = |slot: &Slot| slot.prepares.values().any(|(prepare, _)| prepare.view == view && prepare.digest != digest);
         self.log.slot(sequence).is_some_and(prepared)
             || self.headers(view, sequence).any(|header| header.digest != digest)
             || self.certificates(view, sequence).any(|certificate| certificate.digest != digest)
     }
 
-    fn contradictions(&self, statement: &Statement) -> Vec<Evidence> {
+    pub fn contradictions(&self, statement: &Statement) -> Vec<Evidence> {
         let held = match statement {
             Statement::PrePrepare(header) => self.other_pre_prepares(header),
             Statement::Prepare(prepare) => self.other_prepares(prepare),
@@ -128,7 +62,7 @@ impl Replica {
         let PrePrepare { view, sequence, digest, .. } = **header;
         let known = self.headers(view, sequence).filter(|known| known.digest != digest).cloned();
         let certificates = self.certificates(view, sequence).filter(|known| known.digest != digest);
-        let certified = certificates.map(|certificate| certificate.pre_prepare(self.genesis()));
+        let certified = certificates.map(|certificate| certificate.pre_prepare(self.context.genesis()));
         known.chain(certified).chain(self.pre_prepare_from_prepares(header)).map(Statement::PrePrepare).collect()
     }
 
@@ -140,10 +74,10 @@ impl Replica {
             return None;
         }
         let differs = |prepare: &Prepare| prepare.view == header.view && prepare.digest != header.digest;
-        let differing = slot.prepares.values().filter(|(prepare, _)| differs(prepare)).take(self.genesis().weak_quorum());
+        let differing = slot.prepares.values().filter(|(prepare, _)| differs(prepare)).take(self.context.genesis().weak_quorum());
         let half = |(prepare, signature): &(Verified<Signed<Prepare>>, Signature)| {
             let half = PrePrepare { digest: prepare.digest, ..*header };
-            self.config.authenticator.verify_header(half, *signature).ok()
+            self.context.config.authenticator.verify_header(half, *signature).ok()
         };
         differing.filter_map(half).next().map(Verified::into_inner)
     }

@@ -1,5 +1,6 @@
 //! Evidence: proof that a replica is faulty, made of its own signed messages (R17).
 
+pub(super) mod accuse;
 pub(super) mod cache;
 mod detect;
 

@@ -4,8 +4,9 @@
 //! work, so the time that they have already waited counts too. That reacts only once a queue exists. After a slow batch, the primary
 //! therefore expects more of them, and keeps the next batches few and small.
 
-use super::state::{LARGE_BATCH_DIVISOR, LARGE_BATCH_OPERATIONS};
-use crate::agreement::replica::Replica;
+use super::propose::Primary;
+use super::state::{LARGE_BATCH_DIVISOR, LARGE_BATCH_OPERATIONS, Ordering};
+use crate::agreement::context::Context;
 use crate::agreement::requests::pool::BatchLimits;
 use pbft_message::SequenceNumber;
 use std::time::Duration;
@@ -17,22 +18,13 @@ const SLOW_BATCHES: u64 = 16;
 /// A batch that has this many operations gives no client a second turn. One client could otherwise put a hundred thousand into it.
 const FULL_BATCH_OPERATIONS: usize = 2 * LARGE_BATCH_OPERATIONS;
 
-/// The primary's record of its executor's speed.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct ExecutionPace {
-    /// The time at which the last batch was finished.
-    finished_at: Duration,
-    /// Execution counts as slow until this sequence number is executed.
-    slow_until: SequenceNumber,
-}
-
-impl Replica {
+impl Primary<'_> {
     /// Records whether a batch that has just been executed was slow. The hashing at a checkpoint says nothing about later batches.
-    pub(crate) fn measure_execution(&mut self, sequence: SequenceNumber, is_checkpoint: bool) {
-        let Some(committed) = self.ordering.committed(sequence).filter(|_| self.is_active_primary()) else { return };
-        let took = self.now.monotonic.saturating_sub(committed.at.max(self.proposer.pace.finished_at));
-        self.proposer.pace.finished_at = self.now.monotonic;
-        if took >= self.max_execution_age() && !is_checkpoint {
+    pub fn measure_execution(&mut self, sequence: SequenceNumber, is_checkpoint: bool) {
+        let Some(committed) = self.ordering.committed(sequence).filter(|_| self.context.is_active_primary()) else { return };
+        let took = self.context.now.monotonic.saturating_sub(committed.at.max(self.proposer.pace.finished_at));
+        self.proposer.pace.finished_at = self.context.now.monotonic;
+        if took >= max_execution_age(self.context) && !is_checkpoint {
             self.proposer.pace.slow_until = sequence.plus(SLOW_BATCHES);
         }
     }
@@ -42,8 +34,9 @@ impl Replica {
     }
 
     /// The limits on the next batch. While execution is slow, it stops growing once the backups regard it as large (R18).
-    pub(super) fn batch_limits(&self) -> BatchLimits {
-        let (max_requests, max_bytes) = (self.config.limits.batch_requests, self.genesis().parameters.max_batch_bytes);
+    pub fn batch_limits(&self) -> BatchLimits {
+        let (max_requests, max_bytes) =
+            (self.context.config.limits.batch_requests, self.context.genesis().parameters.max_batch_bytes);
         let (full_operations, full_bytes) = if self.is_execution_slow() {
             (LARGE_BATCH_OPERATIONS, max_bytes.div_ceil(LARGE_BATCH_DIVISOR))
         } else {
@@ -53,38 +46,30 @@ impl Replica {
     }
 
     /// Whether the primary must wait for its executor. It may always propose while only one batch executes.
-    pub(crate) fn is_execution_lagging(&self) -> bool {
-        let (batches, age) = self.execution_lag();
+    pub fn is_execution_lagging(&self) -> bool {
+        let (batches, age) = self.ordering.execution_lag(self.context.now.monotonic);
         let unexecuted = self.proposer.next_sequence.minus(1).above(self.ordering.executed);
-        let has_queue = unexecuted > 1 && (age >= self.max_execution_age() || self.is_execution_slow());
-        batches >= self.config.limits.execution_lag || (has_queue && !self.is_proposal_due())
+        let has_queue = unexecuted > 1 && (age >= max_execution_age(self.context) || self.is_execution_slow());
+        batches >= self.context.config.limits.execution_lag || (has_queue && !self.is_proposal_due())
     }
 
     /// Whether the last proposal is half a timeout old. The pause may be the primary's alone, and backups that have nothing to execute
     /// would soon replace it.
     fn is_proposal_due(&self) -> bool {
-        let pause = self.config.timing.base_timeout.checked_div(2).unwrap_or_default();
+        let pause = self.context.config.timing.base_timeout.checked_div(2).unwrap_or_default();
         let last = self.log.slot(self.proposer.next_sequence.minus(1));
-        last.is_none_or(|last| self.now.monotonic >= last.accepted_at.saturating_add(pause))
+        last.is_none_or(|last| self.context.now.monotonic >= last.accepted_at.saturating_add(pause))
     }
+}
 
-    /// Whether a correct primary may be waiting for its executor. A backup assumes so from half of the primary's limits on, because
-    /// the primary's executor may be slower than its own.
-    pub(crate) fn may_primary_wait_for_execution(&self) -> bool {
-        let (batches, age) = self.execution_lag();
-        batches >= self.config.limits.execution_lag.div_ceil(2)
-            || (batches > 0 && age.saturating_mul(2) >= self.max_execution_age())
-    }
+/// Whether a correct primary may be waiting for its executor. A backup assumes so from half of the primary's limits on, because
+/// the primary's executor may be slower than its own.
+pub(crate) fn may_primary_wait_for_execution(context: &Context, ordering: &Ordering) -> bool {
+    let (batches, age) = ordering.execution_lag(context.now.monotonic);
+    batches >= context.config.limits.execution_lag.div_ceil(2)
+        || (batches > 0 && age.saturating_mul(2) >= max_execution_age(context))
+}
 
-    /// The number of batches that the executor has yet to finish, and the time since the first of them was committed. Batches that a
-    /// state transfer holds back are not the executor's lag.
-    fn execution_lag(&self) -> (u64, Duration) {
-        let oldest = self.ordering.committed(self.ordering.executed.next());
-        let age = oldest.map_or(Duration::ZERO, |oldest| self.now.monotonic.saturating_sub(oldest.at));
-        (self.ordering.dispatched.above(self.ordering.executed), age)
-    }
-
-    fn max_execution_age(&self) -> Duration {
-        self.config.timing.base_timeout.checked_div(MAX_AGE_DIVISOR).unwrap_or_default()
-    }
+fn max_execution_age(context: &Context) -> Duration {
+    context.config.timing.base_timeout.checked_div(MAX_AGE_DIVISOR).unwrap_or_default()
 }

@@ -1,5 +1,7 @@
 //! The message log between the watermarks, and the store of batch bodies.
 
+use crate::agreement::effects::Output;
+use crate::agreement::record::Record;
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{
     Batch, Commit, NULL_DIGEST, PrePrepare, Prepare, PreparedCertificate, ReplicaId, SequenceNumber, Signed, Verified, View,
@@ -140,10 +142,17 @@ impl Bodies {
     }
 
     /// Returns the body if it is not journaled yet, and marks it as journaled.
-    pub fn take_unjournaled(&mut self, digest: &Digest) -> Option<Verified<Batch>> {
+    fn take_unjournaled(&mut self, digest: &Digest) -> Option<Verified<Batch>> {
         let held = self.held.get_mut(digest).filter(|held| !held.journaled)?;
         held.journaled = true;
         Some(held.batch.clone())
+    }
+
+    /// Journals the body, unless the journal has it already.
+    pub fn journal(&mut self, digest: &Digest, output: &mut Output) {
+        if let Some(batch) = self.take_unjournaled(digest) {
+            output.record(Record::Body(batch.bytes().clone()));
+        }
     }
 
     /// Marks exactly these bodies as journaled, after a compaction.

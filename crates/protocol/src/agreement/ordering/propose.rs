@@ -1,12 +1,18 @@
 //! The primary's side of ordering: batching requests and proposing them (R3, R4).
 
-use super::log::{Header, Slot};
-use super::state::LARGE_BATCH_DIVISOR;
-use crate::Now;
-use crate::agreement::effects::{Action, Deferred};
+use super::log::{Bodies, Header, Log, Slot};
+use super::memory::{is_log_memory_full, proposed_bytes};
+use super::state::{LARGE_BATCH_DIVISOR, Ordering, Proposer};
+use super::vote::Voter;
+use crate::agreement::context::Context;
+use crate::agreement::effects::{Action, Deferred, Output};
+use crate::agreement::epoch::state::Epochs;
 use crate::agreement::record::Record;
-use crate::agreement::replica::Replica;
-use crate::agreement::timers::Timer;
+use crate::agreement::requests::pool::RequestPool;
+use crate::agreement::status::peer::Peers;
+use crate::agreement::timers::{Timer, Timers};
+use crate::agreement::transfer::send::Sender;
+use crate::agreement::view_change::state::ViewChanges;
 use pbft_message::{Batch, Message, NULL_DIGEST, PrePrepare, SequenceNumber, Verified};
 use std::time::Duration;
 
@@ -19,32 +25,48 @@ const PADDING_BURST: u64 = 64;
 /// The longest idle time before padding while a client waits for a checkpoint.
 const MAX_AWAITED_IDLE_TIME: Duration = Duration::from_secs(1);
 
-impl Replica {
+/// Proposes batches and null requests, and sends heartbeats.
+pub(crate) struct Primary<'a> {
+    pub context: &'a Context,
+    pub ordering: &'a Ordering,
+    pub view_changes: &'a ViewChanges,
+    pub peers: &'a Peers,
+    pub epochs: &'a Epochs,
+    pub log: &'a mut Log,
+    pub bodies: &'a mut Bodies,
+    pub proposer: &'a mut Proposer,
+    pub requests: &'a mut RequestPool,
+    pub timers: &'a mut Timers,
+    pub output: &'a mut Output,
+}
+
+impl Primary<'_> {
     /// Journals that this primary is about to propose. The record must be durable before its first pre-prepare (R15).
-    pub(crate) fn open_view(&mut self) {
-        self.output.record(Record::Opened(self.view));
-        self.output.await_durable(Deferred::Opened(self.view));
-        self.timers.set(Timer::Heartbeat, self.now.monotonic);
-        self.timers.set(Timer::IdleCheckpoint, self.now.monotonic.saturating_add(self.config.timing.idle_checkpoint));
+    pub fn open_view(&mut self) {
+        self.output.record(Record::Opened(self.context.view));
+        self.output.await_durable(Deferred::Opened(self.context.view));
+        self.timers.set(Timer::Heartbeat, self.context.now.monotonic);
+        self.timers
+            .set(Timer::IdleCheckpoint, self.context.now.monotonic.saturating_add(self.context.config.timing.idle_checkpoint));
     }
 
     fn may_propose(&self) -> bool {
-        self.is_active_primary() && self.is_voting() && self.view_changes.opened == Some(self.view)
+        self.context.is_active_primary() && self.context.is_voting() && self.view_changes.opened == Some(self.context.view)
     }
 
     /// Proposes waiting requests. A lone request is proposed immediately. Under load, requests accumulate into a larger batch
     /// while earlier ones are in flight: at most two, or `pipeline` if the batches are large.
-    pub(crate) fn propose(&mut self) {
+    pub fn propose(&mut self) {
         if !self.may_propose() {
             return;
         }
         while self.requests.has_unproposed() && self.has_capacity_to_propose() && !self.should_delay_batch() {
-            let requests = self.requests.next_batch(self.now.monotonic, self.batch_limits());
+            let requests = self.requests.next_batch(self.context.now.monotonic, self.batch_limits());
             if requests.is_empty() {
                 return;
             }
             // The time may be lower than an earlier batch's: the executor keeps it monotonic (R3).
-            self.propose_body(Some(Batch::of_verified(self.now.wall, requests)));
+            self.propose_body(Some(Batch::of_verified(self.context.now.wall, requests)));
         }
         // Large batches have filled the memory, and only a checkpoint frees it: reach the next one with null requests.
         if self.requests.has_unproposed() && self.proposer.next_sequence.minus(1) <= self.ordering.frontier && self.is_memory_full()
@@ -62,7 +84,7 @@ impl Replica {
     fn has_capacity_to_propose(&self) -> bool {
         let in_flight = self.proposer.next_sequence.minus(1).above(self.ordering.frontier.max(self.log.low()));
         self.may_propose_next()
-            && in_flight < self.config.limits.pipeline
+            && in_flight < self.context.config.limits.pipeline
             && (in_flight < 2 || self.is_large_batch_waiting())
             && !self.is_execution_lagging()
             && !self.is_memory_full()
@@ -71,7 +93,7 @@ impl Replica {
     /// Whether the next sequence number is at most H, in this epoch, and not yet committed, as it may be by a later view (R6).
     fn may_propose_next(&self) -> bool {
         let next = self.proposer.next_sequence;
-        if self.is_void(next) {
+        if self.epochs.is_void(next) {
             return false;
         }
         next <= self.log.high() && self.ordering.committed(next).is_none()
@@ -86,8 +108,9 @@ impl Replica {
         // Use the last two batches. Clients answered together return together, and the first one's batch understates the load.
         let load = self.requests_at(last).max(self.requests_at(last.minus(1)));
         let (requests, bytes) = self.requests.size_unproposed();
-        let is_full = requests >= self.config.limits.batch_requests || bytes >= self.genesis().parameters.max_batch_bytes;
-        !is_full && self.now.monotonic < slot.accepted_at.saturating_add(self.batch_delay(load))
+        let is_full =
+            requests >= self.context.config.limits.batch_requests || bytes >= self.context.genesis().parameters.max_batch_bytes;
+        !is_full && self.context.now.monotonic < slot.accepted_at.saturating_add(self.batch_delay(load))
     }
 
     fn requests_at(&self, sequence: SequenceNumber) -> usize {
@@ -98,13 +121,14 @@ impl Replica {
     /// The batching delay behind a batch of `requests`. It grows with the cluster: every replica verifies every vote, so batches
     /// must grow too, or the cost per request would be quadratic in the number of replicas.
     fn batch_delay(&self, requests: usize) -> Duration {
-        let requests = requests.saturating_mul(self.genesis().max_faulty());
-        let full = self.config.limits.batch_requests;
+        let requests = requests.saturating_mul(self.context.genesis().max_faulty());
+        let full = self.context.config.limits.batch_requests;
         if requests <= full.div_ceil(SMALL_BATCH_DIVISOR) {
             return Duration::ZERO;
         }
         let [requests, full] = [requests.min(full), full].map(|count| u32::try_from(count).unwrap_or(u32::MAX));
-        self.config
+        self.context
+            .config
             .timing
             .base_timeout
             .saturating_mul(requests)
@@ -115,76 +139,58 @@ impl Replica {
     /// Whether enough requests wait for a large batch. A batch's cost is mostly fixed, so many small ones would cut throughput.
     fn is_large_batch_waiting(&self) -> bool {
         let (requests, bytes) = self.requests.size_unproposed();
-        let (max, max_bytes) = (self.config.limits.batch_requests, self.genesis().parameters.max_batch_bytes);
+        let (max, max_bytes) = (self.context.config.limits.batch_requests, self.context.genesis().parameters.max_batch_bytes);
         requests >= max.div_ceil(LARGE_BATCH_DIVISOR) || bytes >= max_bytes.div_ceil(LARGE_BATCH_DIVISOR)
     }
 
     /// Whether the log has used its share of memory, or all memory is used, counting bodies from earlier views.
     fn is_memory_full(&self) -> bool {
-        self.is_log_memory_full() || (self.bodies.bytes() >= self.config.limits.body_bytes && self.proposed_bytes() > 0)
-    }
-
-    /// Whether the proposals above h take half of the memory limit. The rest is headroom for backups, whose h may be lower.
-    pub(super) fn is_log_memory_full(&self) -> bool {
-        self.proposed_bytes() >= self.config.limits.body_bytes / 2
-    }
-
-    /// Whether a backup may accept this new proposal: it takes no more above h than a correct primary proposes. Over half of the
-    /// correct replicas accept each prepared batch, so all that a view prepares then fits into the next primary (R19).
-    pub(super) fn has_log_memory_for(&self, header: &PrePrepare) -> bool {
-        let max = (self.config.limits.body_bytes / 2).saturating_add(self.genesis().parameters.max_batch_bytes);
-        let is_exempt = header.digest == NULL_DIGEST || header.sequence <= self.view_changes.reproposed_through;
-        is_exempt || self.bodies.bytes() <= max || self.proposed_bytes().saturating_add(self.bodies.size(&header.digest)) <= max
-    }
-
-    fn proposed_bytes(&self) -> usize {
-        let digests = self.log.slots().filter_map(|(_, slot)| slot.accepted()).map(|header| header.digest);
-        digests.fold(0, |sum: usize, digest| sum.saturating_add(self.bodies.size(&digest)))
+        is_log_memory_full(self.context, self.log, self.bodies)
+            || (self.bodies.bytes() >= self.context.config.limits.body_bytes && proposed_bytes(self.log, self.bodies) > 0)
     }
 
     fn propose_body(&mut self, body: Option<Verified<Batch>>) {
         let sequence = self.proposer.next_sequence;
         let digest = body.as_ref().map_or(NULL_DIGEST, |batch| batch.digest());
-        let header = self.signer.sign(PrePrepare { view: self.view, sequence, digest, replica: self.id() });
+        let header = self.context.signer.sign(PrePrepare { view: self.context.view, sequence, digest, replica: self.context.id() });
         let bytes = body.as_ref().map(|batch| batch.bytes().clone()).unwrap_or_default();
-        let now = self.now.monotonic;
+        let now = self.context.now.monotonic;
         let Some(slot) = self.log.slot_mut(sequence) else { return };
         slot.header = Some(Header { signed: header.clone(), accepted: true });
         slot.sent_at = now;
         slot.accepted_at = now;
         self.proposer.next_sequence = sequence.next();
         if let Some(batch) = body {
-            self.config.authenticator.remember(&batch);
+            self.context.config.authenticator.remember(&batch);
             self.bodies.hold(batch, false);
-            let (base, interval) = (self.config.timing.idle_checkpoint, self.genesis().parameters.checkpoint_interval);
+            let (base, interval) =
+                (self.context.config.timing.idle_checkpoint, self.context.genesis().parameters.checkpoint_interval);
             self.proposer.idle.record_batch(now, base, interval);
             self.timers.set(Timer::IdleCheckpoint, self.proposer.idle.deadline(base));
         }
         let header = header.into_inner();
-        self.announce_proposal(&header, &bytes);
+        self.sender().announce_proposal(&header, &bytes);
         self.output.at_once(Action::Broadcast(Message::PrePrepare { header: header.clone(), body: bytes }));
-        self.journal_body(&digest);
+        self.bodies.journal(&digest, self.output);
         self.output.record(Record::PrePrepare(header));
-        self.try_prepared(sequence);
+        self.voter().try_prepared(sequence);
     }
 
-    /// Reports that a client waits for a stable checkpoint. The primary then pads the log once it has been idle for
-    /// `timing.idle_checkpoint`, at most a second, however long the recent pauses between requests were (R9).
-    pub fn handle_checkpoint_request(&mut self, now: Now) {
-        self.now = now;
+    /// Shortens the idle time before padding, because a client waits for the checkpoint.
+    pub fn hasten_padding(&mut self) {
         self.proposer.idle.reset();
         if self.may_propose() {
-            let deadline = self.proposer.idle.deadline(self.config.timing.idle_checkpoint.min(MAX_AWAITED_IDLE_TIME));
-            self.timers.set_at_most(Timer::IdleCheckpoint, deadline.max(now.monotonic));
+            let deadline = self.proposer.idle.deadline(self.context.config.timing.idle_checkpoint.min(MAX_AWAITED_IDLE_TIME));
+            self.timers.set_at_most(Timer::IdleCheckpoint, deadline.max(self.context.now.monotonic));
         }
     }
 
     /// After an idle period, pads the log with null requests up to the next checkpoint, once (R9).
-    pub(crate) fn fill_to_checkpoint(&mut self) {
-        let timing = &self.config.timing;
-        self.timers.set(Timer::IdleCheckpoint, self.now.monotonic.saturating_add(timing.idle_checkpoint));
+    pub fn fill_to_checkpoint(&mut self) {
+        let timing = &self.context.config.timing;
+        self.timers.set(Timer::IdleCheckpoint, self.context.now.monotonic.saturating_add(timing.idle_checkpoint));
         let next = self.proposer.next_sequence;
-        let interval = self.genesis().parameters.checkpoint_interval;
+        let interval = self.context.genesis().parameters.checkpoint_interval;
         let done = next.minus(1);
         let at_checkpoint = done.0.checked_rem(interval) == Some(0);
         let unfinished = self.ordering.executed < done || self.requests.has_unproposed();
@@ -200,7 +206,7 @@ impl Replica {
         if self.proposer.padding_paused_at.is_some_and(|last| self.ordering.executed < last) {
             return;
         }
-        let interval = self.genesis().parameters.checkpoint_interval;
+        let interval = self.context.genesis().parameters.checkpoint_interval;
         let past = self.proposer.next_sequence.minus(1).0.checked_rem(interval).unwrap_or(0);
         let missing = if past == 0 { 0 } else { interval.saturating_sub(past) };
         for _ in 0..missing.min(PADDING_BURST) {
@@ -210,5 +216,25 @@ impl Replica {
             self.propose_body(None);
         }
         self.proposer.padding_paused_at = (missing > PADDING_BURST).then(|| self.proposer.next_sequence.minus(1));
+    }
+
+    pub fn send_heartbeat(&mut self) {
+        if !self.context.is_active_primary() || !self.context.is_voting() {
+            return;
+        }
+        self.proposer.heartbeat = self.proposer.heartbeat.saturating_add(1);
+        let heartbeat = Message::Heartbeat { view: self.context.view, counter: self.proposer.heartbeat };
+        self.output.at_once(Action::Broadcast(heartbeat));
+        self.timers.set(Timer::Heartbeat, self.context.now.monotonic.saturating_add(self.context.config.timing.heartbeat));
+    }
+
+    fn sender(&mut self) -> Sender<'_> {
+        let Self { context, peers, output, .. } = self;
+        Sender { context, peers, output }
+    }
+
+    fn voter(&mut self) -> Voter<'_> {
+        let Self { context, ordering, log, output, .. } = self;
+        Voter { context, ordering, log, output }
     }
 }

@@ -29,6 +29,6 @@ impl Replica {
     pub fn read_barrier(&self) -> Option<ReadBarrier> {
         let accepted = self.log.slots().rev().find(|(_, slot)| slot.accepted().is_some()).map(|(sequence, _)| sequence);
         let sequence = self.log.low().max(self.view_changes.reproposed_through).max(accepted.unwrap_or_default());
-        self.is_voting().then(|| ReadBarrier { epoch: self.chain().epoch(), sequence })
+        self.context.is_voting().then(|| ReadBarrier { epoch: self.context.chain().epoch(), sequence })
     }
 }

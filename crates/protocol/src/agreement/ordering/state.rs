@@ -1,6 +1,5 @@
 //! The committed batches, the progress of execution, and the primary's counters.
 
-use super::execution_lag::ExecutionPace;
 use super::idle::IdleDelay;
 use pbft_crypto::Digest;
 use pbft_message::{CommitCertificate, PrePrepare, SequenceNumber, Verified};
@@ -58,6 +57,19 @@ pub(crate) struct Committed {
 }
 
 impl Ordering {
+    /// Whether `sequence` is the next one to execute, once a running state transfer has ended.
+    pub fn is_executed_next(&self, sequence: SequenceNumber) -> bool {
+        sequence == self.executed_or_fetching().next()
+    }
+
+    /// The number of batches that the executor has yet to finish, and the time since the first of them was committed. Batches that a
+    /// state transfer holds back are not the executor's lag.
+    pub fn execution_lag(&self, now: Duration) -> (u64, Duration) {
+        let oldest = self.committed(self.executed.next());
+        let age = oldest.map_or(Duration::ZERO, |oldest| now.saturating_sub(oldest.at));
+        (self.dispatched.above(self.executed), age)
+    }
+
     pub fn committed(&self, sequence: SequenceNumber) -> Option<&Committed> {
         self.committed.get(&sequence)
     }
@@ -134,4 +146,13 @@ impl Ordering {
     pub(super) fn prune_through(&mut self, settled: SequenceNumber) {
         self.committed = self.committed.split_off(&settled.min(self.executed_or_fetching()).next());
     }
+}
+
+/// The primary's record of its executor's speed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct ExecutionPace {
+    /// The time at which the last batch was finished.
+    pub finished_at: Duration,
+    /// Execution counts as slow until this sequence number is executed.
+    pub slow_until: SequenceNumber,
 }

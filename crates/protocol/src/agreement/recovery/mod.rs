@@ -2,5 +2,5 @@
 
 mod non_voting;
 mod replay;
-mod rollback;
+pub(super) mod rollback;
 pub(super) mod state;

@@ -1,84 +1,48 @@
 //! Halting on an alarm, repairing a diverged state, and resuming voting (R9, R16).
 
-use super::state::{NonVotingReason, Repair};
+use super::state::Repair;
 use crate::agreement::alarm::Alarm;
+use crate::agreement::checkpoint::state::Checkpoints;
+use crate::agreement::context::Context;
 use crate::agreement::effects::Event;
 use crate::agreement::record::Record;
+use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
-use pbft_message::{SequenceNumber, VerifiedMessage};
+use crate::agreement::timers::Timer;
+use pbft_message::{RecoveryResponse, ReplicaId, SequenceNumber, VerifiedMessage};
 
 impl Replica {
-    /// The reason why this replica does not vote, or `None` if it votes.
-    pub fn non_voting_reason(&self) -> Option<NonVotingReason> {
-        match self.voting.halted {
-            _ if self.voting.learner || self.retirement().is_some() => Some(NonVotingReason::Learner),
-            Some(alarm) if self.voting.repair == Repair::None => Some(NonVotingReason::Halted(alarm)),
-            Some(alarm) => Some(NonVotingReason::Repairing(alarm)),
-            None => self.is_recovering().then_some(NonVotingReason::Recovering),
-        }
-    }
-
-    pub(crate) fn is_voting(&self) -> bool {
-        self.non_voting_reason().is_none()
-    }
-
     /// Stops voting, so that this replica neither contradicts its earlier votes nor spreads a wrong state. An alarm that cannot
     /// be repaired replaces one that can.
     pub(crate) fn halt(&mut self, alarm: Alarm) {
-        let is_stronger = self.voting.halted.is_none_or(|known| known.is_repairable() && !alarm.is_repairable());
+        let is_stronger = self.context.voting.halted.is_none_or(|known| known.is_repairable() && !alarm.is_repairable());
         // The state installed by a repair has failed too, before it became durable.
-        let repair_failed = matches!(self.voting.repair, Repair::Installed(_));
+        let repair_failed = matches!(self.context.voting.repair, Repair::Installed(_));
         if is_stronger || repair_failed {
-            self.voting.halted = Some(alarm);
-            self.voting.repair = Repair::None;
+            self.context.voting.halted = Some(alarm);
+            self.context.voting.repair = Repair::None;
             self.output.record(Record::Halted(alarm));
-            self.report(Event::Alarm(alarm));
+            self.output.report(Event::Alarm(alarm));
         }
-    }
-
-    /// Whether the local state is untrustworthy. Nothing more is executed on it, and no batches are accepted.
-    pub(crate) fn has_diverged(&self) -> bool {
-        self.voting.halted.is_some_and(Alarm::is_repairable) && !matches!(self.voting.repair, Repair::Installed(_))
-    }
-
-    /// Whether a diverged replica handles this message: it serves peers, and accepts stable certificates during a repair.
-    pub(crate) const fn accepts_while_diverged(&self, message: &VerifiedMessage) -> bool {
-        match message {
-            VerifiedMessage::Witness(_)
-            | VerifiedMessage::Status(_)
-            | VerifiedMessage::FetchBody { .. }
-            | VerifiedMessage::HandOffs(_)
-            | VerifiedMessage::Evidence(_) => true,
-            VerifiedMessage::Stable(_) => matches!(self.voting.repair, Repair::Asked),
-            _ => false,
-        }
-    }
-
-    /// The lowest checkpoint that a requested repair may install. It is not below the divergence, nor below a checkpoint that
-    /// this replica signed, because it must never sign a second one for the same sequence number.
-    pub(crate) fn min_repair_checkpoint(&self) -> Option<SequenceNumber> {
-        let (Alarm::Diverged(sequence) | Alarm::ReplayDiffers(sequence)) = self.voting.halted? else { return None };
-        let signed = self.checkpoints.own.keys().next_back().copied();
-        (self.voting.repair == Repair::Asked).then_some(signed.map_or(sequence, |signed| signed.max(sequence)))
     }
 
     /// Advances a requested repair when a suitable certified state is installed.
     pub(crate) fn repair_installed(&mut self, sequence: SequenceNumber) {
-        if self.min_repair_checkpoint().is_some_and(|min| sequence >= min) {
-            self.voting.repair = Repair::Installed(sequence);
+        if self.context.min_repair_checkpoint(&self.checkpoints).is_some_and(|min| sequence >= min) {
+            self.context.voting.repair = Repair::Installed(sequence);
         }
     }
 
     /// Completes a repair when a snapshot of the certified state is durable. Votes may then rest on it.
     pub(crate) fn repair_durable(&mut self, sequence: SequenceNumber) {
-        if !matches!(self.voting.repair, Repair::Installed(installed) if sequence >= installed) {
+        if !matches!(self.context.voting.repair, Repair::Installed(installed) if sequence >= installed) {
             return;
         }
-        self.voting.halted = None;
-        self.voting.repair = Repair::None;
+        self.context.voting.halted = None;
+        self.context.voting.repair = Repair::None;
         self.output.record(Record::Repaired);
-        self.report(Event::Repaired { sequence });
-        if self.is_voting() {
+        self.output.report(Event::Repaired { sequence });
+        if self.context.is_voting() {
             // As after a restart, a primary that may have proposed leaves its view first (R15).
             self.resume_voting();
         }
@@ -93,11 +57,66 @@ impl Replica {
         for sequence in known {
             self.try_accept(sequence);
             let Some(slot) = self.log.slot(sequence) else { continue };
-            let accepted = slot.accepted().filter(|header| header.view == self.view && slot.own_prepare.is_none()).cloned();
+            let accepted = slot.accepted().filter(|header| header.view == self.context.view && slot.own_prepare.is_none()).cloned();
             if let Some(header) = accepted.filter(|header| self.ordering.other_committed(header).is_none()) {
-                self.send_prepare(&header);
+                self.voter().send_prepare(&header);
             }
-            self.try_prepared(sequence);
+            self.voter().try_prepared(sequence);
         }
+    }
+
+    /// Whether a recovering replica handles this message: responses, peers' queries, and evidence, which is sent only once.
+    pub(crate) const fn accepts_while_recovering(message: &VerifiedMessage) -> bool {
+        matches!(
+            message,
+            VerifiedMessage::Witness(_)
+                | VerifiedMessage::Status(_)
+                | VerifiedMessage::FetchBody { .. }
+                | VerifiedMessage::Body(_)
+                | VerifiedMessage::HandOffs(_)
+                | VerifiedMessage::Evidence(_)
+        )
+    }
+
+    pub(crate) fn on_recovery_response(&mut self, from: ReplicaId, response: &RecoveryResponse) -> Result<(), Rejection> {
+        let waited = self.context.is_recovering();
+        let Some(recovery) = &mut self.context.voting.recovery else { return Err(Rejection::Unsolicited) };
+        let is_answer = response.asked == recovery.asked;
+        if is_answer {
+            recovery.answered.insert(from);
+        }
+        if self.rollback_check().has_lost_votes(&response.votes) {
+            self.halt(Alarm::RolledBack(from));
+        }
+        if waited && !self.context.is_recovering() {
+            self.output.report(Event::Recovered);
+            self.resume_voting();
+            // Peers that have just responded sent no batches, and ignore a status until their rate limit allows another answer.
+            self.timers.set(Timer::Status, self.context.now.monotonic.saturating_add(self.context.answer_gap()));
+        }
+        if is_answer { Ok(()) } else { Err(Rejection::Stale) }
+    }
+}
+
+impl Context {
+    /// Whether a diverged replica handles this message: it serves peers, and accepts stable certificates during a repair.
+    pub const fn accepts_while_diverged(&self, message: &VerifiedMessage) -> bool {
+        match message {
+            VerifiedMessage::Witness(_)
+            | VerifiedMessage::Status(_)
+            | VerifiedMessage::FetchBody { .. }
+            | VerifiedMessage::HandOffs(_)
+            | VerifiedMessage::Evidence(_) => true,
+            VerifiedMessage::Stable(_) => matches!(self.voting.repair, Repair::Asked),
+            _ => false,
+        }
+    }
+
+    /// The lowest checkpoint that a requested repair may install. It is not below the divergence, nor below a checkpoint that
+    /// this replica signed, because it must never sign a second one for the same sequence number.
+    pub fn min_repair_checkpoint(&self, checkpoints: &Checkpoints) -> Option<SequenceNumber> {
+        let (Alarm::Diverged(sequence) | Alarm::ReplayDiffers(sequence)) = self.voting.halted? else { return None };
+        let signed = checkpoints.own.keys().next_back().copied();
+        (self.voting.repair == Repair::Asked).then_some(signed.map_or(sequence, |signed| signed.max(sequence)))
     }
 }

@@ -33,12 +33,12 @@ impl Replica {
         replica.requests.restore(windows, now.monotonic);
         records.into_iter().for_each(|record| replica.replay(record.0));
         // Collect garbage only after replay: a later record may need a body that nothing else refers to, or close an old gap.
-        replica.advance_frontier();
+        replica.dispatcher().advance_frontier();
         replica.collect_garbage();
         // The output of replay was journaled and sent before the restart. Peers that lack it will ask.
         replica.output = Output::default();
         let recovery = Recovery { asked: now.wall, answered: BTreeSet::new() };
-        replica.voting.recovery = (!replica.voting.learner).then_some(recovery);
+        replica.context.voting.recovery = (!replica.context.voting.learner).then_some(recovery);
         // Finish a repair whose state became durable before its `Repaired` record did.
         replica.repair_installed(sequence);
         replica.repair_durable(sequence);
@@ -73,39 +73,41 @@ impl Replica {
             Checked::Committed(certificate) => {
                 self.view_changes.outstanding.remove(&certificate.sequence);
                 if certificate.sequence > self.ordering.executed {
-                    self.ordering.insert(certificate, self.now.monotonic);
-                    self.advance_frontier();
+                    self.ordering.insert(certificate, self.context.now.monotonic);
+                    self.dispatcher().advance_frontier();
                 }
             }
             Checked::Checkpoint(checkpoint) => _ = self.checkpoints.own.insert(checkpoint.sequence, checkpoint),
             Checked::Stable(certificate) => self.advance_stable(certificate),
             Checked::ViewChange(change) => {
-                self.view = change.view;
-                self.active = false;
-                self.back_off();
-                self.view_changes.received.insert(self.id(), change.clone());
+                self.context.view = change.view;
+                self.context.active = false;
+                self.context.back_off();
+                self.view_changes.received.insert(self.context.id(), change.clone());
                 self.view_changes.own = Some(change);
             }
             Checked::NewView(new_view) => {
-                if new_view.replica == self.id() {
+                if new_view.replica == self.context.id() {
                     self.view_changes.opened = Some(new_view.view);
                 }
                 self.install_new_view(&new_view);
             }
-            Checked::Halted(alarm) => (self.voting.halted, self.voting.repair) = (Some(alarm), Repair::None),
-            Checked::Repair => self.voting.repair = Repair::Asked,
-            Checked::Repaired => (self.voting.halted, self.voting.repair) = (None, Repair::None),
-            Checked::Learner => self.voting.learner = true,
+            Checked::Halted(alarm) => (self.context.voting.halted, self.context.voting.repair) = (Some(alarm), Repair::None),
+            Checked::Repair => self.context.voting.repair = Repair::Asked,
+            Checked::Repaired => (self.context.voting.halted, self.context.voting.repair) = (None, Repair::None),
+            Checked::Learner => self.context.voting.learner = true,
             // A compaction point that was never adopted repeats earlier records.
             Checked::Evidence(evidence) if self.evidence.contains(&evidence) => {}
             Checked::Evidence(evidence) => self.evidence.push(evidence),
             Checked::HandOff => {}
-            Checked::PastEvidence(epoch, evidence) => self.epochs.keep_evidence(self.config.authenticator.chain(), epoch, evidence),
+            Checked::PastEvidence(epoch, evidence) => {
+                self.epochs.keep_evidence(self.context.config.authenticator.chain(), epoch, evidence)
+            }
         }
     }
 
     fn replay_prepare(&mut self, prepare: Verified<Signed<Prepare>>) {
-        let id = self.id();
+        let id = self.context.id();
         let Some(slot) = self.log.slot_mut(prepare.sequence) else { return };
         slot.own_prepare = Some(prepare.clone());
         let Some(header) = slot.accepted().map(|header| header.signature()) else { return };
@@ -114,7 +116,7 @@ impl Replica {
 
     /// After replay, executes the committed batches and asks peers for the rest.
     fn resume(&mut self) {
-        let now = self.now.monotonic;
+        let now = self.context.now.monotonic;
         let own: Vec<SequenceNumber> = self.checkpoints.own.keys().copied().collect();
         for sequence in own {
             self.own_checkpoint_durable(sequence);
@@ -122,36 +124,36 @@ impl Replica {
         if let Some(stable) = self.checkpoints.stable.clone() {
             self.output.at_once(Action::Stable(stable));
         }
-        self.advance_frontier();
-        self.dispatch();
+        self.dispatcher().advance_frontier();
+        self.dispatcher().dispatch();
         let committed = self.ordering.committed_above(self.ordering.frontier);
         let missing: Vec<Digest> = committed.map(|(_, entry)| entry.certificate.digest).collect();
         for digest in missing.into_iter().filter(|digest| !self.bodies.holds(digest)).collect::<Vec<_>>() {
-            self.request_body(digest);
+            self.downloader().request_body(digest);
         }
         self.timers.set(Timer::Status, now);
-        if !self.is_recovering() {
+        if !self.context.is_recovering() {
             self.resume_voting();
         }
     }
 
     /// Resumes participation, once this replica is known to remember all its votes.
     pub(super) fn resume_voting(&mut self) {
-        let now = self.now.monotonic;
+        let now = self.context.now.monotonic;
         // Restart the request timers: the primary is not to blame for the time that this replica was not listening.
         self.requests.requeue(now);
         self.monitor.begin(now);
-        if !self.active {
+        if !self.context.active {
             self.timers.set(Timer::Resend, now);
-        } else if self.is_primary() && self.view_changes.opened == Some(self.view) {
+        } else if self.context.is_primary() && self.view_changes.opened == Some(self.context.view) {
             // Proposals may have been sent before they were durable, so the primary must leave this view (R15).
-            self.start_view_change(self.view.next(), Reason::Restarted);
+            self.view_changer().leave_view(Reason::Restarted);
         } else {
             self.start();
             if !self.view_changes.outstanding.is_empty() {
-                self.timers.set(Timer::Reproposed, now.saturating_add(self.timeout()));
+                self.timers.set(Timer::Reproposed, now.saturating_add(self.context.timeout()));
             }
-            self.suspect_if_proven_faulty();
+            self.accuser().suspect_if_proven_faulty();
         }
         self.act_on_view_changes();
         // Do this in any view: a full log may be waiting for this replica's checkpoint (R9).

@@ -4,4 +4,4 @@
 
 pub(super) mod delays;
 pub(super) mod pool;
-mod relay;
+pub(super) mod relay;

@@ -90,6 +90,14 @@ struct Pending {
     reserved: bool,
 }
 
+/// The way in which a request has reached this replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    Client,
+    /// Another replica has relayed or proposed it.
+    Relay,
+}
+
 /// The outcome of adding an acceptable request to the pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Admitted {
@@ -145,16 +153,16 @@ impl RequestPool {
         &self.delays.0
     }
 
-    /// Adds a request. With `watch`, its timer runs from `now` (R10). A request `relayed` by a replica may use its client's one
+    /// Adds a request. With `watch`, its timer runs from `now` (R10). A request relayed by a replica may use its client's one
     /// reserved entry, which is available until the pool reaches twice its limits (R19). It displaces a higher timestamp there:
     /// backups time the lowest, so refusing it would let the client depose the primary.
-    pub fn take(
+    pub fn add(
         &mut self,
         request: Verified<Signed<Request>>,
         domain: &Domain,
         now: Duration,
         watch: bool,
-        relayed: bool,
+        source: Source,
     ) -> Result<Admitted, RequestRefusal> {
         let (client, timestamp) = (request.client, request.timestamp);
         let window = self.windows.get(&client).ok_or(RequestRefusal::UnknownClient)?;
@@ -177,6 +185,7 @@ impl RequestPool {
             }
             return Ok(Admitted::Waiting);
         }
+        let relayed = source == Source::Relay;
         let bytes = self.bytes.saturating_add(request.size());
         let full = self.count >= self.limits.count || bytes > self.limits.bytes;
         let waiting = self.waiting.get(&client);

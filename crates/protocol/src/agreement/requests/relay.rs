@@ -1,31 +1,44 @@
 //! Accepting requests from clients and peers, and relaying them to the primary (R2).
 
-use super::pool::{Admitted, RETRY_AFTER_MS};
-use crate::Now;
-use crate::agreement::effects::Action;
+use super::pool::{Admitted, RETRY_AFTER_MS, RequestPool, Source};
+use crate::agreement::context::Context;
+use crate::agreement::effects::{Action, Output};
 use crate::agreement::rejection::Rejection;
-use crate::agreement::replica::Replica;
+use crate::agreement::status::peer::Peers;
+use crate::agreement::transfer::send::Sender;
 use pbft_message::{Request, RequestRefusal, Signed, Verified};
 
 /// The size limit of a clock report, in bytes (R25).
 const MAX_REPORT_BYTES: usize = 256;
 
-impl Replica {
+/// Adds requests to the pool, and relays them.
+pub(crate) struct Relayer<'a> {
+    pub context: &'a Context,
+    pub peers: &'a Peers,
+    pub requests: &'a mut RequestPool,
+    pub output: &'a mut Output,
+}
+
+impl Relayer<'_> {
     /// Handles a request that came directly from its client.
-    pub fn handle_request(&mut self, now: Now, request: Verified<Signed<Request>>) -> Result<(), RequestRefusal> {
-        self.now = now;
-        if self.retirement().is_some() {
+    pub fn on_request(&mut self, request: Verified<Signed<Request>>) -> Result<(), RequestRefusal> {
+        if self.context.retirement.is_some() {
             return Err(RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS });
         }
         let (client, timestamp) = (request.client, request.timestamp);
         // A request that was ordered before its limit was lowered is still answered.
         if !self.requests.is_ordered(client, timestamp) {
-            self.genesis().parameters.check_request(&request)?;
+            self.context.genesis().parameters.check_request(&request)?;
         }
         self.check_report_size(&request)?;
-        let watch = !self.is_active_primary();
-        let admitted =
-            self.requests.take(request.clone(), self.config.authenticator.request_domain(), now.monotonic, watch, false)?;
+        let watch = !self.context.is_active_primary();
+        let admitted = self.requests.add(
+            request.clone(),
+            self.context.config.authenticator.request_domain(),
+            self.context.now.monotonic,
+            watch,
+            Source::Client,
+        )?;
         match admitted {
             Admitted::Ordered => self.output.at_once(Action::Answer(client, timestamp)),
             Admitted::Watched => self.relay(request.into_inner()),
@@ -36,7 +49,7 @@ impl Replica {
 
     /// Keeps a faulty replica from filling the pool and the journals with requests of its own.
     fn check_report_size(&self, request: &Signed<Request>) -> Result<(), RequestRefusal> {
-        let is_of_replica = || self.genesis().replicas.iter().any(|entry| entry.signing_key == request.client.0);
+        let is_of_replica = || self.context.genesis().replicas.iter().any(|entry| entry.signing_key == request.client.0);
         if request.size() > MAX_REPORT_BYTES && is_of_replica() { Err(RequestRefusal::Malformed) } else { Ok(()) }
     }
 
@@ -44,25 +57,48 @@ impl Replica {
     /// (R2, R10). Broadcasting every request would cost n² messages each, just when load makes clients retry at all replicas.
     fn relay(&mut self, request: Signed<Request>) {
         if self.requests.mark_direct(request.client, request.timestamp) {
-            self.relay_to_all(request);
-        } else if self.active {
-            self.relay_to(self.primary(), request);
+            self.sender().relay_to_all(request);
+        } else if self.context.active {
+            let primary = self.context.primary();
+            self.sender().relay_to(primary, request);
         }
     }
 
     /// Broadcasts the direct requests that have become their client's lowest.
-    pub(crate) fn relay_new_lowest(&mut self) {
-        let is_active_primary = self.is_active_primary();
+    pub fn relay_new_lowest(&mut self) {
+        let is_active_primary = self.context.is_active_primary();
         for request in self.requests.take_new_lowest().into_iter().filter(|_| !is_active_primary) {
-            self.relay_to_all(request.into_inner());
+            self.sender().relay_to_all(request.into_inner());
         }
     }
 
     /// Handles a request relayed by another replica. It is watched, but not relayed again (R2).
-    pub(crate) fn on_relayed_request(&mut self, request: Verified<Signed<Request>>) -> Result<(), Rejection> {
+    pub fn on_relayed_request(&mut self, request: Verified<Signed<Request>>) -> Result<(), Rejection> {
         self.check_report_size(&request).map_err(|_| Rejection::RequestNotTaken)?;
-        let watch = !self.is_active_primary();
-        let result = self.requests.take(request, self.config.authenticator.request_domain(), self.now.monotonic, watch, true);
+        let watch = !self.context.is_active_primary();
+        let result = self.requests.add(
+            request,
+            self.context.config.authenticator.request_domain(),
+            self.context.now.monotonic,
+            watch,
+            Source::Relay,
+        );
         result.map(|_| ()).map_err(|_| Rejection::RequestNotTaken)
+    }
+
+    pub fn relay_waiting(&mut self) {
+        if self.context.is_primary() {
+            return;
+        }
+        let primary = self.context.primary();
+        let waiting: Vec<_> = self.requests.all_unproposed().cloned().collect();
+        for request in waiting {
+            self.sender().relay_to(primary, request.into_inner());
+        }
+    }
+
+    fn sender(&mut self) -> Sender<'_> {
+        let Self { context, peers, output, .. } = self;
+        Sender { context, peers, output }
     }
 }

@@ -65,7 +65,7 @@ impl Replica {
 
     /// The limits on [`held`](Self::held) that follow from the configuration.
     pub fn bounds(&self) -> Held {
-        let (genesis, limits) = (self.genesis(), &self.config.limits);
+        let (genesis, limits) = (self.context.genesis(), &self.context.config.limits);
         let replicas = genesis.replica_count();
         let window = usize::try_from(genesis.parameters.log_window).unwrap_or(usize::MAX);
         let checkpoints = genesis.parameters.log_window.checked_div(genesis.parameters.checkpoint_interval).unwrap_or(0);

@@ -2,7 +2,9 @@
 
 use crate::agreement::transfer::downloads::Downloads;
 use crate::agreement::view_change::stranded::Strandings;
-use pbft_message::{SequenceNumber, Status, View, Votes};
+use pbft_message::{Genesis, ReplicaId, SequenceNumber, Status, VerifiedMessage, View, Votes};
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 /// This replica's knowledge of one peer.
@@ -34,8 +36,62 @@ pub(crate) struct Peer {
     pub pulled_until: Duration,
 }
 
+/// All other replicas of the epoch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Peers(BTreeMap<ReplicaId, Peer>);
+
 impl Peer {
     pub fn suspects(&self, view: View, now: Duration) -> bool {
         self.suspects.is_some_and(|(suspected, until)| suspected == view && until > now)
+    }
+}
+
+impl Peers {
+    pub fn new(ids: impl Iterator<Item = ReplicaId>) -> Self {
+        Self(ids.map(|id| (id, Peer::default())).collect())
+    }
+
+    pub fn takes_notices(&self, peer: ReplicaId) -> bool {
+        self.get(&peer).is_some_and(|peer| peer.takes_notices)
+    }
+
+    /// Whether a weak quorum reports a stable checkpoint above `low`.
+    pub fn are_ahead(&self, low: SequenceNumber, genesis: &Genesis) -> bool {
+        let ahead = |peer: &&Peer| peer.status.as_ref().is_some_and(|status| status.low_watermark > low);
+        self.values().filter(ahead).count() >= genesis.weak_quorum()
+    }
+
+    /// The highest sequence number that a weak quorum, and so at least one correct replica, reports as executed.
+    pub fn executed(&self, genesis: &Genesis) -> SequenceNumber {
+        let statuses = self.values().filter_map(|peer| peer.status.as_ref());
+        let mut executed: Vec<SequenceNumber> = statuses.map(|status| status.executed).collect();
+        executed.sort_unstable_by(|first, second| second.cmp(first));
+        executed.get(genesis.weak_quorum().saturating_sub(1)).copied().unwrap_or_default()
+    }
+
+    /// Records the sender's highest votes, even if the message is then rejected (R16).
+    pub fn record_votes(&mut self, from: ReplicaId, message: &VerifiedMessage) {
+        let Some(votes) = self.get_mut(&from).map(|peer| &mut peer.votes) else { return };
+        match message {
+            VerifiedMessage::PrePrepare { header, .. } => votes.note_pre_prepare(header),
+            VerifiedMessage::Prepare { prepare, .. } => votes.note_prepare(prepare),
+            VerifiedMessage::Commit(commit) => votes.note_commit(commit),
+            VerifiedMessage::Checkpoint(checkpoint) => votes.note_checkpoint(checkpoint),
+            _ => {}
+        }
+    }
+}
+
+impl Deref for Peers {
+    type Target = BTreeMap<ReplicaId, Peer>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl DerefMut for Peers {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.0
     }
 }

@@ -56,16 +56,16 @@ impl Replica {
     /// A summary of this replica's progress.
     pub fn progress(&self) -> Progress {
         Progress {
-            view: self.view,
-            active: self.active,
-            primary: self.primary(),
+            view: self.context.view,
+            active: self.context.active,
+            primary: self.context.primary(),
             committed: self.ordering.frontier,
             executed: self.ordering.executed,
-            executed_elsewhere: self.others_executed(),
+            executed_elsewhere: self.peers.executed(self.context.genesis()),
             low_watermark: self.log.low(),
             high_watermark: self.log.high(),
             transferring: self.ordering.transferring,
-            timeout: self.timeout(),
+            timeout: self.context.timeout(),
             awaited: self.awaited(),
             suspicion: self.view_changes.suspicion.map(Suspicion::reason),
             request_bytes: self.requests.bytes(),
@@ -75,7 +75,7 @@ impl Replica {
 
     /// The reported progress of each peer.
     pub fn peers(&self) -> impl Iterator<Item = PeerProgress> {
-        let (view, now) = (self.view, self.now.monotonic);
+        let (view, now) = (self.context.view, self.context.now.monotonic);
         self.peers.iter().map(move |(replica, peer)| PeerProgress {
             replica: *replica,
             status: peer.status.clone(),
@@ -85,8 +85,8 @@ impl Replica {
 
     /// The running timers and their deadlines, on the monotonic clock.
     pub fn timers(&self) -> impl Iterator<Item = (Timer, Duration)> {
-        let request = self.watched_deadline().map(|deadline| (Timer::Request, deadline));
-        let measure = self.probe_deadline().map(|deadline| (Timer::Measure, deadline));
+        let request = self.deadlines().watched_deadline().map(|deadline| (Timer::Request, deadline));
+        let measure = self.deadlines().probe_deadline().map(|deadline| (Timer::Measure, deadline));
         self.timers.running().chain(request).chain(measure)
     }
 
@@ -96,9 +96,9 @@ impl Replica {
     }
 
     fn awaited(&self) -> Option<Awaited> {
-        if !self.active {
-            let here = self.view_changes.received.values().filter(|change| change.view >= self.view).count();
-            return Some(if here < self.genesis().quorum() { Awaited::ViewChanges(here as u64) } else { Awaited::NewView });
+        if !self.context.active {
+            let here = self.view_changes.received.values().filter(|change| change.view >= self.context.view).count();
+            return Some(if here < self.context.genesis().quorum() { Awaited::ViewChanges(here as u64) } else { Awaited::NewView });
         }
         let next = self.ordering.frontier.next();
         if self.log.contains(next) { self.awaited_for(next) } else { self.awaited_checkpoint() }
@@ -118,17 +118,17 @@ impl Replica {
             return Some(Awaited::Time(next));
         }
         let digest = header.signed.digest;
-        if !slot.is_prepared_in(self.view) {
+        if !slot.is_prepared_in(self.context.view) {
             let prepares = slot.prepares.values().filter(|(prepare, _)| prepare.digest == digest).count();
             return Some(Awaited::Prepares(next, prepares.saturating_add(1) as u64));
         }
-        let commits = slot.commits.values().filter(|commit| commit.view == self.view && commit.digest == digest).count();
+        let commits = slot.commits.values().filter(|commit| commit.view == self.context.view && commit.digest == digest).count();
         Some(Awaited::Commits(next, commits as u64))
     }
 
     /// With a full log, agreement waits for the next checkpoint's votes, once that checkpoint is executed (R9).
     fn awaited_checkpoint(&self) -> Option<Awaited> {
-        let checkpoint = self.log.low().plus(self.genesis().parameters.checkpoint_interval);
+        let checkpoint = self.log.low().plus(self.context.genesis().parameters.checkpoint_interval);
         let here = self.checkpoints.matching_at(checkpoint);
         (self.ordering.executed >= checkpoint).then_some(Awaited::Checkpoints(checkpoint, here as u64))
     }

@@ -26,7 +26,7 @@ struct Flight {
 
 impl Flights {
     /// Records a proposal, unless one is known for `sequence`.
-    pub(super) fn begin(&mut self, sequence: SequenceNumber, now: Duration, allowed: Duration) {
+    pub fn begin(&mut self, sequence: SequenceNumber, now: Duration, allowed: Duration) {
         if self.0.len() < MAX_FLIGHTS {
             self.0.entry(sequence).or_insert(Flight { began: now, allowed, ended: None });
         }
@@ -40,19 +40,19 @@ impl Flights {
     }
 
     /// Replaces the time that an announcement claimed with the time for the body that has arrived.
-    pub(super) fn correct(&mut self, sequence: SequenceNumber, allowed: Duration) {
+    pub fn correct(&mut self, sequence: SequenceNumber, allowed: Duration) {
         self.0.entry(sequence).and_modify(|flight| flight.allowed = allowed);
     }
 
     /// Ends the proposals up to `frontier`, and forgets those that ended before the oldest wait began.
-    pub(super) fn advance(&mut self, frontier: SequenceNumber, now: Duration, oldest_wait: Duration) {
+    pub fn advance(&mut self, frontier: SequenceNumber, now: Duration, oldest_wait: Duration) {
         self.0.range_mut(..=frontier).for_each(|(_, flight)| _ = flight.ended.get_or_insert(now));
         self.0.retain(|_, flight| flight.ended.is_none_or(|ended| ended > oldest_wait));
     }
 
     /// The time after `since` that the first large proposals took, or may still take. Each counts for at most its transmission
     /// time, and none counts while an earlier one is overdue. So a primary that trickles or only announces is still replaced.
-    pub(super) fn excused(&self, since: Duration, now: Duration) -> Duration {
+    pub fn excused(&self, since: Duration, now: Duration) -> Duration {
         let (mut excused, mut free_at) = (Duration::ZERO, since);
         for flight in self.0.values().filter(|flight| flight.ended.is_none_or(|ended| ended > since)).take(EXCUSED_FLIGHTS) {
             let start = free_at.max(flight.began);

@@ -1,39 +1,60 @@
 //! The receiving side: pulls each offered body from one peer at a time, and cancels those that are no longer needed (R24).
 
 use super::downloads::Download;
+use super::flights::Flights;
+use super::send::Sender;
+use crate::agreement::context::Context;
+use crate::agreement::effects::Output;
+use crate::agreement::ordering::log::{Bodies, Log};
+use crate::agreement::ordering::state::Ordering;
 use crate::agreement::rejection::Rejection;
-use crate::agreement::replica::Replica;
+use crate::agreement::requests::pool::RequestPool;
+use crate::agreement::status::peer::Peers;
+use crate::agreement::timers::Timers;
+use crate::agreement::view_change::state::ViewChanges;
 use pbft_crypto::Digest;
-use pbft_message::{ClientId, Descriptor, Item, Notice, ReplicaId, SequenceNumber, Timestamp};
+use pbft_message::{ClientId, Descriptor, Item, Notice, ReplicaId, SequenceNumber, Timestamp, View};
 
-impl Replica {
-    pub(crate) fn on_notice(&mut self, from: ReplicaId, notice: Notice) -> Result<(), Rejection> {
-        match notice {
-            Notice::Offer(item, body) => self.on_offer(from, item, body),
-            Notice::Pull(item) => self.on_pull(from, item),
-            Notice::Proposing(view, sequence, body) => {
-                let item = Item::Proposal(view, sequence);
-                self.check_notice(from, Some(item), body)?;
-                self.flights.announce(sequence, self.now.monotonic, self.transmission_time(body.bytes()));
-                self.expect(from, Some(item), body)
-            }
-            Notice::Sending(body) => self.on_sending(from, body),
-            Notice::Cancel(_) => Err(Rejection::NotForAgreement),
-        }
+/// Obtains missing bodies and offered requests from peers.
+pub(crate) struct Downloader<'a> {
+    pub context: &'a Context,
+    pub log: &'a Log,
+    pub ordering: &'a Ordering,
+    pub requests: &'a RequestPool,
+    pub view_changes: &'a ViewChanges,
+    pub bodies: &'a mut Bodies,
+    pub flights: &'a mut Flights,
+    pub peers: &'a mut Peers,
+    pub timers: &'a mut Timers,
+    pub output: &'a mut Output,
+}
+
+impl Downloader<'_> {
+    pub fn on_proposing(
+        &mut self,
+        from: ReplicaId,
+        view: View,
+        sequence: SequenceNumber,
+        body: Descriptor,
+    ) -> Result<(), Rejection> {
+        let item = Item::Proposal(view, sequence);
+        self.check_notice(from, Some(item), body)?;
+        self.flights.announce(sequence, self.context.now.monotonic, self.context.transmission_time(body.bytes()));
+        self.expect(from, Some(item), body)
     }
 
-    fn on_offer(&mut self, from: ReplicaId, item: Item, body: Descriptor) -> Result<(), Rejection> {
+    pub fn on_offer(&mut self, from: ReplicaId, item: Item, body: Descriptor) -> Result<(), Rejection> {
         self.check_notice(from, Some(item), body)?;
         // Compare item and size too. A peer could gain time by claiming a larger size, or an item that will become obsolete.
         let is_same = |other: &Download| other.item.map_or(matches!(item, Item::Proposal(..)), |other| other == item);
         let senders = self.promised(&body.digest).filter(|(_, other)| other.body == body && is_same(other)).count();
         // A small request comes from f + 1 peers, so that a faulty one cannot make the primary look slow (R18).
-        if senders >= if body.is_large() { 1 } else { self.genesis().weak_quorum() } {
+        if senders >= if body.is_large() { 1 } else { self.context.genesis().weak_quorum() } {
             return Err(Rejection::Duplicate);
         }
         self.cancel_higher_request(from, item, body)?;
         self.expect(from, Some(item), body)?;
-        self.notify(from, Notice::Pull(item));
+        self.sender().notify(from, Notice::Pull(item));
         Ok(())
     }
 
@@ -45,8 +66,8 @@ impl Replica {
         if at <= timestamp {
             return Err(Rejection::Duplicate);
         }
-        self.peers.entry(from).and_modify(|peer| peer.downloads.displace(&digest, self.now.monotonic));
-        self.notify(from, Notice::Cancel(digest));
+        self.peers.entry(from).and_modify(|peer| peer.downloads.displace(&digest, self.context.now.monotonic));
+        self.sender().notify(from, Notice::Cancel(digest));
         Ok(())
     }
 
@@ -58,26 +79,26 @@ impl Replica {
         })
     }
 
-    fn on_sending(&mut self, from: ReplicaId, body: Descriptor) -> Result<(), Rejection> {
+    pub fn on_sending(&mut self, from: ReplicaId, body: Descriptor) -> Result<(), Rejection> {
         self.check_notice(from, None, body)?;
-        let now = self.now.monotonic;
+        let now = self.context.now.monotonic;
         if self.promised_batch(&body.digest).any(|(sender, other)| sender != from && other.body == body) {
-            self.notify(from, Notice::Cancel(body.digest));
+            self.sender().notify(from, Notice::Cancel(body.digest));
             return Err(Rejection::Duplicate);
         }
         // A re-proposal has no announcement of its own.
         let is_parked = |sequence: &SequenceNumber| self.proposed_digest(*sequence) == Some(body.digest);
         if let Some(sequence) = self.view_changes.outstanding.iter().copied().find(is_parked) {
-            self.flights.begin(sequence, now, self.transmission_time(body.bytes()));
+            self.flights.begin(sequence, now, self.context.transmission_time(body.bytes()));
         }
         self.expect(from, None, body)
     }
 
     /// Checks that the sender may have the body, and that this replica needs it.
     fn check_notice(&self, from: ReplicaId, item: Option<Item>, body: Descriptor) -> Result<(), Rejection> {
-        let parameters = &self.genesis().parameters;
+        let parameters = &self.context.genesis().parameters;
         let max_bytes = match item {
-            Some(Item::Proposal(view, _)) if from != self.genesis().primary(view) => return Err(Rejection::NotPrimary),
+            Some(Item::Proposal(view, _)) if from != self.context.genesis().primary(view) => return Err(Rejection::NotPrimary),
             Some(Item::Request(..)) => parameters.max_request_bytes,
             Some(Item::Proposal(..)) | None => parameters.max_batch_bytes,
         };
@@ -88,7 +109,7 @@ impl Replica {
         match item {
             Some(Item::Request(client, timestamp)) => self.requests.is_new(client, timestamp),
             Some(Item::Proposal(view, sequence)) => {
-                let is_open = view == self.view && sequence > self.ordering.frontier && self.log.contains(sequence);
+                let is_open = view == self.context.view && sequence > self.ordering.frontier && self.log.contains(sequence);
                 is_open && self.proposed_digest(sequence).is_none_or(|proposed| !self.bodies.holds(&proposed))
             }
             None => self.bodies.wanted.contains_key(digest),
@@ -98,7 +119,7 @@ impl Replica {
     /// The digest of the current view's proposal for `sequence`, if its header is known.
     fn proposed_digest(&self, sequence: SequenceNumber) -> Option<Digest> {
         let header = &self.log.slot(sequence)?.header.as_ref()?.signed;
-        (header.view == self.view).then_some(header.digest)
+        (header.view == self.context.view).then_some(header.digest)
     }
 
     /// Starts waiting for a body. A batch may queue behind the others from that peer. A request gets no such allowance, because
@@ -106,14 +127,14 @@ impl Replica {
     fn expect(&mut self, from: ReplicaId, item: Option<Item>, body: Descriptor) -> Result<(), Rejection> {
         let queued = self.peers.get(&from).into_iter().flat_map(|peer| peer.downloads.iter());
         let ahead = queued.filter(|other| !matches!(item, Some(Item::Request(..))) && self.needs(other.item, &other.body.digest));
-        let allowed = self.delivery_time(ahead.fold(body.bytes(), |sum, other| sum.saturating_add(other.body.bytes())));
-        let download = Download { body, item, began: self.now.monotonic, allowed };
+        let allowed = self.context.delivery_time(ahead.fold(body.bytes(), |sum, other| sum.saturating_add(other.body.bytes())));
+        let download = Download { body, item, began: self.context.now.monotonic, allowed };
         self.peers.get_mut(&from).is_some_and(|peer| peer.downloads.insert(download)).then_some(()).ok_or(Rejection::Duplicate)
     }
 
     /// The downloads of this body from trusted peers.
     fn promised(&self, digest: &Digest) -> impl Iterator<Item = (ReplicaId, Download)> {
-        self.peers.iter().filter_map(move |(id, peer)| Some((*id, peer.downloads.promised(digest, self.now.monotonic)?)))
+        self.peers.iter().filter_map(move |(id, peer)| Some((*id, peer.downloads.promised(digest, self.context.now.monotonic)?)))
     }
 
     /// Those that are known to bring the batch with this digest. Any other item could become obsolete before its deadline, and
@@ -127,20 +148,25 @@ impl Replica {
     }
 
     /// Whether a peer is sending this batch, and can still do so in time.
-    pub(crate) fn is_in_transit(&self, digest: &Digest) -> bool {
+    pub fn is_in_transit(&self, digest: &Digest) -> bool {
         self.promised_batch(digest).next().is_some()
     }
 
     /// Runs once per status period: cancels the downloads that are no longer needed, and gives up on those that are overdue.
-    pub(crate) fn review_downloads(&mut self) {
+    pub fn review_downloads(&mut self) {
         let all = self.peers.iter().flat_map(|(id, peer)| peer.downloads.iter().map(|download| (*id, *download)));
         let obsolete: Vec<(ReplicaId, Download)> = all.filter(|(_, one)| !self.needs(one.item, &one.body.digest)).collect();
         for (id, Download { body, .. }) in obsolete {
             self.peers.entry(id).and_modify(|peer| peer.downloads.remove(&body.digest));
             if body.is_large() {
-                self.notify(id, Notice::Cancel(body.digest));
+                self.sender().notify(id, Notice::Cancel(body.digest));
             }
         }
-        self.peers.values_mut().for_each(|peer| peer.downloads.expire(self.now.monotonic));
+        self.peers.values_mut().for_each(|peer| peer.downloads.expire(self.context.now.monotonic));
+    }
+
+    fn sender(&mut self) -> Sender<'_> {
+        let Self { context, peers, output, .. } = self;
+        Sender { context, peers, output }
     }
 }

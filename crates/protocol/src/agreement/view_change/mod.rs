@@ -1,9 +1,10 @@
 //! View change: detecting a faulty primary and replacing it (R10-R13, R18).
 
-mod leave_view;
+mod collect;
+pub(super) mod leave_view;
 pub(super) mod monitor;
 mod new_view;
-mod slow_primary;
+pub(super) mod slow_primary;
 pub(super) mod state;
 pub(super) mod stranded;
 mod timeouts;

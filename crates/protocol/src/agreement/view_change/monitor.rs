@@ -4,6 +4,9 @@ use pbft_message::{ClientId, Timestamp};
 use std::collections::VecDeque;
 use std::time::Duration;
 
+/// The tolerance in commit latencies. This is ample: relaying and proposing take as many messages as a commit, and fewer syncs.
+pub(super) const LATENCY_FACTOR: u32 = 4;
+
 /// Number of recent intervals considered, each as long as the tolerance, so that a single pause causes no suspicion.
 const MAX_INTERVALS: usize = 16;
 /// Number of those intervals in which a primary must waste time to be suspected.
@@ -47,6 +50,13 @@ impl Probe {
 }
 
 impl PrimaryMonitor {
+    /// The time that a request may wait without reason. Its bounds are fractions of the timeout and double with it, so a network
+    /// that is slower than expected does not cause endless view changes.
+    pub fn tolerance(&self, timeout: Duration) -> Duration {
+        let [min, max] = [16, 2].map(|part| timeout.checked_div(part).unwrap_or_default());
+        self.commit_latency.saturating_mul(LATENCY_FACTOR).clamp(min, max)
+    }
+
     /// Resets the measurements for a new view, except the commit latency.
     pub fn begin(&mut self, now: Duration) {
         *self = Self { began: now, commit_latency: self.commit_latency, ..Self::default() };

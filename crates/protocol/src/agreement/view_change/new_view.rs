@@ -2,7 +2,6 @@
 //!
 //! As in the paper, V is a new-view's quorum of view-changes, and O is its list of re-proposals, which is computed from V.
 
-use super::state::Suspicion;
 use crate::agreement::alarm::Alarm;
 use crate::agreement::effects::{Action, Deferred, Event};
 use crate::agreement::ordering::log::Header;
@@ -10,6 +9,7 @@ use crate::agreement::reason::Reason;
 use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
+use crate::agreement::requests::pool::Source;
 use crate::agreement::timers::Timer;
 use crate::agreement::transfer::flights::Flights;
 use pbft_crypto::Digest;
@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 impl Replica {
     /// As the next primary, sends NEW-VIEW once V is complete and every body in O is held (R12).
     pub(crate) fn try_new_view(&mut self) {
-        if self.active || !self.is_primary() || !self.is_voting() || self.view_changes.built.is_some() {
+        if self.context.active || !self.context.is_primary() || !self.context.is_voting() || self.view_changes.built.is_some() {
             return;
         }
         let Some(chosen) = self.choose_view_changes() else { return };
@@ -34,11 +34,11 @@ impl Replica {
         if proposals.iter().any(|(sequence, digest)| self.lacks_body(*sequence, digest)) {
             return self.want_cited_bodies();
         }
-        let (view, replica) = (self.view, self.id());
-        let sign = |(sequence, digest)| self.signer.sign(PrePrepare { view, sequence, digest, replica }).into_inner();
+        let (view, replica) = (self.context.view, self.context.id());
+        let sign = |(sequence, digest)| self.context.signer.sign(PrePrepare { view, sequence, digest, replica }).into_inner();
         let pre_prepares = proposals.into_iter().map(sign).collect();
         let view_changes = chosen.into_iter().map(Verified::into_inner).collect();
-        let new_view = self.signer.sign(NewView { view, view_changes, pre_prepares, replica });
+        let new_view = self.context.signer.sign(NewView { view, view_changes, pre_prepares, replica });
         self.view_changes.built = Some(new_view.clone());
         let new_view = new_view.into_inner();
         self.output.record(Record::NewView(new_view.clone()));
@@ -48,15 +48,19 @@ impl Replica {
 
     /// Chooses V: a quorum of view-changes, including this replica's, preferring those whose bodies are all held.
     fn choose_view_changes(&self) -> Option<Vec<Verified<Signed<ViewChange>>>> {
-        let own = self.view_changes.received.get(&self.id()).filter(|own| own.view == self.view)?;
+        let own = self.view_changes.received.get(&self.context.id()).filter(|own| own.view == self.context.view)?;
         let lacks =
             |change: &Signed<ViewChange>| change.prepared.iter().any(|entry| self.lacks_body(entry.sequence, &entry.digest));
-        let mut others: Vec<_> =
-            self.view_changes.received.values().filter(|change| change.view == self.view && change.replica != self.id()).collect();
+        let mut others: Vec<_> = self
+            .view_changes
+            .received
+            .values()
+            .filter(|change| change.view == self.context.view && change.replica != self.context.id())
+            .collect();
         others.sort_by_key(|change| (lacks(change), change.replica));
-        let mut chosen: Vec<_> = std::iter::once(own).chain(others).take(self.genesis().quorum()).cloned().collect();
+        let mut chosen: Vec<_> = std::iter::once(own).chain(others).take(self.context.genesis().quorum()).cloned().collect();
         chosen.sort_by_key(|change| change.replica);
-        (chosen.len() == self.genesis().quorum()).then_some(chosen)
+        (chosen.len() == self.context.genesis().quorum()).then_some(chosen)
     }
 
     /// Whether a needed body is missing. A view-change may cite a batch at or below h, which needs no votes and may be gone.
@@ -66,15 +70,15 @@ impl Replica {
 
     /// Fetches the missing bodies of all view-changes, not only of V: if one is unavailable, another V may do without it (R12).
     fn want_cited_bodies(&mut self) {
-        let changes = self.view_changes.received.values().filter(|change| change.view == self.view);
+        let changes = self.view_changes.received.values().filter(|change| change.view == self.context.view);
         let cited = changes.flat_map(|change| &change.prepared);
         let missing = cited.filter(|entry| self.lacks_body(entry.sequence, &entry.digest)).map(|entry| entry.digest);
         let missing: Vec<Digest> = missing.collect();
-        missing.into_iter().for_each(|digest| self.request_body(digest));
+        missing.into_iter().for_each(|digest| self.downloader().request_body(digest));
     }
 
     pub(crate) fn own_new_view_durable(&mut self, view: View) {
-        if self.active || self.view != view {
+        if self.context.active || self.context.view != view {
             return;
         }
         if let Some(new_view) = self.view_changes.built.take() {
@@ -90,19 +94,19 @@ impl Replica {
             return Err(Rejection::Stale);
         }
         let second = current.is_some_and(|current| ***current != **new_view);
-        self.compare_new_view(&new_view);
+        self.accuser().compare_new_view(&new_view);
         let follows = new_view.follows();
         if follows == Ok(false) {
-            self.accuse(Evidence::FalseNewView(Box::new((*new_view).clone())));
+            self.accuser().accuse(Evidence::FalseNewView(Box::new((*new_view).clone())));
         }
-        if view < self.view || (view == self.view && self.active) {
+        if view < self.context.view || (view == self.context.view && self.context.active) {
             return Err(if second { Rejection::ConflictingVote } else { Rejection::Stale });
         }
         match follows {
             Ok(true) => {}
             Ok(false) => {
-                if view == self.view {
-                    self.start_view_change(view.next(), Reason::FalseNewView);
+                if view == self.context.view {
+                    self.view_changer().start_view_change(view.next(), Reason::FalseNewView);
                 }
                 return Err(Rejection::FalseNewView);
             }
@@ -111,7 +115,7 @@ impl Replica {
                 return Err(Rejection::FalseNewView);
             }
         }
-        if new_view.replica == self.id() {
+        if new_view.replica == self.context.id() {
             // This replica's own new-view, unknown to it: the view was abandoned by a restart (R15).
             return Err(Rejection::Stale);
         }
@@ -125,45 +129,35 @@ impl Replica {
         self.install_new_view(&new_view);
         // Stop holding and fetching bodies that only a lower view proposed.
         self.collect_garbage();
-        self.dispatch();
-        self.relay_waiting();
-        let now = self.now.monotonic;
+        self.dispatcher().dispatch();
+        self.relayer().relay_waiting();
+        let now = self.context.now.monotonic;
         // A peer that lacks the new-view may wait only for the base timeout, however long this replica's timeout is.
-        let pause = self.retransmit_pause(new_view.size()).min(self.config.timing.base_timeout.checked_div(4).unwrap_or_default());
+        let longest = self.context.config.timing.base_timeout.checked_div(4).unwrap_or_default();
+        let pause = self.context.retransmit_pause(new_view.size()).min(longest);
         self.peers.values_mut().for_each(|peer| peer.new_view_until = now.saturating_add(pause));
         for timer in [Timer::NewView, Timer::Resend, Timer::CatchUp, Timer::Reproposed] {
             self.timers.clear(timer);
         }
         if !self.view_changes.outstanding.is_empty() {
-            self.timers.set(Timer::Reproposed, now.saturating_add(self.timeout()));
+            self.timers.set(Timer::Reproposed, now.saturating_add(self.context.timeout()));
         }
-        if self.is_primary() {
+        if self.context.is_primary() {
             self.timers.set(Timer::Heartbeat, now);
-            self.timers.set(Timer::IdleCheckpoint, now.saturating_add(self.config.timing.idle_checkpoint));
+            self.timers.set(Timer::IdleCheckpoint, now.saturating_add(self.context.config.timing.idle_checkpoint));
         } else {
             self.reset_primary_timer();
         }
         self.timers.set(Timer::Status, now);
-        self.report(Event::ViewEntered { view: self.view, primary: self.primary() });
-        self.suspect_if_proven_faulty();
+        self.output.report(Event::ViewEntered { view: self.context.view, primary: self.context.primary() });
+        self.accuser().suspect_if_proven_faulty();
         self.retry_parked();
-    }
-
-    /// Suspects the primary on grounds that arrived before its new-view, or while this replica was not voting (R10).
-    pub(crate) fn suspect_if_proven_faulty(&mut self) {
-        let (primary, view) = (self.primary(), self.view);
-        if self.evidence.iter().any(|known| (known.accused().0, known.accused().1) == (primary, view)) {
-            self.suspect(Suspicion::Proven(Reason::Evidence));
-        }
-        if self.has_primary_left() {
-            self.suspect(Suspicion::Proven(Reason::PrimaryLeft));
-        }
     }
 
     /// Applies a new-view to the state. Journal replay repeats this part of entering a view.
     pub(crate) fn install_new_view(&mut self, new_view: &Verified<Signed<NewView>>) {
-        self.view = new_view.view;
-        self.active = true;
+        self.context.view = new_view.view;
+        self.context.active = true;
         let changes: Vec<Verified<Signed<ViewChange>>> = new_view.view_changes().collect();
         let best = changes.iter().max_by_key(|change| change.low_watermark());
         let min = best.map_or(SequenceNumber::GENESIS, |change| change.low_watermark());
@@ -172,8 +166,8 @@ impl Replica {
         }
         let max = new_view.pre_prepares.last().map_or(min, |header| header.sequence);
         self.drop_old_proposals(new_view);
-        self.requests.requeue(self.now.monotonic);
-        self.monitor.begin(self.now.monotonic);
+        self.requests.requeue(self.context.now.monotonic);
+        self.monitor.begin(self.context.now.monotonic);
         self.flights = Flights::default();
         self.view_changes.suspicion = None;
         self.view_changes.grace = None;
@@ -197,14 +191,14 @@ impl Replica {
                 self.view_changes.outstanding.insert(sequence);
             }
             if let Some(batch) = self.bodies.get(&digest) {
-                self.requests.proposed(batch, self.now.monotonic);
+                self.requests.proposed(batch, self.context.now.monotonic);
             }
         }
     }
 
     /// Drops the proposals and prepares of lower views, but no certificate (R11). Requeues the requests that O omits (R10).
     fn drop_old_proposals(&mut self, new_view: &Signed<NewView>) {
-        let view = self.view;
+        let view = self.context.view;
         let kept: BTreeSet<Digest> = new_view.pre_prepares.iter().map(|header| header.digest).collect();
         let mut left_out = Vec::new();
         for (_, slot) in self.log.slots_mut() {
@@ -217,23 +211,13 @@ impl Replica {
             slot.own_commit = None;
             left_out.extend(header.map(|header| header.signed.digest).filter(|digest| !kept.contains(digest)));
         }
-        let domain = *self.config.authenticator.request_domain();
+        let domain = *self.context.config.authenticator.request_domain();
         for digest in left_out {
             let Some(batch) = self.bodies.get(&digest).cloned() else { continue };
             for request in batch.verified_requests() {
                 // If the pool is full, the client retransmits.
-                let _ = self.requests.take(request, &domain, self.now.monotonic, true, true);
+                let _ = self.requests.add(request, &domain, self.context.now.monotonic, true, Source::Relay);
             }
-        }
-    }
-
-    fn relay_waiting(&mut self) {
-        if self.is_primary() {
-            return;
-        }
-        let waiting: Vec<_> = self.requests.all_unproposed().cloned().collect();
-        for request in waiting {
-            self.relay_to(self.primary(), request.into_inner());
         }
     }
 }

@@ -25,10 +25,6 @@ pub(crate) struct ViewChanges {
     pub outstanding: BTreeSet<SequenceNumber>,
     /// The last re-proposed sequence number.
     pub reproposed_through: SequenceNumber,
-    /// The timeout's backoff level: raised by view changes, lowered by stable checkpoints (R10).
-    pub(super) attempts: u32,
-    /// Whether the view changed since the last stable checkpoint.
-    pub(super) changed_since_stable: bool,
     /// The latest catch-up grace period in this view (R10).
     pub(super) grace: Option<CatchUpGrace>,
     /// The total number of view changes that this replica has started.
@@ -63,15 +59,6 @@ impl Suspicion {
 }
 
 impl ViewChanges {
-    /// Drops the re-proposals that a new stable checkpoint covers. Halves the timeout if the view has not changed (R10).
-    pub fn stable_checkpoint(&mut self, sequence: SequenceNumber) {
-        self.outstanding = self.outstanding.split_off(&sequence.next());
-        if !self.changed_since_stable {
-            self.attempts = self.attempts.saturating_sub(1);
-        }
-        self.changed_since_stable = false;
-    }
-
     /// The digests above h that the held view-changes and new-views refer to. Their bodies are still needed.
     pub fn cited_digests(&self, low: SequenceNumber) -> impl Iterator<Item = Digest> {
         let new_views = self.built.iter().chain(&self.current).flat_map(|new_view| &new_view.pre_prepares);

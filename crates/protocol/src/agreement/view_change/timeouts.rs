@@ -2,35 +2,29 @@
 
 use super::state::{CatchUpGrace, Suspicion};
 use crate::agreement::effects::Action;
+use crate::agreement::ordering::execution_lag::may_primary_wait_for_execution;
 use crate::agreement::reason::Reason;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
-use pbft_message::{Message, ReplicaId, View};
+use pbft_message::{Message, ReplicaId, SequenceNumber, View};
 use std::time::Duration;
 
 impl Replica {
-    /// The time at which the oldest watched request makes this backup suspect the primary. `None` if it already does.
-    pub(crate) fn watched_deadline(&self) -> Option<Duration> {
-        let exempt = !self.is_voting() || self.view_changes.suspicion.is_some() || self.timers.runs(Timer::CatchUp);
-        if !self.active || self.is_primary() || exempt {
-            return None;
-        }
-        self.request_deadline()
-    }
-
     /// Suspects the primary for a missed deadline, unless this replica lags: then it first gets a grace period to catch up. It
     /// gets one per view, and more while the cluster advances under this primary and it is still catching up (R10).
     pub(crate) fn on_primary_late(&mut self, reason: Reason) {
         let is_below_stable = self.ordering.frontier < self.log.low();
-        let lags = is_below_stable || self.is_behind() || self.ordering.transferring.is_some();
+        let lags =
+            is_below_stable || self.peers.are_ahead(self.log.low(), self.context.genesis()) || self.ordering.transferring.is_some();
         let newest = self.ordering.newest().max(self.log.low());
         if lags && self.view_changes.grace.is_none_or(|before| before.newest < newest && self.is_still_catching_up(before)) {
-            self.view_changes.grace = Some(CatchUpGrace { at: self.now.monotonic, newest, others: self.others_executed() });
-            let deadline = self.now.monotonic.saturating_add(self.timeout());
+            self.view_changes.grace =
+                Some(CatchUpGrace { at: self.context.now.monotonic, newest, others: self.peers.executed(self.context.genesis()) });
+            let deadline = self.context.now.monotonic.saturating_add(self.context.timeout());
             self.timers.set(Timer::CatchUp, deadline);
-            self.timers.set(Timer::Status, self.now.monotonic);
-            if !self.is_primary() {
+            self.timers.set(Timer::Status, self.context.now.monotonic);
+            if !self.context.is_primary() {
                 self.timers.set_if_idle(Timer::PrimaryAlive, deadline);
             }
             if !self.view_changes.outstanding.is_empty() {
@@ -38,7 +32,7 @@ impl Replica {
             }
             return;
         }
-        self.suspect(Suspicion::Late(reason));
+        self.view_changer().suspect(Suspicion::Late(reason));
     }
 
     /// Whether the late request began waiting after the last grace period started, or the gap known then is still open. Without
@@ -51,24 +45,14 @@ impl Replica {
     /// Whether execution lags and no proposal was accepted after `since`. A correct primary waits for execution, and a slow
     /// service is not its fault (R10).
     pub(crate) fn waits_for_execution(&self, since: Duration) -> bool {
-        self.may_primary_wait_for_execution() && self.log.slots().all(|(_, slot)| slot.accepted_at <= since)
-    }
-
-    pub(crate) fn send_heartbeat(&mut self) {
-        if !self.is_active_primary() || !self.is_voting() {
-            return;
-        }
-        self.proposer.heartbeat = self.proposer.heartbeat.saturating_add(1);
-        let heartbeat = Message::Heartbeat { view: self.view, counter: self.proposer.heartbeat };
-        self.output.at_once(Action::Broadcast(heartbeat));
-        self.timers.set(Timer::Heartbeat, self.now.monotonic.saturating_add(self.config.timing.heartbeat));
+        may_primary_wait_for_execution(&self.context, &self.ordering) && self.log.slots().all(|(_, slot)| slot.accepted_at <= since)
     }
 
     pub(crate) fn on_heartbeat(&mut self, from: ReplicaId, view: View, counter: u64) -> Result<(), Rejection> {
-        if view != self.view || !self.active {
+        if view != self.context.view || !self.context.active {
             return Err(Rejection::WrongView);
         }
-        if from != self.primary() {
+        if from != self.context.primary() {
             return Err(Rejection::NotPrimary);
         }
         let Some(peer) = self.peers.get_mut(&from) else { return Err(Rejection::NotPrimary) };
@@ -82,18 +66,18 @@ impl Replica {
 
     /// Restarts the timer that detects a silent primary.
     pub(crate) fn reset_primary_timer(&mut self) {
-        if self.active && !self.is_primary() {
-            self.timers.set(Timer::PrimaryAlive, self.now.monotonic.saturating_add(self.timeout()));
+        if self.context.active && !self.context.is_primary() {
+            self.timers.set(Timer::PrimaryAlive, self.context.now.monotonic.saturating_add(self.context.timeout()));
         }
     }
 
     /// Retransmits SUSPECT or VIEW-CHANGE, or withdraws the suspicion if nothing is late any more (R10).
     pub(crate) fn on_resend_timeout(&mut self) {
-        if !self.active {
-            if let Some(own) = self.view_changes.received.get(&self.id()).filter(|own| own.view == self.view) {
+        if !self.context.active {
+            if let Some(own) = self.view_changes.received.get(&self.context.id()).filter(|own| own.view == self.context.view) {
                 self.output.at_once(Action::Broadcast(Message::ViewChange((**own).clone())));
             }
-            self.timers.set(Timer::Resend, self.resend_deadline());
+            self.view_changer().schedule_resend();
             return;
         }
         let Some(suspicion) = self.view_changes.suspicion else { return };
@@ -101,16 +85,49 @@ impl Replica {
             self.view_changes.suspicion = None;
             return;
         }
-        self.output.at_once(Action::Broadcast(Message::Suspect { view: self.view }));
-        self.timers.set(Timer::Resend, self.resend_deadline());
+        self.output.at_once(Action::Broadcast(Message::Suspect { view: self.context.view }));
+        self.view_changer().schedule_resend();
     }
 
     fn is_anything_late(&self) -> bool {
-        let now = self.now.monotonic;
-        let request = self.request_deadline().is_some_and(|deadline| deadline <= now);
+        let now = self.context.now.monotonic;
+        let request = self.deadlines().request_deadline().is_some_and(|deadline| deadline <= now);
         // These two timers stay unset after they expire, until the awaited event sets them again.
         let silent = !self.timers.runs(Timer::PrimaryAlive);
         let reproposed = !self.view_changes.outstanding.is_empty() && !self.timers.runs(Timer::Reproposed);
         request || silent || reproposed || (self.monitor.is_slow() && !self.is_idle())
+    }
+
+    /// Suspects the primary for uncommitted re-proposals, unless their bodies may still be in transit.
+    pub(crate) fn on_reproposal_timeout(&mut self) {
+        let deadline = self.deadlines().deadline_for_wait(self.monitor.began);
+        if deadline > self.context.now.monotonic && !self.flights.excused(self.monitor.began, self.context.now.monotonic).is_zero()
+        {
+            return self.timers.set(Timer::Reproposed, deadline);
+        }
+        self.on_primary_late(Reason::LateReproposal);
+    }
+
+    /// Runs at every poll: suspects a primary that leaves the cluster idle, and starts a probe when one is due (R18).
+    pub(crate) fn monitor_primary(&mut self) {
+        if self.prober().track_idle_time() {
+            self.on_primary_late(Reason::SlowPrimary);
+        }
+        self.monitor.probe.take_if(|probe| !self.requests.is_unproposed(probe.client, probe.timestamp));
+        if self.deadlines().probe_deadline().is_some_and(|deadline| deadline <= self.context.now.monotonic) {
+            self.prober().start_probe();
+        }
+    }
+
+    /// Suspects a primary whose proposals come late or pass over the probe (R18).
+    pub(crate) fn measure_proposal(&mut self, sequence: SequenceNumber) {
+        if !self.prober().is_conclusive(sequence) {
+            return;
+        }
+        let tolerance = self.monitor.tolerance(self.context.timeout());
+        if self.prober().judge_proposal(sequence, tolerance) {
+            self.on_primary_late(Reason::SlowPrimary);
+        }
+        self.prober().repeat_probe(tolerance);
     }
 }

@@ -6,7 +6,7 @@
 //! A clock that runs ahead can fill the replica's window (R8) with timestamps that the corrected clock stays below for a long time.
 //! If the service corrects its clock, the top bits of a timestamp are therefore an *era*, which the replica then raises.
 
-use super::Executor;
+use super::BatchExecutor;
 use crate::execution::window::RequestWindow;
 use crate::service::{ClockReading, Service};
 use pbft_message::{Blobs, ClientId, ClientRole, ClientStatus, Request, RequestState, SequenceNumber, Timestamp};
@@ -16,7 +16,7 @@ const REPORT_PREFIX: &[u8] = b"clock";
 /// The bits of a timestamp that hold the clock, which they can until the year 2255.
 const CLOCK_MASK: u64 = (1 << 53) - 1;
 
-impl<S: Service> Executor<S> {
+impl<S: Service> BatchExecutor<S> {
     /// The time, in microseconds since 1970, from which replicas should report their clocks.
     pub fn next_deadline(&self) -> Option<u64> {
         self.service.next_deadline()

@@ -1,7 +1,7 @@
 //! The executor's part in a change of epoch: it runs cluster operations, and enforces the end of an epoch (R22).
 
-use super::Executor;
-use crate::execution::cluster_state::{check_versions, service_version};
+use super::BatchExecutor;
+use crate::execution::cluster_state::{check_versions, configure};
 use crate::service::Service;
 use pbft_message::{
     Amendment, ChangeError, ClientStatus, ClusterAction, ClusterOperation, Configuration, Epoch, HandOff, Ready, Request,
@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// The maximum number of names in one lookup.
 const MAX_LOOKUP: usize = 100;
 
-impl<S: Service> Executor<S> {
+impl<S: Service> BatchExecutor<S> {
     /// The configuration under which the next batch runs.
     pub const fn configuration(&self) -> &Arc<Configuration> {
         self.cluster.configuration()
@@ -103,14 +103,5 @@ impl<S: Service> Executor<S> {
         self.clients.set_limits(&self.genesis.parameters);
         self.checkpoints.set_limits(&self.genesis.parameters);
         configure(&mut self.service, self.cluster.configuration());
-    }
-}
-
-/// Passes a configuration's version and quota to a service that implements that version.
-pub(super) fn configure(service: &mut impl Service, configuration: &Configuration) {
-    let version = service_version(configuration, service);
-    if (2..=service.max_version()).contains(&version) {
-        service.set_version(version);
-        service.set_quota(configuration.service_settings().quota_bytes);
     }
 }

@@ -1,6 +1,6 @@
 //! Answers unordered reads from the executed state (R21).
 
-use super::Executor;
+use super::BatchExecutor;
 use crate::agreement::ReadBarrier;
 use crate::service::{Readout, Service};
 use pbft_crypto::PublicKey;
@@ -9,7 +9,7 @@ use pbft_message::{Blobs, ClientStatus, Read, ReadAnswer};
 /// Larger results are ordered. On a slow link their answers would miss the client's deadline, and delay its replies.
 const MAX_ANSWER_BYTES: usize = 256 << 10;
 
-impl<S: Service> Executor<S> {
+impl<S: Service> BatchExecutor<S> {
     /// Whether the state is fresh enough for a read with this barrier. At the end of its epoch it never is, because the next
     /// epoch may have gone on without this replica.
     pub fn has_passed(&self, barrier: ReadBarrier) -> bool {

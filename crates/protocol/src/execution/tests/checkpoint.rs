@@ -94,7 +94,7 @@ impl Snapshot for Wide {
 #[test]
 fn r09_chunks_beyond_the_hash_ahead_limit_are_hashed_later() {
     let fixture = Fixture::new();
-    let mut executor = Executor::new(fixture.genesis.clone(), Wide { chunks: [0; 300], changed: false });
+    let mut executor = BatchExecutor::new(fixture.genesis.clone(), Wide { chunks: [0; 300], changed: false });
     executor.execute(&fixture.ordered(0, vec![fixture.request(0, 1, &["change"])])).unwrap();
     for number in 2..=K {
         executor.execute(&Ordered { view: View(0), sequence: SequenceNumber(number), body: None }).unwrap();

@@ -1,7 +1,7 @@
 //! Tests of clock reports (R25).
 
 use super::fixture::{client, domain, entry, genesis, key};
-use crate::execution::{Executor, Ordered};
+use crate::execution::{BatchExecutor, Ordered};
 use crate::service::{ClockReading, Context, RestoreError, Service, Snapshot};
 use pbft_message::*;
 use std::sync::Arc;
@@ -35,15 +35,15 @@ impl Service for Clocks {
     }
 }
 
-fn executor(clocks: Option<Vec<u64>>) -> Executor<Clocks> {
-    Executor::new(Arc::new(Genesis { operators: vec![entry(4)], ..genesis() }), Clocks(clocks))
+fn executor(clocks: Option<Vec<u64>>) -> BatchExecutor<Clocks> {
+    BatchExecutor::new(Arc::new(Genesis { operators: vec![entry(4)], ..genesis() }), Clocks(clocks))
 }
 
 fn replica(id: u64) -> ClientId {
     ClientId(key(2 * id).public())
 }
 
-fn submit(executor: &mut Executor<impl Service>, key_number: u64, timestamp: u64, operation: &[u8]) -> Outcome {
+fn submit(executor: &mut BatchExecutor<impl Service>, key_number: u64, timestamp: u64, operation: &[u8]) -> Outcome {
     let (genesis, key) = (executor.configuration().genesis().clone(), key(key_number));
     let request = Request { client: ClientId(key.public()), timestamp: Timestamp(timestamp), operations: Blobs::new(&[operation]) };
     let signed = sign_request(request, &domain(&genesis), &key);
@@ -111,14 +111,14 @@ impl Service for Observer {
     }
 }
 
-fn report(executor: &mut Executor<Observer>, id: u64, clock: u64) {
+fn report(executor: &mut BatchExecutor<Observer>, id: u64, clock: u64) {
     let Request { timestamp, operations, .. } = executor.clock_report(replica(id), clock);
     submit(executor, 2 * id, timestamp.0, operations.each().next().unwrap());
 }
 
 #[test]
 fn r25_the_service_sees_each_proposed_time_and_how_far_each_reporter_had_executed() {
-    let mut executor = Executor::new(Arc::new(genesis()), Observer(true, vec![]));
+    let mut executor = BatchExecutor::new(Arc::new(genesis()), Observer(true, vec![]));
     submit(&mut executor, 0, 5, b"clock");
     report(&mut executor, 1, 7);
     let proposal = |number| ClockReading::Proposal { sequence: SequenceNumber(number), clock: 0, agreed: number };
@@ -130,7 +130,7 @@ fn r25_the_service_sees_each_proposed_time_and_how_far_each_reporter_had_execute
 #[test]
 fn r25_a_corrected_clock_is_reported_even_if_the_wrong_one_has_filled_the_window() {
     let certified = [false, true].map(|corrects_clock| {
-        let mut executor = Executor::new(Arc::new(genesis()), Observer(corrects_clock, vec![]));
+        let mut executor = BatchExecutor::new(Arc::new(genesis()), Observer(corrects_clock, vec![]));
         let window = genesis().parameters.requests_in_flight as u64;
         for clock in (9000..9000 + window).chain([100, 101]) {
             (0..2).for_each(|id| report(&mut executor, id, clock));

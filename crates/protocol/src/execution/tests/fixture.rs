@@ -141,7 +141,7 @@ pub fn digest(request: &Signed<Request>) -> Digest {
 pub struct Fixture {
     pub genesis: Arc<Genesis>,
     pub authenticator: Authenticator,
-    pub executor: Executor<Map>,
+    pub executor: BatchExecutor<Map>,
 }
 
 impl Fixture {
@@ -155,7 +155,7 @@ impl Fixture {
         let genesis = Arc::new(genesis);
         Self {
             authenticator: Authenticator::new(genesis.clone()),
-            executor: Executor::new(genesis.clone(), Map::default()),
+            executor: BatchExecutor::new(genesis.clone(), Map::default()),
             genesis,
         }
     }
@@ -212,7 +212,7 @@ impl Fixture {
         let certificate = self.reach_stable();
         let (frozen, _) = self.executor.frozen(certificate.sequence).unwrap();
         let saved = InstalledState::from_saved(&frozen.header(&certificate), frozen.chunks(), &self.authenticator).unwrap();
-        let executor = Executor::restore(self.genesis.clone(), Map::default(), saved).unwrap();
+        let executor = BatchExecutor::restore(self.genesis.clone(), Map::default(), saved).unwrap();
         Self { genesis: self.genesis.clone(), authenticator: self.authenticator.clone(), executor }
     }
 

@@ -23,7 +23,7 @@ fn r09_a_restored_executor_behaves_like_the_original() {
     let installed = InstalledState::from_saved(&header, chunks, &fixture.authenticator).unwrap();
     assert_eq!((installed.certificate(), installed.state().digest()), (&certificate, certificate.digest));
     let mut restored = Fixture::new();
-    restored.executor = Executor::restore(fixture.genesis.clone(), Map::default(), installed).unwrap();
+    restored.executor = BatchExecutor::restore(fixture.genesis.clone(), Map::default(), installed).unwrap();
     assert_eq!(restored.executor.executed(), certificate.sequence);
     assert_eq!(restored.executor.servable(), [certificate.sequence]);
     assert_eq!(restored.executor.windows(), fixture.executor.windows());
@@ -121,8 +121,8 @@ fn r14_a_service_that_fails_to_restore_is_reported() {
     let (fixture, _, header, chunks) = saved();
     let installed = || InstalledState::from_saved(&header, chunks.clone(), &fixture.authenticator).unwrap();
     let refusal = RestoreError { chunk: 3, reason: "no entry".into() };
-    let refused = Executor::restore(fixture.genesis.clone(), Other(Err(refusal.clone())), installed()).err();
+    let refused = BatchExecutor::restore(fixture.genesis.clone(), Other(Err(refusal.clone())), installed()).err();
     assert_eq!(refused, Some(InstallError::Service(refusal)));
-    let wrong = Executor::restore(fixture.genesis.clone(), Other(Ok(())), installed()).err();
+    let wrong = BatchExecutor::restore(fixture.genesis.clone(), Other(Ok(())), installed()).err();
     assert_eq!(wrong, Some(InstallError::NotRestored { expected: CHUNKS as usize, found: 1 }));
 }

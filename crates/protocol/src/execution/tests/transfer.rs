@@ -60,7 +60,7 @@ impl Fetcher {
     /// Runs the transfer to completion. `answer` may alter each peer's reply, or drop it by returning `None`.
     fn run(
         &mut self,
-        server: &mut Executor<Map>,
+        server: &mut BatchExecutor<Map>,
         mut answer: impl FnMut(ReplicaId, StateReply) -> Option<StateReply>,
     ) -> InstalledState {
         for _ in 0..10_000 {
@@ -82,7 +82,7 @@ impl Fetcher {
     }
 
     /// Runs the transfer to completion while `tamper` alters the chunks that replica 2 sends.
-    fn run_tampered(&mut self, server: &mut Executor<Map>, tamper: impl Fn(&mut [ChunkPiece])) -> InstalledState {
+    fn run_tampered(&mut self, server: &mut BatchExecutor<Map>, tamper: impl Fn(&mut [ChunkPiece])) -> InstalledState {
         self.run(server, |peer, mut reply| {
             if let (StateReply::Chunks { pieces, .. }, ReplicaId(2)) = (&mut reply, peer) {
                 tamper(pieces.as_mut_slice());
@@ -92,14 +92,14 @@ impl Fetcher {
     }
 
     /// Delivers the correct reply to each request.
-    fn answer(&mut self, server: &mut Executor<Map>, requests: &[(ReplicaId, FetchState)]) {
+    fn answer(&mut self, server: &mut BatchExecutor<Map>, requests: &[(ReplicaId, FetchState)]) {
         for (peer, request) in requests {
             self.take(*peer, server.serve(request));
         }
     }
 
     /// Runs one round of correct replies.
-    fn step(&mut self, server: &mut Executor<Map>) {
+    fn step(&mut self, server: &mut BatchExecutor<Map>) {
         let requests = self.requests();
         self.answer(server, &requests);
         assert_eq!(self.poisons, []);

@@ -1,10 +1,10 @@
 //! Tests of when a replica reports its clock (R25).
 
-use crate::{Execution, ExecutorCommand};
+use crate::{ExecutionStage, ExecutorCommand};
 use pbft_crypto::SecretKey;
 use pbft_message::{Authenticator, Batch, Genesis, ReplicaEntry, View};
 use pbft_protocol::Now;
-use pbft_protocol::execution::{Executor, Ordered};
+use pbft_protocol::execution::{BatchExecutor, Ordered};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use pbft_storage::{FetchedChunks, MemoryDisk};
 use std::sync::Arc;
@@ -45,8 +45,8 @@ fn reports<const N: usize>(steps: [(f64, u64, bool); N]) -> [bool; N] {
     let replicas = (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(id + 4).public() }).collect();
     let (name, parameters, service, operators, clients) = Default::default();
     let genesis = Arc::new(Genesis { name, test_network: true, parameters, service, replicas, operators, clients });
-    let (authenticator, executor) = (Authenticator::new(genesis.clone()), Executor::new(genesis, Alarm(Some(100_000_000))));
-    let mut execution = Execution::new(executor, vec![], FetchedChunks::new(MemoryDisk::default()), 1);
+    let (authenticator, executor) = (Authenticator::new(genesis.clone()), BatchExecutor::new(genesis, Alarm(Some(100_000_000))));
+    let mut execution = ExecutionStage::new(executor, vec![], FetchedChunks::new(MemoryDisk::default()), 1);
     steps.map(|(monotonic, wall, is_executed)| {
         let now = Now { monotonic: Duration::from_secs_f64(monotonic), wall: wall * 1_000_000 };
         let Some(report) = execution.poll_clock_report(now, &authenticator, &key(0)) else { return false };

@@ -7,46 +7,16 @@
 //! The clocks may instead be wrong now, and jump forward again. The lease is then overdue and gets its grace. Only a short lease's
 //! grace is its whole time to live, so longer leases keep their deadlines.
 
+use super::clock::{ClockCorrection, MAX_CLOCK_LEAD, MAX_GRACE, OVERDUE, SECOND, Survey};
 use super::table::Lease;
-use super::{MAX_CLOCK_LEAD, MAX_GRACE, OVERDUE, SECOND};
 use crate::kv::state::State;
-use pbft_message::{ClientId, Epoch, SequenceNumber};
 use pbft_protocol::service::ClockReading;
-use serde::{Deserialize, Serialize};
 
 /// The smallest step of the clocks that is corrected, in microseconds. Undoing it makes any short lease overdue.
 const MIN_STEP: u64 = 120 * SECOND;
 const _: () = assert!(MIN_STEP > MAX_GRACE * SECOND + OVERDUE + MAX_CLOCK_LEAD);
 /// The most leases that one survey corrects. Another survey follows if more are left.
 const MAX_CORRECTED: usize = 20_000;
-
-/// The part of the state's header with which the store notices and corrects a step of the clocks.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(in crate::kv) struct ClockCorrection {
-    /// The last batch, and the time that its primary proposed.
-    pub proposal: Option<(SequenceNumber, u64)>,
-    survey: Option<Survey>,
-}
-
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Survey {
-    /// The batch that a replica must have executed for its reading to count.
-    since: SequenceNumber,
-    /// The latest sender's clock in the grants and renewals since the survey began.
-    latest_sent: u64,
-    /// The epoch whose replicas gave the readings.
-    epoch: Epoch,
-    /// The last reading of each replica, lowest first.
-    readings: Vec<(ClientId, u64)>,
-}
-
-impl Survey {
-    fn add(&mut self, replica: ClientId, clock: u64, epoch: Epoch) {
-        let is_same_epoch = std::mem::replace(&mut self.epoch, epoch) == epoch;
-        self.readings.retain(|(other, _)| is_same_epoch && *other != replica);
-        self.readings.insert(self.readings.partition_point(|(_, other)| *other < clock), (replica, clock));
-    }
-}
 
 impl State {
     pub(in crate::kv) fn observe_clock(&mut self, reading: ClockReading) {

@@ -4,47 +4,29 @@
 //! time, the certified clock and the renewer's own clock, and only the certified clock can reach it. From version 3 on, the
 //! primary's clock takes the place of the agreed time, which never goes back, and `correction` repairs deadlines that wrong clocks set.
 
+mod clock;
 mod correction;
 mod table;
 
-pub(super) use correction::ClockCorrection;
+pub(super) use clock::{ClockCorrection, LeaseClock};
 pub(super) use table::{LEASE_CHUNKS, LeaseBuckets, LeaseSize, Leases};
 
 use super::changes::Change;
 use super::state::{LEASE_BYTES, State};
 use super::work::{MAX_WORK, price};
 use super::{LeaseId, LeaseInfo, StoreError};
+use clock::{MAX_CLOCK_LEAD, MAX_GRACE, OVERDUE, SECOND};
 use pbft_crypto::Digest;
-use serde::{Deserialize, Serialize};
 use table::Lease;
 
-const SECOND: u64 = 1_000_000;
 const MIN_TTL: u64 = 2;
 const MAX_TTL: u64 = 9_000_000_000;
 /// The most leases. A list of all then fits into a result of the default size.
 const MAX_LEASES: usize = 250_000;
 /// The most keys of one lease, which bounds the work of its expiry.
 const MAX_LEASE_KEYS: usize = 100_000;
-/// The furthest that a sender's clock may be ahead, in microseconds. A wrong clock then prolongs a lease by at most this.
-const MAX_CLOCK_LEAD: u64 = 30 * SECOND;
-/// A lease that is found this long after its deadline, in microseconds, fell due during an outage.
-const OVERDUE: u64 = SECOND;
-/// The longest grace after an outage, in seconds.
-const MAX_GRACE: u64 = 60;
 /// In version 2, one clock report stops expiring leases after this many leases and keys.
 const MAX_EXPIRED_PER_REPORT: usize = 5000;
-
-/// The part of the state's header that concerns leases.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct LeaseClock {
-    /// The last time that the clock of a correct replica is known to have passed.
-    certified: u64,
-    /// The value of `certified` when a sender's clock seemed ahead. The agreed time may be the one that lags, so clock reports are
-    /// wanted until `certified` has moved.
-    doubted: Option<u64>,
-    /// The number of ids that the store has chosen.
-    chosen_ids: u64,
-}
 
 impl State {
     pub(super) fn grant(&mut self, id: LeaseId, ttl: u64, sent: u64, time: u64) -> Result<LeaseInfo, StoreError> {

@@ -1,6 +1,6 @@
 //! The leases, with indexes by deadline and of their keys.
 
-use super::{MAX_GRACE, SECOND};
+use super::clock::{MAX_GRACE, SECOND};
 use crate::kv::LeaseId;
 use crate::kv::work::Task;
 use pbft_message::codec;

@@ -1,7 +1,7 @@
 //! Tests of the store's snapshot chunks: layout, change tracking, restore and the bucket size limit.
 
 use super::{chunks, run, store};
-use crate::kv::bucket::bucket_of;
+use crate::kv::legacy::bucket_of;
 use crate::kv::snapshot::{Header, chunk_of};
 use crate::kv::{Entry, Expected, KeyValueStore, KvError, KvResult, Operation, RangeEnd, Step, StepResult};
 use pbft_message::{ServiceParameters, codec};

@@ -4,12 +4,11 @@
 //! client's cheap commands run. A limit per batch would not do, because a client can fill many batches before the first has run.
 //! Neither would a balance that each command must fit: the failed attempts of a large command would keep emptying it.
 
-use super::Work;
+use super::meter::Work;
+use super::prices::MAX_WORK;
 use pbft_message::{ClientId, SequenceNumber};
 use serde::{Deserialize, Serialize};
 
-/// The most work of one command.
-pub(in crate::kv) const MAX_WORK: u64 = 10_000_000;
 /// The work of a cheap command, which is never refused and leaves no debt. It is enough for one on a few ordinary keys.
 pub(in crate::kv) const ALLOWANCE: u64 = 1024;
 /// The debt up to which a client may run costly commands.

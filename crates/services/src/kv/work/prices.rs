@@ -3,7 +3,8 @@
 //! The prices follow the executor's time for the costliest data, which the `costliest` benchmark measures. Bytes
 //! that a command carries itself are not priced, because the limits on requests and batches already bound them.
 
-use super::MAX_WORK;
+/// The most work of one command.
+pub(in crate::kv) const MAX_WORK: u64 = 10_000_000;
 
 /// A piece of work. Lengths are in bytes.
 #[derive(Clone, Copy, Debug)]

@@ -57,15 +57,15 @@ impl Fixture {
         self.authenticator.verify_requests(vec![signed]).remove(0).unwrap()
     }
 
-    fn take(&mut self, request: &Verified<Signed<Request>>, now: u64, watch: bool) -> Result<Admitted, RequestRefusal> {
-        self.requests.take(request.clone(), self.authenticator.domain(), ms(now), watch, false)
+    fn add(&mut self, request: &Verified<Signed<Request>>, now: u64, watch: bool) -> Result<Admitted, RequestRefusal> {
+        self.requests.add(request.clone(), self.authenticator.domain(), ms(now), watch, Source::Client)
     }
 
     /// Adds an unwatched ten-byte request for each (client, timestamp).
-    fn take_all(&mut self, all: &[(usize, u64)]) {
+    fn add_all(&mut self, all: &[(usize, u64)]) {
         for (client, timestamp) in all {
             let request = self.request(*client, *timestamp, &[0; 10]);
-            assert_eq!(self.take(&request, 0, false), Ok(Admitted::Waiting));
+            assert_eq!(self.add(&request, 0, false), Ok(Admitted::Waiting));
         }
     }
 
@@ -92,7 +92,7 @@ impl Fixture {
 #[test]
 fn r18_clients_are_served_round_robin_lowest_timestamp_first() {
     let mut fixture = Fixture::new();
-    fixture.take_all(&[(2, 9), (0, 3), (0, 1), (1, 5), (2, 8), (0, 2)]);
+    fixture.add_all(&[(2, 9), (0, 3), (0, 1), (1, 5), (2, 8), (0, 2)]);
     assert_eq!(fixture.next_batch(4), [(2, 8), (0, 1), (1, 5), (2, 9)]);
     assert_eq!(fixture.next_batch(4), [(0, 2), (0, 3)]);
     assert_eq!(fixture.waiting().0, 0);
@@ -102,9 +102,9 @@ fn r18_clients_are_served_round_robin_lowest_timestamp_first() {
 fn r04_a_request_that_does_not_fit_starts_the_next_batch() {
     let mut fixture = Fixture::new();
     let large = fixture.request(1, 1, &[0; 1000]);
-    fixture.take_all(&[(0, 1)]);
-    fixture.take(&large, 0, false).unwrap();
-    fixture.take_all(&[(2, 1), (0, 2)]);
+    fixture.add_all(&[(0, 1)]);
+    fixture.add(&large, 0, false).unwrap();
+    fixture.add_all(&[(2, 1), (0, 2)]);
     let small = fixture.request(0, 1, &[0; 10]).size();
     // The batch itself takes 64 bytes.
     let batch = fixture.requests.next_batch(ms(0), limits(10, small + large.size() + 63));
@@ -117,9 +117,9 @@ fn r04_a_request_that_does_not_fit_starts_the_next_batch() {
 fn r19_proposed_requests_count_only_towards_twice_the_client_limit() {
     let mut fixture = Fixture::new();
     let one_more = fixture.request(0, 100, &[0; 10]);
-    let is_busy = |fixture: &mut Fixture| matches!(fixture.take(&one_more, 0, false), Err(RequestRefusal::Busy { .. }));
+    let is_busy = |fixture: &mut Fixture| matches!(fixture.add(&one_more, 0, false), Err(RequestRefusal::Busy { .. }));
     for first in [1, 50] {
-        fixture.take_all(&(first..).take(IN_FLIGHT).map(|timestamp| (0, timestamp)).collect::<Vec<_>>());
+        fixture.add_all(&(first..).take(IN_FLIGHT).map(|timestamp| (0, timestamp)).collect::<Vec<_>>());
         assert!(is_busy(&mut fixture));
         assert_eq!(fixture.next_batch(100).len(), IN_FLIGHT);
     }
@@ -129,7 +129,7 @@ fn r19_proposed_requests_count_only_towards_twice_the_client_limit() {
 #[test]
 fn r10_ordered_requests_leave_the_pool() {
     let mut fixture = Fixture::new();
-    fixture.take_all(&[(0, 1), (0, 2), (1, 1)]);
+    fixture.add_all(&[(0, 1), (0, 2), (1, 1)]);
     let size = fixture.request(0, 1, &[0; 10]).size();
     assert_eq!(fixture.waiting(), (2, 3, 3 * size));
     fixture.requests.ordered(&fixture.batch(&[(0, 1)]), ms(1));
@@ -141,13 +141,13 @@ fn r10_ordered_requests_leave_the_pool() {
     assert_eq!(fixture.waiting(), (0, 0, 0));
     assert!(fixture.requests.waiting.is_empty(), "no entry remains for a client without waiting requests");
     let again = fixture.request(0, 2, &[0; 10]);
-    assert_eq!(fixture.take(&again, 1, true), Ok(Admitted::Ordered));
+    assert_eq!(fixture.add(&again, 1, true), Ok(Admitted::Ordered));
 }
 
 #[test]
 fn r10_requests_in_a_proposal_are_not_proposed_again() {
     let mut fixture = Fixture::new();
-    fixture.take_all(&[(0, 1), (0, 2), (1, 1), (2, 1)]);
+    fixture.add_all(&[(0, 1), (0, 2), (1, 1), (2, 1)]);
     fixture.requests.proposed(&fixture.batch(&[(0, 1), (1, 1), (1, 7)]), ms(1));
     assert_eq!(fixture.waiting().0, 2);
     assert!(!fixture.requests.is_unproposed(fixture.id(0), Timestamp(1)));
@@ -158,7 +158,7 @@ fn r10_requests_in_a_proposal_are_not_proposed_again() {
 #[test]
 fn r19_unproposed_requests_are_counted() {
     let mut fixture = Fixture::new();
-    fixture.take_all(&[(0, 1), (0, 2), (0, 3), (1, 1), (1, 2), (2, 1)]);
+    fixture.add_all(&[(0, 1), (0, 2), (0, 3), (1, 1), (1, 2), (2, 1)]);
     let size = fixture.request(0, 1, &[0; 10]).size();
     let unproposed = |fixture: &Fixture| fixture.requests.size_unproposed();
     assert_eq!(unproposed(&fixture), (6, 6 * size));
@@ -179,7 +179,7 @@ fn r19_relayed_requests_have_a_bounded_reserve() {
     let large = [0; 400 << 10];
     let mut take = |client: usize, timestamp: u64, relayed: bool| {
         let request = fixture.request(client, timestamp, &large);
-        fixture.requests.take(request, &domain, ms(0), false, relayed).is_ok()
+        fixture.requests.add(request, &domain, ms(0), false, if relayed { Source::Relay } else { Source::Client }).is_ok()
     };
     assert_eq!([take(0, 1, false), take(0, 2, false), take(0, 3, false)], [true, true, false], "the limit is 1 MiB");
     assert_eq!([take(0, 3, true), take(0, 4, true), take(1, 1, true), take(2, 1, true)], [true, false, true, true]);
@@ -188,7 +188,7 @@ fn r19_relayed_requests_have_a_bounded_reserve() {
     let mut fixture = Fixture::new();
     let mut take = |client: usize, timestamp: u64, relayed: bool| {
         let request = fixture.request(client, timestamp, &[0; 700 << 10]);
-        fixture.requests.take(request, &domain, ms(0), false, relayed).is_ok()
+        fixture.requests.add(request, &domain, ms(0), false, if relayed { Source::Relay } else { Source::Client }).is_ok()
     };
     assert_eq!([take(0, 1, false), take(1, 1, true), take(2, 1, true)], [true, true, false], "the reserve ends at 2 MiB");
 }
@@ -197,11 +197,11 @@ fn r19_relayed_requests_have_a_bounded_reserve() {
 fn r19_a_relayed_request_displaces_a_higher_one_from_the_reserved_entry() {
     let mut fixture = Fixture::new();
     let domain = *fixture.authenticator.domain();
-    fixture.take_all(&(50..).take(IN_FLIGHT).map(|timestamp| (0, timestamp)).collect::<Vec<_>>());
-    fixture.take_all(&[(1, 1)]);
+    fixture.add_all(&(50..).take(IN_FLIGHT).map(|timestamp| (0, timestamp)).collect::<Vec<_>>());
+    fixture.add_all(&[(1, 1)]);
     let relay = |fixture: &mut Fixture, timestamp: u64| {
         let request = fixture.request(0, timestamp, b"");
-        fixture.requests.take(request, &domain, ms(0), false, true).is_ok()
+        fixture.requests.add(request, &domain, ms(0), false, Source::Relay).is_ok()
     };
     assert_eq!([99, 100, 7, 8, 6].map(|timestamp| relay(&mut fixture, timestamp)), [true, false, true, false, true]);
     assert_eq!(fixture.requests.count(), IN_FLIGHT + 2);
@@ -214,12 +214,12 @@ fn r18_the_lowest_request_of_each_client_is_measured() {
     let mut fixture = Fixture::new();
     for (timestamp, at) in [(2, 5), (1, 7)] {
         let request = fixture.request(0, timestamp, b"");
-        fixture.take(&request, at, false).unwrap();
+        fixture.add(&request, at, false).unwrap();
     }
     let measured = |fixture: &Fixture| fixture.requests.longest_unproposed().map(|(request, since)| (request.timestamp.0, since));
     assert_eq!(measured(&fixture), Some((1, ms(7))));
     let request = fixture.request(1, 9, b"");
-    fixture.take(&request, 6, false).unwrap();
+    fixture.add(&request, 6, false).unwrap();
     assert_eq!(measured(&fixture), Some((9, ms(6))));
 }
 
@@ -227,23 +227,23 @@ fn r18_the_lowest_request_of_each_client_is_measured() {
 fn r10_a_waiting_request_can_become_watched() {
     let mut fixture = Fixture::new();
     let request = fixture.request(0, 1, b"");
-    assert_eq!(fixture.take(&request, 1, false), Ok(Admitted::Waiting));
+    assert_eq!(fixture.add(&request, 1, false), Ok(Admitted::Waiting));
     assert_eq!(fixture.requests.watched_since(), None);
-    assert_eq!(fixture.take(&request, 2, true), Ok(Admitted::Watched));
+    assert_eq!(fixture.add(&request, 2, true), Ok(Admitted::Watched));
     assert_eq!(fixture.requests.watched_since(), Some(ms(2)));
-    assert_eq!(fixture.take(&request, 3, true), Ok(Admitted::Waiting), "`Watched` is returned only once");
+    assert_eq!(fixture.add(&request, 3, true), Ok(Admitted::Waiting), "`Watched` is returned only once");
     assert_eq!(fixture.requests.watched_since(), Some(ms(2)));
     let other = fixture.request(0, 1, b"other");
-    assert_eq!(fixture.take(&other, 4, true), Err(RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS }));
+    assert_eq!(fixture.add(&other, 4, true), Err(RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS }));
 }
 
 #[test]
 fn r10_the_timer_follows_the_lowest_watched_request() {
     let mut fixture = Fixture::new();
-    fixture.take_all(&[(0, 1)]);
+    fixture.add_all(&[(0, 1)]);
     for (timestamp, at) in [(3, 1), (2, 2)] {
         let request = fixture.request(0, timestamp, &[0; 10]);
-        fixture.take(&request, at, true).unwrap();
+        fixture.add(&request, at, true).unwrap();
     }
     assert_eq!(fixture.requests.watched_since(), Some(ms(2)), "the lowest is not watched");
     fixture.requests.ordered(&fixture.batch(&[(0, 2)]), ms(5));
@@ -256,7 +256,7 @@ fn r10_the_timer_follows_the_lowest_watched_request() {
 fn r10_reminders_repeat_each_interval_and_restart_in_a_new_view() {
     let mut fixture = Fixture::new();
     let request = fixture.request(0, 1, b"");
-    fixture.take(&request, 100, true).unwrap();
+    fixture.add(&request, 100, true).unwrap();
     let reminded = |fixture: &mut Fixture, at| fixture.requests.reminders(ms(at), ms(50)).len();
     // The wait must exceed the interval.
     assert_eq!([149, 150, 151].map(|at| reminded(&mut fixture, at)), [0, 0, 1]);
@@ -268,27 +268,27 @@ fn r10_reminders_repeat_each_interval_and_restart_in_a_new_view() {
 #[test]
 fn r10_a_new_view_requeues_and_watches_all_waiting_requests() {
     let mut fixture = Fixture::new();
-    fixture.take_all(&[(1, 1), (0, 1), (0, 2)]);
+    fixture.add_all(&[(1, 1), (0, 1), (0, 2)]);
     assert_eq!(fixture.next_batch(2), [(1, 1), (0, 1)]);
     fixture.requests.requeue(ms(7));
     assert_eq!(fixture.requests.watched_since(), Some(ms(7)));
     let again = fixture.request(0, 2, &[0; 10]);
-    assert_eq!(fixture.take(&again, 8, true), Ok(Admitted::Waiting), "it is watched already");
+    assert_eq!(fixture.add(&again, 8, true), Ok(Admitted::Waiting), "it is watched already");
     assert_eq!(fixture.next_batch(10), [(0, 1), (1, 1), (0, 2)]);
 }
 
 #[test]
 fn r14_a_fetched_state_replaces_the_ordered_timestamps_and_authorised_clients() {
     let mut fixture = Fixture::new();
-    fixture.take_all(&[(0, 1), (0, 2), (1, 1), (2, 1)]);
+    fixture.add_all(&[(0, 1), (0, 2), (1, 1), (2, 1)]);
     let mut ordered = RequestWindow::new(IN_FLIGHT);
     ordered.insert(Timestamp(1));
     let windows = BTreeMap::from([(fixture.id(0), ordered), (fixture.id(1), RequestWindow::new(IN_FLIGHT))]);
     fixture.requests.restore(windows, ms(1));
     assert_eq!(fixture.next_batch(10), [(0, 2), (1, 1)]);
     let (known, unknown) = (fixture.request(0, 1, b""), fixture.request(2, 2, b""));
-    assert_eq!(fixture.take(&known, 2, false), Ok(Admitted::Ordered));
-    assert_eq!(fixture.take(&unknown, 2, false), Err(RequestRefusal::UnknownClient));
+    assert_eq!(fixture.add(&known, 2, false), Ok(Admitted::Ordered));
+    assert_eq!(fixture.add(&unknown, 2, false), Err(RequestRefusal::UnknownClient));
 }
 
 #[test]
@@ -296,7 +296,7 @@ fn r19_a_client_without_waiting_requests_is_admitted_to_a_full_pool() {
     let mut fixture = Fixture::new();
     let large = [0; 400 << 10];
     let requests = [(0, 1), (0, 2), (0, 3), (1, 1), (1, 2)].map(|(client, timestamp)| fixture.request(client, timestamp, &large));
-    let taken = requests.map(|request| fixture.take(&request, 0, false).is_ok());
+    let taken = requests.map(|request| fixture.add(&request, 0, false).is_ok());
     assert_eq!(taken, [true, true, false, true, false]);
 }
 
@@ -307,7 +307,7 @@ fn r19_a_batch_with_many_operations_gives_every_client_one_turn_and_no_second() 
         let request = Request { client: fixture.id(client), timestamp: Timestamp(timestamp), operations: Blobs::new(&[b""; 1024]) };
         let signed = sign_request(request, fixture.authenticator.domain(), &fixture.clients[client]);
         let verified = fixture.authenticator.verify_requests(vec![signed]).remove(0).unwrap();
-        fixture.take(&verified, 0, false).unwrap();
+        fixture.add(&verified, 0, false).unwrap();
     }
     let mut next =
         || fixture.requests.next_batch(ms(0), limits(100, 1 << 20)).iter().map(|request| request.timestamp.0).collect::<Vec<_>>();
@@ -318,7 +318,7 @@ fn r19_a_batch_with_many_operations_gives_every_client_one_turn_and_no_second() 
 fn r19_a_batch_with_many_bytes_gives_every_client_one_turn_and_no_second() {
     let mut fixture = Fixture::new();
     let requests = [(0, 1), (0, 2), (0, 3), (1, 1), (1, 2)].map(|(client, timestamp)| fixture.request(client, timestamp, b""));
-    requests.iter().for_each(|request| _ = fixture.take(request, 0, false).unwrap());
+    requests.iter().for_each(|request| _ = fixture.add(request, 0, false).unwrap());
     let mut next = |full_bytes| {
         let batch = fixture.requests.next_batch(ms(0), BatchLimits { full_bytes, ..limits(100, 1 << 20) });
         fixture.names(&batch)

@@ -1,0 +1,75 @@
+//! The options of `pbft devnet`.
+
+use crate::commands::gateway::DEFAULT_ADDRESS;
+use pbft_byzantine::Lie;
+use pbft_live_view::control::Spare;
+use pbft_localnet::{Link, Links};
+use pbft_message::ReplicaId;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::link_options::{LinkOptions, start_links};
+use pbft_toolkit::output::FormatOption;
+use pbft_toolkit::profile::Profile;
+use pbft_toolkit::strategies::{parse_liar, strategies};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+/// Run a local cluster in the foreground, for experiments.
+///
+/// Each replica is a separate process and logs to replica.log in its home. Ctrl-C, SIGTERM or SIGHUP stops them all.
+/// Given the same --home again, it restarts that network with its keys, ports, settings and data.
+#[derive(clap::Args)]
+#[command(after_help = after_help())]
+pub struct Devnet {
+    /// Number of replicas, at least 4. A cluster of n replicas tolerates (n - 1) / 3 faulty ones. [default: 4]
+    #[arg(long, value_name = "N")]
+    pub(super) replicas: Option<u32>,
+    /// Number of clients to create keys and a home for. [default: 2]
+    #[arg(long, value_name = "C", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub(super) clients: Option<u32>,
+    /// Make a replica Byzantine, for example 0=equivocate or 3=intermittent:mute. Can be repeated.
+    #[arg(long, value_name = "ID=STRATEGY", value_parser = parse_liar)]
+    pub(super) byzantine: Vec<(ReplicaId, Lie)>,
+    /// Directory for the homes: missing, empty, or holding a network to restart. The default is a temporary directory.
+    #[arg(long, value_name = "DIR")]
+    pub(super) home: Option<PathBuf>,
+    /// Replica i listens on local port P + i, for both QUIC (UDP) and HTTP monitoring (TCP). 0 picks free ports.
+    /// [default: 7100]
+    #[arg(long, value_name = "P")]
+    pub(super) base_port: Option<u16>,
+    /// The network between the replicas, which sets the timers and the minimum bandwidth. [default: lan]
+    #[arg(long, value_enum)]
+    pub(super) profile: Option<Profile>,
+    /// Also serve the etcd API on a loopback address, as the network's last client. [default: 127.0.0.1:2379]
+    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = DEFAULT_ADDRESS)]
+    pub(super) etcd: Option<SocketAddr>,
+    /// Also serve the live view: a page that shows the messages and injects faults. For 4 to 10 replicas.
+    #[arg(long)]
+    pub(super) web: bool,
+    /// The live view's IP address and TCP port. Port 0 picks a free port. [default: 127.0.0.1:7080, or a free port]
+    #[arg(long, value_name = "ADDRESS", requires = "web")]
+    pub(super) web_listen: Option<SocketAddr>,
+    #[command(flatten)]
+    pub(super) links: LinkOptions,
+    #[command(flatten)]
+    pub(super) format: FormatOption,
+}
+
+fn after_help() -> String {
+    let examples = "Examples:\n  pbft devnet\n  pbft devnet --web\n  pbft devnet --replicas 7 --byzantine 0=equivocate --byzantine 3=mute\n  \
+                    pbft devnet --home net --base-port 9000 -o json\n  \
+                    pbft devnet --etcd --byzantine 0=equivocate\n  \
+                    pbft devnet --profile wan --latency 150ms --loss 0.5 --bandwidth 100Mbit\n\n\
+                    Emulated links use N more UDP ports, after those of the replicas. --web needs them to cut links.\n\n\
+                    To kill a replica and restart it from its journal: kill -9 PID; pbft replica --home DIR/replica-N\n\
+                    With --web, restart it on the page instead.\n\n\
+                    Exits 0 after SIGTERM or SIGHUP, 130 after Ctrl-C.";
+    format!("{}\n\n{examples}", strategies())
+}
+
+impl Devnet {
+    /// Starts the emulated links. With `--web`, they include those of the replicas that the page may add.
+    pub(super) fn start_links(&self, addresses: &[SocketAddr], proxies: &[SocketAddr], link: Link) -> Result<Links, Failure> {
+        let spare = if self.web { Spare::reserve(addresses, proxies)? } else { Spare::default() };
+        start_links(&[addresses, &spare.addresses].concat(), &[proxies, &spare.proxies].concat(), link)
+    }
+}

@@ -1,0 +1,69 @@
+//! `pbft doctor`: observes a cluster twice, and prints the findings that persist.
+
+use pbft_node::ExitCode;
+use pbft_toolkit::doctor::{Diagnosis, Finding, Severity, diagnose};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::observer::{Observer, ObserverOptions, QUERY_TIMEOUT, seen_by_note};
+use pbft_toolkit::output::{by_ok, print_stderr, print_text};
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// Delay between the two observations; only findings present in both are reported. A normal view change is shorter.
+const RECHECK_DELAY: Duration = Duration::from_secs(1);
+
+/// Diagnose a cluster and suggest fixes.
+///
+/// Checks for missing or lagging replicas, loss of quorum, stalled ordering, clock skew, mixed versions, low disk space, a
+/// store near its quota, evidence of misbehaviour, timers that are too short for the round trips, and wrong keys or addresses.
+///
+/// A problem is reported only if it is still present a second later. Findings rely on the replicas' own reports, which a
+/// faulty replica can falsify. With a replica's home, only that replica is examined in full; for the others, only whether it
+/// hears from them, whether they vote, and their views.
+///
+/// Exit code 0 if nothing is wrong, 1 otherwise.
+#[derive(clap::Args)]
+#[command(after_help = "Examples:\n  pbft doctor --home net/client-0\n  pbft doctor -o json | jq -r '.findings[].code'")]
+pub struct Doctor {
+    #[command(flatten)]
+    options: ObserverOptions,
+}
+
+impl Doctor {
+    pub fn run(self) -> ExitCode {
+        self.options.client.format.end(self.options.run(examine), show)
+    }
+}
+
+async fn examine(observer: Observer) -> Result<(Diagnosis, ExitCode), Failure> {
+    // Continue without a quorum: that is a finding too. Slower replicas can still connect during the observation.
+    let connect_time = observer.wait_for_connections().await;
+    // Replicas of wire version 1 give no link report, so this wait is fixed. Connecting took more than a round trip.
+    let link_timeout = connect_time.max(QUERY_TIMEOUT);
+    let next = Instant::now().checked_add(RECHECK_DELAY);
+    let first = diagnose(&observer, link_timeout).await;
+    let mut diagnosis = Diagnosis::new(first.clone());
+    if !diagnosis.ok {
+        sleep_until(next.unwrap_or_else(Instant::now)).await;
+        let second = diagnose(&observer, link_timeout).await;
+        let persists = |finding: &Finding| first.iter().any(|before| before.is_same(finding));
+        diagnosis = Diagnosis::new(second.into_iter().filter(persists).collect());
+    }
+    if let Some(replica) = observer.seen_by() {
+        print_stderr(&format!("pbft: {}", seen_by_note(replica)));
+    }
+    Ok(by_ok(diagnosis.ok, diagnosis))
+}
+
+fn show(diagnosis: &Diagnosis) {
+    if diagnosis.ok {
+        print_text("no problems found: every replica answers, votes and is up to date");
+    }
+    for Finding { severity, code, message, action, .. } in &diagnosis.findings {
+        let severity = match severity {
+            Severity::Critical => "CRITICAL",
+            Severity::Warning => "warning",
+            Severity::Ok => "note",
+        };
+        print_text(&format!("{severity} {code}: {message}.\n    {action}."));
+    }
+}

@@ -1,0 +1,51 @@
+//! The failures that the key-value commands share.
+
+use pbft_message::Genesis;
+use pbft_node::ExitCode;
+use pbft_services::kv::KvError;
+use pbft_toolkit::failure::Failure;
+use serde::Serialize;
+
+/// The `error` object in the JSON output of an operation that was executed but did not succeed.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct ErrorBody {
+    pub(super) code: &'static str,
+    pub(super) message: &'static str,
+}
+
+pub(super) const MISMATCH: ErrorBody = ErrorBody { code: "Mismatch", message: "the key is not as expected: nothing was changed" };
+pub(super) const COMPARE_FAILED: ErrorBody =
+    ErrorBody { code: "CompareFailed", message: "a comparison failed, so the `failure` operations were run" };
+
+pub(super) fn check_service(genesis: &Genesis) -> Result<(), Failure> {
+    let service = &genesis.service.name;
+    if service == "kv" {
+        return Ok(());
+    }
+    let message = format!("this cluster replicates the service {service:?}, not the key-value store (kv)");
+    Err(Failure::new(ExitCode::Configuration, "WrongService", message))
+}
+
+/// The stable error code used in JSON output.
+pub(super) fn error_name(error: &KvError) -> &'static str {
+    match error {
+        KvError::Malformed => "Malformed",
+        KvError::EmptyKey => "EmptyKey",
+        KvError::DuplicateKey => "DuplicateKey",
+        KvError::TooLarge { .. } if error.is_busy() => "Busy",
+        KvError::TooLarge { .. } => "TooLarge",
+    }
+}
+
+/// The failure when the replicas agree on a result of the wrong type for the operation.
+pub(super) fn unexpected() -> Failure {
+    Failure::new(
+        ExitCode::Refused,
+        "UnexpectedResult",
+        "the cluster's result does not match the operation: compare `pbft version` with the replicas' version",
+    )
+}
+
+pub(super) fn usage(message: impl ToString) -> Failure {
+    Failure::new(ExitCode::Usage, "Usage", message)
+}

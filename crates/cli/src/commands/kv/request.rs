@@ -1,0 +1,143 @@
+//! Sends one operation as a request, or retries an earlier request.
+
+use super::connection;
+use super::errors::{check_service, error_name, unexpected};
+use super::receipt_file::{ReceiptFile, ReceiptOption, receipt_failure};
+use pbft_client::{Accepted, ClientError, ReceiptError};
+use pbft_message::{Blob, RequestRefusal, Timestamp};
+use pbft_node::ExitCode;
+use pbft_services::kv::{Action, ActionResult, Command, KvResult, Operation, Response, ResponseBody, Step, StoreError};
+use pbft_toolkit::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
+use pbft_toolkit::failure::Failure;
+use serde::Serialize;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The pause before an action that the store refused as busy is sent again.
+pub const BUSY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Options shared by the key-value commands.
+#[derive(Clone, Debug, clap::Args)]
+pub struct RequestOptions {
+    #[command(flatten)]
+    pub(super) client: ClientOptions,
+    /// Retry the request with this timestamp; it takes effect at most once. Pass the same arguments as before.
+    #[arg(long, value_name = "T")]
+    pub(super) timestamp: Option<u64>,
+    #[command(flatten)]
+    pub(super) receipt: ReceiptOption,
+}
+
+/// The sequence number at which a request was ordered, and the request's timestamp.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct Position {
+    pub(super) sequence: u64,
+    pub(super) timestamp: u64,
+}
+
+impl RequestOptions {
+    /// Submits an operation and waits for its result.
+    pub(super) fn execute(&self, operation: &Operation) -> Result<(KvResult, Position), Failure> {
+        self.run(async |cluster, receipts| Self::request(cluster, receipts, operation, self.timestamp).await)
+    }
+
+    /// Connects and runs `work`, which adds its receipts to the file if there is one.
+    pub(super) fn run<T>(
+        &self,
+        work: impl AsyncFnOnce(&Cluster, Option<&ReceiptFile>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        self.receipt.collect(|receipts| self.client.run(|cluster| async move { work(&cluster, receipts).await }))
+    }
+
+    /// Submits an action of store version 2 and waits for its result.
+    pub(super) fn execute_action(&self, action: Action) -> Result<(ActionResult, Position), Failure> {
+        let command = Command::Action(action);
+        self.run(async |cluster, receipts| {
+            let began = Instant::now();
+            loop {
+                let (result, position) = Self::send(cluster, receipts, command.encode(), self.timestamp, command.is_read()).await?;
+                match Response::decode(&result).map(|response| response.body) {
+                    Ok(ResponseBody::Actions(mut results)) => return Ok((results.pop().ok_or_else(unexpected)?, position)),
+                    Ok(_) => return Err(unexpected()),
+                    Err(StoreError::Busy) if self.timestamp.is_none() && began.elapsed() < cluster.timeout => {
+                        sleep(BUSY_PAUSE).await
+                    }
+                    Err(error) => return Err(connection::refusal(&error)),
+                }
+            }
+        })
+    }
+
+    /// Sends an operation, and decodes its result.
+    pub(super) async fn request(
+        cluster: &Cluster,
+        receipts: Option<&ReceiptFile>,
+        operation: &Operation,
+        timestamp: Option<u64>,
+    ) -> Result<(KvResult, Position), Failure> {
+        let is_range = matches!(operation, Operation::Step(Step::Range { .. }));
+        let began = Instant::now();
+        loop {
+            let (result, position) = Self::send(cluster, receipts, operation.encode(), timestamp, is_range).await?;
+            match KvResult::decode(&result).map_err(|_| unexpected())? {
+                KvResult::Error(error) if error.is_busy() && timestamp.is_none() && began.elapsed() < cluster.timeout => {
+                    sleep(BUSY_PAUSE).await
+                }
+                KvResult::Error(error) => return Err(Failure::new(ExitCode::Refused, error_name(&error), error)),
+                result => return Ok((result, position)),
+            }
+        }
+    }
+
+    /// Sends an encoded operation as a new request, or retries the request with `timestamp`.
+    pub(super) async fn send(
+        cluster: &Cluster,
+        receipts: Option<&ReceiptFile>,
+        operation: Vec<u8>,
+        timestamp: Option<u64>,
+        is_range: bool,
+    ) -> Result<(Blob, Position), Failure> {
+        check_service(&cluster.genesis)?;
+        let accepted = submit(cluster, receipts, operation, timestamp.map(Timestamp)).await.map_err(|error| {
+            let mut failure = receipt_failure(&cluster.client, &error);
+            let sent = match &error {
+                ReceiptError::Request(error) => timestamp_if_possibly_sent(error),
+                ReceiptError::Unsigned { timestamp, .. } => Some(*timestamp),
+                _ => None,
+            };
+            // A range may take several requests, and can simply be repeated.
+            if let Some(timestamp) = sent.filter(|_| !is_range) {
+                failure.message.push_str(&format!("; to retry safely, repeat the command with `--timestamp {timestamp}`"));
+            }
+            if timestamp.is_some() && may_hide_earlier_attempt(&error) {
+                failure.message.push_str("; an earlier attempt may have taken effect, so read the key before you write it again");
+            }
+            failure
+        })?;
+        let position = Position { sequence: accepted.sequence.0, timestamp: accepted.timestamp.0 };
+        Ok((accepted.results.into_iter().next().ok_or_else(unexpected)?, position))
+    }
+}
+
+/// Whether replicas can give this refusal to the retry of a request that they have executed.
+const fn may_hide_earlier_attempt(error: &ReceiptError) -> bool {
+    use RequestRefusal::{TooLarge, TooOld, UnknownClient};
+    matches!(error, ReceiptError::Request(ClientError::Refused(TooOld | UnknownClient | TooLarge { .. })))
+}
+
+async fn submit(
+    Cluster { client, .. }: &Cluster,
+    receipts: Option<&ReceiptFile>,
+    operation: Vec<u8>,
+    timestamp: Option<Timestamp>,
+) -> Result<Accepted, ReceiptError> {
+    let operations = vec![operation];
+    let (file, receipt) = match (receipts, timestamp) {
+        (None, None) => return Ok(client.request(operations).await?),
+        (None, Some(timestamp)) => return Ok(client.retry(timestamp, operations).await?),
+        (Some(file), None) => (file, client.request_with_receipt(operations).await?),
+        (Some(file), Some(timestamp)) => (file, client.retry_with_receipt(timestamp, operations).await?),
+    };
+    file.add(&receipt);
+    Ok(Accepted { timestamp: receipt.request.timestamp, sequence: receipt.sequence, results: receipt.results.parts() })
+}

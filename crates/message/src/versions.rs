@@ -1,0 +1,20 @@
+//! The wire versions, and the features that each one introduced.
+
+use std::ops::RangeInclusive;
+
+/// The wire versions that this build supports. Two peers use their highest common version, which allows rolling upgrades.
+/// Signatures always use the epoch's protocol version.
+pub const WIRE_VERSIONS: RangeInclusive<u16> = 1..=if cfg!(pbft_next_wire) { 7 } else { 6 };
+
+/// The wire version that introduced notices and transfers.
+pub const TRANSFER_VERSION: u16 = 2;
+/// The wire version that introduced epochs.
+pub const EPOCH_VERSION: u16 = 3;
+/// The wire version that adds service queries, quotas and clock reports (R25, R26).
+pub const QUERY_VERSION: u16 = 4;
+/// The wire version that adds unordered reads.
+pub const READ_VERSION: u16 = 5;
+/// The wire version that adds attestations (R27).
+pub const RECEIPT_VERSION: u16 = 5;
+/// The wire version that adds the query for the replicas' addresses.
+pub const ADDRESS_VERSION: u16 = 6;

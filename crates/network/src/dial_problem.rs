@@ -1,0 +1,86 @@
+//! The reasons why dialling a peer fails.
+
+use crate::counters::Refusal;
+use crate::fault::Fault;
+use pbft_crypto::PublicKey;
+use quinn::ConnectionError;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+/// The reason why a connection attempt failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DialProblem {
+    /// The host name could not be resolved.
+    Unresolved,
+    /// There was no response from the address.
+    Unreachable,
+    /// The peer at the address has a different key.
+    WrongKey,
+    /// The peer does not know our key.
+    Refused,
+    /// A hello was refused: the peer belongs to another cluster or has another identity.
+    Hello,
+    /// No common wire version.
+    Version,
+    /// The peer has reached its connection limit for our key or class.
+    NoRoom,
+    /// Anything else.
+    Failed,
+}
+
+impl DialProblem {
+    /// A stable, machine-readable name.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Unresolved => "unresolved",
+            Self::Unreachable => "unreachable",
+            Self::WrongKey => "wrong_key",
+            Self::Refused => "refused",
+            Self::Hello => "hello",
+            Self::Version => "version",
+            Self::NoRoom => "no_room",
+            Self::Failed => "failed",
+        }
+    }
+
+    pub(crate) fn from_error(error: &ConnectionError) -> Self {
+        match Refusal::of(error) {
+            _ if matches!(error, ConnectionError::TimedOut) => Self::Unreachable,
+            Refusal::WrongKey => Self::WrongKey,
+            Refusal::ByPeer(Some(Fault::HELLO_REFUSED)) => Self::Hello,
+            Refusal::ByPeer(Some(code)) if code == Fault::TooManyConnections.code() => Self::NoRoom,
+            // A hello timeout or similar: another attempt may succeed.
+            Refusal::ByPeer(Some(code)) if code != Fault::UnknownKey.code() => Self::Failed,
+            Refusal::ByPeer(_) => Self::Refused,
+            Refusal::Version => Self::Version,
+            Refusal::None | Refusal::Other => Self::Failed,
+        }
+    }
+
+    pub(crate) fn from_fault(fault: &Fault) -> Self {
+        match fault {
+            Fault::Lost(error) => Self::from_error(error),
+            Fault::HelloRefused(_) => Self::Hello,
+            Fault::UnknownKey => Self::WrongKey,
+            _ => Self::Failed,
+        }
+    }
+}
+
+/// The failure of the last connection attempt to each peer.
+#[derive(Debug, Default)]
+pub(crate) struct DialProblems(Mutex<BTreeMap<PublicKey, DialProblem>>);
+
+impl DialProblems {
+    pub fn of(&self, peer: &PublicKey) -> Option<DialProblem> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(peer).copied()
+    }
+
+    pub(crate) fn set(&self, peer: PublicKey, problem: Option<DialProblem>) {
+        let mut problems = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match problem {
+            Some(problem) => _ = problems.insert(peer, problem),
+            None => _ = problems.remove(&peer),
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! The state that an endpoint shares with the tasks of its connections.
+
+use crate::budget::{Budget, TotalBudget};
+use crate::contest::Contest;
+use crate::counters::Counters;
+use crate::dial_problem::DialProblems;
+use crate::directory::{Class, Directory};
+use crate::inbound::{Channels, Handshake};
+use crate::settings::{ClassSettings, Settings};
+use crate::table::Table;
+use pbft_crypto::PublicKey;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// State shared by the tasks of an endpoint.
+pub(crate) struct Shared {
+    pub settings: Settings,
+    /// The limits for new connections with replicas and with clients.
+    pub(crate) limits: Mutex<[ClassSettings; 2]>,
+    pub directory: Directory,
+    pub handshake: Arc<dyn Handshake>,
+    pub channels: Channels,
+    pub table: Arc<Table>,
+    pub client_budget: Arc<TotalBudget>,
+    pub(crate) min_bandwidth: AtomicU32,
+    pub counters: Counters,
+    pub problems: DialProblems,
+    /// The last time that a peer refused this process in favour of another with its key.
+    pub own_contest: Contest,
+    /// The configured `host:port` of each replica that dials this endpoint.
+    pub expected: Mutex<BTreeMap<PublicKey, String>>,
+    pub quinn: quinn::Endpoint,
+    /// The separate socket for clients, if there is one.
+    pub for_clients: Option<quinn::Endpoint>,
+    pub stop: CancellationToken,
+    pub tasks: TaskTracker,
+}
+
+impl Shared {
+    pub fn limits(&self, class: Class) -> ClassSettings {
+        let [replicas, clients] = &*self.limits.lock().unwrap_or_else(PoisonError::into_inner);
+        if class == Class::Replica { replicas.clone() } else { clients.clone() }
+    }
+
+    pub fn min_bandwidth(&self) -> u32 {
+        self.min_bandwidth.load(Ordering::Relaxed)
+    }
+
+    /// Creates the budget for a peer's first connection.
+    pub fn budget(&self, class: Class) -> Budget {
+        match class {
+            Class::Replica => Budget::NONE,
+            Class::Client => Budget::for_client(&self.client_budget, self.limits(class).max_frame as usize),
+        }
+    }
+}

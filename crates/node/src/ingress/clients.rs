@@ -1,0 +1,216 @@
+//! The clients' path through ingress: rate limits, verification of requests, and routing of reads and queries.
+
+use crate::ingress::context::Context;
+use crate::ingress::rate_limit::{ClientRateLimiter, bad_signature_penalty};
+use crate::pipeline::channels::{CoreMessage, ExecutorMessage, send_client_query};
+use crate::pipeline::service_queries::ArrivedQuery;
+use crate::shared::meters::Stage;
+use crate::shared::refusals::Source;
+use crate::telemetry::cpu::CpuClock;
+use crossbeam_channel::Sender;
+use pbft_crypto::PublicKey;
+use pbft_message::{
+    CHECKPOINT_QUERY, ClientId, ClientMessage, EPOCH_VERSION, Hello, MAX_READ_BYTES, ReplicaMessage, Request, RequestRefusal,
+    Signed, Timestamp, Verified, codec,
+};
+use pbft_network::{ConnectionId, Inbound};
+use pbft_replica::{ArrivedRead, AttestationQuery, MAX_QUESTION_BYTES, ServiceQuery};
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+/// Per-client rate limit and burst for queries, which cost far more to answer than to send.
+pub const QUERIES_PER_SECOND: u32 = 100;
+/// Retry delay suggested to clients while the core's queue is full, in milliseconds.
+const RETRY_AFTER_MS: u64 = 100;
+
+/// The queues and rate limits that only clients' messages pass.
+pub struct ClientIngress {
+    pub inbound: mpsc::Receiver<Inbound>,
+    pub core_clients: Sender<CoreMessage>,
+    pub service_queries: Sender<ArrivedQuery>,
+    pub reads: Sender<(ConnectionId, ArrivedRead)>,
+    pub attestation_queries: Sender<AttestationQuery<ConnectionId>>,
+    pub request_limiter: ClientRateLimiter,
+    /// Rate limit for client queries, in addition to the limit on all client messages.
+    pub query_limiter: ClientRateLimiter,
+}
+
+impl ClientIngress {
+    /// Handles a burst of events from clients. Returns `false` if the core has exited.
+    pub fn handle(&mut self, context: &Context, burst: Vec<Inbound>) -> bool {
+        if burst.is_empty() {
+            return true;
+        }
+        let mut cpu = context.cpu_clock();
+        let now = context.clock.now().monotonic;
+        let mut requests = Vec::with_capacity(burst.len());
+        for inbound in burst {
+            let (peer, connection, bytes) = match inbound {
+                Inbound::Frame { peer, connection, bytes, .. } => (peer, connection, bytes),
+                Inbound::Down { peer, connection, .. } => {
+                    context.queries.sender.remove_follower(connection);
+                    self.request_limiter.disconnected(&peer, now);
+                    self.query_limiter.disconnected(&peer, now);
+                    continue;
+                }
+                Inbound::Up { connection, hello, .. } => {
+                    if let Ok(Hello { wire_max: version @ EPOCH_VERSION.., .. }) = codec::decode(&hello) {
+                        context.queries.sender.add_follower(connection, version);
+                    }
+                    continue;
+                }
+            };
+            let admitted = self.request_limiter.admit(peer, now);
+            match codec::decode::<ClientMessage>(&bytes) {
+                Ok(ClientMessage::Request(request)) => {
+                    context.meters().requests_received.inc();
+                    match admitted {
+                        Ok(()) => requests.push(((connection, peer), request)),
+                        Err(wait) => refuse_busy(context, (connection, peer), &request, wait),
+                    }
+                }
+                // A watcher asks after every batch, so only the limit on all messages applies.
+                Ok(ClientMessage::ServiceQuery { query, question }) if question.len() <= MAX_QUESTION_BYTES => {
+                    if admitted.is_ok()
+                        && self.service_queries.try_send((peer, ServiceQuery { asker: connection, query, question })).is_ok()
+                    {
+                        wake_executor(context);
+                    }
+                }
+                Ok(ClientMessage::Read(read)) if codec::encoded_size(&read.operations) <= MAX_READ_BYTES => {
+                    let barrier = *context.queries.shared.read_barrier();
+                    if let Some(barrier) = barrier.filter(|_| admitted.is_ok())
+                        && self.reads.try_send((connection, ArrivedRead { read, peer, barrier })).is_ok()
+                    {
+                        wake_executor(context);
+                    }
+                }
+                // A client may ask for an attestation with every request, so only the limit on all messages applies.
+                Ok(ClientMessage::Attest { query, client, timestamp }) => {
+                    let query = AttestationQuery { asker: connection, query, request: (client, timestamp) };
+                    if admitted.is_ok() && self.attestation_queries.try_send(query).is_ok() {
+                        wake_executor(context);
+                    }
+                }
+                Ok(ClientMessage::ServiceQuery { .. } | ClientMessage::Read(_)) | Err(_) => {
+                    context.drop_peer(connection, "malformed_message", Source::Key(peer))
+                }
+                // Drop queries beyond the rate limit; the client retries.
+                Ok(_) if admitted.is_err() || self.query_limiter.admit(peer, now).is_err() => {
+                    context.queries.shared.refusals.count("throttled", Source::Key(peer))
+                }
+                Ok(ClientMessage::Report { query }) => {
+                    if query == CHECKPOINT_QUERY {
+                        // A full queue means that the cluster is not idle.
+                        let _ = self.core_clients.try_send(CoreMessage::CheckpointRequest);
+                        context.wake_core();
+                    }
+                    context.queries.report(connection, query);
+                }
+                Ok(ClientMessage::Links { query }) => context.queries.links(connection, query),
+                Ok(ClientMessage::Addresses { query }) => {
+                    self.charge_answer(peer, context.queries.addresses(connection, query), now)
+                }
+                Ok(ClientMessage::Evidence { query }) => self.charge_answer(peer, context.queries.evidence(connection, query), now),
+                Ok(ClientMessage::PastEvidence { query }) => {
+                    self.charge_answer(peer, context.queries.past_evidence(connection, query), now)
+                }
+                Ok(ClientMessage::HandOffs { query, known }) => {
+                    self.charge_answer(peer, context.queries.hand_offs(connection, query, known), now);
+                }
+                Ok(ClientMessage::Ready { query, action }) => {
+                    self.charge_answer(peer, bytes.len(), now);
+                    let _ = send_client_query(&context.executor, ExecutorMessage::Ready { connection, query, action });
+                }
+                Ok(ClientMessage::RequestStatus { query, client, timestamp }) => {
+                    let _ = send_client_query(
+                        &context.executor,
+                        ExecutorMessage::RequestStatus { connection, query, client, timestamp },
+                    );
+                }
+                Ok(ClientMessage::TimestampFloor { query, client }) => {
+                    let _ = send_client_query(&context.executor, ExecutorMessage::TimestampFloor { connection, query, client });
+                }
+            }
+        }
+        context.meters().add_cpu_time(Stage::Codec, cpu.lap());
+        self.verify_requests(context, requests, &mut cpu)
+    }
+
+    /// Charges at 16 MB/s: low enough that a second query a moment later, as `pbft doctor` sends, is answered.
+    fn charge_answer(&mut self, peer: PublicKey, bytes: usize, now: Duration) {
+        self.query_limiter.charge(peer, Duration::from_micros(bytes as u64 / 16), now);
+    }
+
+    fn verify_requests(
+        &mut self,
+        context: &Context,
+        requests: Vec<((ConnectionId, PublicKey), Signed<Request>)>,
+        cpu: &mut CpuClock,
+    ) -> bool {
+        if requests.is_empty() {
+            return true;
+        }
+        let (connections, requests): (Vec<_>, Vec<_>) = requests.into_iter().unzip();
+        let ids: Vec<(ClientId, Timestamp)> = requests.iter().map(|request| (request.client, request.timestamp)).collect();
+        let penalty = bad_signature_penalty(requests.len());
+        let verified = context.verifier.verify_requests(requests, cpu);
+        for (((connection, peer), (client, timestamp)), result) in connections.into_iter().zip(ids).zip(verified) {
+            let refusal = match result {
+                Ok(request) => match self.enqueue_request(context, (connection, peer), request) {
+                    Ok(()) => continue,
+                    // Refuse instead of blocking, so that replica messages never wait behind clients (R19).
+                    Err(EnqueueError::Full) => RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS },
+                    Err(EnqueueError::CoreGone) => return false,
+                },
+                Err(refusal) => refusal,
+            };
+            if refusal == RequestRefusal::BadSignature {
+                self.request_limiter.charge(peer, penalty, context.clock.now().monotonic);
+            }
+            refuse(context, (connection, peer), (client, timestamp), refusal);
+        }
+        context.wake_core();
+        true
+    }
+
+    fn enqueue_request(
+        &self,
+        context: &Context,
+        origin: (ConnectionId, PublicKey),
+        request: Verified<Signed<Request>>,
+    ) -> Result<(), EnqueueError> {
+        let permit = context.queries.shared.request_budget.take(request.size()).ok_or(EnqueueError::Full)?;
+        let request = CoreMessage::Request { origin, request: Box::new(request), permit };
+        let sent = self.core_clients.try_send(request);
+        sent.map_err(|error| if error.is_full() { EnqueueError::Full } else { EnqueueError::CoreGone })
+    }
+}
+
+/// The reason why a request could not be queued for the core.
+enum EnqueueError {
+    Full,
+    CoreGone,
+}
+
+fn wake_executor(context: &Context) {
+    let _ = context.executor.is_empty().then(|| context.executor.try_send(ExecutorMessage::Wake));
+}
+
+fn refuse_busy(context: &Context, origin: (ConnectionId, PublicKey), request: &Request, wait: Duration) {
+    let (client, timestamp) = (request.client, request.timestamp);
+    let retry_after_ms = u64::try_from(wait.as_millis()).unwrap_or(RETRY_AFTER_MS).saturating_add(1);
+    refuse(context, origin, (client, timestamp), RequestRefusal::Busy { retry_after_ms });
+}
+
+fn refuse(
+    context: &Context,
+    origin: (ConnectionId, PublicKey),
+    (client, timestamp): (ClientId, Timestamp),
+    refusal: RequestRefusal,
+) {
+    let (connection, peer) = origin;
+    context.queries.shared.refusals.count(refusal.name(), Source::Client(peer, timestamp));
+    let view = context.queries.shared.status().view;
+    context.queries.sender.answer(connection, &ReplicaMessage::Refused { client, timestamp, view, refusal });
+}

@@ -1,0 +1,320 @@
+//! Tests of a real [`Ingress`] against hostile replicas and clients. The tests stand in for the core and the executor.
+
+use super::*;
+use crate::clock::Clock;
+use crate::ingress::clients::QUERIES_PER_SECOND;
+use crate::ingress::queries::Queries;
+use crate::ingress::rate_limit::ClientRateLimiter;
+use crate::ingress::verifier::Verifier;
+use crate::pipeline::core_runner::CoreRunner;
+use crate::pipeline::sender::MessageSender;
+use crate::setup::config::{LimitsConfig, ReplicaConfig, TimingConfig};
+use crate::setup::home::Home;
+use crate::shared::Shared;
+use crate::shared::roster::Roster;
+use crate::telemetry::inspector::Inspector;
+use crossbeam_channel::{Receiver, bounded};
+use pbft_crypto::{Digest, SecretKey};
+use pbft_message::*;
+use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Lane, Settings};
+use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+
+const MIB: usize = 1 << 20;
+
+/// Derives a key from a seed. Replica `id` uses seeds `2 * id + 1` and `2 * id + 2`; the two clients use 100 to 103.
+fn secret(number: u8) -> SecretKey {
+    SecretKey::from_seed(&[number; 32])
+}
+
+fn genesis() -> Arc<Genesis> {
+    let replica = |id: u8| ReplicaEntry { signing_key: secret(2 * id + 1).public(), transport_key: secret(2 * id + 2).public() };
+    let client =
+        |number| ClientEntry { signing_key: ClientId(secret(number).public()), transport_key: secret(number + 1).public() };
+    Arc::new(Genesis {
+        name: "test".into(),
+        test_network: true,
+        parameters: Parameters::default(),
+        service: ServiceParameters::default(),
+        replicas: (0..4).map(replica).collect(),
+        operators: vec![],
+        clients: vec![client(100), client(102)],
+    })
+}
+
+struct AnyHello;
+
+impl Handshake for AnyHello {
+    fn greeting(&self, _: Class) -> Bytes {
+        Bytes::from_static(b"hello")
+    }
+
+    fn accept_greeting(&self, _: &PublicKey, _: Class, _: &[u8]) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+fn endpoint(key: u8, knows: u8) -> (Endpoint, mpsc::Receiver<Inbound>) {
+    let mut settings = Settings::new(secret(key), alpn());
+    settings.listen = Some("127.0.0.1:0".parse().unwrap());
+    let (clients, arriving) = mpsc::channel(64);
+    let channels = Channels { replicas: clients.clone(), clients };
+    let directory = Directory::new([(secret(knows).public(), Class::Client)]);
+    (Endpoint::bind(settings, directory, Arc::new(AnyHello), channels).unwrap(), arriving)
+}
+
+/// The ingress of replica 3 in view 0. Its clock is frozen, so rate limits do not depend on the speed of the machine.
+struct Fixture {
+    ingress: Ingress,
+    domain: Domain,
+    core: Receiver<CoreMessage>,
+    executor: Receiver<ExecutorMessage>,
+    /// An open connection, used for all frames.
+    connection: ConnectionId,
+    _clients: Receiver<CoreMessage>,
+    _peer: Endpoint,
+}
+
+impl Fixture {
+    async fn new() -> Self {
+        let (genesis, clock) = (genesis(), Clock::frozen());
+        let ((endpoint, mut arriving), (peer, _)) = (endpoint(8, 101), endpoint(101, 8));
+        let _dial = peer.dial(secret(8).public(), endpoint.local_address().unwrap()).unwrap();
+        let Some(Inbound::Up { connection, .. }) = arriving.recv().await else { panic!("the peer did not connect") };
+
+        let replica = ReplicaId(3);
+        let shared = Arc::new(Shared::new(Roster::new(pbft_message::Chain::new(genesis.clone()), secret(7).public(), replica)));
+        let config = ReplicaConfig {
+            replica,
+            listen: endpoint.local_address().unwrap(),
+            listen_clients: None,
+            http: None,
+            replicas: vec![],
+            timing: TimingConfig::default(),
+            limits: LimitsConfig::default(),
+        };
+        let (path, signing_key, transport_key) = (PathBuf::new(), secret(7), secret(8));
+        let home = Home { path, config, genesis: genesis.clone(), signing_key, transport_key };
+        let inspector = Arc::new(Inspector::new(&home, shared.clone(), clock, 0));
+        let sender = MessageSender::new(endpoint, clock, None, Directory::default(), shared.clone());
+        let authenticator = Authenticator::new(genesis.clone());
+        let domain = *authenticator.domain();
+        let ((core_replicas, core), (core_clients, _clients), (executor, questions)) = (bounded(4096), bounded(4096), bounded(64));
+        let pool = rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap();
+        let verifier = Verifier::new(authenticator, || Authenticator::with_memory(genesis.clone(), 1000), pool, shared.clone());
+        let queries = Queries { shared, inspector, sender };
+        let ingress = Ingress {
+            context: Context { verifier, queries, core: CoreRunner::new().0, executor, clock, is_burst_small: false },
+            clients: ClientIngress {
+                inbound: arriving,
+                core_clients,
+                service_queries: bounded(1).0,
+                reads: bounded(1).0,
+                attestation_queries: bounded(1).0,
+                request_limiter: ClientRateLimiter::new(50_000),
+                query_limiter: ClientRateLimiter::new(QUERIES_PER_SECOND),
+            },
+            peer_limits: PeerLimits::new(4 * MIB, 5),
+            core_replicas,
+        };
+        Self { ingress, domain, core, executor: questions, connection, _clients, _peer: peer }
+    }
+
+    fn signer(&self, id: u8) -> Signer {
+        Signer::new(ReplicaId(id.into()), self.domain, secret(2 * id + 1))
+    }
+
+    /// Delivers `message` from replica `id` repeatedly, one per burst. Returns the number that reached the core.
+    fn replica_sends(&mut self, id: u8, message: &Message, times: usize) -> usize {
+        let (peer, lane, bytes) = (secret(2 * id + 2).public(), Lane::Votes, Bytes::from(codec::encode(message)));
+        for _ in 0..times {
+            let frame = Inbound::Frame { peer, connection: self.connection, lane, bytes: bytes.clone() };
+            assert!(self.ingress.handle_replica_burst(vec![frame]));
+        }
+        self.core.try_iter().count()
+    }
+
+    fn client_sends(&mut self, key: u8, message: &ClientMessage, times: usize) {
+        let (peer, lane, bytes) = (secret(key).public(), Lane::Votes, Bytes::from(codec::encode(message)));
+        for _ in 0..times {
+            let frame = Inbound::Frame { peer, connection: self.connection, lane, bytes: bytes.clone() };
+            assert!(self.ingress.clients.handle(&self.ingress.context, vec![frame]));
+        }
+    }
+
+    fn refused(&self, reason: &str) -> u64 {
+        self.ingress.context.queries.shared.refusals.by_reason().get(reason).copied().unwrap_or(0)
+    }
+
+    /// A request of client 100, signed with this key.
+    fn request(&self, bytes: usize, key: u8) -> Signed<Request> {
+        let client = ClientId(secret(100).public());
+        let request = Request { client, timestamp: Timestamp(1), operations: Blobs::new(&[vec![0; bytes]]) };
+        sign_request(request, &self.domain, &secret(key))
+    }
+
+    /// A valid batch of 1 MiB.
+    fn body(&self) -> Blob {
+        let request = self.ingress.context.verifier.authenticator.verify_requests(vec![self.request(MIB, 100)]).remove(0).unwrap();
+        Batch::of_verified(1, vec![request]).bytes().clone()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r19_proposals_are_budgeted_only_outside_the_current_view() {
+    let mut fixture = Fixture::new().await;
+    let body = fixture.body();
+    let propose = |fixture: &Fixture, id: u8| {
+        let (view, sequence, digest) = (View(id.into()), SequenceNumber(1), batch_digest(&body));
+        let header = fixture.signer(id).sign(PrePrepare { view, sequence, digest, replica: ReplicaId(id.into()) }).into_inner();
+        Message::PrePrepare { header, body: body.clone() }
+    };
+    let (current, next_view) = (propose(&fixture, 0), propose(&fixture, 1));
+    let (peer, lane, bytes) = (secret(2).public(), Lane::Votes, Bytes::from(codec::encode(&current)));
+    let burst = vec![Inbound::Frame { peer, connection: fixture.connection, lane, bytes }; 64];
+    assert!(fixture.ingress.handle_replica_burst(burst));
+    assert_eq!(fixture.core.try_iter().count(), 19, "a burst is limited in bytes on any lane");
+    let verified = fixture.replica_sends(1, &next_view, 100);
+    assert!((15..100).contains(&verified), "{verified}");
+    assert_eq!(fixture.replica_sends(0, &current, 100), 100);
+    let heartbeat = Message::Heartbeat { view: View(0), counter: 1 };
+    assert_eq!(fixture.replica_sends(1, &heartbeat, 100), 100, "the replica's other messages still pass");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r19_unsolicited_bodies_are_budgeted() {
+    let mut fixture = Fixture::new().await;
+    let body = Message::Body(fixture.body());
+    let verified = fixture.replica_sends(1, &body, 100);
+    assert!((15..100).contains(&verified), "{verified}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r19_large_relayed_requests_do_not_fill_a_burst() {
+    let mut fixture = Fixture::new().await;
+    let (peer, lane, bytes) =
+        (secret(2).public(), Lane::Votes, Bytes::from(codec::encode(&Message::Request(fixture.request(MIB, 100)))));
+    assert!(fixture.ingress.handle_replica_burst(vec![Inbound::Frame { peer, connection: fixture.connection, lane, bytes }; 64]));
+    assert_eq!(fixture.core.try_iter().count(), 19);
+}
+
+/// A proposal by replica 0 whose body does not decode as a batch.
+fn invalid_batch(fixture: &Fixture, view: u64, bytes: usize) -> (Signed<PrePrepare>, Blob) {
+    let body = Blob::from(vec![1; bytes]);
+    let (digest, replica) = (batch_digest(&body), ReplicaId(0));
+    let header = PrePrepare { view: View(view), sequence: SequenceNumber(1), digest, replica };
+    (fixture.signer(0).sign(header).into_inner(), body)
+}
+
+/// Over a slow link a correct replica answers each status with many batches that have meanwhile arrived (R23).
+#[tokio::test(flavor = "multi_thread")]
+async fn r19_throttled_messages_are_not_counted_as_refusals() {
+    let mut fixture = Fixture::new().await;
+    let (view, sequence, digest) = (View(0), SequenceNumber(1), Digest::ZERO);
+    let commit = |id: u8| {
+        let replica = ReplicaId(id.into());
+        (replica, fixture.signer(id).sign(Commit { view, sequence, digest, replica }).signature())
+    };
+    let certificate = CommitCertificate { view, sequence, digest, commits: [0, 1, 2].map(commit).to_vec() };
+    let passed = fixture.replica_sends(1, &Message::Committed { certificate, body: Blob::default() }, 1000);
+    assert!((640..1000).contains(&passed), "{passed}");
+    assert_eq!(fixture.ingress.context.queries.shared.refusals.by_replica(), BTreeMap::new());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r19_known_evidence_is_not_verified_again() {
+    let mut fixture = Fixture::new().await;
+    let proof = |fixture: &Fixture, view| {
+        let (header, body) = invalid_batch(fixture, view, 1);
+        Message::Evidence(Evidence::InvalidBatch(header, body))
+    };
+    let (peer, lane, bytes) = (secret(2).public(), Lane::Votes, Bytes::from(codec::encode(&proof(&fixture, 0))));
+    let burst = vec![Inbound::Frame { peer, connection: fixture.connection, lane, bytes }; 20];
+    assert!(fixture.ingress.handle_replica_burst(burst));
+    assert_eq!(fixture.core.try_iter().count(), 1);
+    let verified = [0, 4, 8, 12, 16].map(|view| fixture.replica_sends(2, &proof(&fixture, view), 2));
+    assert_eq!(verified, [0, 1, 1, 1, 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r19_primary_with_invalid_batches_is_throttled() {
+    let mut fixture = Fixture::new().await;
+    let (header, body) = invalid_batch(&fixture, 0, MIB);
+    let verified = fixture.replica_sends(0, &Message::PrePrepare { header, body }, 100);
+    assert!((1..20).contains(&verified), "{verified}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r19_replica_with_bad_signatures_is_throttled() {
+    let mut fixture = Fixture::new().await;
+    let (view, sequence, digest) = (View(0), SequenceNumber(1), Digest::ZERO);
+    let vote = |fixture: &Fixture, key: u8, replica| {
+        let signer = Signer::new(replica, fixture.domain, secret(key));
+        Message::Commit(signer.sign(Commit { view, sequence, digest, replica }).into_inner())
+    };
+    let (forged, valid) = (vote(&fixture, 99, ReplicaId(1)), vote(&fixture, 5, ReplicaId(2)));
+    fixture.replica_sends(1, &forged, 1000);
+    assert!((10..1000).contains(&fixture.refused("bad_signature")), "{}", fixture.refused("bad_signature"));
+    assert_eq!(fixture.replica_sends(2, &valid, 100), 100);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r19_client_with_bad_signatures_is_throttled_and_others_are_not() {
+    let mut fixture = Fixture::new().await;
+    let (forged, valid) = (fixture.request(1, 99), fixture.request(1, 100));
+    fixture.client_sends(101, &ClientMessage::Request(forged), 1000);
+    assert!((10..1000).contains(&fixture.refused("BadSignature")), "{}", fixture.refused("BadSignature"));
+    let busy = fixture.refused("Busy");
+    fixture.client_sends(103, &ClientMessage::Request(valid), 100);
+    assert_eq!(fixture.refused("Busy"), busy);
+    assert_eq!(fixture.ingress.context.meters().requests_received.get(), 1100, "refused ones included");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r19_client_queries_are_rate_limited() {
+    let mut fixture = Fixture::new().await;
+    fixture.client_sends(101, &ClientMessage::Report { query: 1 }, 5000);
+    assert!(fixture.refused("throttled") > 1000, "{}", fixture.refused("throttled"));
+}
+
+/// `pbft doctor` queries twice and reports only findings that the second answer confirms.
+#[tokio::test(flavor = "multi_thread")]
+async fn second_query_after_large_evidence_is_answered() {
+    let mut fixture = Fixture::new().await;
+    let body = fixture.body();
+    let (view, sequence, digest, replica) = (View(0), SequenceNumber(1), batch_digest(&body), ReplicaId(0));
+    let header = fixture.signer(0).sign(PrePrepare { view, sequence, digest, replica }).into_inner();
+    *fixture.ingress.context.queries.shared.evidence() = vec![Evidence::InvalidBatch(header, body); 3];
+    for query in [1, 3] {
+        fixture.client_sends(101, &ClientMessage::Evidence { query }, 1);
+        fixture.client_sends(101, &ClientMessage::Report { query: query + 1 }, 1);
+    }
+    assert_eq!(fixture.refused("throttled"), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r19_client_queries_leave_queue_capacity_for_replicas() {
+    let mut fixture = Fixture::new().await;
+    let client = ClientId(secret(100).public());
+    fixture.client_sends(101, &ClientMessage::RequestStatus { query: 1, client, timestamp: Timestamp(1) }, 100);
+    fixture.replica_sends(1, &Message::FetchState(FetchState::Outline { sequence: SequenceNumber(64) }), 1);
+    let asked = fixture
+        .executor
+        .try_iter()
+        .filter(|asked| matches!(asked, ExecutorMessage::FromPeer(_, ExecutorCommand::Fetch { .. })))
+        .count();
+    assert_eq!(asked, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r19_replica_reconnects_are_budgeted() {
+    let mut fixture = Fixture::new().await;
+    let (peer, hello) = (secret(4).public(), Bytes::from_static(b"hello"));
+    for _ in 0..1000 {
+        let up = Inbound::Up { peer, connection: fixture.connection, hello: hello.clone() };
+        assert!(fixture.ingress.handle_replica_burst(vec![up]));
+    }
+    let passed = fixture.core.try_iter().count();
+    assert!((10..1000).contains(&passed), "{passed}");
+}

@@ -1,0 +1,87 @@
+//! Verifies the signatures of messages and requests in parallel, and meters that work.
+
+use crate::shared::Shared;
+use crate::shared::meters::Stage;
+use crate::telemetry::cpu::CpuClock;
+use pbft_crypto::{Job, Workers};
+use pbft_message::{Authenticator, Chain, Invalid, Message, ReplicaId, Request, RequestRefusal, Signed, Verified, VerifiedMessage};
+use rayon::ThreadPool;
+use rayon::prelude::*;
+use std::sync::Arc;
+
+/// The authenticators of ingress, and the threads on which they verify.
+pub struct Verifier {
+    pub authenticator: Authenticator,
+    /// Verifies VIEW-CHANGE and NEW-VIEW messages. They are retransmitted and repeat each other's certificates, thousands of
+    /// signatures in a large cluster, so this authenticator caches verified signatures (R11).
+    views: Authenticator,
+    /// Verifies requests that backups relay (R2). It has its own cache so that they do not evict view change signatures.
+    relays: Authenticator,
+    pool: ThreadPool,
+    shared: Arc<Shared>,
+}
+
+impl Verifier {
+    /// `caching` creates an authenticator with a signature cache of its own.
+    pub fn new(authenticator: Authenticator, caching: impl Fn() -> Authenticator, pool: ThreadPool, shared: Arc<Shared>) -> Self {
+        Self { authenticator, views: caching(), relays: caching(), pool, shared }
+    }
+
+    pub fn enter_epoch(&mut self, chain: &Chain) {
+        for authenticator in [&mut self.authenticator, &mut self.views, &mut self.relays] {
+            *authenticator = authenticator.with_chain(chain.clone());
+        }
+    }
+
+    pub fn verify_messages(
+        &self,
+        messages: Vec<(ReplicaId, Message)>,
+        cpu: &mut CpuClock,
+    ) -> Vec<Result<VerifiedMessage, Invalid>> {
+        let verified = self.authenticator_for(&messages).verify_messages_on(messages, &self.workers());
+        self.count("message", &verified, cpu);
+        verified
+    }
+
+    pub fn verify_requests(
+        &self,
+        requests: Vec<Signed<Request>>,
+        cpu: &mut CpuClock,
+    ) -> Vec<Result<Verified<Signed<Request>>, RequestRefusal>> {
+        let verified = self.authenticator.verify_requests_on(requests, &self.workers());
+        self.count("request", &verified, cpu);
+        verified
+    }
+
+    fn authenticator_for(&self, messages: &[(ReplicaId, Message)]) -> &Authenticator {
+        if messages.iter().any(|(_, message)| is_view_change(message)) {
+            return &self.views;
+        }
+        if messages.iter().any(|(_, message)| matches!(message, Message::Request(_))) { &self.relays } else { &self.authenticator }
+    }
+
+    /// Runs verification jobs on the pool, and meters them.
+    fn workers(&self) -> Workers<impl Fn(&mut [Job<'_>])> {
+        let (pool, meters) = (&self.pool, &self.shared.meters);
+        let run = move |job: &mut Job<'_>| {
+            let mut cpu = CpuClock::start();
+            job.run();
+            meters.add_cpu_time(Stage::Verify, cpu.lap());
+        };
+        Workers {
+            count: pool.current_num_threads(),
+            run: move |jobs: &mut [Job<'_>]| pool.install(|| jobs.par_iter_mut().for_each(run)),
+        }
+    }
+
+    fn count<T, E>(&self, kind: &'static str, verified: &[Result<T, E>], cpu: &mut CpuClock) {
+        self.shared.meters.add_cpu_time(Stage::Verify, cpu.lap());
+        self.shared.meters.verify_bursts.inc();
+        self.shared.meters.verified.add(kind, verified.iter().filter(|result| result.is_ok()).count() as u64);
+    }
+}
+
+/// Returns `true` for VIEW-CHANGE and NEW-VIEW, which are verified individually.
+pub const fn is_view_change(message: &Message) -> bool {
+    matches!(message, Message::ViewChange(_) | Message::NewView(_))
+}

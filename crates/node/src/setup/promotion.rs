@@ -1,0 +1,43 @@
+//! Switches a home to its next keys after a rotation (R22).
+
+use crate::setup::home::Home;
+use crate::setup::home_error::HomeError;
+use crate::setup::keys::{KEY_FILES, NEXT_KEY_FILES, read_key};
+use pbft_crypto::{SecretKey, read_secret_key};
+use pbft_files::sync_directory;
+use std::fs;
+use std::io::ErrorKind;
+
+impl Home {
+    /// The signing key and the transport key that wait for a rotation, if both exist.
+    pub(crate) fn next_keys(&self) -> Result<Option<[SecretKey; 2]>, HomeError> {
+        let [signing, transport] = NEXT_KEY_FILES.map(|name| self.path.join("keys").join(name));
+        if !signing.exists() || !transport.exists() {
+            return Ok(None);
+        }
+        Ok(Some([read_key(&signing, &self.genesis)?, read_key(&transport, &self.genesis)?]))
+    }
+
+    /// Overwrites the key files with the next ones. The old signing key is thereby erased.
+    pub(crate) fn promote(&self, [signing_key, transport_key]: [SecretKey; 2]) -> Result<Self, HomeError> {
+        let folder = self.path.join("keys");
+        for (next, current) in NEXT_KEY_FILES.into_iter().zip(KEY_FILES) {
+            match fs::rename(folder.join(next), folder.join(current)).and_then(|()| sync_directory(&folder)) {
+                Err(source) if source.kind() != ErrorKind::NotFound => {
+                    return Err(HomeError::CreateData { path: folder.join(current), source });
+                }
+                _ => {}
+            }
+        }
+        Ok(Self { path: self.path.clone(), config: self.config.clone(), genesis: self.genesis.clone(), signing_key, transport_key })
+    }
+
+    /// Completes a promotion that a crash interrupted.
+    pub(crate) fn finish_promotion(self) -> Result<Self, HomeError> {
+        let next = self.path.join("keys").join(NEXT_KEY_FILES[1]);
+        if !read_secret_key(&next).is_ok_and(|key| key.public() == self.transport_key.public()) {
+            return Ok(self);
+        }
+        self.promote([self.signing_key.clone(), self.transport_key.clone()])
+    }
+}

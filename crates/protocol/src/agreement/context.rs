@@ -1,0 +1,152 @@
+//! What every handler must know about the replica: who it is, its view, whether it votes, and the time.
+
+use super::alarm::Alarm;
+use super::config::Config;
+use super::epoch::state::Retirement;
+use super::recovery::state::{NonVotingReason, Repair, VotingState};
+use crate::{Bandwidth, Now};
+use pbft_message::{Chain, Genesis, ReplicaId, Signer, View};
+use std::time::Duration;
+
+/// A request of this size or more is relayed as an offer. Up to (n - 1)² relays would cost far more than its proposal.
+pub(super) const OFFERED_REQUEST_BYTES: usize = 1 << 10;
+
+/// The part of a replica's state that all handlers read. Only a few steps change it: those of view changes, recovery and epochs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Context {
+    pub config: Config,
+    pub bandwidth: Bandwidth,
+    pub signer: Signer,
+    pub now: Now,
+    pub view: View,
+    /// Whether `view` has been entered: by a new-view, or because it is the first of the epoch.
+    pub active: bool,
+    pub backoff: Backoff,
+    pub voting: VotingState,
+    /// Set once a change has removed this replica's key (R22).
+    pub retirement: Option<Retirement>,
+}
+
+/// The backoff of the timeout, which view changes raise and stable checkpoints lower (R10).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Backoff {
+    attempts: u32,
+    /// Whether the view changed since the last stable checkpoint.
+    pub changed_since_stable: bool,
+}
+
+impl Backoff {
+    /// Halves the timeout at a stable checkpoint, if the view has not changed since the last one.
+    pub fn stable_checkpoint(&mut self) {
+        if !self.changed_since_stable {
+            self.attempts = self.attempts.saturating_sub(1);
+        }
+        self.changed_since_stable = false;
+    }
+}
+
+impl Context {
+    /// The context in the first view of the configured epoch.
+    pub fn new(config: Config, signer: Signer, now: Now) -> Self {
+        let (view, (bandwidth, backoff, voting)) = (config.authenticator.chain().first_view(), Default::default());
+        Self { config, bandwidth, signer, now, view, active: true, backoff, voting, retirement: None }
+    }
+
+    pub fn id(&self) -> ReplicaId {
+        self.signer.replica()
+    }
+
+    pub fn primary(&self) -> ReplicaId {
+        self.config.genesis().primary(self.view)
+    }
+
+    pub fn is_primary(&self) -> bool {
+        self.primary() == self.id()
+    }
+
+    pub fn is_active_primary(&self) -> bool {
+        self.active && self.is_primary()
+    }
+
+    pub fn genesis(&self) -> &Genesis {
+        self.config.genesis()
+    }
+
+    /// The hand-offs that lead to this replica's epoch.
+    pub const fn chain(&self) -> &Chain {
+        self.config.authenticator.chain()
+    }
+
+    /// The reason why this replica does not vote, or `None` if it votes.
+    pub fn non_voting_reason(&self) -> Option<NonVotingReason> {
+        match self.voting.halted {
+            _ if self.voting.learner || self.retirement.is_some() => Some(NonVotingReason::Learner),
+            Some(alarm) if self.voting.repair == Repair::None => Some(NonVotingReason::Halted(alarm)),
+            Some(alarm) => Some(NonVotingReason::Repairing(alarm)),
+            None => self.is_recovering().then_some(NonVotingReason::Recovering),
+        }
+    }
+
+    pub fn is_voting(&self) -> bool {
+        self.non_voting_reason().is_none()
+    }
+
+    /// Whether fewer than a quorum, counting this replica, have reported its earlier votes.
+    pub fn is_recovering(&self) -> bool {
+        let answered = self.voting.recovery.as_ref().map(|recovery| recovery.answered.len().saturating_add(1));
+        answered.is_some_and(|answered| answered < self.genesis().quorum())
+    }
+
+    /// Whether the local state is untrustworthy. Nothing more is executed on it, and no batches are accepted.
+    pub fn has_diverged(&self) -> bool {
+        self.voting.halted.is_some_and(Alarm::is_repairable) && !matches!(self.voting.repair, Repair::Installed(_))
+    }
+
+    /// The current timeout for the primary. It doubles with each failed view change, up to the maximum (R10).
+    pub fn timeout(&self) -> Duration {
+        let doublings = self.backoff.attempts.saturating_sub(1);
+        let timeout = self.config.timing.base_timeout.saturating_mul(1_u32.checked_shl(doublings).unwrap_or(u32::MAX));
+        timeout.min(self.config.timing.max_timeout)
+    }
+
+    /// Raises the backoff level, unless the timeout is at its maximum: then one quiet checkpoint suffices to lower it again.
+    pub fn back_off(&mut self) {
+        if self.timeout() < self.config.timing.max_timeout {
+            self.backoff.attempts = self.backoff.attempts.saturating_add(1);
+        }
+    }
+
+    pub fn transmission_time(&self, bytes: usize) -> Duration {
+        self.bandwidth.transmission_time(bytes)
+    }
+
+    /// The time that a peer has to deliver `bytes`: a quarter of the base timeout for the round trip, and their transmission time.
+    pub fn delivery_time(&self, bytes: usize) -> Duration {
+        self.config.timing.base_timeout.checked_div(4).unwrap_or_default().saturating_add(self.transmission_time(bytes))
+    }
+
+    /// The time that the primary may need to pull a request. Each faulty peer can offer it first and not deliver; the primary
+    /// then waits for the next reminder.
+    pub fn relay_time(&self, bytes: usize) -> Duration {
+        if bytes < OFFERED_REQUEST_BYTES {
+            return Duration::ZERO;
+        }
+        let delivery = self.delivery_time(bytes);
+        let wasted_turn = delivery.saturating_add(self.timeout().checked_div(2).unwrap_or_default());
+        wasted_turn.saturating_mul(u32::try_from(self.genesis().max_faulty()).unwrap_or(u32::MAX)).saturating_add(delivery)
+    }
+
+    /// The extra delay before retransmitting a large message: the time for all peers to send `bytes` to one replica, less a status
+    /// period, and at most half the timeout. Earlier copies of view-changes and new-views would congest a large cluster so much
+    /// that it never enters a view (R23).
+    pub fn retransmit_pause(&self, bytes: usize) -> Duration {
+        let others = self.genesis().replica_count().saturating_sub(1);
+        let time = self.transmission_time(bytes.saturating_mul(others)).saturating_sub(self.config.timing.status);
+        time.min(self.timeout().checked_div(2).unwrap_or_default())
+    }
+
+    /// The minimum interval between two answers to the same peer.
+    pub fn answer_gap(&self) -> Duration {
+        self.config.timing.status.checked_div(4).unwrap_or_default()
+    }
+}

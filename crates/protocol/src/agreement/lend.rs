@@ -1,0 +1,96 @@
+//! Lends each handler the parts of the replica's state that its type lists.
+
+use super::checkpoint::compaction::Compactor;
+use super::evidence::accuse::Accuser;
+use super::ordering::dispatch::Dispatcher;
+use super::ordering::memory::BodyMemory;
+use super::ordering::propose::Primary;
+use super::ordering::vote::Voter;
+use super::recovery::rollback::RollbackCheck;
+use super::replica::Replica;
+use super::requests::relay::Relayer;
+use super::status::lag::LagDetector;
+use super::status::respond::Responder;
+use super::transfer::deadlines::Deadlines;
+use super::transfer::receive::Downloader;
+use super::transfer::send::Sender;
+use super::view_change::leave_view::ViewChanger;
+use super::view_change::slow_primary::Prober;
+
+impl Replica {
+    pub(super) fn relayer(&mut self) -> Relayer<'_> {
+        let Self { context, peers, requests, output, .. } = self;
+        Relayer { context, peers, requests, output }
+    }
+
+    pub(super) fn as_primary(&mut self) -> Primary<'_> {
+        let Self { context, ordering, view_changes, peers, epochs, log, bodies, proposer, requests, timers, output, .. } = self;
+        Primary { context, ordering, view_changes, peers, epochs, log, bodies, proposer, requests, timers, output }
+    }
+
+    pub(super) fn voter(&mut self) -> Voter<'_> {
+        let Self { context, ordering, log, output, .. } = self;
+        Voter { context, ordering, log, output }
+    }
+
+    pub(super) fn body_memory(&mut self) -> BodyMemory<'_> {
+        let Self { context, log, view_changes, bodies, ordering, .. } = self;
+        BodyMemory { context, log, view_changes, bodies, ordering }
+    }
+
+    pub(super) fn dispatcher(&mut self) -> Dispatcher<'_> {
+        let Self { context, log, bodies, checkpoints, ordering, requests, output, .. } = self;
+        Dispatcher { context, log, bodies, checkpoints, ordering, requests, output }
+    }
+
+    pub(super) fn compactor(&mut self) -> Compactor<'_> {
+        let Self { context, log, ordering, checkpoints, view_changes, evidence, epochs, bodies, compaction, output, .. } = self;
+        Compactor { context, log, ordering, checkpoints, view_changes, evidence, epochs, bodies, compaction, output }
+    }
+
+    pub(super) fn view_changer(&mut self) -> ViewChanger<'_> {
+        let Self { log, checkpoints, context, view_changes, peers, timers, output, .. } = self;
+        ViewChanger { log, checkpoints, context, view_changes, peers, timers, output }
+    }
+
+    pub(super) fn prober(&mut self) -> Prober<'_> {
+        let Self { context, log, bodies, ordering, requests, view_changes, peers, timers, monitor, output, .. } = self;
+        Prober { context, log, bodies, ordering, requests, view_changes, peers, timers, monitor, output }
+    }
+
+    pub(super) fn responder(&mut self) -> Responder<'_> {
+        let Self { context, log, bodies, ordering, requests, monitor, checkpoints, view_changes, peers, output, .. } = self;
+        Responder { context, log, bodies, ordering, requests, monitor, checkpoints, view_changes, peers, output }
+    }
+
+    pub(super) fn lag_detector(&mut self) -> LagDetector<'_> {
+        let Self { context, log, bodies, checkpoints, peers, ordering, requests, catch_up, output, .. } = self;
+        LagDetector { context, log, bodies, checkpoints, peers, ordering, requests, catch_up, output }
+    }
+
+    pub(super) fn sender(&mut self) -> Sender<'_> {
+        let Self { context, peers, output, .. } = self;
+        Sender { context, peers, output }
+    }
+
+    pub(super) fn downloader(&mut self) -> Downloader<'_> {
+        let Self { context, log, ordering, requests, view_changes, bodies, flights, peers, timers, output, .. } = self;
+        Downloader { context, log, ordering, requests, view_changes, bodies, flights, peers, timers, output }
+    }
+
+    pub(super) fn deadlines(&self) -> Deadlines<'_> {
+        let Self { context, ordering, requests, monitor, flights, view_changes, epochs, timers, .. } = self;
+        Deadlines { context, ordering, requests, monitor, flights, view_changes, epochs, timers }
+    }
+
+    pub(super) fn rollback_check(&self) -> RollbackCheck<'_> {
+        let Self { context, log, checkpoints, view_changes, .. } = self;
+        RollbackCheck { context, log, checkpoints, view_changes }
+    }
+
+    pub(super) fn accuser(&mut self) -> Accuser<'_> {
+        let Self { log, ordering, checkpoints, equivocation_cache, context, view_changes, peers, evidence, timers, output, .. } =
+            self;
+        Accuser { log, ordering, checkpoints, equivocation_cache, context, view_changes, peers, evidence, timers, output }
+    }
+}

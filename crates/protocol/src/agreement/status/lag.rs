@@ -1,0 +1,95 @@
+//! Deciding when a replica that is behind must fetch a state (R9, R14).
+
+use super::peer::Peers;
+use super::state::{CatchUp, MAX_STALLED_PERIODS};
+use crate::agreement::alarm::Alarm;
+use crate::agreement::checkpoint::state::Checkpoints;
+use crate::agreement::context::Context;
+use crate::agreement::effects::{Event, Output};
+use crate::agreement::ordering::dispatch::Dispatcher;
+use crate::agreement::ordering::log::{Bodies, Log};
+use crate::agreement::ordering::state::Ordering;
+use crate::agreement::requests::pool::RequestPool;
+use pbft_message::Status;
+
+/// Notices that execution cannot go on from the log, and starts a state transfer or raises an alarm.
+pub(crate) struct LagDetector<'a> {
+    pub context: &'a Context,
+    pub log: &'a Log,
+    pub bodies: &'a Bodies,
+    pub checkpoints: &'a Checkpoints,
+    pub peers: &'a Peers,
+    pub ordering: &'a mut Ordering,
+    pub requests: &'a mut RequestPool,
+    pub catch_up: &'a mut CatchUp,
+    pub output: &'a mut Output,
+}
+
+impl LagDetector<'_> {
+    /// Starts a state transfer if the next batch is not held, and peers serve it too slowly or not at all (R9).
+    pub fn consider_state_transfer(&mut self) {
+        let executed = self.ordering.executed;
+        let progress = executed > self.catch_up.executed_before;
+        self.catch_up.executed_before = executed;
+        let stable = self.checkpoints.stable.as_ref().map(|stable| stable.sequence);
+        if self.context.has_diverged() {
+            if self.ordering.transferring.is_none()
+                && self.context.min_repair_checkpoint(self.checkpoints).is_some_and(|min| stable >= Some(min))
+            {
+                self.dispatcher().fetch_newest_state();
+            }
+            return;
+        }
+        // During a transfer, a newer target is needed only if no peer has the batch after the current one.
+        let next = self.ordering.executed_or_fetching().next();
+        let held = self.ordering.committed_digest(next).is_some_and(|digest| self.bodies.holds(&digest));
+        if !held && self.ordering.transferring.is_none() {
+            let window = self.context.genesis().parameters.log_window;
+            if self.catch_up.rate.is_too_slow(window, executed, stable.unwrap_or_default()) {
+                return self.dispatcher().fetch_newest_state();
+            }
+        }
+        if stable < Some(next) || progress || held {
+            self.ordering.stalled_periods = 0;
+            return;
+        }
+        self.ordering.stalled_periods = self.ordering.stalled_periods.saturating_add(1);
+        let statuses = || self.peers.values().filter_map(|peer| peer.status.as_ref());
+        let serves = |status: &Status| status.executed >= next && status.oldest_served <= next;
+        let known = statuses().count() >= self.context.genesis().weak_quorum();
+        let is_unavailable = known && self.ordering.stalled_periods > 2 && !statuses().any(serves);
+        if is_unavailable || self.ordering.stalled_periods > MAX_STALLED_PERIODS {
+            self.dispatcher().fetch_newest_state();
+        }
+    }
+
+    /// Starts a state transfer without waiting if a weak quorum has dropped the next batch, and no peer offers it (R14).
+    pub fn fetch_state_if_batch_is_gone(&mut self) {
+        let next = self.ordering.executed.next();
+        let statuses = || self.peers.values().filter_map(|peer| peer.status.as_ref());
+        let dropped = statuses().filter(|status| status.oldest_served > next).count();
+        let is_offered = statuses().any(|status| status.executed >= next && status.oldest_served <= next);
+        let is_missing = self.ordering.frontier < next && self.ordering.transferring.is_none() && !self.context.has_diverged();
+        if is_missing && !is_offered && dropped >= self.context.genesis().weak_quorum() {
+            self.dispatcher().fetch_newest_state();
+        }
+    }
+
+    /// Raises an alarm, once, if the log stays full without a stable checkpoint. The quorum is never lowered (R9).
+    pub fn check_full_log(&mut self) {
+        let high = self.log.high();
+        if self.ordering.executed < high {
+            self.catch_up.full_periods = 0;
+            return;
+        }
+        self.catch_up.full_periods = self.catch_up.full_periods.saturating_add(1);
+        if self.catch_up.full_periods == MAX_STALLED_PERIODS {
+            self.output.report(Event::Alarm(Alarm::NoStableCheckpoint(high)));
+        }
+    }
+
+    fn dispatcher(&mut self) -> Dispatcher<'_> {
+        let Self { context, log, bodies, checkpoints, ordering, requests, output, .. } = self;
+        Dispatcher { context, log, bodies, checkpoints, ordering, requests, output }
+    }
+}

@@ -1,0 +1,4 @@
+//! Work in store version 2. Its prices ignore the length of keys, and its limits apply only within a batch.
+
+pub(super) mod batch_budget;
+pub(super) mod prices;

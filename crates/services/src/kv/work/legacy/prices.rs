@@ -1,0 +1,29 @@
+//! The prices of store version 2.
+
+use crate::kv::work::prices::Task;
+
+/// The work of one client's commands in a batch. All clients together get twice as much.
+pub const MAX_WORK: u64 = 64_000_000;
+
+/// The price of a task, or `None` if this version neither counts nor refuses it.
+#[inline]
+pub const fn price(task: Task) -> Option<u64> {
+    Some(match task {
+        Task::Step => 1,
+        Task::Resolve => 4,
+        Task::Read => 32,
+        Task::Compare(bytes) => bytes as u64 / 256,
+        Task::Sort(bytes) => (bytes as u64 / 32).saturating_add(32),
+        Task::Return(bytes) | Task::Rewrite(bytes) => bytes as u64 / 16,
+        Task::Delete(_) => 96,
+        Task::EndLease { keys, .. } => (keys as u64).saturating_mul(96),
+        Task::List(count) => (count as u64).saturating_mul(8),
+        Task::Find(_) | Task::CompareKeys(_) | Task::Put(_) | Task::ReturnList(_) | Task::Compact(_) => return None,
+    })
+}
+
+/// The description and value of the limit, if the command had all of it.
+pub fn whole_limit(limit: u64) -> Option<(&'static str, u64)> {
+    let description = "the work of one command (1 per key counted, 33 per key read, 129 per key deleted)";
+    (limit == MAX_WORK).then_some((description, MAX_WORK))
+}

@@ -1,0 +1,42 @@
+//! The meter that counts one command's work against its limit.
+
+use super::legacy;
+use super::prices::{MAX_WORK, Task, price};
+use std::cell::Cell;
+
+/// The work that a command has done, and its limit. Scans end early once it is exceeded, so check it after each.
+#[derive(Debug)]
+pub(in crate::kv) struct Work {
+    pub(super) done: Cell<u64>,
+    pub(super) limit: u64,
+    pub(super) has_version_2_prices: bool,
+}
+
+impl Work {
+    pub const fn new(limit: u64) -> Self {
+        Self { done: Cell::new(0), limit, has_version_2_prices: false }
+    }
+
+    /// Charges a task, and returns whether it may be done.
+    #[inline]
+    pub fn afford(&self, task: Task) -> bool {
+        let units = if self.has_version_2_prices { legacy::prices::price(task) } else { Some(price(task)) };
+        units.is_none_or(|units| {
+            self.done.set(self.done.get().saturating_add(units));
+            !self.is_exceeded()
+        })
+    }
+
+    pub const fn is_exceeded(&self) -> bool {
+        self.done.get() > self.limit
+    }
+
+    /// The description and value of the limit, unless earlier commands have lowered it. A refusal is then final.
+    pub fn whole_limit(&self) -> Option<(&'static str, u64)> {
+        if self.has_version_2_prices {
+            return legacy::prices::whole_limit(self.limit);
+        }
+        (self.limit == MAX_WORK)
+            .then_some(("the command reads or changes too much: split it, or narrow its ranges. Its work", MAX_WORK))
+    }
+}

@@ -1,0 +1,73 @@
+//! The state of the clients that act as gateways.
+
+use super::contender::Contender;
+use super::watch::{FIRST_CHANGE, Watch};
+use crate::checks::store::LockHistory;
+use crate::plan::Activities;
+use pbft_message::Blob;
+use pbft_services::kv::LeaseId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// All gateways of a run. Each is the client with its index.
+pub struct Gateways {
+    pub(super) gateways: Vec<Gateway>,
+    /// The time from which they start no more work.
+    pub until: Duration,
+    pub(super) locks: BTreeMap<&'static str, LockHistory>,
+    pub(super) last_lease: LeaseId,
+    pub(super) last_query: u64,
+}
+
+pub(super) struct Gateway {
+    pub(super) in_flight: Vec<SentCommand>,
+    /// The newest revision in any result.
+    pub(super) revision: u64,
+    /// The watch that follows all events and wakes the contenders.
+    pub(super) feed: Watch,
+    /// A watch that often pauses and jumps to other revisions, past and future.
+    pub(super) wanderer: Watch,
+    /// The keys whose deletion the feed has delivered.
+    pub(super) deleted: BTreeSet<Blob>,
+    pub(super) contenders: Vec<Contender>,
+}
+
+/// A command in flight.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SentCommand {
+    pub(super) at: Duration,
+    /// The lease of the contender that sent it, if one did.
+    pub(super) contender: Option<LeaseId>,
+    /// Whether it grants or renews that lease.
+    pub(super) is_renewal: bool,
+}
+
+impl Gateways {
+    pub fn new(activities: &Activities) -> Self {
+        let gateway = |_| Gateway {
+            in_flight: Vec::new(),
+            revision: 0,
+            feed: Watch::new(FIRST_CHANGE, Duration::ZERO),
+            wanderer: Watch::new(FIRST_CHANGE, Duration::ZERO),
+            deleted: BTreeSet::new(),
+            contenders: Vec::new(),
+        };
+        let (gateways, until) = ((0..activities.gateways).map(gateway).collect(), activities.gateway_time);
+        Self { gateways, until, locks: BTreeMap::new(), last_lease: 0, last_query: 0 }
+    }
+
+    /// Whether any gateway still starts work.
+    pub fn are_active(&self, now: Duration) -> bool {
+        !self.gateways.is_empty() && now < self.until
+    }
+
+    /// The revision that a watch waits for although the store has reached it.
+    pub fn lagging_watch(&self, revision: u64) -> Option<u64> {
+        self.gateways.iter().flat_map(|gateway| [gateway.feed.next, gateway.wanderer.next]).find(|next| *next <= revision)
+    }
+
+    /// Ends the watches.
+    pub fn stop(&mut self) {
+        self.gateways.clear();
+    }
+}

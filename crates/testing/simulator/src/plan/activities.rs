@@ -1,0 +1,57 @@
+//! The part of a plan that says what clients and operators do besides ordinary requests.
+
+use pbft_message::{DEFAULT_QUOTA_BYTES, ServiceSettings};
+use pbft_services::kv::NEWEST_STORE_VERSION;
+use std::time::Duration;
+
+/// Quotas that a workload reaches.
+pub const SMALL_QUOTAS: [u64; 3] = [1 << 10, 2 << 10, 4 << 10];
+
+/// The activities that a run is certain to have. It draws the others as any run does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Workload {
+    Any,
+    /// Several changes, with reads and receipts.
+    Membership,
+    /// Watches, leases and locks for a long time.
+    Store,
+}
+
+#[derive(Clone, Debug)]
+pub struct Activities {
+    /// The store's version and quota in the genesis.
+    pub store: ServiceSettings,
+    /// The number of changes that the operators make (R22).
+    pub changes: u64,
+    /// Whether clients also read without ordering (R21) and ask for receipts (R27).
+    pub has_queries: bool,
+    /// Whether clients coalesce their operations.
+    pub coalesces: bool,
+    /// The number of clients that are also gateways, with watches, leases and locks (R25, R26). They have the lowest ids.
+    pub gateways: u32,
+    /// How long the gateways work from the start of the run.
+    pub gateway_time: Duration,
+    /// How long they work at least once the faults have stopped.
+    pub calm_gateway_time: Duration,
+    /// Whether copies of the disks are restored and salvaged during the run.
+    pub salvages: bool,
+}
+
+impl Activities {
+    /// Only ordinary requests, on the newest store.
+    pub const NONE: Self = Self {
+        store: ServiceSettings { version: NEWEST_STORE_VERSION, quota_bytes: DEFAULT_QUOTA_BYTES },
+        changes: 0,
+        has_queries: false,
+        coalesces: false,
+        gateways: 0,
+        gateway_time: Duration::ZERO,
+        calm_gateway_time: Duration::ZERO,
+        salvages: false,
+    };
+
+    /// Whether clients or operators have anything to do at regular intervals.
+    pub const fn needs_ticks(&self) -> bool {
+        self.changes > 0 || self.has_queries || self.gateways > 0 || self.salvages
+    }
+}

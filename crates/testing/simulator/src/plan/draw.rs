@@ -1,0 +1,88 @@
+//! Draws a whole plan: a local or wide-area cluster, and then its activities.
+
+use super::activities::{Activities, SMALL_QUOTAS, Workload};
+use super::{NetworkConditions, Plan, TimeLie, wide_area};
+use crate::genesis::APPROVERS;
+use crate::options::Options;
+use pbft_byzantine::{Lie, Strategy};
+use pbft_message::{DEFAULT_QUOTA_BYTES, ServiceSettings};
+use pbft_random::Rng;
+use pbft_services::kv::NEWEST_STORE_VERSION;
+use std::time::Duration;
+
+impl Plan {
+    #[cfg(test)]
+    pub fn draw(seed: u64, options: &Options) -> Self {
+        Self::draw_for(Workload::Any, seed, options)
+    }
+
+    pub fn draw_for(workload: Workload, seed: u64, options: &Options) -> Self {
+        let wide_area = (workload != Workload::Store).then(|| wide_area::draw(seed, options)).flatten();
+        let mut plan = wide_area.unwrap_or_else(|| Self::draw_local(seed, options));
+        add_activities(&mut plan, &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000C), options, workload);
+        plan
+    }
+}
+
+/// Draws the activities of a plan, and gives some of its liars the lies that bear on them.
+fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: Workload) {
+    // The release that speaks only wire version 1 also has only store version 1.
+    let version = match rng.below(16) {
+        _ if !plan.old_replicas.is_empty() => 1,
+        0 => 1,
+        1 | 2 => 2,
+        _ => NEWEST_STORE_VERSION,
+    };
+    // Every watch gets every value from every replica, which the links of a wide-area run could not carry.
+    let has_gateways = workload == Workload::Store || (!plan.is_wide_area && rng.percent(20));
+    let upgrades = version < NEWEST_STORE_VERSION && (rng.percent(50) || (has_gateways && version == 1));
+    let changes = match workload {
+        Workload::Membership => rng.between(2, 5),
+        _ if rng.percent(22) => rng.between(1, 4),
+        _ => upgrades.into(),
+    };
+    let quota_bytes = if workload != Workload::Store && rng.percent(8) { rng.pick(&SMALL_QUOTAS) } else { DEFAULT_QUOTA_BYTES };
+    let calm_time = Duration::from_secs(if workload == Workload::Store { 9 } else { rng.pick(&[1, 3, 5]) });
+    plan.activities = Activities {
+        store: ServiceSettings { version, quota_bytes },
+        changes,
+        has_queries: workload != Workload::Any || rng.percent(if changes > 0 { 60 } else { 25 }),
+        coalesces: !plan.is_wide_area && rng.percent(40),
+        gateways: if has_gateways { (plan.clients - plan.lying_clients).min(3) } else { 0 },
+        gateway_time: rng.micros(2_000_000, 8_000_000),
+        calm_gateway_time: calm_time,
+        salvages: rng.percent(if changes > 0 { 50 } else { 20 }),
+    };
+    plan.parameters.max_clients += if changes > 0 { APPROVERS.len() } else { 0 };
+    favour_wrong_replier(plan, rng, options);
+    if has_gateways {
+        add_time_lies(plan, rng);
+        // With about one batch a second, tiny batches could not even carry the replicas' clock reports.
+        if plan.healed_delay != NetworkConditions::calm().delay {
+            plan.limits.batch_requests = 64;
+        }
+    }
+}
+
+/// Only one strategy answers queries falsely, so runs with queries draw it more often.
+fn favour_wrong_replier(plan: &mut Plan, rng: &mut Rng, options: &Options) {
+    let (lie, activities) = (Lie::from(Strategy::WrongReplier), &plan.activities);
+    if (activities.has_queries || activities.gateways > 0) && options.lies.contains(&lie) && rng.percent(30) {
+        plan.liars.values_mut().filter(|old| old.strategy != Strategy::Trickler).for_each(|old| *old = lie);
+    }
+}
+
+/// Lets most liars also lie about the time. Some then send honest messages, so that they stay primary for long.
+fn add_time_lies(plan: &mut Plan, rng: &mut Rng) {
+    for liar in plan.liars.keys().copied().collect::<Vec<_>>() {
+        if rng.percent(30) {
+            continue;
+        }
+        let is_subtle = rng.percent(50);
+        let is_first_free = !plan.faulty().contains(&0) && !plan.lost.contains_key(&0);
+        if is_subtle {
+            plan.liars.remove(&liar);
+        }
+        plan.time_liars.insert(if is_subtle && is_first_free { 0 } else { liar }, TimeLie::draw(rng));
+    }
+}

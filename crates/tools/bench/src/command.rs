@@ -1,0 +1,329 @@
+//! The options and top-level flow of `pbft bench`.
+
+use crate::etcd::EtcdReport;
+use crate::folder::Durability;
+use crate::machine::Machine;
+use crate::plot::PLOT;
+use crate::report::Report;
+use crate::run::{Times, run};
+use crate::sweep::{Sweep, levels};
+use crate::target::{Plan, Target};
+use crate::wide_area::{WideArea, cases};
+use crate::workload::{Grouping, Workload};
+use pbft_byzantine::Lie;
+use pbft_gateway::EtcdClient;
+use pbft_localnet::Links;
+use pbft_message::ReplicaId;
+use pbft_node::ExitCode;
+use pbft_toolkit::client_home::parse_time;
+use pbft_toolkit::cluster::{keep_logs, run_until_signal};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::write_failure;
+use pbft_toolkit::link_options::LinkOptions;
+use pbft_toolkit::output::{FormatOption, by_ok, print_stderr};
+use pbft_toolkit::profile::Profile;
+use pbft_toolkit::progress::Progress;
+use pbft_toolkit::strategies::{liars, parse_liar, strategies};
+use pbft_toolkit::testnet::Service;
+use serde::Serialize;
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::time::Duration;
+
+const DEFAULT_REPLICAS: u32 = 4;
+
+/// Measure a cluster's throughput, latency and cost per operation.
+///
+/// Starts a cluster of real processes on this machine, or uses an existing one (--home). Signatures, QUIC and fsync are all
+/// enabled. CPU time per operation is reported for the clients, the primary and an average backup, and throughput is compared
+/// with the limit that signature costs impose.
+#[derive(Debug, clap::Args)]
+#[command(after_help = after_help())]
+pub struct Bench {
+    /// Number of replicas; at least 4. [default: 4]
+    #[arg(long, value_name = "N")]
+    replicas: Option<u32>,
+    /// Number of clients, each with its own key and connections.
+    #[arg(long, value_name = "C", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=4096))]
+    clients: u32,
+    /// Operations in flight per client; with --rate, an upper limit.
+    #[arg(long, value_name = "N", default_value = "256")]
+    in_flight: NonZeroUsize,
+    /// The size of a value, or of an operation of the null service: bytes, or a size such as 4KiB.
+    #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = pbft_files::size::parse::<usize>)]
+    payload: usize,
+    /// Number of distinct keys.
+    #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
+    keys: u64,
+    /// Make this percentage of the operations linearizable gets. Every key is written once first.
+    #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=100))]
+    #[arg(conflicts_with_all = ["floor", "wide_area"])]
+    reads: u8,
+    /// Operations per signed request. auto groups the operations that are submitted while a request is in flight.
+    #[arg(long, value_name = "N|auto", default_value = "auto", value_parser = parse_grouping)]
+    ops_per_request: Grouping,
+    /// The service to run: kv executes puts and gets, null does nothing.
+    #[arg(long, value_enum, default_value_t)]
+    service: Service,
+    /// Storage for the replicas' data: on disk (in TMPDIR), or in memory (/dev/shm, Linux only), where fsync costs nothing.
+    #[arg(long, value_enum, default_value_t)]
+    durability: Durability,
+    /// Submit this many operations per second, whether or not earlier ones are answered. Latency counts from an operation's
+    /// scheduled time. By default, a client submits a new operation whenever one is answered.
+    #[arg(long, value_name = "R", value_parser = parse_rate)]
+    rate: Option<f64>,
+    /// Length of the measurement.
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_time)]
+    duration: Duration,
+    /// Time under load before the measurement starts.
+    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = pbft_files::duration::parse)]
+    warmup: Duration,
+    /// The timers and the minimum bandwidth. [default: lan; with --wide-area, wan]
+    #[arg(long, value_enum)]
+    profile: Option<Profile>,
+    #[command(flatten)]
+    links: LinkOptions,
+    /// The replicas' base timeout; their other timers scale with it. Default: 500ms for up to five replicas per core, 1s for up to
+    /// ten, and so on, but at least that of the profile.
+    #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
+    base_timeout: Option<Duration>,
+    /// Make a replica Byzantine, as in 0=equivocate or 3=intermittent:mute. Repeatable. A Byzantine primary is soon replaced; use
+    /// --warmup 0s to include that in the measurement.
+    #[arg(long, value_name = "ID=STRATEGY", value_parser = parse_liar)]
+    byzantine: Vec<(ReplicaId, Lie)>,
+    /// Measure an existing cluster, using this client home directory. Repeat it for more clients. This permanently overwrites up
+    /// to --keys keys in that cluster, starting at key-00000000.
+    #[arg(long, value_name = "DIR")]
+    #[arg(conflicts_with_all = ["replicas", "clients", "service", "durability", "byzantine", "base_timeout"])]
+    #[arg(conflicts_with_all = ["profile", "latency", "loss", "bandwidth"])]
+    home: Vec<PathBuf>,
+    /// Measure etcd or a gateway instead, through etcd's API without TLS. Repeat it to spread the clients over several members.
+    /// This permanently overwrites up to --keys keys there, starting at key-00000000.
+    #[arg(long, value_name = "URL", value_delimiter = ',', value_parser = EtcdClient::check_address)]
+    #[arg(conflicts_with_all = ["home", "replicas", "service", "durability", "byzantine", "base_timeout", "ops_per_request"])]
+    #[arg(conflicts_with_all = ["profile", "latency", "loss", "bandwidth", "sweep", "floor", "wide_area"])]
+    etcd: Vec<String>,
+    /// Measure with 1, 2, 4 and so on operations in flight, up to --in-flight.
+    #[arg(long, conflicts_with = "rate")]
+    sweep: bool,
+    /// With --sweep: write a plot of latency against throughput to this SVG file.
+    #[arg(long, value_name = "FILE", requires = "sweep", conflicts_with = "rate")]
+    plot: Option<PathBuf>,
+    /// Measure only this machine's raw speed at signatures, hashing, fsync and QUIC.
+    #[arg(long, conflicts_with_all = ["home", "sweep", "rate", "byzantine", "profile", "latency", "loss", "bandwidth"])]
+    floor: bool,
+    /// Measure single puts and catching up with 4 and 7 replicas, round trips of 50, 150 and 300 ms, and 0 and 1 % loss, at
+    /// 100 Mbit/s. This takes several minutes; --replicas, --latency, --loss and --bandwidth select other values.
+    #[arg(long, conflicts_with_all = ["home", "sweep", "floor", "rate", "byzantine", "service", "clients", "in_flight"])]
+    #[arg(conflicts_with_all = ["payload", "keys", "ops_per_request", "duration", "warmup"])]
+    wide_area: bool,
+    /// With --wide-area: the megabytes that a restarted replica catches up on, at most 100. 0 skips this measurement.
+    #[arg(long, value_name = "MB", default_value_t = 10, requires = "wide_area", value_parser = clap::value_parser!(u32).range(..=100))]
+    backlog: u32,
+    #[command(flatten)]
+    format: FormatOption,
+}
+
+/// The result of the command in each of its modes.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum BenchResult {
+    Single(Box<Report>),
+    Etcd(EtcdReport),
+    Sweep(Sweep),
+    Machine(Machine),
+    WideArea(WideArea),
+}
+
+fn after_help() -> String {
+    let examples = "Examples:
+  pbft bench
+  pbft bench --service null --clients 4 --in-flight 256 --ops-per-request 1
+  pbft bench --clients 16 --in-flight 400 --duration 30s -o json
+  pbft bench --rate 5000 --clients 8
+  pbft bench --reads 90 --keys 1000
+  pbft bench --etcd http://127.0.0.1:2379 --reads 90 --keys 1000
+  pbft bench --replicas 7 --byzantine 5=mute --byzantine 6=equivocate
+  pbft bench --sweep --plot curve.svg
+  pbft bench --home net/client-0 --home net/client-1
+  pbft bench --profile wan --latency 150ms --loss 0.5 --bandwidth 100Mbit
+  pbft bench --wide-area --replicas 4 --latency 150ms --loss 1
+  pbft bench --floor
+
+Exits 0 if operations were answered, 1 if none were, and with a higher code if nothing could be measured.
+docs/internals/performance.md describes the method.";
+    format!("{}\n\n{examples}", strategies())
+}
+
+fn parse_grouping(text: &str) -> Result<Grouping, String> {
+    match text {
+        "auto" => Ok(Grouping::Auto),
+        count => count.parse().map(Grouping::Fixed).map_err(|_| "expected a positive integer or auto".to_owned()),
+    }
+}
+
+fn parse_timeout(text: &str) -> Result<Duration, String> {
+    let time = parse_time(text)?;
+    if (50..=60_000).contains(&time.as_millis()) { Ok(time) } else { Err("it must be from 50ms to 1m".to_owned()) }
+}
+
+fn parse_rate(text: &str) -> Result<f64, String> {
+    let rate: f64 = text.parse().map_err(|_| "expected a number".to_owned())?;
+    if rate.is_finite() && rate > 0.0 { Ok(rate) } else { Err("it must be greater than 0".to_owned()) }
+}
+
+impl Bench {
+    /// Runs the command.
+    pub fn run(self) -> ExitCode {
+        if cfg!(debug_assertions) {
+            print_stderr("pbft: this is a debug build, so its figures are not meaningful; build with --release");
+        }
+        let progress = Progress::new();
+        let measured = run_until_signal(self.measure(&progress));
+        progress.end();
+        self.format.format.end(measured.map(|result| by_ok(result.ok(), result)), BenchResult::show)
+    }
+
+    async fn measure(&self, progress: &Progress) -> Result<BenchResult, Failure> {
+        if self.floor {
+            let folder = self.durability.folder()?;
+            return Machine::measure(folder.path(), progress).await.map(BenchResult::Machine);
+        }
+        let times = Times { warmup: self.warmup, duration: self.duration };
+        if !self.etcd.is_empty() {
+            let (clients, workload) = (self.clients as usize, self.workload(self.in_flight.get()));
+            return EtcdReport::measure(&self.etcd, clients, &workload, times, progress).await.map(BenchResult::Etcd);
+        }
+        if let Some(file) = &self.plot {
+            // Fail now rather than after minutes of measuring.
+            PLOT.create(file).map_err(|error| write_failure(file, &error))?;
+        }
+        let plan = self.plan()?;
+        if self.wide_area {
+            let cases = cases(self.replicas, self.links, self.backlog);
+            return WideArea::measure(&plan, &cases, progress).await.map(BenchResult::WideArea);
+        }
+        let is_own = self.home.is_empty();
+        let folder = if is_own { Some(self.durability.folder()?) } else { None }; // must outlive the replicas
+        progress.set_message(if is_own { "starting the replicas" } else { "connecting" });
+        let started = match &folder {
+            Some(folder) => Target::start(&folder.path().join("network"), &plan).await,
+            None => Target::connect(&self.home).await,
+        };
+        let mut target = match started {
+            Ok(target) => target,
+            Err(failure) => return Err(keep_logs(folder, failure)),
+        };
+        let mut levels = if self.sweep { levels(self.in_flight.get()) } else { vec![self.in_flight.get()] };
+        levels.dedup_by_key(|in_flight| self.workload(*in_flight).workers());
+        let mut reports = Vec::new();
+        for in_flight in levels {
+            let report = run(&mut target, &self.workload(in_flight), times, progress).await?;
+            if self.sweep {
+                progress.note(&report.summary()); // remains visible if the sweep is interrupted
+            }
+            reports.push(report);
+        }
+        if is_own {
+            progress.set_message("stopping the replicas");
+        }
+        target.stop().await;
+        if !self.sweep
+            && let Some(report) = reports.pop()
+        {
+            return Ok(BenchResult::Single(Box::new(report)));
+        }
+        let mut sweep = Sweep::new(reports);
+        if let Some(file) = &self.plot {
+            sweep.plot(file)?;
+        }
+        Ok(BenchResult::Sweep(sweep))
+    }
+
+    fn plan(&self) -> Result<Plan, Failure> {
+        let Self { clients, service, durability, base_timeout, .. } = *self;
+        let (replicas, link) = (self.replicas.unwrap_or(DEFAULT_REPLICAS), self.links.link());
+        if link.is_some() && clients as usize > Links::MAX_CLIENTS {
+            let message = format!("--clients can be {} at most with emulated links", Links::MAX_CLIENTS);
+            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+        }
+        let profile = self.profile.unwrap_or(if self.wide_area { Profile::Wan } else { Profile::Lan });
+        Ok(Plan { replicas, clients, service, durability, profile, link, base_timeout, liars: liars(&self.byzantine, replicas)? })
+    }
+
+    fn workload(&self, in_flight: usize) -> Workload {
+        Workload {
+            in_flight,
+            grouping: self.ops_per_request,
+            payload: self.payload,
+            keys: self.keys,
+            rate: self.rate,
+            reads_percent: self.reads,
+        }
+    }
+}
+
+impl BenchResult {
+    fn ok(&self) -> bool {
+        match self {
+            Self::Single(report) => report.ok,
+            Self::Etcd(report) => report.ok,
+            Self::Sweep(sweep) => sweep.ok,
+            Self::Machine(_) => true,
+            Self::WideArea(table) => table.ok,
+        }
+    }
+
+    fn show(&self) {
+        match self {
+            Self::Single(report) => report.show(),
+            Self::Etcd(report) => report.show(),
+            Self::Sweep(sweep) => sweep.show(),
+            Self::Machine(machine) => machine.show(),
+            Self::WideArea(table) => table.show(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Debug, Parser)]
+    struct CommandLine {
+        #[command(flatten)]
+        bench: Bench,
+    }
+
+    fn parsed(line: &str) -> Result<Bench, String> {
+        let line = CommandLine::try_parse_from(format!("pbft {line}").split_whitespace());
+        line.map(|line| line.bench).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn ops_per_request_is_a_number_or_auto() {
+        assert_eq!(parsed("").unwrap().ops_per_request, Grouping::Auto);
+        let fixed = NonZeroUsize::new(64).map(Grouping::Fixed);
+        assert_eq!(Some(parsed("--ops-per-request 64").unwrap().ops_per_request), fixed);
+        for wrong in ["0", "-1", "many"] {
+            assert!(parsed(&format!("--ops-per-request={wrong}")).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn conflicting_or_invalid_options_are_rejected() {
+        for wrong in ["--plot x.svg", "--sweep --rate 5", "--rate 0", "--rate inf", "--home a --clients 2", "--floor --sweep"] {
+            assert!(parsed(wrong).is_err(), "{wrong}");
+        }
+        for wrong in ["--home a --latency 1ms", "--floor --loss 1", "--wide-area --sweep", "--wide-area --payload 5", "--backlog 1"]
+        {
+            assert!(parsed(wrong).is_err(), "{wrong}");
+        }
+        assert!(parsed("--loss 1 --clients 513").unwrap().plan().is_err());
+        let line = parsed("--home a --home b --sweep --plot x.svg --rate 9");
+        assert!(line.is_err());
+        assert_eq!(parsed("--home a --home b --rate 1e4").unwrap().home.len(), 2);
+        assert_eq!(parsed("--byzantine 5=mute --byzantine 6=intermittent:equivocate --replicas 7").unwrap().byzantine.len(), 2);
+    }
+}

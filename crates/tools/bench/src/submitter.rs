@@ -1,0 +1,73 @@
+//! Submits the benchmark's operations through the client library or through etcd's API.
+
+use super::operations::{Access, Operations};
+use super::workload::{Grouping, Workload};
+use pbft_client::Client;
+use pbft_gateway::EtcdClient;
+use pbft_toolkit::failure::Failure;
+use std::sync::Arc;
+use tokio::task::JoinSet;
+
+/// The number of concurrent puts that create the keys for a workload with reads.
+const FILL_TASKS: usize = 64;
+const UNEXPECTED: &str = "UnexpectedResult";
+
+/// One client, and the API through which its workers submit operations.
+#[derive(Clone)]
+pub enum Submitter {
+    /// Requests with a fixed number of operations.
+    Requests {
+        client: Client,
+        operations: usize,
+    },
+    /// Single operations, which the client library groups into requests.
+    Operations(Client),
+    Etcd(EtcdClient),
+}
+
+impl Submitter {
+    pub fn native(client: Client, grouping: Grouping) -> Self {
+        match grouping {
+            Grouping::Fixed(operations) => Self::Requests { client, operations: operations.get() },
+            Grouping::Auto => Self::Operations(client),
+        }
+    }
+
+    /// Submits `first`, and as many further operations from `source` as a request has. Fails with the name of the error.
+    pub async fn submit(&self, first: Access, source: &Operations) -> Result<(), &'static str> {
+        let is_valid = match (self, first) {
+            (Self::Etcd(etcd), Access::Put(key, value)) => return etcd.put(key, value).await,
+            (Self::Etcd(etcd), Access::Get(key)) => Ok(etcd.get(key).await?),
+            (Self::Requests { client, .. } | Self::Operations(client), get @ Access::Get(_)) => {
+                client.read(source.encode(get)).await.map(|result| source.is_valid_result(&result))
+            }
+            (Self::Operations(client), put) => {
+                client.operation(source.encode(put)).await.map(|executed| source.is_valid_result(&executed.result))
+            }
+            (Self::Requests { client, operations }, put) => {
+                let all = std::iter::once(put).chain(std::iter::repeat_with(|| source.next())).take(*operations);
+                let results =
+                    client.request(all.map(|access| source.encode(access)).collect()).await.map(|accepted| accepted.results);
+                results.map(|results| results.len() == *operations && results.iter().all(|result| source.is_valid_result(result)))
+            }
+        };
+        is_valid.map_err(|error| error.name())?.then_some(()).ok_or(UNEXPECTED)
+    }
+
+    /// Writes every key once, so that every get finds a value.
+    pub async fn fill(&self, source: &Arc<Operations>, workload: &Workload) -> Result<(), Failure> {
+        let submitter = if let Self::Requests { client, .. } = self { Self::Operations(client.clone()) } else { self.clone() };
+        let task = |first: u64| {
+            let (submitter, source, keys) = (submitter.clone(), source.clone(), workload.keys);
+            async move {
+                for number in (first..keys).step_by(FILL_TASKS) {
+                    submitter.submit(source.put(number, 0), &source).await?;
+                }
+                Ok::<(), &str>(())
+            }
+        };
+        let filled: Result<(), &str> =
+            (0..FILL_TASKS as u64).map(task).collect::<JoinSet<_>>().join_all().await.into_iter().collect();
+        filled.map_err(|error| Failure::io(format!("cannot write the keys that --reads needs: {error}")))
+    }
+}

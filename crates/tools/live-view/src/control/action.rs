@@ -1,0 +1,78 @@
+//! The body of `POST /api/control`, and its answer.
+
+use pbft_message::{ReplicaId, SequenceNumber};
+use pbft_toolkit::failure::Failure;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+
+pub enum Action {
+    Request(RequestAction),
+    Cluster(ClusterAction),
+}
+
+/// An action of the devnet's clients.
+#[derive(Deserialize)]
+#[serde(tag = "action", rename_all = "lowercase")]
+pub enum RequestAction {
+    Put { key: String, value: String },
+    Get { key: String },
+    Load { on: bool },
+}
+
+/// An action on processes, links or members. The ids are those of the current epoch.
+#[derive(Deserialize)]
+#[serde(tag = "action", rename_all = "lowercase")]
+pub enum ClusterAction {
+    Kill { replica: ReplicaId },
+    Pause { replica: ReplicaId },
+    Resume { replica: ReplicaId },
+    Restart { replica: ReplicaId },
+    Lie { replica: ReplicaId, strategy: String },
+    Cut { a: ReplicaId, b: ReplicaId },
+    Heal { a: ReplicaId, b: ReplicaId },
+    Isolate { replica: ReplicaId },
+    Add,
+    Replace { replica: ReplicaId },
+    Reset,
+}
+
+// An untagged enum would not name a missing field in its error.
+impl<'de> Deserialize<'de> for Action {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let value = Value::deserialize(deserializer)?;
+        match value.get("action").and_then(Value::as_str) {
+            Some("put" | "get" | "load") => serde_json::from_value(value).map(Self::Request),
+            _ => serde_json::from_value(value).map(Self::Cluster),
+        }
+        .map_err(D::Error::custom)
+    }
+}
+
+/// The result of an action. Only `put` and `get` have more than a text.
+#[derive(Serialize)]
+pub struct Outcome {
+    pub text: String,
+    pub sequence: Option<SequenceNumber>,
+    pub value: Option<String>,
+    pub latency_ms: Option<f64>,
+}
+
+impl Outcome {
+    pub const fn text(text: String) -> Self {
+        Self { text, sequence: None, value: None, latency_ms: None }
+    }
+}
+
+pub enum ControlError {
+    /// The action makes no sense, and nothing was done.
+    Invalid(String),
+    /// The action did not succeed, but may later.
+    Failed(String),
+}
+
+impl From<Failure> for ControlError {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure.message)
+    }
+}

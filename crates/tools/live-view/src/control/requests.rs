@@ -1,0 +1,122 @@
+//! The requests that the page sends: single puts and gets, and a steady load.
+
+use super::action::{ControlError, Outcome, RequestAction};
+use crate::lock;
+use crate::trace::{Collector, describe_operation};
+use pbft_client::{Client, ClientError};
+use pbft_services::kv::{KvResult, Operation, StepResult};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The load keeps this many requests in flight, with a pause after each. It overwrites the same keys again and again.
+const LOAD_WRITERS: usize = 8;
+const LOAD_PAUSE: Duration = Duration::from_millis(5);
+/// Maximum number of latencies kept for one sample.
+const MAX_LATENCIES: usize = 4096;
+
+pub struct Requests {
+    client: Client,
+    load_client: Client,
+    collector: Arc<Collector>,
+    load: Mutex<JoinSet<()>>,
+    latencies: Arc<Latencies>,
+}
+
+#[derive(Default)]
+struct Latencies(Mutex<Vec<Duration>>);
+
+impl Latencies {
+    fn add(&self, latency: Duration) {
+        let mut latencies = lock(&self.0);
+        if latencies.len() < MAX_LATENCIES {
+            latencies.push(latency);
+        }
+    }
+}
+
+impl Requests {
+    pub fn new(client: Client, load_client: Client, collector: Arc<Collector>) -> Self {
+        Self { client, load_client, collector, load: Mutex::default(), latencies: Arc::default() }
+    }
+
+    pub async fn perform(&self, action: RequestAction) -> Result<Outcome, ControlError> {
+        match action {
+            RequestAction::Put { key, value } => self.send(&Operation::put(key, value)).await,
+            RequestAction::Get { key } => self.send(&Operation::get(key)).await,
+            RequestAction::Load { on } => {
+                self.set_load(on);
+                Ok(Outcome::text(if on { "The load is running." } else { "The load has stopped." }.to_owned()))
+            }
+        }
+    }
+
+    async fn send(&self, operation: &Operation) -> Result<Outcome, ControlError> {
+        let (bytes, began) = (operation.encode(), Instant::now());
+        self.collector.submitted(self.client.id(), describe_operation(&bytes));
+        let accepted = self.client.request_with_timeout(vec![bytes], TIMEOUT).await.map_err(|error| self.explain(&error))?;
+        let (latency, sequence) = (began.elapsed(), accepted.sequence);
+        self.latencies.add(latency);
+        let (text, value) = match accepted.results.first().map(|result| KvResult::decode(result)) {
+            Some(Ok(KvResult::Step(StepResult::Put { revision, .. }))) => (format!("Stored at revision {revision}"), None),
+            Some(Ok(KvResult::Step(StepResult::Get { entry: None, .. }))) => ("No such key".to_owned(), None),
+            Some(Ok(KvResult::Step(StepResult::Get { entry: Some(entry), .. }))) => {
+                ("Found".to_owned(), Some(String::from_utf8_lossy(&entry.value).into_owned()))
+            }
+            Some(Ok(KvResult::Error(error))) => return Err(ControlError::Invalid(error.to_string())),
+            _ => {
+                return Err(ControlError::Failed(
+                    "the store refused the operation; pbft put or pbft get gives the reason".to_owned(),
+                ));
+            }
+        };
+        let (text, latency_ms) = (format!("{text} (sequence number {sequence})."), latency.as_micros() as f64 / 1e3);
+        Ok(Outcome { text, sequence: Some(sequence), value, latency_ms: Some(latency_ms) })
+    }
+
+    fn explain(&self, error: &ClientError) -> ControlError {
+        let members = self.client.chain().head().amended().clone();
+        ControlError::Failed(match error {
+            ClientError::OutcomeUnknown { .. } | ClientError::NoQuorum { .. } | ClientError::NotSent => format!(
+                "No answer within {} s. A request needs {} of the {} replicas to vote for it. It may still take effect once they do: \
+                 restart replicas or heal links.",
+                TIMEOUT.as_secs(),
+                members.quorum(),
+                members.replica_count()
+            ),
+            _ => error.to_string(),
+        })
+    }
+
+    pub fn set_load(&self, on: bool) {
+        let mut load = lock(&self.load);
+        if on != load.is_empty() {
+            return;
+        }
+        *load = JoinSet::new(); // aborts the writers
+        self.collector.set_load(on);
+        for writer in (0..LOAD_WRITERS).filter(|_| on) {
+            load.spawn(write(self.load_client.clone(), writer, self.latencies.clone()));
+        }
+    }
+
+    pub fn has_load(&self) -> bool {
+        !lock(&self.load).is_empty()
+    }
+
+    pub fn take_latencies(&self) -> Vec<Duration> {
+        std::mem::take(&mut lock(&self.latencies.0))
+    }
+}
+
+async fn write(client: Client, writer: usize, latencies: Arc<Latencies>) {
+    for count in 0..u64::MAX {
+        let (operation, began) = (Operation::put(format!("load/{writer}"), count.to_string()), Instant::now());
+        if client.request_with_timeout(vec![operation.encode()], TIMEOUT).await.is_ok() {
+            latencies.add(began.elapsed());
+        }
+        sleep(LOAD_PAUSE).await;
+    }
+}

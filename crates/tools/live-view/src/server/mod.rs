@@ -1,0 +1,83 @@
+//! The HTTP server of the live view: its port, its connections and their limits.
+
+mod connection;
+mod guard;
+mod response;
+mod routes;
+mod stream;
+
+use super::control::Controls;
+use super::hub::Hub;
+use connection::Connection;
+use guard::Token;
+use pbft_node::ExitCode;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::print_warning;
+use routes::Routes;
+use std::collections::VecDeque;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpListener;
+use tokio_util::task::AbortOnDropHandle;
+
+const DEFAULT_PORT: u16 = 7080;
+/// Maximum number of open connections. A new one evicts the oldest that has not shown the token.
+const MAX_CONNECTIONS: usize = 64;
+/// Pause after a failed accept, which usually means that no file descriptor is free.
+const ACCEPT_RETRY: Duration = Duration::from_millis(50);
+
+/// An open port and its token.
+pub struct Server {
+    listener: TcpListener,
+    address: SocketAddr,
+    token: Token,
+}
+
+impl Server {
+    /// Opens `address`, or by default a loopback port. `option` is the one that sets the address.
+    pub async fn bind(address: Option<SocketAddr>, option: &str) -> Result<Self, Failure> {
+        let wanted = address.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into());
+        let bound = match TcpListener::bind(wanted).await {
+            Err(_) if address.is_none() => TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await,
+            bound => bound,
+        };
+        let listener = bound.map_err(|error| {
+            Failure::new(ExitCode::Io, "Port", format!("cannot listen on {wanted}: {error}; give another address with {option}"))
+        })?;
+        if !wanted.ip().is_loopback() {
+            print_warning(&format!("{option} {wanted}: the live view has no TLS, so anyone on the path can read its token"));
+        }
+        Ok(Self { address: listener.local_addr().map_err(Failure::io)?, listener, token: Token::generate()? })
+    }
+
+    /// The page's URL. The token is in the fragment, which a browser sends to no server.
+    pub fn url(&self) -> String {
+        let ip = match self.address.ip() {
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+            IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+            ip => ip,
+        };
+        format!("http://{}/#token={}", SocketAddr::new(ip, self.address.port()), self.token.as_str())
+    }
+
+    /// Serves until it is dropped. Without `controls`, the view is read-only.
+    pub async fn serve(self, hub: Arc<Hub>, controls: Option<Controls>) {
+        let routes = Arc::new(Routes { token: self.token, hub, controls });
+        let mut open: VecDeque<(Arc<Connection>, AbortOnDropHandle<()>)> = VecDeque::new();
+        loop {
+            let Ok((socket, _)) = self.listener.accept().await else {
+                tokio::time::sleep(ACCEPT_RETRY).await;
+                continue;
+            };
+            open.retain(|(_, task)| !task.is_finished());
+            if open.len() >= MAX_CONNECTIONS {
+                let Some(oldest) = open.iter().position(|(connection, _)| !connection.is_authorised()) else { continue };
+                open.remove(oldest);
+            }
+            let (connection, routes) = (Arc::new(Connection::default()), routes.clone());
+            let respond = move |request, connection| routes.clone().respond(request, connection);
+            open.push_back((connection.clone(), AbortOnDropHandle::new(tokio::spawn(connection.serve(socket, respond)))));
+        }
+    }
+}

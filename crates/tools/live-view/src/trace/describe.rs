@@ -1,0 +1,98 @@
+//! Describes the content of messages in short fields, for the page's inspector.
+
+use super::record::{BatchedRequest, Kind, Sent, Summary, signature_hex};
+use crate::shorten;
+use pbft_crypto::Digest;
+use pbft_message::{
+    Amendment, ClusterAction, ClusterOperation, Message, NULL_DIGEST, Outcome, ReplicaId, Reply, Request, Signed, codec,
+};
+use pbft_services::kv::{KvResult, Operation, Step, StepResult};
+use serde_json::{Map, Value, json};
+
+/// Maximum number of characters shown of a key or a value.
+const MAX_TEXT: usize = 60;
+
+/// Describes a message to a replica, unless its kind is not traced.
+pub fn sent_message(time: u64, to: ReplicaId, message: &Message) -> Option<Sent> {
+    let (summary, mut request) = (Summary::of_message(message)?, None);
+    let fields = match message {
+        _ if summary.digest == Some(NULL_DIGEST) => json!({ "null_request": true }),
+        Message::PrePrepare { body, .. } => match codec::decode::<(u64, Vec<Signed<Request>>)>(body) {
+            Ok((time, requests)) => {
+                request = requests.first().map(batched);
+                let operation = request.as_ref().map(|request| &request.operation);
+                json!({ "requests": requests.len(), "operation": operation, "bytes": body.len(), "proposed_time": time })
+            }
+            Err(_) => json!({ "bytes": body.len(), "batch": "malformed" }),
+        },
+        Message::Prepare { pre_prepare, .. } => json!({ "primary_signature": signature_hex(*pre_prepare) }),
+        Message::ViewChange(change) => {
+            json!({ "stable_checkpoint": change.low_watermark(), "prepared_certificates": change.prepared.len() })
+        }
+        Message::NewView(new_view) => {
+            let signers: Vec<String> = new_view.view_changes.iter().map(|change| change.replica.to_string()).collect();
+            json!({ "view_changes_from": signers.join(", "), "re_proposals": new_view.pre_prepares.len() })
+        }
+        Message::Evidence(evidence) => json!({ "accused": evidence.accused().0, "offence": evidence.kind().name() }),
+        _ => Value::Object(Map::new()),
+    };
+    Some(Sent { time, to: Some(to), summary, fields, request })
+}
+
+/// Describes a reply. Its digest is that of the outcome, which f + 1 replies must share.
+pub fn sent_reply(time: u64, reply: &Reply) -> Sent {
+    let digest = Digest::of("pbft traced outcome", &[&codec::encode(&reply.outcome)]);
+    let summary =
+        Summary { view: Some(reply.view), sequence: Some(reply.sequence), digest: Some(digest), ..Summary::new(Kind::Reply) };
+    let result = match &reply.outcome {
+        Outcome::Executed(results) => describe_result(results.each().next().unwrap_or_default()),
+        Outcome::Refused(refusal) => format!("refused: {}", refusal.name()),
+        Outcome::ExecutedResultGone => "executed, but the result is no longer stored".to_owned(),
+    };
+    let fields = json!({ "client": reply.client, "timestamp": reply.timestamp, "request": reply.request, "result": result });
+    Sent { time, to: None, summary, fields, request: None }
+}
+
+fn batched(request: &Signed<Request>) -> BatchedRequest {
+    BatchedRequest {
+        client: request.client,
+        timestamp: request.timestamp.0,
+        signature: signature_hex(request.signature()),
+        operation: describe_operation(request.operations.each().next().unwrap_or_default()),
+    }
+}
+
+/// Describes an encoded operation, as in `put colour = blue`.
+pub fn describe_operation(bytes: &[u8]) -> String {
+    if let Some(ClusterOperation::Apply { action: ClusterAction::Change(signed), .. }) = ClusterOperation::decode(bytes) {
+        return describe_change(&signed.change.amendment);
+    }
+    match Operation::decode(bytes) {
+        Ok(Operation::Step(Step::Put { key, value })) => format!("put {} = {}", text(&key), text(&value)),
+        Ok(Operation::Step(Step::Get { key })) => format!("get {}", text(&key)),
+        Ok(Operation::Step(Step::Delete { key })) => format!("delete {}", text(&key)),
+        _ => format!("an operation of {} bytes", bytes.len()),
+    }
+}
+
+fn describe_change(amendment: &Amendment) -> String {
+    match amendment {
+        Amendment::AddReplica { .. } => "add a replica".to_owned(),
+        Amendment::ReplaceReplica { replica, .. } => format!("replace replica {replica}"),
+        _ => "change the configuration".to_owned(),
+    }
+}
+
+fn describe_result(bytes: &[u8]) -> String {
+    match KvResult::decode(bytes) {
+        Ok(KvResult::Step(StepResult::Put { revision, .. })) => format!("stored at revision {revision}"),
+        Ok(KvResult::Step(StepResult::Get { entry: Some(entry), .. })) => format!("value {}", text(&entry.value)),
+        Ok(KvResult::Step(StepResult::Get { entry: None, .. })) => "no such key".to_owned(),
+        _ if bytes == ClusterOperation::DONE => "done".to_owned(),
+        _ => format!("a result of {} bytes", bytes.len()),
+    }
+}
+
+fn text(bytes: &[u8]) -> String {
+    shorten(&String::from_utf8_lossy(bytes), MAX_TEXT)
+}

@@ -1,0 +1,109 @@
+//! Creates and starts the local [`Cluster`] of `pbft demo`, `pbft devnet` and `pbft bench`.
+
+use crate::client_home::{connect, load_client_home};
+use crate::failure::Failure;
+use crate::profile::Tuning;
+use crate::service_options::ServiceOptions;
+use crate::signals::exit_signal;
+use crate::testnet::{self, Plan, Service};
+use pbft_byzantine::Lie;
+use pbft_client::Client;
+use pbft_localnet::{Cluster, ClusterStatus, Links, QUERY_TIMEOUT, wait_until};
+use pbft_message::ReplicaId;
+use pbft_node::ExitCode;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
+use tempfile::TempDir;
+
+/// The request timeout of the cluster's clients.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Reserves `count` free loopback ports.
+pub fn free_ports(count: u32) -> Result<Vec<SocketAddr>, Failure> {
+    pbft_localnet::free_ports(count).map_err(Failure::io)
+}
+
+/// Keeps the temporary directory of a failed cluster, and adds its path to the error message.
+pub fn keep_logs(folder: Option<TempDir>, mut failure: Failure) -> Failure {
+    if let Some(folder) = folder.filter(|folder| folder.path().read_dir().is_ok_and(|mut inside| inside.next().is_some())) {
+        let kept = folder.keep();
+        failure.message.push_str(&format!("; the homes and logs of the replicas are kept in {}", kept.display()));
+    }
+    failure
+}
+
+/// Runs `work` on a new runtime. SIGTERM, SIGHUP or Ctrl-C drops it, which kills any replicas that it started.
+pub fn run_until_signal<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let interrupted =
+        || Failure::new(ExitCode::Interrupted, "Interrupted", "interrupted: everything this command started is stopped");
+    tokio::runtime::Runtime::new().map_err(Failure::io)?.block_on(async {
+        let signalled = exit_signal()?;
+        tokio::select! {
+            result = work => result,
+            _ = signalled => Err(interrupted()),
+        }
+    })
+}
+
+/// Creates a network's files in `output`, which must be missing or empty. Does not start the replicas.
+pub fn make_cluster(
+    output: &Path,
+    addresses: Vec<SocketAddr>,
+    links: Option<Links>,
+    clients: u32,
+    service: Service,
+    tuning: Tuning,
+) -> Result<Cluster, Failure> {
+    let reach = links.as_ref().map_or(&addresses[..], Links::proxies);
+    let reach: Vec<String> = reach.iter().take(addresses.len()).map(SocketAddr::to_string).collect();
+    let plan = Plan {
+        clients,
+        listen: addresses.clone(),
+        listen_clients: None,
+        reach: reach.clone(),
+        reach_clients: reach,
+        service,
+        service_options: ServiceOptions::default(),
+        tuning,
+    };
+    Cluster::new(output, testnet::make(output, &plan)?.genesis, addresses, links).map_err(Failure::io)
+}
+
+/// Starts a replica on its existing home; a Byzantine one if `lie` is given.
+pub fn start_replica(cluster: &mut Cluster, replica: ReplicaId, lie: Option<Lie>) -> Result<(), Failure> {
+    let started = match lie {
+        None => cluster.start(replica),
+        Some(lie) => cluster.start_byzantine(replica, &lie.to_string()),
+    };
+    started.map_err(Failure::io)
+}
+
+/// Starts all replicas and waits until they respond. Then waits up to `timeout` for the honest ones to connect to all their
+/// peers; it is not an error if they do not. Returns the connection of client 0, which made the queries.
+pub async fn start_all(cluster: &mut Cluster, liars: &BTreeMap<ReplicaId, Lie>, timeout: Duration) -> Result<Client, Failure> {
+    for replica in cluster.replicas() {
+        start_replica(cluster, replica, liars.get(&replica).copied())?;
+    }
+    let client = direct_client(cluster, 0)?;
+    cluster.wait_until_up(&client, timeout).await.map_err(Failure::io)?;
+    let peers = cluster.replicas().count().saturating_sub(1);
+    let connected = async || {
+        let reports = ClusterStatus::query(&client, QUERY_TIMEOUT).await.reports;
+        let mut honest = reports.iter().filter(|(id, _)| !liars.contains_key(id));
+        honest.all(|(_, report)| report.active && report.peers_up.len() >= peers).then_some(())
+    };
+    wait_until(timeout, connected).await;
+    Ok(client)
+}
+
+/// Connects a client as its home prescribes: with its settings, and through the emulated links.
+pub fn configured_client(cluster: &Cluster, number: usize) -> Result<Client, Failure> {
+    connect(&load_client_home(cluster.client_home(number).map_err(Failure::configuration)?)?, REQUEST_TIMEOUT)
+}
+
+/// Connects a client with the keys in its home, bypassing the emulated links.
+pub fn direct_client(cluster: &Cluster, number: usize) -> Result<Client, Failure> {
+    cluster.connect(cluster.client_keys(number).map_err(Failure::configuration)?, REQUEST_TIMEOUT).map_err(Failure::io)
+}

@@ -1,0 +1,96 @@
+//! Diagnoses a cluster. Each check module has a pure `find` function from an [`Observation`] to findings.
+
+mod availability;
+mod clocks;
+mod evidence;
+mod execution;
+mod finding;
+pub mod fixture;
+mod hosts;
+mod links;
+pub mod observation;
+mod operators;
+mod progress;
+mod quota;
+mod round_trips;
+mod voting;
+
+pub use finding::{Diagnosis, Finding, Severity};
+
+use crate::observer::Observer;
+use crate::service_options::enforced_quota;
+use observation::Observation;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The findings of one observation.
+pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
+    let (reports, links) = tokio::join!(observer.reports(), observer.link_reports(link_timeout));
+    // Collecting the reports has brought the epoch up to date.
+    let quota = enforced_quota(&observer.members(), observer.chain().head().service_settings());
+    let (used_bytes, agreed_times) = match quota {
+        Some(_) => tokio::join!(observer.used_bytes(link_timeout), observer.agreed_times(link_timeout)),
+        None => (BTreeMap::new(), BTreeMap::new()),
+    };
+    let reports = match reports {
+        Ok(reports) => reports,
+        Err(failure) => {
+            let action = "If it is not running, look in its log for the cause and start it again";
+            return vec![Finding::warning("Unreachable", observer.seen_by().map(|id| id.0), failure.message, action)];
+        }
+    };
+    findings(&Observation {
+        genesis: observer.members(),
+        addresses: observer.addresses(),
+        problems: observer.dial_problems(),
+        lies: observer.lies(&reports).await,
+        seen_by: observer.seen_by(),
+        reports,
+        links,
+        quota,
+        used_bytes,
+        agreed_times,
+    })
+}
+
+fn findings(observed: &Observation) -> Vec<Finding> {
+    let groups = [
+        availability::find,
+        progress::find,
+        evidence::find,
+        voting::find,
+        execution::find,
+        links::find,
+        round_trips::find,
+        clocks::find,
+        hosts::find,
+        quota::find,
+        operators::find,
+    ];
+    groups.iter().flat_map(|find| find(observed)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use fixture::{codes, without};
+    use pbft_message::ReplicaId;
+
+    #[test]
+    fn a_replica_that_is_cut_off_does_not_blame_its_peers() {
+        let mut observed = Observation { seen_by: Some(ReplicaId(3)), ..without(&[0, 1, 2]) };
+        let report = observed.reports.get_mut(&ReplicaId(3)).unwrap();
+        (report.active, report.condition.owed) = (false, 60_000);
+        let found = findings(&observed);
+        assert_eq!((codes(&found), found[0].severity), (vec![("CannotJudge", Some(3))], Severity::Warning));
+        let expected = "replica 3 hears from too few peers to tell whether the cluster works: nothing from replicas 0, 1 and 2";
+        assert_eq!(found[0].message, expected);
+    }
+
+    #[test]
+    fn a_replica_that_hears_a_quorum_names_the_peer_that_it_misses() {
+        let found = findings(&Observation { seen_by: Some(ReplicaId(3)), ..without(&[1]) });
+        assert_eq!(codes(&found), [("Unreachable", Some(1))]);
+        assert_eq!(found[0].message, "replica 3 does not hear from replica 1 at 127.0.0.1:7101");
+    }
+}

@@ -1,0 +1,6 @@
+//! Evidence as the tools describe and store it (R17).
+
+pub mod file;
+mod proof;
+
+pub use proof::{Proof, describe, describe_kind};

@@ -1,0 +1,23 @@
+//! The code that `pbft`'s commands, benchmarks, demo and live view share: errors and output, clients' homes, local clusters, and
+//! observing and diagnosing a cluster.
+//!
+//! This library is internal to `pbft`, and its API may change in any release.
+
+#![allow(missing_docs, reason = "an internal library")]
+
+pub mod client_home;
+pub mod cluster;
+pub mod doctor;
+pub mod evidence;
+pub mod failure;
+pub mod files;
+pub mod link_options;
+pub mod observer;
+pub mod output;
+pub mod profile;
+pub mod progress;
+pub mod service_options;
+pub mod signals;
+pub mod strategies;
+pub mod submit_change;
+pub mod testnet;

@@ -1,0 +1,150 @@
+//! Reads a cluster's state from one replica's HTTP endpoint.
+
+use crate::client_home::{known_chain, local_chain, read_toml};
+use crate::failure::Failure;
+use pbft_crypto::Digest;
+use pbft_files::Limit;
+use pbft_message::{Chain, Condition, Epoch, ReplicaId, ReplicaReport};
+use pbft_node::{ExitCode, LocalReport, PeerStatus, ReplicaConfig, local_report};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+/// The non-voting reason of a peer that has not given one.
+pub const NOT_VOTING: &str = "not voting";
+
+/// A peer that has been silent for this long is considered down.
+pub const MAX_SILENCE_MS: u64 = 3_000;
+
+/// The replica that a home belongs to. Its secret keys are not read.
+pub struct LocalReplica {
+    /// The chain and the id that the replica last reported.
+    place: RefCell<(Chain, ReplicaId)>,
+    pub config: ReplicaConfig,
+    home: PathBuf,
+}
+
+impl LocalReplica {
+    /// Reads a replica's genesis and configuration. `http` overrides the configured address.
+    pub fn load(home: &Path, http: Option<SocketAddr>) -> Result<Self, Failure> {
+        let mut config: ReplicaConfig = read_toml(&home.join("config.toml"), Limit::CONFIG)?;
+        config.http = http.or(config.http);
+        Ok(Self { place: RefCell::new((known_chain(None, Some(home))?, config.replica)), config, home: home.to_owned() })
+    }
+
+    pub fn chain(&self) -> Chain {
+        self.place.borrow().0.clone()
+    }
+
+    pub fn id(&self) -> ReplicaId {
+        self.place.borrow().1
+    }
+
+    /// Extends the chain by the hand-offs in the journal.
+    pub fn read_journal(&self) -> Result<(), Failure> {
+        if let Ok(longer) = self.chain().extend(local_chain(&self.home)?.hand_offs()) {
+            self.place.borrow_mut().0 = longer;
+        }
+        Ok(())
+    }
+
+    /// Adopts the document's epoch if it is this replica's. After a change, the id in `config.toml` proves nothing.
+    fn adopt(&self, local: &LocalReport) -> bool {
+        let is_own = local.cluster == self.chain().cluster_id()
+            && (local.report.replica == self.config.replica || !local.hand_offs.is_empty());
+        let chain = self.chain().extend(&local.hand_offs).ok().and_then(|chain| chain.up_to(Epoch(local.hand_offs.len() as u64)));
+        chain.filter(|_| is_own).map(|chain| self.place.replace((chain, local.report.replica))).is_some()
+    }
+
+    /// Fetches the replica's document, and checks that it comes from this replica.
+    pub async fn fetch(&self) -> Result<LocalReport, Failure> {
+        let (id, address) = (self.id(), self.config.http_address());
+        let problem = match tokio::task::spawn_blocking(move || local_report(address)).await.map_err(Failure::io)? {
+            Ok(local) if self.adopt(&local) => return Ok(local),
+            Ok(local) => format!("the server is replica {} of cluster {}", local.report.replica, local.cluster.short()),
+            Err(error) => error.to_string(),
+        };
+        let message = format!(
+            "replica {id} does not answer at http://{address}/report ({problem}); check that it is running, or pass a client's \
+             home to ask the other replicas"
+        );
+        Err(Failure::new(ExitCode::Unknown, "Unreachable", message))
+    }
+
+    /// The replica's own report, and one for each peer that it hears from.
+    pub async fn reports(&self) -> Result<Reports, Failure> {
+        self.fetch().await.map(reports)
+    }
+}
+
+fn reports(LocalReport { report: own, peers, .. }: LocalReport) -> Reports {
+    let is_heard = |status: &&PeerStatus| {
+        let peer = own.condition.peers.iter().find(|peer| peer.replica == status.replica);
+        peer.is_some_and(|peer| peer.up && peer.silent.is_some_and(|silent| silent < MAX_SILENCE_MS))
+    };
+    let mut reports: Reports = peers.iter().filter(is_heard).map(|peer| (peer.replica, peer_report(peer, &own))).collect();
+    reports.insert(own.replica, own);
+    reports
+}
+
+/// A report with a peer's view and progress. The values that checks compare between replicas, such as versions and clocks, are
+/// unknown and copied from `own`, so that they cause no findings.
+fn peer_report(peer: &PeerStatus, own: &ReplicaReport) -> ReplicaReport {
+    let silence = (!peer.votes).then(|| if peer.recovering { "recovering" } else { NOT_VOTING }.to_owned());
+    let Condition { clock, clock_drift, commits, .. } = own.condition;
+    ReplicaReport {
+        replica: peer.replica,
+        view: peer.view,
+        active: peer.active,
+        executed: peer.executed,
+        stable_checkpoint: peer.stable_checkpoint,
+        // A stable checkpoint's certificate fixes its root.
+        state_root: if peer.stable_checkpoint == own.stable_checkpoint { own.state_root } else { Digest::ZERO },
+        learner: false,
+        alarm: None,
+        evidence: 0,
+        disk_full: false,
+        refused: Vec::new(),
+        condition: Condition { silence, clock, clock_drift, commits, ..Condition::default() },
+        ..own.clone()
+    }
+}
+
+/// The unverified reports of the replicas that answered.
+pub type Reports = BTreeMap<ReplicaId, ReplicaReport>;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::doctor::fixture::without;
+    use pbft_message::{LinkReport, ReplicaId, SequenceNumber, View};
+    use pbft_node::PeerStatus;
+
+    #[test]
+    fn only_the_peers_that_are_still_heard_get_a_report() {
+        let report = without(&[3]).reports.remove(&ReplicaId(0)).unwrap();
+        let peer = |id: u32| PeerStatus {
+            replica: ReplicaId(id),
+            view: View(0),
+            active: true,
+            executed: SequenceNumber(70),
+            stable_checkpoint: SequenceNumber(64),
+            votes: id != 2,
+            recovering: false,
+        };
+        let links = LinkReport { base_timeout: 500, min_bandwidth: 1, round_trips: Vec::new() };
+        let found = reports(LocalReport {
+            usage: None,
+            hand_offs: Vec::new(),
+            cluster: Digest::ZERO,
+            report,
+            peers: (1..4).map(peer).collect(),
+            lies: Vec::new(),
+            links,
+        });
+        let rows: Vec<_> =
+            found.values().map(|report| (report.replica.0, report.executed.0, report.condition.silence.as_deref())).collect();
+        assert_eq!(rows, [(0, 64, None), (1, 70, None), (2, 70, Some(NOT_VOTING))]);
+    }
+}

@@ -1,0 +1,288 @@
+//! The source of the reports that `pbft status`, `top` and `doctor` show: every replica, or one replica's view of the others.
+
+mod local_replica;
+
+pub use local_replica::{MAX_SILENCE_MS, NOT_VOTING, Reports};
+
+use crate::client_home::{ClientOptions, client_failure, run_until_interrupted};
+use crate::evidence::Proof;
+use crate::failure::Failure;
+use local_replica::LocalReplica;
+use pbft_client::{Client, ClientHome, HomeError};
+use pbft_message::{Address, Chain, Genesis, Lie, LinkReport, ReplicaId, codec};
+use pbft_network::DialProblem;
+use pbft_node::ExitCode;
+use pbft_protocol::service::Usage;
+use pbft_services::kv::Query;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::time::{sleep, timeout};
+
+/// Minimum time that the replicas get to answer a query.
+pub const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Minimum time that a quorum gets to connect, once f + 1 replicas have.
+const CONNECT_GRACE: Duration = Duration::from_secs(2);
+/// Interval between checks for new connections.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Timeout of the second attempt to fetch evidence.
+const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Options of the commands that accept a client's or a replica's home.
+#[derive(clap::Args)]
+#[command(mut_arg("home", |home| home.help("A client's home, to ask every replica; or a replica's home, to ask only that one")))]
+pub struct ObserverOptions {
+    #[command(flatten)]
+    pub client: ClientOptions,
+    /// With a replica's home: its HTTP address, if it was started with another than that in config.toml.
+    #[arg(long, env = "PBFT_HTTP", value_name = "ADDRESS")]
+    http: Option<SocketAddr>,
+}
+
+/// A command's read-only access to a cluster.
+pub struct Observer {
+    /// The addresses in the home's `config.toml`.
+    configured: Vec<String>,
+    /// The value of `--timeout`.
+    pub timeout: Duration,
+    source: Source,
+}
+
+enum Source {
+    Client(Client),
+    /// A replica has no client keys, and connecting with its own keys would replace its connections.
+    Replica(Box<LocalReplica>),
+}
+
+impl ObserverOptions {
+    /// Runs `work` with an observer for the home. Ctrl-C cancels it.
+    pub fn run<T>(&self, work: impl AsyncFnOnce(Observer) -> Result<T, Failure>) -> Result<T, Failure> {
+        let ClientOptions { home, timeout, .. } = &self.client;
+        if !matches!(ClientHome::load(home), Err(HomeError::ReplicaHome(_))) {
+            return self.client.run(|cluster| work(Observer::of_client(cluster.client, cluster.addresses, *timeout)));
+        }
+        let replica = LocalReplica::load(home, self.http)?;
+        let configured = replica.config.replicas.clone();
+        run_until_interrupted(work(Observer { configured, timeout: *timeout, source: Source::Replica(Box::new(replica)) }))
+    }
+}
+
+impl Observer {
+    /// Observes through a client. `configured` holds the addresses of the genesis's replicas.
+    pub const fn of_client(client: Client, configured: Vec<String>, timeout: Duration) -> Self {
+        Self { configured, timeout, source: Source::Client(client) }
+    }
+
+    /// The hand-offs up to the newest epoch seen so far. Replica ids in all results are those of this epoch.
+    pub fn chain(&self) -> Chain {
+        match &self.source {
+            Source::Client(client) => client.chain(),
+            Source::Replica(replica) => replica.chain(),
+        }
+    }
+
+    /// That epoch's replicas and parameters.
+    pub fn members(&self) -> Arc<Genesis> {
+        self.chain().head().amended().clone()
+    }
+
+    /// Their addresses (`host:port`), indexed by replica id.
+    pub fn addresses(&self) -> Vec<String> {
+        let address = |address: &Address| match self.source {
+            Source::Client(_) => address.for_clients(&self.configured).cloned(),
+            Source::Replica(_) => address.for_replicas(&self.configured).cloned(),
+        };
+        self.chain().head().addresses().iter().map(|one| address(one).unwrap_or_default()).collect()
+    }
+
+    /// Brings the chain up to date.
+    pub async fn refresh(&self) -> Result<(), Failure> {
+        match &self.source {
+            Source::Client(client) => drop(client.refresh_chain(self.timeout).await),
+            Source::Replica(replica) => drop(replica.fetch().await?),
+        }
+        Ok(())
+    }
+
+    /// Brings the chain up to date. Fails without a quorum, because the others may then be in a later epoch.
+    pub async fn confirm_epoch(&self) -> Result<(), Failure> {
+        match &self.source {
+            Source::Client(_) => {
+                self.wait_for_quorum(self.timeout).await?;
+                self.refresh().await?;
+                // The connections to the replicas of a new epoch may still be in the making.
+                self.wait_for_quorum(self.timeout).await
+            }
+            Source::Replica(replica) if replica.reports().await?.len() >= self.members().quorum() => Ok(()),
+            Source::Replica(_) => Err(Failure::new(ExitCode::Unknown, "NoQuorum", "the replica hears from less than a quorum")),
+        }
+    }
+
+    /// Adds the hand-offs in a replica's journal to the chain, for when the replica does not answer.
+    pub fn read_local_chain(&self) -> Result<(), Failure> {
+        match &self.source {
+            Source::Client(_) => Ok(()),
+            Source::Replica(replica) => replica.read_journal(),
+        }
+    }
+
+    /// The replica whose view this is, if it is not a client's. Reports on the others then hold only their view and progress.
+    pub fn seen_by(&self) -> Option<ReplicaId> {
+        match &self.source {
+            Source::Client(_) => None,
+            Source::Replica(replica) => Some(replica.id()),
+        }
+    }
+
+    /// Waits until a client is connected to a quorum.
+    pub async fn wait_for_quorum(&self, time: Duration) -> Result<(), Failure> {
+        let Source::Client(client) = &self.source else { return Ok(()) };
+        client.wait_for_quorum(time).await.map_err(|error| client_failure(client, &error))
+    }
+
+    /// Waits for a quorum of connections, but less than `--timeout` if f + 1 replicas show that the links are fast. Returns the
+    /// time that those took to connect, or zero if they did not.
+    pub async fn wait_for_connections(&self) -> Duration {
+        let Source::Client(client) = &self.source else { return Duration::ZERO };
+        let began = Instant::now();
+        let weak_quorum = async {
+            while client.connected().len() < self.members().weak_quorum() {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            connected = client.wait_for_quorum(self.timeout) => return connected.map_or(Duration::ZERO, |()| began.elapsed()),
+            () = weak_quorum => {}
+        }
+        let taken = began.elapsed();
+        let _ = client.wait_for_quorum(taken.max(CONNECT_GRACE).min(self.timeout.saturating_sub(taken))).await;
+        taken
+    }
+
+    /// The reason why a client is not connected to a quorum, if it is known.
+    pub async fn connection_problem(&self) -> Option<String> {
+        let Source::Client(client) = &self.source else { return None };
+        client.explain(&client.wait_for_quorum(Duration::ZERO).await.err()?)
+    }
+
+    /// The reason for each failed connection of a client.
+    pub fn dial_problems(&self) -> BTreeMap<ReplicaId, DialProblem> {
+        match &self.source {
+            Source::Client(client) => client.dial_problems(),
+            Source::Replica(_) => BTreeMap::new(),
+        }
+    }
+
+    /// Asks for a prompt checkpoint. A replica's home cannot, because HTTP is read-only: it waits until the primary is idle.
+    pub async fn request_checkpoint(&self) {
+        if let Source::Client(client) = &self.source {
+            client.request_checkpoint().await;
+        }
+    }
+
+    /// Collects the reports. Fails only if the home is a replica's and that replica does not answer.
+    pub async fn reports(&self) -> Result<Reports, Failure> {
+        match &self.source {
+            Source::Client(client) => {
+                client.refresh_chain(QUERY_TIMEOUT).await;
+                let reports = client.prompt_reports(self.timeout.max(QUERY_TIMEOUT)).await;
+                Ok(reports.into_iter().filter_map(|(id, report)| Some((id, report?))).collect())
+            }
+            Source::Replica(replica) => replica.reports().await,
+        }
+    }
+
+    /// Collects the link reports.
+    pub async fn link_reports(&self, time: Duration) -> BTreeMap<ReplicaId, LinkReport> {
+        match &self.source {
+            Source::Client(client) => client.link_reports(time).await,
+            Source::Replica(replica) => {
+                replica.fetch().await.into_iter().map(|local| (local.report.replica, local.links)).collect()
+            }
+        }
+    }
+
+    /// Collects the replicas' claims of the key-value store's size, until a quorum has answered.
+    pub async fn used_bytes(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
+        let client = match &self.source {
+            Source::Client(client) => client,
+            Source::Replica(replica) => {
+                return replica
+                    .fetch()
+                    .await
+                    .into_iter()
+                    .filter_map(|local| Some((local.report.replica, local.usage?.bytes)))
+                    .collect();
+            }
+        };
+        let claims = self.ask_store::<Option<Usage>>(client, Query::Usage, time).await;
+        claims.into_iter().filter_map(|(replica, usage)| Some((replica, usage?.bytes))).collect()
+    }
+
+    /// Collects the replicas' claims of the agreed time (R3), which only a client can ask the key-value store for.
+    pub async fn agreed_times(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
+        match &self.source {
+            Source::Client(client) => self.ask_store(client, Query::AgreedTime, time).await,
+            Source::Replica(_) => BTreeMap::new(),
+        }
+    }
+
+    /// The answers to a query, until a quorum has given one. Builds that do not know the query give none.
+    async fn ask_store<T: Serialize + DeserializeOwned>(
+        &self,
+        client: &Client,
+        query: Query,
+        time: Duration,
+    ) -> BTreeMap<ReplicaId, T> {
+        let mut claims = BTreeMap::new();
+        let collect = async {
+            let Ok(mut answers) = client.query_service(query.encode()).await else { return };
+            while claims.len() < self.members().quorum()
+                && let Some((replica, answer)) = answers.next().await
+            {
+                claims.extend(codec::decode(&answer).ok().map(|claim| (replica, claim)));
+            }
+        };
+        let _ = timeout(time, collect).await;
+        claims
+    }
+
+    /// Fetches the evidence that `reports` mention, and returns the faults that it proves.
+    pub async fn lies(&self, reports: &Reports) -> BTreeSet<Lie> {
+        let holders: Vec<ReplicaId> = reports.values().filter(|report| report.evidence > 0).map(|report| report.replica).collect();
+        let client = match &self.source {
+            _ if holders.is_empty() => return BTreeSet::new(),
+            Source::Replica(replica) => return replica.fetch().await.into_iter().flat_map(|local| local.lies).collect(),
+            Source::Client(client) => client,
+        };
+        let mut evidence = client.evidence(QUERY_TIMEOUT).await;
+        // Proofs can be large, so retry with a longer timeout for slow links.
+        if holders.iter().any(|holder| evidence.iter().all(|(replica, _)| replica != holder)) {
+            evidence.extend(client.evidence(EVIDENCE_TIMEOUT.min(self.timeout)).await);
+        }
+        let (chain, past) = (client.chain(), client.past_evidence(QUERY_TIMEOUT).await);
+        let current = evidence.into_iter().flat_map(|(_, pieces)| pieces).map(|piece| (chain.epoch(), piece));
+        let mut lies = BTreeSet::new();
+        for (epoch, piece) in current.chain(past.into_iter().flat_map(|(_, pieces)| pieces)) {
+            let (accused, kind, view) = piece.lie();
+            let Some(lie) = chain.head().current_id(epoch, accused).map(|accused| (accused, kind, view)) else { continue };
+            if !lies.contains(&lie) && Proof::verify(&chain, epoch, piece).is_ok() {
+                lies.insert(lie);
+            }
+        }
+        lies
+    }
+}
+
+/// The replicas that are proven to have lied.
+pub fn accused(lies: &BTreeSet<Lie>) -> BTreeSet<ReplicaId> {
+    lies.iter().map(|(replica, _, _)| *replica).collect()
+}
+
+/// The note that goes with output that is one replica's view.
+pub fn seen_by_note(replica: ReplicaId) -> String {
+    format!("as seen by replica {replica}; pass a client's home to ask every replica")
+}

@@ -1,0 +1,227 @@
+//! Submits a signed change: collects READY from the replicas, orders the change, and waits for the new epoch.
+
+use crate::client_home::client_failure;
+use crate::doctor::observation::{is_voting, name_replicas};
+use crate::failure::Failure;
+use pbft_client::Client;
+use pbft_crypto::Signature;
+use pbft_message::{
+    Amendment, Chain, Change, ChangeError, ClusterAction, Configuration, Epoch, ReplicaId, SignatureList, SignedChange,
+};
+use pbft_node::ExitCode;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Interval between attempts while replicas are starting or catching up.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The replicas' answers to a READY query.
+type Answers = BTreeMap<ReplicaId, Result<Signature, ChangeError>>;
+
+/// The attempt that made a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MadeBy {
+    ThisAttempt,
+    EarlierAttempt,
+}
+
+/// Makes a change, reporting each step to `progress`. Each step has `time`.
+///
+/// A change is valid in one epoch only, so it takes effect once however often it is submitted.
+pub async fn submit_change(
+    client: &Client,
+    signed: SignedChange,
+    force: bool,
+    time: Duration,
+    progress: impl Fn(&str),
+) -> Result<MadeBy, Failure> {
+    let change = signed.change.clone();
+    let Err(failure) = attempt_change(client, signed, force, time, &progress).await else { return Ok(MadeBy::ThisAttempt) };
+    // The change that came first may be this very one. Only its hand-off can tell.
+    let is_overtaken = is_overtaken(&failure);
+    if is_overtaken {
+        progress("a change was ordered before; waiting for its hand-off");
+    }
+    let next = Epoch(change.epoch.0.saturating_add(1));
+    let chain = client.wait_for_epoch(next, if is_overtaken { time } else { Duration::ZERO }).await;
+    judge_attempt(failure, chain.map(|chain| newest_change(&chain, |made| *made == change).is_some()))
+}
+
+/// Whether an attempt failed because a change was ordered before it.
+fn is_overtaken(failure: &Failure) -> bool {
+    matches!(failure.code, "ChangePending" | "StaleProposal")
+}
+
+/// The outcome of a failed attempt. `is_made` says whether this change ended the epoch, and is `None` without a hand-off.
+fn judge_attempt(mut failure: Failure, is_made: Option<bool>) -> Result<MadeBy, Failure> {
+    match is_made {
+        Some(true) if failure.exit == ExitCode::Unknown => return Ok(MadeBy::ThisAttempt),
+        Some(true) => return Ok(MadeBy::EarlierAttempt),
+        None if is_overtaken(&failure) => {
+            failure = Failure::new(ExitCode::Unknown, "OutcomeUnknown", "a change is in progress, and it may be this one");
+        }
+        _ => {}
+    }
+    if failure.exit == ExitCode::Unknown {
+        failure.message.push_str("; it is safe to repeat this command");
+    }
+    Err(failure)
+}
+
+async fn attempt_change(
+    client: &Client,
+    signed: SignedChange,
+    force: bool,
+    time: Duration,
+    progress: impl Fn(&str),
+) -> Result<(), Failure> {
+    let current = client.chain().head().clone();
+    let next = current.apply_signed(&signed).map_err(|error| refusal(&error))?;
+    let amendment = signed.change.amendment.clone();
+    let action = ClusterAction::Change(Box::new(signed));
+    // After epoch 0 every replica has a build with epochs, so only new parameters, versions and quotas can leave one behind.
+    let needs_all = !force
+        && (current.epoch().0 == 0
+            || matches!(amendment, Amendment::Parameters(_) | Amendment::Versions { .. } | Amendment::Quota { .. }));
+    progress("asking the replicas whether they are ready");
+    let ready = collect_ready(client, &action, time, async |answers: &Answers| {
+        check_running(client, answers, &current, &next, time).await?;
+        if needs_all { check_all_ready(answers, &current, amendment.leaver()) } else { Ok(()) }
+    });
+    let ready = ready.await?;
+    progress(&format!("{} confirmed; ordering the change", name_replicas(ready.iter().map(|(replica, _)| *replica))));
+    order(client, action, ready, time).await?;
+    // An operator that removes itself is disconnected before it can see the new epoch.
+    if current.is_operator(client.id()) && !next.is_operator(client.id()) {
+        return Ok(());
+    }
+    progress("the change is ordered; waiting for the hand-off");
+    client.wait_for_epoch(next.epoch(), time).await.map(drop).ok_or_else(|| {
+        let message = "the change is ordered and will take effect, but its hand-off has not arrived yet: see pbft member list";
+        Failure::new(ExitCode::Unknown, "HandOffPending", message)
+    })
+}
+
+/// Carries out an action other than a change, once all replicas are known to have a build for it.
+pub async fn submit_action(client: &Client, action: ClusterAction, time: Duration) -> Result<(), Failure> {
+    let current = client.chain().head().clone();
+    let check = async |answers: &Answers| if current.epoch().0 == 0 { check_all_ready(answers, &current, None) } else { Ok(()) };
+    let ready = collect_ready(client, &action, time, check).await?;
+    order(client, action, ready, time).await
+}
+
+/// Asks for READY until a quorum has signed and `check` passes. An objection that f + 1 replicas share ends it at once.
+async fn collect_ready(
+    client: &Client,
+    action: &ClusterAction,
+    time: Duration,
+    check: impl AsyncFn(&Answers) -> Result<(), Failure>,
+) -> Result<SignatureList, Failure> {
+    let (began, current) = (Instant::now(), client.chain().head().clone());
+    loop {
+        let answers = client.readiness(action, time).await;
+        if client.chain().epoch() > current.epoch() {
+            return Err(refusal(&ChangeError::Stale { proposed: current.epoch(), current: client.chain().epoch() }));
+        }
+        if let Some(objection) = shared_objection(&answers, &current) {
+            return Err(refusal(objection));
+        }
+        let ready: SignatureList = answers.iter().filter_map(|(replica, answer)| Some((*replica, answer.clone().ok()?))).collect();
+        let has_quorum = ready.len() >= current.amended().quorum();
+        match check(&answers).await.and_then(|()| if has_quorum { Ok(()) } else { check_all_ready(&answers, &current, None) }) {
+            Ok(()) => return Ok(ready),
+            Err(failure) if began.elapsed() >= time => return Err(failure),
+            Err(_) => sleep(RETRY_INTERVAL).await,
+        }
+    }
+}
+
+/// An objection from f + 1 replicas, other than that of a replica that is still executing an earlier epoch.
+fn shared_objection<'a>(answers: &'a Answers, current: &Configuration) -> Option<&'a ChangeError> {
+    let is_behind = |error: &ChangeError| matches!(error, ChangeError::Stale { current: theirs, .. } if *theirs < current.epoch());
+    let objections = || answers.values().filter_map(|answer| answer.as_ref().err()).filter(|error| !is_behind(error));
+    objections().find(|one| objections().filter(|other| other == one).count() >= current.amended().weak_quorum())
+}
+
+/// Refuses a change after which the replicas that vote now would not be a quorum.
+async fn check_running(
+    client: &Client,
+    answers: &Answers,
+    current: &Configuration,
+    next: &Configuration,
+    time: Duration,
+) -> Result<(), Failure> {
+    let reports = client.prompt_reports(time).await.into_iter().filter_map(|(_, report)| report);
+    let running: Vec<ReplicaId> =
+        reports.filter(|report| is_voting(report) && answers.contains_key(&report.replica)).map(|report| report.replica).collect();
+    let stays = |replica: &ReplicaId| next.current_id(current.epoch(), *replica).is_some();
+    let (staying, quorum) = (running.iter().copied().filter(stays).count(), next.amended().quorum());
+    if staying >= quorum {
+        return Ok(());
+    }
+    let absent = name_replicas(current.amended().replica_ids().filter(|replica| stays(replica) && !running.contains(replica)));
+    let message = format!(
+        "this change would stop the cluster: only {staying} running replicas would be left to vote, and a quorum would be {quorum}. \
+         First start or replace {absent}. Nothing was changed"
+    );
+    Err(Failure::new(ExitCode::Refused, "WouldLoseQuorum", message))
+}
+
+/// Refuses if any replica but the one that leaves has not signed READY.
+fn check_all_ready(answers: &Answers, current: &Configuration, leaver: Option<ReplicaId>) -> Result<(), Failure> {
+    let problem = |replica: ReplicaId| match answers.get(&replica) {
+        Some(Ok(_)) => None,
+        Some(Err(objection)) => Some(format!("replica {replica} objects: {objection}")),
+        None => Some(format!("replica {replica} does not answer")),
+    };
+    let problems: Vec<String> =
+        current.amended().replica_ids().filter(|replica| Some(*replica) != leaver).filter_map(problem).collect();
+    if problems.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "{}. A replica that cannot follow stops voting, so all must be ready; with --force a quorum suffices for a change. \
+         Nothing was changed",
+        problems.join("; ")
+    );
+    Err(Failure::new(ExitCode::Refused, "NotReady", message))
+}
+
+async fn order(client: &Client, action: ClusterAction, ready: SignatureList, time: Duration) -> Result<(), Failure> {
+    let current = client.chain().head().clone();
+    if client.apply(action.clone(), ready).await.map_err(|error| client_failure(client, &error))? {
+        return Ok(());
+    }
+    // Something else was ordered since the replicas signed. They now know the reason.
+    Err(refusal(shared_objection(&client.readiness(&action, time).await, &current).unwrap_or(&ChangeError::Pending)))
+}
+
+/// The failure for a change that is refused.
+pub fn refusal(error: &ChangeError) -> Failure {
+    Failure::new(ExitCode::Refused, error.name(), format!("{error}. Nothing was changed"))
+}
+
+/// The newest change in the chain that `matches` accepts.
+pub fn newest_change(chain: &Chain, matches: impl Fn(&Change) -> bool) -> Option<&Change> {
+    chain.hand_offs().iter().rev().map(|hand_off| &hand_off.change.change).find(|change| matches(change))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r22_a_change_is_reported_as_refused_only_if_it_cannot_be_the_one_in_progress() {
+        let pending = refusal(&ChangeError::Pending);
+        assert_eq!(judge_attempt(pending.clone(), Some(true)), Ok(MadeBy::EarlierAttempt));
+        assert_eq!(judge_attempt(pending.clone(), Some(false)), Err(pending.clone()));
+        let message = "a change is in progress, and it may be this one; it is safe to repeat this command";
+        assert_eq!(judge_attempt(pending, None), Err(Failure::new(ExitCode::Unknown, "OutcomeUnknown", message)));
+
+        let timeout = Failure::new(ExitCode::Unknown, "OutcomeUnknown", "no answer");
+        assert_eq!(judge_attempt(timeout, Some(true)), Ok(MadeBy::ThisAttempt));
+        let invalid = refusal(&ChangeError::Invalid("too few replicas".into()));
+        assert_eq!(judge_attempt(invalid.clone(), None), Err(invalid));
+    }
+}

@@ -1,0 +1,96 @@
+//! A key-value store that a test can make hang or diverge.
+
+use pbft_message::{Blobs, ServiceParameters};
+use pbft_protocol::service::{ClockReading, Context, Readout, RestoreError, Service, Snapshot, Usage};
+use pbft_services::kv::KeyValueStore;
+use std::sync::Arc;
+
+/// A store that calls a hook before each operation, with the number of states that it has restored so far.
+pub struct HookedStore<F> {
+    store: KeyValueStore,
+    hook: F,
+    restores: u32,
+}
+
+impl<F: FnMut(&mut KeyValueStore, &Context, u32)> HookedStore<F> {
+    /// An empty store.
+    pub fn new(parameters: &ServiceParameters, hook: F) -> Self {
+        Self { store: KeyValueStore::new(parameters), hook, restores: 0 }
+    }
+}
+
+impl<F: FnMut(&mut KeyValueStore, &Context, u32) + Send + 'static> Service for HookedStore<F> {
+    fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
+        (self.hook)(&mut self.store, context, self.restores);
+        self.store.execute(context, operation)
+    }
+
+    fn is_read(&self, operation: &[u8]) -> bool {
+        self.store.is_read(operation)
+    }
+
+    fn snapshot(&self) -> Arc<dyn Snapshot> {
+        self.store.snapshot()
+    }
+
+    fn changed_chunks(&mut self) -> Vec<u32> {
+        self.store.changed_chunks()
+    }
+
+    fn max_version(&self) -> u32 {
+        self.store.max_version()
+    }
+
+    fn set_version(&mut self, version: u32) {
+        self.store.set_version(version);
+    }
+
+    fn starts_at_genesis_version(&self) -> bool {
+        self.store.starts_at_genesis_version()
+    }
+
+    fn set_quota(&mut self, bytes: u64) {
+        self.store.set_quota(bytes);
+    }
+
+    fn usage(&self) -> Option<Usage> {
+        self.store.usage()
+    }
+
+    fn uses_clock(&self) -> bool {
+        self.store.uses_clock()
+    }
+
+    fn next_deadline(&self) -> Option<u64> {
+        self.store.next_deadline()
+    }
+
+    fn advance_clock(&mut self, clock: u64, time: u64) {
+        self.store.advance_clock(clock, time);
+    }
+
+    fn corrects_clock(&self) -> bool {
+        self.store.corrects_clock()
+    }
+
+    fn observe_clock(&mut self, reading: ClockReading) {
+        self.store.observe_clock(reading);
+    }
+
+    fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
+        self.store.query(question)
+    }
+
+    fn is_status_query(&self, question: &[u8]) -> bool {
+        self.store.is_status_query(question)
+    }
+
+    fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout {
+        self.store.read(operations, max_result_bytes)
+    }
+
+    fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
+        self.restores += 1;
+        self.store.restore(chunks)
+    }
+}
