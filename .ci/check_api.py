@@ -28,8 +28,8 @@ FROZEN: dict[str, set[str]] = {
     "pbft_client": {"ClientConfig", "ClientError"},
 }
 
-# Not released: the test harness and the fuzz targets.
-INTERNAL: set[str] = {"pbft_tests", "pbft_fuzz_targets"}
+# Not released: the test harness, the fuzz targets and the libraries that are internal to pbft.
+INTERNAL: set[str] = {"pbft_tests", "pbft_fuzz_targets", "pbft_toolkit", "pbft_bench", "pbft_demo", "pbft_live_view"}
 
 Shapes = dict[str, list[str]]
 

@@ -23,7 +23,7 @@ pub enum Invalid {
     /// A view change is malformed (R11).
     #[error("invalid view change: {0}")]
     BadViewChange(&'static str),
-    /// A new-view is malformed (R12). This excludes the check in [`NewView::follows`].
+    /// A new-view is malformed (R12). This excludes the check in [`NewView::follows`](crate::NewView::follows).
     #[error("invalid new-view: {0}")]
     BadNewView(&'static str),
     /// The body does not match the digest in the header or certificate.

@@ -24,7 +24,7 @@ use std::time::Duration;
 /// A larger message with requests is verified alone, so that votes and heartbeats never wait behind several and a duplicate costs
 /// nothing.
 const LARGE_MESSAGE_BYTES: usize = 64 << 10;
-/// Bytes charged to a peer's [`VerifyBudget`] per connection, because a new connection is sent our status and all evidence.
+/// Bytes charged to a peer's [`VerifyBudget`](super::verify_budget::VerifyBudget) per connection, because a new connection is sent our status and all evidence.
 const CONNECTION_COST: usize = 1 << 20;
 /// Interval at which clients are served while the core accepts no messages from replicas.
 const BLOCKED_CLIENT_INTERVAL: Duration = Duration::from_millis(50);

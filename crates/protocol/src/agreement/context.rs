@@ -11,7 +11,8 @@ use std::time::Duration;
 /// A request of this size or more is relayed as an offer. Up to (n - 1)² relays would cost far more than its proposal.
 pub(super) const OFFERED_REQUEST_BYTES: usize = 1 << 10;
 
-/// The part of a replica's state that all handlers read. Only a few steps change it: those of view changes, recovery and epochs.
+/// The part of a replica's state that all handlers read. The driver sets the time and the bandwidth. Only view
+/// changes, checkpoints, recovery and epochs change the rest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Context {
     pub config: Config,

@@ -30,7 +30,7 @@ impl EpochNotice {
     }
 }
 
-/// An input to [`ExecutionStage`].
+/// An input to [`ExecutionStage`](super::ExecutionStage).
 #[derive(Debug)]
 pub enum ExecutorCommand {
     /// Execute the next batch.
@@ -131,7 +131,7 @@ pub fn executor_command(action: &Action, view: View) -> Option<ExecutorCommand> 
     }
 }
 
-/// An output of [`ExecutionStage`]. The caller must carry out effects in order.
+/// An output of [`ExecutionStage`](super::ExecutionStage). The caller must carry out effects in order.
 #[derive(Debug)]
 pub enum ExecutionEffect {
     /// Send these replies to their clients.

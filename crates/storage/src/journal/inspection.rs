@@ -35,7 +35,7 @@ pub struct Summary {
     pub records: u64,
     /// The total size of the frames in bytes.
     pub bytes: u64,
-    /// The torn tail that [`Journal::open`] would discard.
+    /// The torn tail that [`Journal::open`](super::Journal::open) would discard.
     pub torn: Option<TornTail>,
 }
 

@@ -23,7 +23,7 @@ pub struct Driver {
     journal: Vec<Record>,
     compaction_point: Option<usize>,
     unpersisted: VecDeque<Unpersisted>,
-    executor: BatchExecutor,
+    executor: Executor,
     /// Every promise that the replica has sent, with the digest of its content.
     promised: BTreeMap<Promise, Digest>,
     /// Every promise that has become durable.
@@ -37,7 +37,7 @@ pub struct Driver {
 
 /// A service whose state is the hash of everything executed.
 #[derive(Clone)]
-struct BatchExecutor {
+struct Executor {
     executed: SequenceNumber,
     state: Digest,
     windows: BTreeMap<ClientId, RequestWindow>,
@@ -111,7 +111,7 @@ fn digest_of<T: serde::Serialize>(value: &T) -> Digest {
     Digest::of("whole", &[&codec::encode(value)])
 }
 
-impl BatchExecutor {
+impl Executor {
     fn new() -> Self {
         let genesis = &cluster().genesis;
         let window = || RequestWindow::new(genesis.parameters.requests_in_flight);
@@ -168,7 +168,7 @@ impl Driver {
             journal: Vec::new(),
             compaction_point: None,
             unpersisted: VecDeque::new(),
-            executor: BatchExecutor::new(),
+            executor: Executor::new(),
             promised: BTreeMap::new(),
             durable: BTreeSet::new(),
             verified: BTreeSet::new(),

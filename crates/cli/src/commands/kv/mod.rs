@@ -1,6 +1,6 @@
-//! The key-value commands and their shared code. Each request contains one operation.
+//! The key-value commands. Each request contains one operation.
 //!
-//! A form that store version 1 can serve is sent as an [`Operation`], so it works on every cluster. All others are a [`Command`].
+//! A form that store version 1 can serve is sent as an [`Operation`](pbft_services::kv::Operation), so it works on every cluster. All others are a [`Command`](pbft_services::kv::Command).
 
 mod cas;
 mod child;

@@ -1,4 +1,4 @@
-//! Detecting a late or silent primary: request deadlines, heartbeats and the catch-up grace period (R10).
+//! Suspecting a late, silent or slow primary: request deadlines, heartbeats and the catch-up grace period (R10, R18).
 
 use super::state::{CatchUpGrace, Suspicion};
 use crate::agreement::effects::Action;
