@@ -87,7 +87,7 @@ fn r22_four_replicas_become_seven_and_then_four_without_an_original_key() {
     for original in 0..3 {
         network.succeed(&format!("member remove 0 {AS_OPERATOR}"));
         let (code, log) = network.wait_for_exit(original);
-        assert_eq!((code, log.contains("event=\"retired\"")), (Some(0), true), "{log}");
+        assert_eq!((code, log.contains(r#""event":"retired""#)), (Some(0), true), "{log}");
         changed(&network, 6 - original);
     }
     assert!(signing_keys(&network).iter().all(|key| !originals.contains(key)));
@@ -130,7 +130,7 @@ fn r22_a_running_replica_that_missed_its_rotation_finds_it() {
     let log = network.home(2).join("replica.log");
     eventually("a start with the old keys", || {
         let answered = network.line("status --home net/replica-2 --timeout 2s -o json").json()["replicas"][2]["reachable"] == true;
-        (answered && fs::read_to_string(&log).unwrap().contains("event=\"joining\"")).then_some(())
+        (answered && fs::read_to_string(&log).unwrap().contains(r#""event":"joining""#)).then_some(())
     });
     [0, 1, 3].into_iter().for_each(|replica| network.restart(replica));
     wait_for_epoch(&network, 1, 4);
