@@ -1,8 +1,9 @@
 //! Deprecated names of renamed public items.
 
-use crate::{ExecutionStage, ExecutorCommand, RecordLocation, executor_command};
+use crate::{EpochNotice, ExecutionStage, ExecutorCommand, FromExecutor, RecordLocation, executor_command};
 use pbft_message::View;
-use pbft_protocol::agreement::Action;
+use pbft_protocol::Now;
+use pbft_protocol::agreement::{Action, Replica};
 use pbft_protocol::service::Service;
 use pbft_storage::Disk;
 
@@ -28,5 +29,21 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
     #[deprecated(note = "renamed to `waits_for_space`")]
     pub const fn waits_for_room(&self) -> bool {
         self.waits_for_space()
+    }
+}
+
+impl EpochNotice {
+    /// Former name of [`deliver`](Self::deliver).
+    #[deprecated(note = "renamed to `deliver`")]
+    pub fn tell(self, replica: &mut Replica, now: Now) {
+        self.deliver(replica, now);
+    }
+}
+
+impl FromExecutor {
+    /// Former name of [`deliver`](Self::deliver).
+    #[deprecated(note = "renamed to `deliver`")]
+    pub fn tell(self, replica: &mut Replica, now: Now) {
+        self.deliver(replica, now);
     }
 }

@@ -12,7 +12,7 @@ use crate::telemetry::cpu::CpuClock;
 use crossbeam_channel::Sender;
 use pbft_network::ConnectionId;
 
-/// What both paths of ingress need to verify, answer and pass on a message.
+/// The state that both paths of ingress use to verify, answer and pass on a message.
 pub struct Context {
     pub verifier: Verifier,
     pub queries: Queries,

@@ -6,7 +6,7 @@ use crate::telemetry::cpu::CpuClock;
 use pbft_crypto::{Job, Workers};
 use pbft_message::{Authenticator, Chain, Invalid, Message, ReplicaId, Request, RequestRefusal, Signed, Verified, VerifiedMessage};
 use rayon::ThreadPool;
-use rayon::prelude::*;
+use rayon::iter::{IntoParallelRefMutIterator, ParallelIterator};
 use std::sync::Arc;
 
 /// The authenticators of ingress, and the threads on which they verify.

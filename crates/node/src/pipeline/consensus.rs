@@ -192,8 +192,8 @@ impl Core {
     fn handle_burst(&mut self) {
         while let Ok(message) = self.from_executor.try_recv() {
             match message {
-                ExecutorReport::Execution(report) => report.tell(&mut self.replica, self.clock.now()),
-                ExecutorReport::Epoch(notice) => notice.tell(&mut self.replica, self.clock.now()),
+                ExecutorReport::Execution(report) => report.deliver(&mut self.replica, self.clock.now()),
+                ExecutorReport::Epoch(notice) => notice.deliver(&mut self.replica, self.clock.now()),
                 // A refused report is followed by another.
                 ExecutorReport::Clock(report) => _ = self.replica.handle_request(self.clock.now(), *report),
             }

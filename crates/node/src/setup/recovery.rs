@@ -2,7 +2,7 @@
 
 use pbft_message::Authenticator;
 use pbft_protocol::agreement::{Record, RecoverError, VerifiedRecord};
-use rayon::prelude::*;
+use rayon::iter::{IntoParallelIterator, ParallelIterator};
 use std::time::{Duration, Instant};
 
 /// Number of records verified in parallel at a time.

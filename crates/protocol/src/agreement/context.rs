@@ -1,4 +1,4 @@
-//! What every handler must know about the replica: who it is, its view, whether it votes, and the time.
+//! The state that every handler reads: the replica's identity, view and voting status, and the time.
 
 use super::alarm::Alarm;
 use super::config::Config;
@@ -49,8 +49,17 @@ impl Backoff {
 impl Context {
     /// The context in the first view of the configured epoch.
     pub fn new(config: Config, signer: Signer, now: Now) -> Self {
-        let (view, (bandwidth, backoff, voting)) = (config.authenticator.chain().first_view(), Default::default());
-        Self { config, bandwidth, signer, now, view, active: true, backoff, voting, retirement: None }
+        Self {
+            view: config.authenticator.chain().first_view(),
+            config,
+            bandwidth: Bandwidth::default(),
+            signer,
+            now,
+            active: true,
+            backoff: Backoff::default(),
+            voting: VotingState::default(),
+            retirement: None,
+        }
     }
 
     pub fn id(&self) -> ReplicaId {

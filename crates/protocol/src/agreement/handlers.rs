@@ -39,6 +39,12 @@ impl Replica {
         }
     }
 
+    /// Handles a request that came directly from its client.
+    pub fn handle_request(&mut self, now: Now, request: Verified<Signed<Request>>) -> Result<(), RequestRefusal> {
+        self.context.now = now;
+        self.relayer().on_request(request)
+    }
+
     /// Handles a verified message that arrived on the connection of replica `from`.
     pub fn handle_message(&mut self, now: Now, from: ReplicaId, message: VerifiedMessage) -> Result<(), Rejection> {
         self.context.now = now;
@@ -250,12 +256,6 @@ impl Replica {
             Notice::Sending(body) => self.downloader().on_sending(from, body),
             Notice::Cancel(_) => Err(Rejection::NotForAgreement),
         }
-    }
-
-    /// Handles a request that came directly from its client.
-    pub fn handle_request(&mut self, now: Now, request: Verified<Signed<Request>>) -> Result<(), RequestRefusal> {
-        self.context.now = now;
-        self.relayer().on_request(request)
     }
 
     /// Reports that a client waits for a stable checkpoint. The primary then pads the log once it has been idle for

@@ -22,7 +22,7 @@ pub enum EpochNotice {
 
 impl EpochNotice {
     /// Passes the notification to the matching handler of `replica`.
-    pub fn tell(self, replica: &mut Replica, now: Now) {
+    pub fn deliver(self, replica: &mut Replica, now: Now) {
         match self {
             Self::Ending(end) => replica.handle_end_of_epoch(now, end),
             Self::Ended(hand_off) => replica.handle_hand_offs(now, &[*hand_off]),
@@ -106,7 +106,7 @@ pub enum FromExecutor {
 
 impl FromExecutor {
     /// Passes the notification to the matching handler of `replica`.
-    pub fn tell(self, replica: &mut Replica, now: Now) {
+    pub fn deliver(self, replica: &mut Replica, now: Now) {
         match self {
             Self::Executed { sequence, checkpoint } => replica.handle_executed(now, sequence, checkpoint),
             Self::Clients { sequence, windows } => replica.handle_clients(now, sequence, windows),

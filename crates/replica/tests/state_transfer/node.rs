@@ -195,7 +195,7 @@ impl Node {
         let time = self.time();
         for effect in effects {
             match effect {
-                ExecutionEffect::Tell(event) => event.tell(&mut self.replica, time),
+                ExecutionEffect::Tell(event) => event.deliver(&mut self.replica, time),
                 ExecutionEffect::Send(from, Message::FetchState(question)) => {
                     let Some(source) = source.as_deref_mut() else { continue };
                     let reply = source.executor.serve(&question);
@@ -214,11 +214,11 @@ impl Node {
                     }
                     assert!(installed || state.state.sequence < TARGET || self.recovered == state.state.digest());
                     self.recovered = state.state.digest();
-                    FromExecutor::SnapshotStarted(certificate.sequence).tell(&mut self.replica, time);
+                    FromExecutor::SnapshotStarted(certificate.sequence).deliver(&mut self.replica, time);
                     // Compaction begins before the snapshot is written and finishes after it.
                     self.settle(source.as_deref_mut())?;
                     save_snapshot(&mut self.snapshots, &state, &certificate).map_err(|_| Died)?;
-                    FromExecutor::Snapshot(certificate.sequence).tell(&mut self.replica, time);
+                    FromExecutor::Snapshot(certificate.sequence).deliver(&mut self.replica, time);
                     self.commands.push_back(ExecutorCommand::Saved(certificate.sequence));
                     self.saved = true;
                     self.settle(source.as_deref_mut())?;

@@ -1,4 +1,4 @@
-//! What reading a journal reports about it.
+//! The report on a journal that was read.
 
 use crate::Identity;
 

@@ -42,8 +42,8 @@ impl Replica {
             }
         }
         if let Proposal::Valid(batch) = body {
-            let is_next = self.body_memory().must_store(sequence);
-            self.body_memory().store_body(batch, is_next)?;
+            let must_store = self.body_memory().must_store(sequence);
+            self.body_memory().store_body(batch, must_store)?;
         }
         if let Some(slot) = self.log.slot_mut(sequence) {
             slot.header.get_or_insert(Header { signed: header, accepted: false });

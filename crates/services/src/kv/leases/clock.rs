@@ -1,4 +1,4 @@
-//! What the store knows of the time, and the limits within which it trusts clocks (R25).
+//! The store's time, and the limits within which it trusts clocks (R25).
 
 use pbft_message::{ClientId, Epoch, SequenceNumber};
 use serde::{Deserialize, Serialize};

@@ -132,7 +132,9 @@ impl Cores {
                 }
             }
             CoreInput::Durable(position) => replica.handle_durable(now, position),
-            CoreInput::Report(report) => self.executors.report(report).iter().for_each(|notice| notice.clone().tell(replica, now)),
+            CoreInput::Report(report) => {
+                self.executors.report(report).iter().for_each(|notice| notice.clone().deliver(replica, now))
+            }
             CoreInput::Timeout => replica.handle_timeout(now),
         }
         let step = self.settle(core, Some(id));

@@ -38,11 +38,11 @@ pub enum Notice {
 }
 
 impl Notice {
-    pub fn tell(self, replica: &mut Replica, now: Now) {
+    pub fn deliver(self, replica: &mut Replica, now: Now) {
         match self {
-            Self::Executed(sequence, checkpoint) => FromExecutor::Executed { sequence, checkpoint }.tell(replica, now),
-            Self::Clients(sequence, windows) => FromExecutor::Clients { sequence, windows }.tell(replica, now),
-            Self::Epoch(notice) => notice.tell(replica, now),
+            Self::Executed(sequence, checkpoint) => FromExecutor::Executed { sequence, checkpoint }.deliver(replica, now),
+            Self::Clients(sequence, windows) => FromExecutor::Clients { sequence, windows }.deliver(replica, now),
+            Self::Epoch(notice) => notice.deliver(replica, now),
         }
     }
 }

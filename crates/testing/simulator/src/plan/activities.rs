@@ -29,9 +29,9 @@ pub struct Activities {
     pub coalesces: bool,
     /// The number of clients that are also gateways, with watches, leases and locks (R25, R26). They have the lowest ids.
     pub gateways: u32,
-    /// How long the gateways work from the start of the run.
+    /// The time for which the gateways work, from the start of the run.
     pub gateway_time: Duration,
-    /// How long they work at least once the faults have stopped.
+    /// The minimum time for which the gateways work after the faults have stopped.
     pub calm_gateway_time: Duration,
     /// Whether copies of the disks are restored and salvaged during the run.
     pub salvages: bool,

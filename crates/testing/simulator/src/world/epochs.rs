@@ -111,7 +111,7 @@ impl World {
             let is_ending = matches!(notice, EpochNotice::Ending(end) if end > running.replica.chain().start());
             running.is_ending |= is_ending;
             if !node.ignores_changes {
-                notice.tell(&mut running.replica, local);
+                notice.deliver(&mut running.replica, local);
             }
             if is_ending {
                 self.disturb_ending(process);

@@ -130,7 +130,7 @@ impl World {
                 self.check_notice(process, (&seat, &core), &notice);
                 self.trace.note(self.now, || format!("      {process}: {}", describe(&notice)));
                 if let Some(running) = &mut self.processes[process as usize].running {
-                    notice.tell(&mut running.replica, local);
+                    notice.deliver(&mut running.replica, local);
                 }
             }
             ExecutionEffect::Save { state, certificate, installed } => {
@@ -152,7 +152,7 @@ impl World {
                 let sequence = certificate.sequence;
                 // A fetched state replaces the one that is being saved, because replaying the journal cannot reach it.
                 let is_scheduled = running.saving.replace((state, certificate)).is_some();
-                FromExecutor::SnapshotStarted(sequence).tell(&mut running.replica, local);
+                FromExecutor::SnapshotStarted(sequence).deliver(&mut running.replica, local);
                 if !is_scheduled {
                     let delay = self.rng.micros(100, 30_000);
                     self.schedule(delay, Event::SaveSnapshot { process, incarnation });
@@ -200,7 +200,7 @@ impl World {
         let Some(running) = &mut node.running else { return };
         let Some((state, certificate)) = running.saving.take() else { return };
         if std::mem::take(&mut running.snapshot_retry) {
-            FromExecutor::SnapshotStarted(certificate.sequence).tell(&mut running.replica, local);
+            FromExecutor::SnapshotStarted(certificate.sequence).deliver(&mut running.replica, local);
             running.saving = Some((state, certificate));
             let delay = self.rng.micros(100, 30_000);
             self.schedule(delay, Event::SaveSnapshot { process, incarnation });
@@ -222,7 +222,7 @@ impl World {
                 return self.verdict.fail(Invariant::Recovers, || format!("process {process} cannot save a snapshot: {error}"));
             }
         }
-        FromExecutor::Snapshot(certificate.sequence).tell(&mut running.replica, local);
+        FromExecutor::Snapshot(certificate.sequence).deliver(&mut running.replica, local);
         node.replay.saved(certificate.sequence);
         self.queue_command(process, Command::Own(ExecutorCommand::Saved(certificate.sequence)));
         self.drain_effects(process);

@@ -1,4 +1,4 @@
-//! What a devnet tells the monitor beyond the replicas' reports.
+//! The information that a devnet gives the monitor in addition to the replicas' reports.
 
 use pbft_byzantine::Lie;
 use pbft_message::{Chain, ReplicaId};

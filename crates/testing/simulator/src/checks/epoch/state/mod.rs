@@ -1,4 +1,4 @@
-//! What the checker remembers for each topic. The checks themselves are in the parent module's file of the same name.
+//! The checker's state for each topic. The checks themselves are in the parent module's file of the same name.
 
 pub(super) mod accusations;
 pub(super) mod proposals;
