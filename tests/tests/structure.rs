@@ -66,9 +66,8 @@ fn the_pure_crates_reach_no_runtime_and_no_sockets() {
 #[test]
 fn every_rule_has_a_test_that_is_named_after_it() {
     let tests: String = sources(&["crates", "tests"]).into_values().collect();
-    let rules = (1..=23).chain(25..=27);
     let untested: Vec<String> =
-        rules.map(|rule| format!("r{rule:02}_")).filter(|prefix| !tests.contains(&format!("fn {prefix}"))).collect();
+        (1..=27).map(|rule| format!("r{rule:02}_")).filter(|prefix| !tests.contains(&format!("fn {prefix}"))).collect();
     assert!(untested.is_empty(), "rules without a test: {untested:?}");
 }
 

@@ -1,6 +1,6 @@
 //! [`Lease`], which a background task keeps alive.
 
-use crate::retry::RETRY_PAUSE;
+use crate::store::RETRY_PAUSE;
 use crate::{Error, Loss, Store};
 use pbft_client::ClientError;
 use pbft_services::kv::{Command, LeaseId, StoreError};

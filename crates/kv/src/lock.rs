@@ -4,7 +4,8 @@
 //! and every other contender waits for the deletion of the key before its own. etcd's clients use the same layout.
 
 use crate::lease::revoke;
-use crate::retry::{RETRY_PAUSE, read_until_answered};
+use crate::retry::read_until_answered;
+use crate::store::RETRY_PAUSE;
 use crate::{Error, Lease, Loss, Store, Watch};
 use pbft_services::kv::{
     Action, ActionResult, Command, Condition, KeyRange, Operand, Put, Range, Relation, Response, ResponseBody, Sort, SortField,

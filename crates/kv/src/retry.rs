@@ -1,14 +1,11 @@
 //! Repeats reads until the cluster answers.
 
+use crate::store::RETRY_PAUSE;
 use crate::{Error, Store};
 use pbft_client::ClientError;
 use pbft_message::RequestRefusal;
 use pbft_services::kv::{ActionResult, Command, Response, ResponseBody, StoreError};
-use std::time::Duration;
 use tokio::time::sleep;
-
-/// The pause after a failed attempt.
-pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Runs an action or transaction that only reads, through outages too, and returns the store's revision and the results.
 pub(crate) async fn read_until_answered(store: &Store, command: &Command) -> Result<(u64, Vec<ActionResult>), Error> {

@@ -11,9 +11,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::{Instant, sleep};
 
-/// The number of times that a command without effect is sent, and the pause in between.
+/// The number of times that a command without effect is sent.
 const ATTEMPTS: u32 = 8;
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// The pause after a failed attempt.
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The time for which a command is repeated while the store is busy. It covers several of the costliest commands.
 const MAX_BUSY_TIME: Duration = Duration::from_secs(5);
 

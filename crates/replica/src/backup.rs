@@ -6,7 +6,6 @@ mod restore;
 mod verify;
 
 pub use contents::BackupContents;
-pub(crate) use contents::CommittedBatch;
 pub use extract::{Backup, newest_stable_state};
 pub use restore::{RestoredInto, import_restored_batches, restore_backup, restore_snapshot};
 pub(crate) use verify::read_backup;

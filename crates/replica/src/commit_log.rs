@@ -1,6 +1,6 @@
 //! Finds the committed batches among a journal's records, for replay outside the agreement core.
 
-use crate::backup::CommittedBatch;
+use crate::committed_batch::CommittedBatch;
 use pbft_crypto::Digest;
 use pbft_message::{
     Authenticator, Batch, CommitCertificate, NULL_DIGEST, PreparedCertificate, Proposal, ReplicaId, SequenceNumber, SignatureList,

@@ -17,6 +17,7 @@ mod attester;
 mod audit;
 mod backup;
 mod commit_log;
+mod committed_batch;
 mod compat;
 mod epoch_log;
 mod execution;

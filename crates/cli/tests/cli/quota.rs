@@ -80,7 +80,7 @@ fn the_ceremony_makes_version_3_and_a_finalised_genesis_keeps_its_id() {
     assert_eq!((settings(&small), &small["name"]), (json!([3, 1 << 20]), &json!("ledger")));
     assert_eq!(finalise("small", "again", &[]).json(), small);
 
-    // Release a0b3830 writes no opening comment.
+    // Release 0.1.0 writes no opening comment.
     fs::write(file("released"), draft.split_once('\n').unwrap().1).unwrap();
     let kept = finalise("released", "kept", &[]);
     assert_eq!(kept.json(), pbft_json(&["genesis", "show", &file("released")]).1);

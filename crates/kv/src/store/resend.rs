@@ -1,8 +1,7 @@
 //! Carries a write through an outage by sending the same request again, so that it takes effect at most once (R8).
 
-use super::Store;
+use super::{RETRY_PAUSE, Store};
 use crate::Error;
-use crate::retry::RETRY_PAUSE;
 use pbft_client::ClientError;
 use pbft_message::{RequestRefusal, Timestamp};
 use pbft_services::kv::{Command, Response, StoreError};

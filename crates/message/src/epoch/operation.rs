@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// The first bytes of an encoded [`ClusterOperation`].
 const PREFIX: &[u8] = b"\xff\xff\xff\xffpbft cluster";
 
-/// An action that release a0b3830 does not know. It takes effect only with a quorum's [`Ready`] signatures.
+/// An action that release 0.1.0 does not know. It takes effect only with a quorum's [`Ready`] signatures.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ClusterAction {

@@ -1,7 +1,7 @@
 //! The part of the replicated state that describes the cluster: its changes and its clients' names (R22).
 //!
 //! It is one chunk after those of the client table. The chunk is absent until the first [`ClusterAction`], so until then every
-//! byte of the state is as in release a0b3830.
+//! byte of the state is as in release 0.1.0.
 
 use super::client_entry::CLIENT_CHUNKS;
 use super::client_table::{ClientTable, client_status, is_in_table};

@@ -1,8 +1,9 @@
 //! Extracts a backup from a replica's data directory, without modifying it.
 
-use super::contents::{BackupContents, CommittedBatch};
+use super::contents::BackupContents;
 use super::{BackupError, broken_chain, read_records};
 use crate::commit_log::CommitLog;
+use crate::committed_batch::CommittedBatch;
 use crate::epoch_log::{extend_chain, records_in};
 use crate::needed_snapshot::NeededSnapshot;
 use pbft_message::{Authenticator, Epoch, SequenceNumber, StableCertificate};

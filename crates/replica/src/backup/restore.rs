@@ -1,7 +1,8 @@
 //! Restores a verified backup into a replica's data directory.
 
-use super::contents::{BackupContents, CommittedBatch};
+use super::contents::BackupContents;
 use super::{BackupError, read_records};
+use crate::committed_batch::CommittedBatch;
 use crate::epoch_log::{EpochCursor, hand_off_in};
 use crate::snapshots::{choose_snapshot, commits_all};
 use pbft_crypto::Digest;

@@ -1,7 +1,8 @@
 //! Verifies and reads a backup, using only the genesis.
 
-use super::contents::{BackupContents, CommittedBatch};
+use super::contents::BackupContents;
 use super::{BackupError, broken_chain};
+use crate::committed_batch::CommittedBatch;
 use pbft_message::{Authenticator, CheckpointState, Epoch, SequenceNumber, StableCertificate, StatePart, Verified};
 use pbft_protocol::execution::{BatchExecutor, InstalledState, SavedStateError, SnapshotVerifier, saved_hand_offs};
 use pbft_protocol::service::Service;

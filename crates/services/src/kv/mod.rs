@@ -13,7 +13,7 @@
 //! without modifying the store, and `state` applies the changes. A refused operation therefore has no effect.
 //!
 //! Version 3 has the commands of version 2. It limits the rate of each client's `work`, and its leases recover from wrong clocks.
-//! The `legacy` modules hold the rules that only versions 1 and 2 use.
+//! The `legacy` modules hold the rules that only versions 1 and 2 use, apart from version 1's hashed placement in `table`.
 
 mod bounds;
 mod bucket;

@@ -1,19 +1,15 @@
 //! The keys and the genesis of a simulated cluster.
 
-use crate::plan::Plan;
+use crate::plan::{APPROVERS, Plan};
 use pbft_crypto::SecretKey;
 use pbft_message::{ClientEntry, ClientId, Genesis, ReplicaEntry, ServiceParameters};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 
 /// The first ID and the number of the clients that operators add and revoke.
 pub const FIRST_DYNAMIC_CLIENT: u32 = 1000;
 pub const DYNAMIC_CLIENTS: u64 = 8;
-
-/// The IDs of the operators that only approve changes. A genesis has them if the run makes any.
-pub const APPROVERS: Range<u32> = 100..103;
 
 /// The clients that are not in the genesis, and that operators add and revoke during a run.
 pub fn dynamic_clients() -> impl Iterator<Item = ClientId> {

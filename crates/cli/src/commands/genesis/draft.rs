@@ -41,7 +41,7 @@ pub fn is_finalised(path: &Path, text: &str, genesis: &Genesis) -> bool {
     text.contains(FINAL_HEADER) || (path.ends_with("genesis.toml") && !is_draft && genesis.check().is_ok())
 }
 
-/// Whether the text is a valid genesis that is not marked as a draft. Release a0b3830 marks neither drafts nor finalised files.
+/// Whether the text is a valid genesis that is not marked as a draft. Release 0.1.0 marks neither drafts nor finalised files.
 pub fn may_be_finalised(text: &str, genesis: &Genesis) -> bool {
     !text.contains(DRAFT_HEADER) && genesis.check().is_ok()
 }

@@ -13,7 +13,7 @@ pub(super) use table::{LEASE_CHUNKS, LeaseBuckets, LeaseSize, Leases};
 
 use super::changes::Change;
 use super::state::{LEASE_BYTES, State};
-use super::work::{MAX_WORK, price};
+use super::work::{MAX_EXPIRED_PER_REPORT, MAX_WORK, price};
 use super::{LeaseId, LeaseInfo, StoreError};
 use clock::{MAX_CLOCK_LEAD, MAX_GRACE, OVERDUE, SECOND};
 use pbft_crypto::Digest;
@@ -25,8 +25,6 @@ const MAX_TTL: u64 = 9_000_000_000;
 const MAX_LEASES: usize = 250_000;
 /// The most keys of one lease, which bounds the work of its expiry.
 const MAX_LEASE_KEYS: usize = 100_000;
-/// In version 2, one clock report stops expiring leases after this many leases and keys.
-const MAX_EXPIRED_PER_REPORT: usize = 5000;
 
 impl State {
     pub(super) fn grant(&mut self, id: LeaseId, ttl: u64, sent: u64, time: u64) -> Result<LeaseInfo, StoreError> {

@@ -1,4 +1,4 @@
-//! Store version 2 still gives the results and states of release 89946c9, also where it refuses commands for their work.
+//! Store version 2 still gives the results and states of release 0.1.1, also where it refuses commands for their work.
 
 use super::chunks;
 use crate::kv::*;
@@ -8,7 +8,7 @@ use pbft_protocol::service::{Context, Service};
 use pbft_random::Rng;
 use std::collections::BTreeSet;
 
-/// The digest that this test computes when it is run in release 89946c9.
+/// The digest that this test computes when it is run in release 0.1.1.
 const RELEASED: &str = "eb03573268f811d3a0c780d4e74afc0805a6b6227efa343561116a0293c9684f";
 
 fn key(rng: &mut Rng) -> Vec<u8> {

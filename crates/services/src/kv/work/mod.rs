@@ -10,6 +10,7 @@ mod meter;
 mod prices;
 
 pub(super) use debts::{ALLOWANCE, Debts};
+pub(super) use legacy::MAX_EXPIRED_PER_REPORT;
 pub(super) use legacy::batch_budget::BatchBudget;
 pub(super) use meter::Work;
 pub(super) use prices::{MAX_WORK, Task, price};

@@ -1,7 +1,7 @@
 //! The operators' state, and the signatures that they collect for a change.
 
-use crate::genesis::{APPROVERS, client_key, replica_key};
-use crate::plan::Plan;
+use crate::genesis::{client_key, replica_key};
+use crate::plan::{APPROVERS, Plan};
 use pbft_crypto::{PublicKey, SecretKey};
 use pbft_message::{Amendment, Change, ClientId, ClusterAction, Configuration, Ready, SignatureList, SignedChange, Signer};
 

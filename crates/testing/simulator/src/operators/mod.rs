@@ -8,8 +8,8 @@ pub use keys::Operators;
 
 use crate::checks::Situation;
 use crate::clients::Purpose;
-use crate::genesis::{APPROVERS, client_entry, replica_entry, replica_key};
-use crate::plan::SMALL_QUOTAS;
+use crate::genesis::{client_entry, replica_entry, replica_key};
+use crate::plan::{APPROVERS, SMALL_QUOTAS};
 use crate::world::World;
 use crate::world::event::Event;
 use pbft_crypto::PublicKey;

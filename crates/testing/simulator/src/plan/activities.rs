@@ -2,8 +2,11 @@
 
 use pbft_message::{DEFAULT_QUOTA_BYTES, ServiceSettings};
 use pbft_services::kv::NEWEST_STORE_VERSION;
+use std::ops::Range;
 use std::time::Duration;
 
+/// The IDs of the operators that only approve changes. A genesis has them if the run makes any.
+pub const APPROVERS: Range<u32> = 100..103;
 /// Quotas that a workload reaches.
 pub const SMALL_QUOTAS: [u64; 3] = [1 << 10, 2 << 10, 4 << 10];
 

@@ -1,8 +1,7 @@
 //! Draws a whole plan: a local or wide-area cluster, and then its activities.
 
-use super::activities::{Activities, SMALL_QUOTAS, Workload};
+use super::activities::{APPROVERS, Activities, SMALL_QUOTAS, Workload};
 use super::{NetworkConditions, Plan, TimeLie, wide_area};
-use crate::genesis::APPROVERS;
 use crate::options::Options;
 use pbft_byzantine::{Lie, Strategy};
 use pbft_message::{DEFAULT_QUOTA_BYTES, ServiceSettings};

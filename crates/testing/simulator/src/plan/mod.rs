@@ -8,7 +8,7 @@ mod draw;
 mod time_lie;
 pub mod wide_area;
 
-pub use activities::{Activities, SMALL_QUOTAS, Workload};
+pub use activities::{APPROVERS, Activities, SMALL_QUOTAS, Workload};
 pub use time_lie::{ClockReports, TimeLie};
 
 use crate::options::{Fault, Options};

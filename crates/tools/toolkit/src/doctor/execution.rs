@@ -48,12 +48,13 @@ fn checkpoint(observed: &Observation) -> Option<Finding> {
 
 /// Reports different state roots at one stable checkpoint. Either a report is false or more than f replicas are faulty.
 fn states(observed: &Observation) -> Option<Finding> {
-    let mut roots: BTreeMap<(SequenceNumber, Digest), Vec<ReplicaId>> = BTreeMap::new();
+    let mut checkpoints: BTreeMap<SequenceNumber, BTreeMap<Digest, Vec<ReplicaId>>> = BTreeMap::new();
     for report in observed.reports.values() {
-        roots.entry((report.stable_checkpoint, report.state_root)).or_default().push(report.replica);
+        checkpoints.entry(report.stable_checkpoint).or_default().entry(report.state_root).or_default().push(report.replica);
     }
-    let mut neighbours = roots.iter().zip(roots.iter().skip(1));
-    let (((sequence, _), one), (_, other)) = neighbours.find(|(((first, _), _), ((second, _), _))| first == second)?;
+    let (sequence, roots) = checkpoints.iter().find(|(_, roots)| roots.len() > 1)?;
+    let mut groups = roots.values();
+    let (one, other) = (groups.next()?, groups.next()?);
     let (few, many) = if one.len() < other.len() { (one, other) } else { (other, one) };
     let message = format!(
         "{} and {} report different states at the stable checkpoint {sequence}",

@@ -2,3 +2,6 @@
 
 pub(super) mod batch_budget;
 pub(super) mod prices;
+
+/// One clock report stops expiring leases after this many leases and keys.
+pub const MAX_EXPIRED_PER_REPORT: usize = 5000;
