@@ -2,8 +2,10 @@
 
 use crate::start::IO;
 use crate::{finish_and_audit, replica, start_under_load};
+use pbft_client::Client;
 use pbft_message::ReplicaId;
-use pbft_tests::{Network, Plan, eventually, test_rng};
+use pbft_services::kv::{Command, Response, ResponseBody};
+use pbft_tests::{Load, Network, Plan, eventually, pbftd_with_fail_points, test_rng};
 
 /// The fail points, each with the maximum number of visits before the crash.
 const STEPS: [(&str, u64); 16] = [
@@ -78,11 +80,27 @@ enum Failure {
     IoError(&'static str),
 }
 
+/// Builds the daemon with fail points, and only then starts the load, which would fill the history during the build.
+async fn build_and_start(seed: u64) -> (Network, Client, Load) {
+    pbftd_with_fail_points();
+    start_under_load(&Plan::of(4).with_short_log(), seed, 0).await
+}
+
+/// Keeps the state small. A snapshot is due when the journal is as large as the last one, so a growing history would make
+/// snapshots and new segments, and with them their fail points, ever rarer.
+async fn discard_history(client: &Client) {
+    let run = async |command: Command| Response::decode(&client.operation(command.encode()).await.unwrap().result).unwrap();
+    let revision = run(Command::Status).await.revision;
+    assert_eq!(run(Command::Compact { revision }).await.body, ResponseBody::Done);
+}
+
 /// For each step, makes a random replica fail at a random visit and restarts it, under load.
 async fn fail_random_replicas(seed: u64, steps: &[(&str, u64, Failure)]) {
     let mut random = test_rng(seed);
-    let (mut network, observer, load) = start_under_load(&Plan::of(4).with_short_log(), seed, 50).await;
+    let (mut network, observer, mut load) = build_and_start(seed).await;
     for &(step, max_visits, failure) in steps {
+        load.wait_for_answers(50).await;
+        discard_history(&observer).await;
         let victim = replica(random.below(4) as u32);
         network.kill(victim);
         let visit = 1 + random.below(max_visits);
@@ -96,7 +114,7 @@ async fn fail_random_replicas(seed: u64, steps: &[(&str, u64, Failure)]) {
 /// For each fail point, lets a replica fall behind, makes it fail while it catches up, and restarts it.
 async fn fail_during_state_transfer(seed: u64, fail_points: &[(&str, Failure)]) {
     let victim = replica(3);
-    let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), seed, 0).await;
+    let (mut network, observer, mut load) = build_and_start(seed).await;
     for &(fail_point, failure) in fail_points {
         load.wait_for_answers(30).await;
         network.kill(victim);
