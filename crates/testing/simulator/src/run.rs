@@ -79,8 +79,10 @@ pub fn run_phases(world: &mut World) {
     world.expect_trickler_replaced();
     world.check_liveness();
     world.expect_evidence_everywhere();
+    world.salvage_with_learners();
     world.run_idle_checks_and_scenarios();
     world.expect_accurate_audit();
+    world.history.reference.store.check_compactions();
 }
 
 /// Schedules the start of all replicas, clients and faults.

@@ -102,10 +102,12 @@ impl Operations {
         }
     }
 
-    /// Draws a write of a large, medium or small value, or a read of one. The first operation is always large.
+    /// Draws a write of a large, medium or small value, or a read of one. The first operation is always large. If
+    /// `value_bytes` is set, every operation writes a value of that size.
     fn wide_area_operation(&mut self) -> Operation {
         self.written += 1;
         let bytes = match if self.written == 1 { 0 } else { self.rng.below(6) } {
+            _ if self.value_bytes > 0 => self.value_bytes as u64,
             0 | 1 => self.rng.between(LARGE_VALUE_BYTES.0, LARGE_VALUE_BYTES.1),
             2 => self.rng.between(1000, LARGE_VALUE_BYTES.0),
             3 | 4 => 0,

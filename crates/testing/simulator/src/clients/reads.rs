@@ -5,7 +5,7 @@ use crate::checks::store::Model;
 use crate::checks::{Invariant, Situation};
 use crate::clients::gateway::draw_range;
 use crate::world::World;
-use pbft_message::{Blobs, ClientMessage, Read, ReadAnswer, ReplicaId, codec};
+use pbft_message::{Blobs, ClientMessage, Configuration, Read, ReadAnswer, ReplicaId, codec};
 use pbft_protocol::session::ReadTally;
 use pbft_services::kv::{
     Action, ActionResult, Command, Entry, KeyRange, KvResult, Operation, Range, Response, ResponseBody, StepResult,
@@ -63,7 +63,12 @@ impl World {
         let (client, model) = (&mut self.clients[id as usize], &self.history.reference.store.model);
         let epoch = client.session.chain().epoch();
         let Some(read) = client.read.as_mut().filter(|read| (read.nonce, read.epoch) == (answer.nonce, epoch)) else { return };
-        self.situations.reach_if(answer.revision < read.floor, Situation::StaleReadAnswer);
+        if answer.revision < read.floor {
+            self.situations.reach(Situation::StaleReadAnswer);
+            self.verdict.expect(!can_outvote(client.session.chain().head(), answer), Invariant::ReadsAreFresh, || {
+                format!("client {id} would accept the stale answer of replica {from} if f liars repeated it")
+            });
+        }
         read.tally.add(from, answer);
         self.verdict.expect(read.tally.result(1).is_none(), Invariant::ReadsAreFresh, || {
             format!("client {id} accepts a result for a write in its read")
@@ -83,6 +88,15 @@ impl World {
             (client.read, client.reads_accepted) = (None, client.reads_accepted + 1);
         }
     }
+}
+
+/// Whether a client accepts an answer from the replicas that a write may have missed, together with f liars. No strategy knows
+/// which stale answer to repeat, so a run would hardly ever show this.
+fn can_outvote(configuration: &Configuration, answer: &ReadAnswer) -> bool {
+    let (members, mut tally) = (configuration.amended(), ReadTally::new(configuration, answer.results.len()));
+    let stale = members.replica_count() - members.quorum() + members.max_faulty();
+    (0..stale as u32).for_each(|id| tally.add(ReplicaId(id), answer));
+    tally.result(0).is_some()
 }
 
 /// Whether a read of these keys gives `result` at this revision.

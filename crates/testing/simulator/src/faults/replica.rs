@@ -66,8 +66,6 @@ impl World {
                 disk.replace(MemoryDisk::default());
                 create_learner(disk, &identity, &secret, self.plan.segment_bytes).expect("an empty disk accepts a journal");
                 node.is_learner = true;
-                // A learner's disk is a rare source, so the salvages start again.
-                self.salvages = 0;
                 "lets it rejoin as a learner".to_owned()
             }
             Err(error) => format!("leaves it halted: {error}"),

@@ -353,10 +353,11 @@ fn draw_healed_delay(rng: &mut Rng, may_be_slow: bool) -> (u64, u64) {
 }
 
 /// In most runs, makes a liar whose strategy needs the primary role the primary of the first suitable view. It might otherwise
-/// never get the role.
+/// never get the role. An intermittent liar is honest in view 0, so view 1 is the first that suits it.
 fn make_liar_primary(rng: &mut Rng, lies: &[Lie], ids: &mut [u32]) {
-    let leading = lies.iter().enumerate().find_map(|(index, lie)| Some((index, lie.strategy.leads()?)));
-    let Some((index, view)) = leading.filter(|_| rng.percent(60)) else { return };
+    let leading =
+        lies.iter().enumerate().find_map(|(index, lie)| Some((index, lie.strategy.leads()?.max(lie.intermittent.into()))));
+    let Some((index, view)) = leading.filter(|_| rng.percent(85)) else { return };
     let Some(primary) = ids.iter().position(|id| *id == view) else { return };
     ids.swap(index, primary);
 }
@@ -372,9 +373,10 @@ fn favour_splicer(rng: &mut Rng, options: &Options, lies: &mut [Lie], ids: &mut 
     }
 }
 
+/// Draws two lies and prefers one that is not intermittent, because an intermittent liar stays honest in many runs.
 fn pick_lie(rng: &mut Rng, options: &Options) -> Option<Lie> {
-    let index = rng.below(options.lies.len() as u64) as usize;
-    options.lies.get(index).copied()
+    let drawn = [rng.choose(&options.lies)?, rng.choose(&options.lies)?];
+    drawn.into_iter().copied().min_by_key(|lie| lie.intermittent)
 }
 
 impl NetworkConditions {

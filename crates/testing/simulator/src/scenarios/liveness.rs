@@ -98,11 +98,12 @@ impl World {
         }
         if self.plan.is_wide_area && !self.plan.activities.has_queries && self.plan.old_replicas.is_empty() {
             self.expect_few_copies();
+            self.expect_one_relay();
         }
     }
 
     /// Runs until all requests are answered. Returns false and reports a violation if progress stalls.
-    fn run_until_answered(&mut self) -> bool {
+    pub(super) fn run_until_answered(&mut self) -> bool {
         let mut deadline = self.now + self.time_limit();
         let mut ended = self.ended_calls();
         while !self.are_clients_done() {

@@ -208,7 +208,7 @@ impl World {
     }
 
     /// Whether a single request can make a batch large, by count or by size, so that a delay may be due to a full batch.
-    fn one_fills_a_batch(&self) -> bool {
+    pub(super) fn one_fills_a_batch(&self) -> bool {
         self.plan.limits.batch_requests <= 4 || self.plan.value_bytes > 0
     }
 

@@ -23,6 +23,18 @@ impl World {
             return;
         }
         self.salvages += 1;
+        self.salvage_some_disks();
+    }
+
+    /// Salvages some disks at the end of a run that has a learner. Few runs have one, and its journal must never count.
+    pub fn salvage_with_learners(&mut self) {
+        if self.processes.iter().any(|process| process.is_learner) {
+            self.salvage_some_disks();
+        }
+    }
+
+    /// Salvages the disks of up to four correct replicas and of all learners, and restores the first.
+    pub fn salvage_some_disks(&mut self) {
         let mut sources: Vec<&Process> = self.processes.iter().filter(|process| process.correct && !process.is_new).collect();
         self.rng.shuffle(&mut sources);
         sources.truncate(self.rng.between(1, 4) as usize);
@@ -52,11 +64,15 @@ impl World {
         let (loss, committed) = (salvaged.loss, self.history.reference.through());
         self.situations.reach_if(loss.is_complete(), Situation::CompleteSalvage);
         self.situations.reach_if(loss.prepared_only > 0, Situation::SalvageOfPreparedBatch);
-        if loss.journals > sources.len() {
+        if salvaged.doubts[sources.len()..].contains(&None) {
             return Err(format!("{loss:?} counts the journal of a learner").into());
         }
         if loss.is_complete() && loss.recovered < committed {
             return Err(format!("{loss:?} counts as complete, although {committed} is committed").into());
+        }
+        let end = self.history.reference.ends().get(salvaged.chain.epoch().0 as usize);
+        if loss.is_complete() && end.is_some_and(|(end, _)| *end == loss.recovered) {
+            return Err(format!("{loss:?} counts as complete, although no source knows the epoch that follows").into());
         }
         // With too few journals, a prepared batch need not be the one that was committed.
         if loss.is_complete() || loss.prepared_only == 0 { self.expect_state(salvaged.service, loss.recovered) } else { Ok(()) }

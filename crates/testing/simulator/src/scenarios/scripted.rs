@@ -109,8 +109,9 @@ impl World {
         }
         let mut scenarios = Scenario::ALL;
         self.rng.shuffle(&mut scenarios);
-        // This scenario needs the base timeout, and most others increase it, so it goes first.
-        let first = self.rng.percent(50).then_some(Scenario::UnfairPrimary);
+        // These two scenarios need a short timeout, and most others increase it, so one of them goes first.
+        let slow_primary = if self.one_fills_a_batch() { Scenario::DelayedProposals } else { Scenario::UnfairPrimary };
+        let first = self.rng.percent(50).then_some(slow_primary);
         for scenario in first.into_iter().chain(scenarios.into_iter().take(SCENARIOS_PER_RUN)) {
             if !self.is_healthy() || self.verdict.violation().is_some() {
                 return;

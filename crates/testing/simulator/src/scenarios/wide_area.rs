@@ -1,8 +1,10 @@
 //! Checks of wide-area runs: bodies are not sent more often than necessary, and a trickling primary is replaced (R24).
 
 use crate::checks::Invariant;
+use crate::plan::wide_area::LARGE_VALUE_BYTES;
 use crate::world::World;
 use crate::world::link::Link;
+use crate::world::network::Endpoint;
 use pbft_byzantine::{Lie, Strategy};
 use pbft_message::View;
 use std::time::Duration;
@@ -30,6 +32,24 @@ impl World {
         let percent = if self.plan.clients > 2 { MAX_CONTENDED_PAYLOAD_PERCENT } else { MAX_PAYLOAD_PERCENT };
         self.verdict.expect(sent * 100 <= necessary * percent, Invariant::AnswersAreRationed, || {
             format!("the links carried {sent} bytes of requests, batches and replies, where {necessary} are necessary")
+        });
+    }
+
+    /// Sends a large request to the backups only. They all offer it to the primary, which must pull it from one of them.
+    pub fn expect_one_relay(&mut self) {
+        let (primary, backups, bytes) = (self.primary(), self.backups(), LARGE_VALUE_BYTES.1);
+        let received = |world: &Self| -> u64 {
+            let routes = backups.iter().map(|backup| (Endpoint::Process(*backup), Endpoint::Process(primary)));
+            routes.filter_map(|route| world.links.get(&route)).map(Link::payload_bytes).sum()
+        };
+        let before = received(self);
+        self.restrict_client(0, &backups);
+        self.clients[0].operations.value_bytes = bytes as usize;
+        self.submit_one(0);
+        self.run_until_answered();
+        let relayed = received(self) - before;
+        self.verdict.expect(relayed * 100 <= bytes * MAX_PAYLOAD_PERCENT, Invariant::AnswersAreRationed, || {
+            format!("the backups sent the primary {relayed} bytes to relay a request of {bytes}")
         });
     }
 

@@ -19,6 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const SECOND: u64 = 1_000_000;
 /// The lead from which a sender's clock may be refused.
 const MAX_CLOCK_LEAD: u64 = 30 * SECOND;
+/// Maximum number of steps in which the history is compacted at the end of a run.
+const MAX_COMPACTIONS: usize = 16;
 
 pub struct Oracle {
     pub model: Model,
@@ -29,7 +31,7 @@ pub struct Oracle {
     batch_time: u64,
     /// The latest reading of any correct replica's clock.
     clock: u64,
-    /// The client in whose name the oracle lists the leases.
+    /// The client in whose name the oracle sends its own commands.
     observer: ClientId,
     verdict: Verdict,
     situations: Situations,
@@ -82,8 +84,12 @@ impl Oracle {
         }
     }
 
+    const fn observer_context(&self, time: u64) -> Context {
+        Context { client: self.observer, time, sequence: SequenceNumber::GENESIS, max_result_bytes: 1 << 20 }
+    }
+
     fn leases(&mut self, time: u64) -> BTreeSet<LeaseId> {
-        let context = Context { client: self.observer, time, sequence: SequenceNumber::GENESIS, max_result_bytes: 1 << 20 };
+        let context = self.observer_context(time);
         match Response::decode(&self.store.execute(&context, &Command::Leases.encode())) {
             Ok(Response { body: ResponseBody::Leases(ids), .. }) => ids.into_iter().collect(),
             other => unreachable!("the store lists its leases as {other:?}"),
@@ -105,6 +111,27 @@ impl Oracle {
             None => self.follow_operation(operation, &result),
         }
         result
+    }
+
+    /// Compacts the history in steps, and checks that the store reports every chunk that a step changes. In a run, other writes
+    /// change the same chunks and would hide an omission. The store then differs from the replicas', so this must come last.
+    pub fn check_compactions(&mut self) {
+        let (first, last) = (self.model.compacted + 1, self.model.revision());
+        if self.model.version() < 2 || first > last {
+            return;
+        }
+        let context = self.observer_context(self.batch_time);
+        self.store.changed_chunks();
+        for revision in (first..=last).step_by((last - first) as usize / MAX_COMPACTIONS + 1) {
+            let before = self.store.snapshot();
+            self.execute(&context, &Command::Compact { revision }.encode());
+            let (reported, after) = (self.store.changed_chunks(), self.store.snapshot());
+            let missed =
+                (0..after.chunk_count()).find(|index| !reported.contains(index) && before.chunk(*index) != after.chunk(*index));
+            self.verdict.expect(missed.is_none(), Invariant::SameState, || {
+                format!("the compaction to revision {revision} changes chunk {missed:?} without reporting it")
+            });
+        }
     }
 
     fn follow_operation(&mut self, operation: &[u8], result: &[u8]) {
