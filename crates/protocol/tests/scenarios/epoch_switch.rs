@@ -1,10 +1,10 @@
-//! Tests of one replica that leaves its epoch while its journal still syncs that epoch's votes (R15, R22).
+//! Tests of one replica that gets the hand-off before it has finished its epoch (R9, R15, R22).
 
 use crate::cluster::{genesis, key};
 use pbft_crypto::Digest;
 use pbft_message::*;
 use pbft_protocol::Now;
-use pbft_protocol::agreement::{Config, JournalPosition, Limits, Record, Replica, Timing};
+use pbft_protocol::agreement::{Alarm, Config, JournalPosition, Limits, Record, Replica, Timing};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -50,8 +50,9 @@ impl Backup {
         self.replica.poll_effects().split().1.position()
     }
 
-    /// Ends the epoch with this amendment.
-    fn switch(&mut self, amendment: Amendment) {
+    /// A hand-off that ends the epoch.
+    fn hand_off(&self) -> HandOff {
+        let amendment = Amendment::Quota { bytes: 1 << 20 };
         let change = SignedChange::new(self.replica.chain().head().propose(amendment), [&key(OPERATOR)]);
         let configuration = HandOff::configuration_digest(&change.change, View(0));
         let (service_root, clients_root) = (Digest::ZERO, Digest::ZERO);
@@ -61,7 +62,11 @@ impl Backup {
             (ReplicaId(id), self.signer(id).sign(checkpoint).signature())
         };
         let certificate = StableCertificate { sequence: END, digest: state.digest(), checkpoints: [0, 1, 3].map(vote).into() };
-        self.replica.handle_hand_offs(self.now, &[HandOff { change, first_view: View(0), state, certificate }]);
+        HandOff { change, first_view: View(0), state, certificate }
+    }
+
+    fn switch(&mut self) {
+        self.replica.handle_hand_offs(self.now, &[self.hand_off()]);
         // The replica first waits for the epoch's last batch.
         self.now.monotonic += Timing::default().status * 2;
         self.replica.handle_timeout(self.now);
@@ -80,7 +85,7 @@ impl Backup {
 fn r15_a_sync_of_the_old_epoch_does_not_make_a_vote_of_the_new_one_count() {
     let mut backup = Backup::new();
     let old_vote = backup.almost_prepare();
-    backup.switch(Amendment::Quota { bytes: 1 << 20 });
+    backup.switch();
     let asked = backup.replica.status().asks.unwrap();
     for peer in [0, 1] {
         backup.receive(peer, Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() })));
@@ -88,4 +93,16 @@ fn r15_a_sync_of_the_old_epoch_does_not_make_a_vote_of_the_new_one_count() {
     let new_vote = backup.almost_prepare();
     assert!(!backup.prepares_after(old_vote));
     assert!(backup.prepares_after(new_vote));
+}
+
+#[test]
+fn r9_a_replica_halts_if_its_last_state_differs_from_the_hand_off() {
+    let alarm_after = |digest| {
+        let mut backup = Backup::new();
+        backup.replica.handle_executed(backup.now, END, Some(digest));
+        backup.switch();
+        backup.replica.halted()
+    };
+    let certified = Backup::new().hand_off().certificate.digest;
+    assert_eq!([certified, Digest::ZERO].map(alarm_after), [None, Some(Alarm::Diverged(END))]);
 }

@@ -112,17 +112,23 @@ impl Replica {
         self.try_new_view();
     }
 
+    /// Halts if this replica has signed or computed another digest than the certified one (R9).
+    pub(crate) fn halt_if_diverged(&mut self, certificate: &StableCertificate) {
+        let sequence = certificate.sequence;
+        let signed = self.checkpoints.own.get(&sequence).map(|own| own.digest);
+        let computed = self.checkpoints.computed.get(&sequence).copied();
+        if signed.into_iter().chain(computed).any(|digest| digest != certificate.digest) {
+            self.halt(Alarm::Diverged(sequence));
+        }
+    }
+
     /// Moves h to the certificate, whether or not execution has reached it (R9). The caller then runs `collect_garbage`.
     pub(crate) fn advance_stable(&mut self, certificate: Verified<StableCertificate>) {
         let sequence = certificate.sequence;
         if sequence <= self.log.low() {
             return;
         }
-        let signed = self.checkpoints.own.get(&sequence).map(|own| own.digest);
-        let computed = self.checkpoints.computed.get(&sequence).copied();
-        if signed.into_iter().chain(computed).any(|digest| digest != certificate.digest) {
-            self.halt(Alarm::Diverged(sequence));
-        }
+        self.halt_if_diverged(&certificate);
         self.output.record(Record::Stable((*certificate).clone()));
         self.checkpoints.stable = Some(certificate.clone());
         self.checkpoints.own = self.checkpoints.own.split_off(&sequence.next());

@@ -70,6 +70,8 @@ impl Replica {
         let Some((chain, _)) = self.epochs.next.take_if(is_due) else { return };
         let hand_offs = chain.since(self.context.chain().epoch());
         if let Some(first) = hand_offs.first() {
+            // The hand-off may be the only certificate that this replica sees for the epoch's last state.
+            self.halt_if_diverged(&first.certificate);
             self.dispatcher().dispatch_through(first);
         }
         hand_offs.iter().for_each(|hand_off| self.output.record(Record::HandOff(Box::new(hand_off.clone()))));

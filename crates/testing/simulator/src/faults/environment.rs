@@ -151,11 +151,11 @@ impl World {
 
     /// Lets client 0 reach only one correct replica, which must relay its requests (R2).
     pub fn restrict_one_client(&mut self) {
-        let available = self.processes.iter().filter(|process| !self.is_unreliable(process) && self.is_member(process));
-        // The client does not connect to a replica that joined after the newest epoch that it knows.
-        let known = self.clients[0].session.chain().head();
-        let available: Vec<u32> =
-            available.filter(|process| known.replica_with(process.key).is_some()).map(|process| process.index).collect();
+        let reliable = self.processes.iter().filter(|process| !self.is_unreliable(process));
+        // The client connects only to the keys of the newest epoch that it knows, and a replaced key is about to go away.
+        let epochs = [self.clients[0].session.chain().head(), self.chain().head()];
+        let available = reliable.filter(|process| epochs.iter().all(|epoch| epoch.replica_with(process.key).is_some()));
+        let available: Vec<u32> = available.map(|process| process.index).collect();
         let Some(&only) = self.rng.choose(&available) else { return };
         self.network.restrict_client(0, &[only], self.processes.len() as u32);
         self.trace.note(self.now, || format!("client 0 can reach only replica {only}"));
