@@ -64,7 +64,7 @@ fn the_checker_catches_a_crash_that_loses_votes_of_the_new_epoch() {
 fn r22_every_input_of_the_old_epoch_with_a_commit_in_the_new_one() {
     let reached =
         [SWITCHES_ON_OWN_HAND_OFF, SWITCHES_WITHOUT_LAST_BATCH, VOID_BATCH_SKIPPED, VOTES_IN_NEW_EPOCH, EXECUTES_IN_NEW_EPOCH];
-    assert_safe(stayer(&[ChangeCommitted, VoidProposed, VoidCommitted, CheckpointVotes, FirstCommitted]), &reached, 151_414);
+    assert_safe(stayer(&[ChangeCommitted, VoidProposed, VoidCommitted, CheckpointVotes, FirstCommitted]), &reached, 118_912);
 }
 
 #[test]

@@ -90,8 +90,8 @@ impl World {
     }
 }
 
-/// Whether a client accepts an answer from the replicas that a write may have missed, together with f liars. No strategy knows
-/// which stale answer to repeat, so a run would hardly ever show this.
+/// Whether a client would accept a stale answer that f liars repeat along with the replicas outside a write's quorum. This feeds
+/// such answers to the client's tally directly, because no strategy knows which stale answer the correct replicas give.
 fn can_outvote(configuration: &Configuration, answer: &ReadAnswer) -> bool {
     let (members, mut tally) = (configuration.amended(), ReadTally::new(configuration, answer.results.len()));
     let stale = members.replica_count() - members.quorum() + members.max_faulty();

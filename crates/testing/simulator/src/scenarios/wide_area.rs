@@ -48,7 +48,8 @@ impl World {
         self.submit_one(0);
         self.run_until_answered();
         let relayed = received(self) - before;
-        self.verdict.expect(relayed * 100 <= bytes * MAX_PAYLOAD_PERCENT, Invariant::AnswersAreRationed, || {
+        let is_one_copy = relayed >= bytes && relayed * 100 <= bytes * MAX_PAYLOAD_PERCENT;
+        self.verdict.expect(is_one_copy, Invariant::AnswersAreRationed, || {
             format!("the backups sent the primary {relayed} bytes to relay a request of {bytes}")
         });
     }

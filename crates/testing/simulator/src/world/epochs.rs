@@ -52,7 +52,7 @@ impl World {
             let correct = keys.iter().map(|key| self.process_with(*key).is_some_and(|process| process.correct));
             let authenticator = self.authenticator.with_chain(chain);
             self.checkers.0.push(Checker::new(authenticator, &self.plan.limits, correct, self.verdict.clone()));
-            // No disk holds the hand-off yet. A salvage at a random time would rarely meet that.
+            // The epoch has ended, but no disk holds its hand-off yet. A salvage at a random time would rarely fall into this gap.
             if self.plan.activities.salvages {
                 self.salvage_some_disks();
             }

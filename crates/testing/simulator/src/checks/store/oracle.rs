@@ -128,9 +128,11 @@ impl Oracle {
             let (reported, after) = (self.store.changed_chunks(), self.store.snapshot());
             let missed =
                 (0..after.chunk_count()).find(|index| !reported.contains(index) && before.chunk(*index) != after.chunk(*index));
-            self.verdict.expect(missed.is_none(), Invariant::SameState, || {
-                format!("the compaction to revision {revision} changes chunk {missed:?} without reporting it")
-            });
+            if let Some(chunk) = missed {
+                self.verdict.fail(Invariant::SameState, || {
+                    format!("the compaction to revision {revision} changes chunk {chunk} without reporting it")
+                });
+            }
         }
     }
 
