@@ -81,6 +81,12 @@ def changed_bodies(root: Path, patch: Path) -> dict[Body, list[str]]:
     return changed
 
 
+def block(signature: str, body: list[str]) -> str:
+    """A function's body as a block. Iterators are boxed, because each body returns another type."""
+    text = "{\n" + "".join(body) + "}"
+    return f"{{ Box::new({text}) as Box<dyn Iterator<Item = _>> }}" if "-> impl Iterator" in signature else text
+
+
 def merge(root: Path, patches: dict[int, Path]) -> dict[str, str]:
     """Returns the new text of each file that holds mutants. The variable MUTANTS lists the active numbers in ascending order."""
     variants: dict[Body, dict[int, list[str]]] = defaultdict(dict)
@@ -90,9 +96,10 @@ def merge(root: Path, patches: dict[int, Path]) -> dict[str, str]:
 
     files: dict[str, list[str]] = {body.file: read_lines(root / body.file) for body in variants}
     for body in sorted(variants, key=lambda body: body.start, reverse=True):
-        branches = [f"if crate::is_mutant_active({number}) {{\n{''.join(text)}}} else " for number, text in variants[body].items()]
         lines = files[body.file]
-        lines[body.start : body.end] = [*branches, "{\n", *lines[body.start : body.end], "}\n"]
+        signature = "".join(lines[body.signature : body.start])
+        branches = [f"if crate::is_mutant_active({number}) {block(signature, text)} else " for number, text in variants[body].items()]
+        lines[body.start : body.end] = [*branches, block(signature, lines[body.start : body.end]), "\n"]
         lines[body.signature] = lines[body.signature].replace("const fn ", "fn ")
     for crate_root in {file.split("/src/")[0] + "/src/lib.rs" for file in files}:
         files.setdefault(crate_root, read_lines(root / crate_root)).append(SWITCH)
