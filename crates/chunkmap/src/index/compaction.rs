@@ -1,0 +1,64 @@
+//! Moves tables from newer runs into older ones, so that a lookup searches few runs and few pointers are out of date.
+//!
+//! Each run should be [`GROWTH`] times as large as the next newer one. A step restores part of that ratio by merging one table into
+//! the older run. It takes the table that overlaps the fewest bytes there, so it rewrites about [`GROWTH`] tables at most.
+
+use super::merge::Merge;
+use super::run::{Member, Run, drop_needless_removals, scan_table, size_of};
+use super::table::Table;
+use crate::slots::Slots;
+use crate::{ChunkStore, Error, Sizes};
+use std::ops::Range;
+
+const GROWTH: u64 = 8;
+
+/// The index of the newest run that is too large for the next older one.
+pub(super) fn oversized(runs: &[Run]) -> Option<usize> {
+    runs.array_windows().position(|[newer, older]| newer.size().saturating_mul(GROWTH) > older.size())
+}
+
+/// Moves one table from the first of `runs` into the second. Either may become empty.
+pub(super) fn step(runs: &mut [Run], tables: &mut Slots<Table>, sizes: &Sizes, store: &dyn ChunkStore) -> Result<(), Error> {
+    let [newer, older, oldest @ ..] = runs else { return Ok(()) };
+    let Some((index, moved)) = cheapest(newer, older) else { return Ok(()) };
+    let range = with_small_neighbours(older, older.overlapping(&moved.table), sizes);
+    let replaced = older.members().get(range.clone()).unwrap_or_default();
+
+    let members = if replaced.is_empty() {
+        // Keys that are written in ascending order always take this path, and are never rewritten.
+        let mut member = moved.clone();
+        member.table.run = older.number;
+        tables.description_mut(member.slot).into_iter().for_each(|table| table.run = older.number);
+        vec![member]
+    } else {
+        let upper = moved.table.load()?;
+        let lower = replaced.iter().map(|member| member.table.load()).collect::<Result<Vec<_>, _>>()?;
+        let merged = Merge::new([scan_table(&upper, &[]), Box::new(lower.iter().flat_map(|table| scan_table(table, &[])))]);
+        let pointers = drop_needless_removals(merged, oldest)?;
+        replaced.iter().chain([moved]).for_each(|member| tables.remove(member.slot));
+        enrol(Table::build_all(&pointers, older.number, sizes, store), tables)
+    };
+    older.splice(range, members);
+    newer.splice(index..index.saturating_add(1), Vec::new());
+    Ok(())
+}
+
+/// Gives each new table a slot.
+pub(super) fn enrol(new: Vec<Table>, tables: &mut Slots<Table>) -> Vec<Member> {
+    new.into_iter().map(|table| Member { slot: tables.insert(table.clone()), table }).collect()
+}
+
+/// The member of `newer` that overlaps the fewest bytes of `older` for its size, with its index.
+fn cheapest<'a>(newer: &'a Run, older: &Run) -> Option<(usize, &'a Member)> {
+    newer.members().iter().enumerate().min_by_key(|(_, Member { table, .. })| {
+        let overlap = size_of(older.members().get(older.overlapping(table)).unwrap_or_default());
+        overlap.saturating_mul(1 << 10).checked_div(table.size as u64)
+    })
+}
+
+/// Widens a range of members by a small table on each side. Removals shrink tables, and the remains would otherwise accumulate.
+fn with_small_neighbours(run: &Run, range: Range<usize>, sizes: &Sizes) -> Range<usize> {
+    let is_small = |index: &usize| run.members().get(*index).is_some_and(|member| member.table.size < sizes.table_bytes / 2);
+    let start = range.start.checked_sub(1).filter(is_small).unwrap_or(range.start);
+    start..range.end.saturating_add(is_small(&range.end).into())
+}

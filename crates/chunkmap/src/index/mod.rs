@@ -1,0 +1,104 @@
+//! The index, which finds the newest record of each key.
+//!
+//! The pointers to the log's tail are in memory, and are rebuilt from the tail when a map is opened. When the tail is full, they
+//! become a new *run* of tables. A lookup searches the runs from new to old, and `compaction` keeps their number small.
+
+mod compaction;
+mod filter;
+mod merge;
+mod pointer;
+mod run;
+mod table;
+
+pub(crate) use pointer::Pointer;
+pub(crate) use table::Table;
+
+use crate::log::{Position, Record};
+use crate::slots::{Pages, Slots};
+use crate::{ChunkStore, Error, Sizes};
+use merge::{Merge, Source};
+use run::{Member, Run};
+use std::collections::BTreeSet;
+use std::iter::once;
+use std::ops::Bound;
+
+/// A record adds its pointer's size to the tail's weight, and its own size divided by this. The weight thus limits both the memory
+/// of the recent pointers and the bytes that opening a map reads.
+const RECORD_WEIGHT_DIVISOR: usize = 4;
+
+#[derive(Debug)]
+pub(crate) struct Index {
+    /// The newest pointer for each key in the log's tail.
+    recent: BTreeSet<Pointer>,
+    tail_weight: usize,
+    tables: Slots<Table>,
+    /// From new to old. No run is empty.
+    runs: Vec<Run>,
+}
+
+impl Index {
+    pub fn new(tables: Slots<Table>) -> Self {
+        let mut members: Vec<Member> = tables.pages().iter().map(|(slot, table)| Member { slot, table: table.clone() }).collect();
+        members.sort_by(|left, right| right.table.run.cmp(&left.table.run).then(left.table.first_key.cmp(&right.table.first_key)));
+        let groups = members.chunk_by(|left, right| left.table.run == right.table.run);
+        let runs = groups.filter_map(|group| Some(Run::new(group.first()?.table.run, group.to_vec()))).collect();
+        Self { recent: BTreeSet::new(), tail_weight: 0, tables, runs }
+    }
+
+    pub const fn tables(&self) -> &Pages<Table> {
+        self.tables.pages()
+    }
+
+    pub fn take_changed(&mut self) -> impl Iterator<Item = u32> + use<> {
+        self.tables.take_changed().into_iter()
+    }
+
+    pub const fn tail_weight(&self) -> usize {
+        self.tail_weight
+    }
+
+    /// The newest pointer for a key. It may mark a removal.
+    pub fn get(&self, key: &[u8]) -> Result<Option<Pointer>, Error> {
+        self.recent.get(key).map_or_else(|| run::find(&self.runs, key), |pointer| Ok(Some(pointer.clone())))
+    }
+
+    /// The newest pointer for each key from `start` on.
+    pub fn scan(&self, start: &[u8]) -> Merge<'_> {
+        let recent = self.recent.range::<[u8], _>((Bound::Included(start), Bound::Unbounded));
+        let recent: Source<'_> = Box::new(recent.cloned().map(Ok));
+        Merge::new(once(recent).chain(self.runs.iter().map(|run| run.scan(start))))
+    }
+
+    /// Indexes a record of the tail.
+    pub fn insert(&mut self, record: Record<'_>, position: Position) {
+        let pointer = Pointer::to(record, position);
+        self.tail_weight =
+            self.tail_weight.saturating_add(pointer.encoding().len()).saturating_add(record.size() / RECORD_WEIGHT_DIVISOR);
+        self.recent.replace(pointer);
+    }
+
+    /// Writes the recent pointers to a new run.
+    pub fn flush(&mut self, sizes: &Sizes, store: &dyn ChunkStore) -> Result<(), Error> {
+        let pointers = run::drop_needless_removals(std::mem::take(&mut self.recent).into_iter().map(Ok), &self.runs)?;
+        self.tail_weight = 0;
+        if !pointers.is_empty() {
+            let number = self.runs.first().map_or(0, |newest| newest.number.saturating_add(1));
+            let members = compaction::enrol(Table::build_all(&pointers, number, sizes, store), &mut self.tables);
+            self.runs.insert(0, Run::new(number, members));
+        }
+        Ok(())
+    }
+
+    pub fn needs_compaction(&self) -> bool {
+        compaction::oversized(&self.runs).is_some()
+    }
+
+    /// Does one step of compaction, if any is needed.
+    pub fn compact(&mut self, sizes: &Sizes, store: &dyn ChunkStore) -> Result<(), Error> {
+        if let Some(runs) = compaction::oversized(&self.runs).and_then(|first| self.runs.get_mut(first..)) {
+            compaction::step(runs, &mut self.tables, sizes, store)?;
+            self.runs.retain(|run| !run.members().is_empty());
+        }
+        Ok(())
+    }
+}

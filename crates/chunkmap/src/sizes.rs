@@ -1,0 +1,42 @@
+//! The limits on writes, and the sizes of a map's parts.
+
+/// The longest key.
+pub const MAX_KEY_BYTES: usize = 64 << 10;
+/// The longest metadata.
+pub const MAX_METADATA_BYTES: usize = u8::MAX as usize;
+/// The longest value.
+pub const MAX_VALUE_BYTES: usize = 16 << 20;
+
+/// The sizes of a map's parts. They decide the contents of the chunks, so all replicas must use the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sizes {
+    /// A segment of the log is sealed once it has this size.
+    pub(crate) segment_bytes: usize,
+    /// The size of the part of a table that a lookup reads.
+    pub(crate) block_bytes: usize,
+    /// The size at which tables are split.
+    pub(crate) table_bytes: usize,
+    /// The fewest entries for which a block or a table is split off. The structure above it holds a copy of its last key, and long
+    /// keys must not make that structure as large as the index.
+    pub(crate) min_entries: usize,
+    /// The weight of the log's tail at which its keys move from memory into tables.
+    pub(crate) tail_weight: usize,
+    /// The garbage that the log may hold in addition to half of its live bytes.
+    pub(crate) slack_bytes: u64,
+}
+
+impl Sizes {
+    /// The sizes for real clusters.
+    pub const STANDARD: Self = Self {
+        segment_bytes: 1 << 20,
+        block_bytes: 4 << 10,
+        table_bytes: 256 << 10,
+        min_entries: 32,
+        tail_weight: 4 << 20,
+        slack_bytes: 64 << 20,
+    };
+
+    /// Sizes for tests, with which a few hundred writes seal, merge and clean.
+    pub const TINY: Self =
+        Self { segment_bytes: 512, block_bytes: 96, table_bytes: 512, min_entries: 2, tail_weight: 1 << 10, slack_bytes: 8 << 10 };
+}

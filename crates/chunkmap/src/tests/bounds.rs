@@ -1,0 +1,95 @@
+//! The bounds on garbage, on the work of one write, and on the bytes that lookups and restarts read.
+
+use super::fixture::{Metered, contents, handles, key, tiny};
+use crate::{ChunkMap, Sizes};
+use bytes::Bytes;
+use pbft_random::Rng;
+use std::sync::Arc;
+
+const VALUE: [u8; 40] = [7; 40];
+
+/// The bytes of the log's and of the index's chunks, without the catalogues.
+fn stored(map: &ChunkMap) -> (usize, usize) {
+    let chunks = contents(map);
+    let sum =
+        |first| chunks.iter().skip(first).step_by(2).enumerate().filter(|(slot, _)| slot % 64 != 0).map(|(_, c)| c.len()).sum();
+    (sum(1), sum(2))
+}
+
+fn fixed_key(number: u64) -> Vec<u8> {
+    format!("{number:08}").into_bytes()
+}
+
+fn settle(map: &mut ChunkMap) {
+    for _ in 0..10_000 {
+        if !map.needs_maintenance() {
+            return;
+        }
+        map.maintain().unwrap();
+    }
+    panic!("the maintenance does not end");
+}
+
+#[test]
+fn writes_alone_bound_the_garbage_and_each_does_little_work() {
+    let ((store, mut map), mut rng, keys) = (Metered::with_map(Sizes::TINY), Rng::new(1), 2_000);
+    let (live, pointers) = (keys * (9 + 8 + VALUE.len()), keys * (13 + 8));
+    for index in 0..20_000 {
+        let before = store.stored_bytes();
+        map.put(&fixed_key(rng.index(keys) as u64), b"", &VALUE).unwrap();
+        let written = store.stored_bytes() - before;
+        assert!(written <= 64 * Sizes::TINY.table_bytes as u64, "write {index} stored {written} bytes");
+        if index % 200 == 0 {
+            let (log, index) = stored(&map);
+            assert!(log <= live * 3 / 2 + Sizes::TINY.slack_bytes as usize + 4 * Sizes::TINY.segment_bytes, "{log}");
+            assert!(index <= pointers * 2, "{index}");
+        }
+    }
+}
+
+#[test]
+fn maintenance_frees_the_space_of_removed_keys() {
+    let (mut map, mut numbers) = (tiny(), Vec::from_iter(0..4_000));
+    Rng::new(2).shuffle(&mut numbers);
+    numbers.iter().for_each(|number| map.put(&fixed_key(*number), b"", &VALUE).unwrap());
+    numbers.iter().filter(|number| *number % 40 != 0).for_each(|number| map.remove(&fixed_key(*number)).unwrap());
+    settle(&mut map);
+    let (log, index) = stored(&map);
+    assert!(log <= 100 * 57 * 3 / 2 + Sizes::TINY.slack_bytes as usize && index <= 100 * 21 * 3, "{log}, {index}");
+    let tables = contents(&map).iter().skip(2).step_by(2).filter(|chunk| !chunk.is_empty()).count();
+    assert!(tables <= 20, "{tables} tables remain");
+}
+
+#[test]
+fn a_queue_leaves_no_marks_of_removals_behind() {
+    let mut map = tiny();
+    for number in 0..10_000 {
+        map.put(&fixed_key(number + 100), b"", &VALUE).unwrap();
+        map.remove(&fixed_key(number)).unwrap();
+    }
+    let items = map.scan(b"", None).unwrap().count();
+    assert!((100..200).contains(&items), "{items}");
+}
+
+#[test]
+fn ascending_keys_are_rarely_rewritten() {
+    let (store, mut map) = Metered::with_map(Sizes::TINY);
+    (0..10_000).for_each(|number| map.put(&fixed_key(number), b"", &VALUE).unwrap());
+    let (log, index) = stored(&map);
+    assert!(store.stored_bytes() as usize <= log + index * 2, "{} for {log} and {index}", store.stored_bytes());
+}
+
+#[test]
+fn a_lookup_reads_a_few_blocks_and_opening_reads_only_the_tail() {
+    let ((store, mut map), mut rng) = (Metered::with_map(Sizes::TINY), Rng::new(3));
+    (0..10_000).for_each(|_| map.put(&key(rng.below(1 << 20)), b"", &VALUE).unwrap());
+    for number in 0..1_000 {
+        let before = store.reads();
+        map.get(&key(number * 1_000)).unwrap();
+        assert!(store.reads() - before <= 8, "key {number} took {} reads", store.reads() - before);
+    }
+    let (chunks, before) = (handles(&map), store.read_bytes());
+    ChunkMap::open(Sizes::TINY, Arc::new(store.clone()), &chunks).unwrap();
+    assert!(store.read_bytes() - before <= 4 * Sizes::TINY.tail_weight as u64);
+    assert!(contents(&map).iter().map(Bytes::len).sum::<usize>() > 100 * 4 * Sizes::TINY.tail_weight);
+}

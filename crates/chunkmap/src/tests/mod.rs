@@ -1,0 +1,7 @@
+//! Tests of whole maps, with tiny sizes unless they say otherwise.
+
+mod bounds;
+mod faults;
+mod fixture;
+mod results;
+mod state;
