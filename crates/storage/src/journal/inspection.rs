@@ -47,7 +47,7 @@ pub struct Inspection {
     pub summary: Summary,
     /// Whether a compaction has discarded earlier records.
     pub is_compacted: bool,
-    /// Whether the [end file](END_FILE) confirms that the newest segment is the last. It does not if a release without that file
+    /// Whether the [end file](crate::END_FILE) confirms that the newest segment is the last. It does not if a release without that file
     /// wrote the segment. A later one may then be missing unnoticed.
     pub is_end_recorded: bool,
 }
