@@ -1,5 +1,6 @@
 //! A key-value store that a test can make hang or diverge.
 
+use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError};
 use pbft_message::{Blobs, ServiceParameters};
 use pbft_protocol::service::{ClockReading, Context, Readout, RestoreError, Service, Snapshot, Usage};
 use pbft_services::kv::KeyValueStore;
@@ -92,5 +93,18 @@ impl<F: FnMut(&mut KeyValueStore, &Context, u32) + Send + 'static> Service for H
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
         self.restores += 1;
         self.store.restore(chunks)
+    }
+
+    fn attach_storage(&mut self, store: Arc<dyn ChunkStore>) -> bool {
+        self.store.attach_storage(store)
+    }
+
+    fn restore_stored(&mut self, chunks: Vec<Chunk>) -> Result<(), RestoreError> {
+        self.restores += 1;
+        self.store.restore_stored(chunks)
+    }
+
+    fn storage_failure(&self) -> Option<StorageError> {
+        self.store.storage_failure()
     }
 }

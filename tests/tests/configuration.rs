@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use pbft_message::{Parameters, ServiceParameters};
-use pbft_node::{LimitsConfig, NetworkConfig, TimingConfig};
+use pbft_node::{LimitsConfig, NetworkConfig, StorageConfig, TimingConfig};
 use serde::Serialize;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -86,6 +86,7 @@ fn document() -> String {
         section("ReplicaConfig", "", none()),
         section("TimingConfig", "timing", defaults(&TimingConfig::default())),
         section("LimitsConfig", "limits", defaults(&LimitsConfig::default())),
+        section("StorageConfig", "storage", defaults(&StorageConfig::default())),
         "## A client's `config.toml`\n\n".to_owned(),
         Section::new("crates/client/src/home.rs", "ConfigFile", "", none()).rows(),
         "## Both kinds of `config.toml`\n\n".to_owned(),

@@ -37,7 +37,8 @@ mod slots;
 #[allow(clippy::arithmetic_side_effects)]
 mod tests;
 
-pub use chunk::{Chunk, ChunkStore, MemoryChunks, StoredChunk};
+pub use bytes::Bytes;
+pub use chunk::{Chunk, ChunkStore, MemoryChunks, StoredChunk, chunk_digest};
 pub use entry::Entry;
 pub use error::Error;
 pub use frozen::FrozenMap;

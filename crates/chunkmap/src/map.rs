@@ -10,8 +10,8 @@ use std::sync::Arc;
 /// The bytes that the cleaner examines for each byte written. At least a third of them are garbage, so the log shrinks faster than
 /// writes make it grow.
 const CLEANING_RATE: usize = 4;
-/// The steps of compaction that are allowed while the tail's weight grows by the size of a table. A pointer moves through fewer runs
-/// than half of this.
+/// The steps of compaction for each table's worth of new pointers. A step moves one table down by one run, and even the largest index
+/// has fewer than half this many runs, so compaction keeps up with the writes.
 const COMPACTION_RATE: usize = 16;
 
 /// An ordered map from keys to values. Each key also has a few bytes of metadata, which can be read without reading the value.
@@ -47,6 +47,16 @@ impl ChunkMap {
         Ok(Self { sizes, store, log, index, keys, is_header_changed: false, failure: None })
     }
 
+    /// The sizes with which the map was created or opened.
+    pub const fn sizes(&self) -> &Sizes {
+        &self.sizes
+    }
+
+    /// Sets the store for the chunks that are created from now on.
+    pub fn set_store(&mut self, store: Arc<dyn ChunkStore>) {
+        self.store = store;
+    }
+
     /// The number of keys.
     pub fn key_count(&self) -> Result<u64, Error> {
         self.check().map(|()| self.keys)
@@ -65,11 +75,11 @@ impl ChunkMap {
     pub fn scan<'a>(
         &'a self,
         start: &[u8],
-        end: Option<&'a [u8]>,
+        end: Option<Vec<u8>>,
     ) -> Result<impl Iterator<Item = Result<Option<Entry<'a>>, Error>> + use<'a>, Error> {
         self.check()?;
         let pointers =
-            self.index.scan(start).take_while(move |item| item.iter().zip(end).all(|(pointer, end)| pointer.key() < end));
+            self.index.scan(start).take_while(move |item| item.iter().zip(&end).all(|(pointer, end)| *pointer.key() < **end));
         Ok(pointers.map(|pointer| Ok(Entry::new(&self.log, pointer?))))
     }
 
@@ -77,12 +87,12 @@ impl ChunkMap {
     pub fn put(&mut self, key: &[u8], metadata: &[u8], value: &[u8]) -> Result<(), Error> {
         let record = Record { key, metadata, value: Some(value) };
         record.check()?;
-        self.write(record)
+        self.change(|map| map.write(record))
     }
 
     /// Removes a key. Removing an absent key changes no chunk.
     pub fn remove(&mut self, key: &[u8]) -> Result<(), Error> {
-        self.write(Record { key, metadata: &[], value: None })
+        self.change(|map| map.write(map.index.removal(key)?))
     }
 
     /// Whether [`maintain`](Self::maintain) has work to do.
@@ -124,15 +134,13 @@ impl ChunkMap {
     }
 
     fn write(&mut self, record: Record<'_>) -> Result<(), Error> {
-        self.change(|map| {
-            let replaced = map.current_record(record.key)?;
-            if replaced.is_none() && record.value.is_none() {
-                return Ok(());
-            }
-            map.keys = map.keys.saturating_add(record.value.is_some().into()).saturating_sub(replaced.is_some().into());
-            map.append(record, replaced)?;
-            map.clean(record.size().saturating_mul(CLEANING_RATE))
-        })
+        let replaced = self.current_record(record.key)?;
+        if replaced.is_none() && record.value.is_none() {
+            return Ok(());
+        }
+        self.keys = self.keys.saturating_add(record.value.is_some().into()).saturating_sub(replaced.is_some().into());
+        self.append(record, replaced)?;
+        self.clean(record.size().saturating_mul(CLEANING_RATE))
     }
 
     fn current_record(&self, key: &[u8]) -> Result<Option<Extent>, Error> {
@@ -152,7 +160,7 @@ impl ChunkMap {
         }
         if index.tail_weight() >= sizes.tail_weight {
             log.seal(&**store);
-            index.flush(sizes, &**store)?;
+            index.flush(sizes, &**store);
             log.end_tail();
         } else if log.head_bytes() >= sizes.segment_bytes {
             log.seal(&**store);

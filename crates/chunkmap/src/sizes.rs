@@ -1,7 +1,7 @@
 //! The limits on writes, and the sizes of a map's parts.
 
 /// The longest key.
-pub const MAX_KEY_BYTES: usize = 64 << 10;
+pub const MAX_KEY_BYTES: usize = 2 << 20;
 /// The longest metadata.
 pub const MAX_METADATA_BYTES: usize = u8::MAX as usize;
 /// The longest value.
@@ -39,4 +39,9 @@ impl Sizes {
     /// Sizes for tests, with which a few hundred writes seal, merge and clean.
     pub const TINY: Self =
         Self { segment_bytes: 512, block_bytes: 96, table_bytes: 512, min_entries: 2, tail_weight: 1 << 10, slack_bytes: 8 << 10 };
+
+    /// The size at which a segment of the log is sealed.
+    pub const fn segment_bytes(&self) -> usize {
+        self.segment_bytes
+    }
 }

@@ -83,6 +83,16 @@ impl RunError {
         }
     }
 
+    /// Whether the cause is a lost chunk file, which the next start fetches from the peers.
+    pub(crate) fn is_lost_chunk(&self) -> bool {
+        match self {
+            Self::Disk { source, .. }
+            | Self::Execution(ExecutionError::Disk(source))
+            | Self::SnapshotFailed(SnapshotError::Disk(source)) => source.is_lost_chunk(),
+            _ => false,
+        }
+    }
+
     /// The process's exit code for this error.
     pub const fn exit_code(&self) -> ExitCode {
         match self {

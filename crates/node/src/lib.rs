@@ -40,7 +40,7 @@ pub use lifecycle::{BUILT_IN_SERVICES, run, run_named_service, run_with};
 pub use pbft_network::NetworkConfig;
 pub use setup::arguments;
 pub use setup::command_line::parse_command_line;
-pub use setup::config::{LimitsConfig, LogFormat, ReplicaConfig, TimingConfig, malformed_address};
+pub use setup::config::{LimitsConfig, LogFormat, ReplicaConfig, StorageConfig, TimingConfig, malformed_address};
 pub use setup::home::{Home, initialise_data, is_development_key, toml_mistake};
 pub use setup::home_error::HomeError;
 pub use setup::keys::NEXT_KEY_FILES;

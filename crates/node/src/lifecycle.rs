@@ -24,7 +24,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-/// After a rotation, the ports and the lock of the previous run are awaited for this long.
+/// After a rotation or the loss of a chunk file, the ports and the lock of the previous run are awaited for this long.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
 const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -77,7 +77,8 @@ pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>,
     run_all_keys(home, || service.take(), outbound, stop).await
 }
 
-/// Like [`run()`], but creates the service with `new_service`, and so continues by itself after a rotation of its keys.
+/// Like [`run()`], but creates the service with `new_service`, and so continues by itself after a rotation of its keys
+/// or the loss of a chunk file.
 pub async fn run_with<S: Service>(
     home: Home,
     mut new_service: impl FnMut() -> S,
@@ -101,21 +102,26 @@ async fn run_all_keys<S: Service>(
     home.check_data()?;
     let Some(admitted) = stop.run_until_cancelled(admit(home.finish_promotion()?)).await else { return Ok(()) };
     let (home, mut chain, identity) = admitted?;
-    let (mut home, mut rotated_at) = (Arc::new(home), None);
+    let (mut home, mut restarted_at, mut damage) = (Arc::new(home), None, None);
     loop {
-        let service = new_service().ok_or_else(|| HomeError::Config {
+        let rotated = || HomeError::Config {
             path: home.path.join("keys"),
             reason: "the keys have been rotated: start the replica again".to_owned(),
-        })?;
+        };
+        let service = new_service().ok_or_else(|| damage.take().unwrap_or_else(|| rotated().into()))?;
         match run_with_keys(home.clone(), (chain.clone(), identity), service, outbound.take(), &stop).await {
             Ok(Ended::Stopped) => return Ok(()),
             Ok(Ended::Retired(newest)) => {
                 let Some(keys) = home.next_keys()?.filter(|[signing, _]| was_admitted(&newest, signing.public())) else {
                     return Ok(());
                 };
-                (home, chain, rotated_at) = (Arc::new(promote(&home, keys)?), newest, Some(Instant::now()));
+                (home, chain, restarted_at) = (Arc::new(promote(&home, keys)?), newest, Some(Instant::now()));
             }
-            Err(error) if is_still_held(&error) && rotated_at.is_some_and(|at| at.elapsed() < RELEASE_TIMEOUT) => {
+            Err(error) if error.is_lost_chunk() => {
+                tracing::error!(event = "damaged_chunk", %error, "a file of the state is damaged or missing, check the disk: recovering to fetch it from the other replicas");
+                (damage, restarted_at) = (Some(error), Some(Instant::now()));
+            }
+            Err(error) if is_still_held(&error) && restarted_at.is_some_and(|at| at.elapsed() < RELEASE_TIMEOUT) => {
                 sleep(RELEASE_POLL_INTERVAL).await;
             }
             Err(error) => return Err(error),

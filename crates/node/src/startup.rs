@@ -38,6 +38,8 @@ pub fn recover_replica<D: Disk, S: Service>(
     let recovered = recover_with(disks, identity, service, config, signer, clock.now(), verify);
     let recovered = recovered.map_err(|error| RunError::from_recovery(home.data(), error))?;
     log_findings(&recovered);
+    let cache_bytes = home.storage()?.cache_bytes;
+    recovered.snapshots.chunk_files().into_iter().for_each(|files| files.set_cache_bytes(cache_bytes));
     check_limits(home, recovered.replica.chain())?;
     let unsupported = |reason| HomeError::Config { path: home.path.clone(), reason };
     recovered.executor.check_versions().map_err(|error| unsupported(error.to_string()))?;

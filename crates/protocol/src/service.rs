@@ -1,5 +1,6 @@
 //! The [`Service`] trait, which applications implement to be replicated.
 
+use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError};
 use pbft_message::{Blobs, ClientId, Epoch, SequenceNumber};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -143,6 +144,34 @@ pub trait Service: Send + 'static {
 
     /// Replaces the whole state. The chunks are authentic: a quorum signed their root.
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError>;
+
+    /// Offers the service a place on disk for chunks that never change, so that its state need not fit in memory. Returns
+    /// whether the service takes the offer; the default does not.
+    ///
+    /// A service that does also implements [`restore_stored`](Self::restore_stored), [`storage_failure`](Self::storage_failure)
+    /// and [`Snapshot::stored_chunk`]. Its results and chunks must be the same with any store, or without one.
+    fn attach_storage(&mut self, _store: Arc<dyn ChunkStore>) -> bool {
+        false
+    }
+
+    /// Like [`restore`](Self::restore), from chunks that may be on disk. The default reads them all.
+    fn restore_stored(&mut self, chunks: Vec<Chunk>) -> Result<(), RestoreError> {
+        self.restore((0..).zip(chunks).map(|(index, chunk)| read_chunk(index, chunk)).collect::<Result<_, _>>()?)
+    }
+
+    /// The first failure to read a stored chunk since the last restore. From then on the service's results and state are
+    /// meaningless, and the replica discards them.
+    fn storage_failure(&self) -> Option<StorageError> {
+        None
+    }
+}
+
+/// Reads the chunk with this index, to restore a state from it.
+pub fn read_chunk(index: u32, chunk: Chunk) -> Result<Vec<u8>, RestoreError> {
+    let bytes = chunk.read_all().map_err(|error| RestoreError { chunk: index, reason: error.to_string() })?;
+    // Bytes that nothing else shares become a vector without a copy.
+    drop(chunk);
+    Ok(bytes.into())
 }
 
 /// One replica's clock, in microseconds since 1970. Unlike the agreed time it can go back, and a faulty replica chooses it freely.
@@ -201,6 +230,24 @@ pub trait Snapshot: Send + Sync {
 
     /// The canonical bytes of a chunk: equal states give equal bytes. Empty for an index beyond the last.
     fn chunk(&self, index: u32) -> Vec<u8>;
+
+    /// A handle to a chunk that may be on disk. The replica then uses the handle instead of [`chunk`](Self::chunk), because it knows
+    /// its digest and can report a failed read.
+    fn stored_chunk(&self, _index: u32) -> Option<Chunk> {
+        None
+    }
+}
+
+impl dyn Snapshot + '_ {
+    /// A handle to any chunk. One that is not stored is serialised.
+    pub fn handle(&self, index: u32) -> Chunk {
+        self.stored_chunk(index).unwrap_or_else(|| Arc::new(Bytes::from(self.chunk(index))))
+    }
+
+    /// Whether some chunks may be on disk.
+    pub fn has_stored_chunks(&self) -> bool {
+        (0..self.chunk_count()).rev().any(|index| self.stored_chunk(index).is_some())
+    }
 }
 
 /// A state of one chunk, for small services.

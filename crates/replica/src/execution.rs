@@ -6,6 +6,7 @@ mod clock;
 mod epochs;
 mod messages;
 mod state;
+mod storage;
 
 pub use messages::{EpochNotice, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, executor_command};
 
@@ -22,9 +23,7 @@ use pbft_storage::{Disk, FetchedChunks};
 use state::{Announced, Reporter};
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// The delay before retrying a state transfer that stopped on a full disk.
-const FULL_DISK_RETRY: Duration = Duration::from_secs(1);
+use storage::FULL_DISK_RETRY;
 
 /// The executor, together with the fetching and serving sides of state transfer (R14).
 pub struct ExecutionStage<S, D> {
@@ -37,6 +36,8 @@ pub struct ExecutionStage<S, D> {
     is_full: bool,
     fetched: FetchedChunks<D>,
     fetched_bytes: u64,
+    /// New chunks stay in memory until this time, because the disk was full.
+    writes_resume_at: Duration,
     state_server: StateServer,
     reply_limiter: ReplyLimiter,
     bandwidth: Bandwidth,
@@ -58,6 +59,7 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
             is_full: false,
             fetched,
             fetched_bytes: 0,
+            writes_resume_at: Duration::ZERO,
             state_server,
             reply_limiter,
             bandwidth: Bandwidth::LAN,
@@ -79,6 +81,8 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
             ExecutorCommand::Execute(ordered) => {
                 self.check_versions()?;
                 let executed = self.executor.execute(&ordered)?;
+                self.check_storage()?;
+                self.write_excess_chunks(now)?;
                 executed.replies.iter().for_each(|reply| self.reply_limiter.sent(reply, now, self.bandwidth));
                 let event = FromExecutor::Executed { sequence: executed.sequence, checkpoint: executed.checkpoint };
                 let certified = executed.checkpoint.map(|_| self.checkpoint_effects(executed.sequence));
@@ -121,6 +125,7 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
     /// Does the work that is due at `now`. Call it at the time given by [`poll_timeout`](Self::poll_timeout). After an error the
     /// replica must stop.
     pub fn handle_timeout(&mut self, now: Duration) -> Result<Vec<ExecutionEffect>, ExecutionError> {
+        self.check_storage()?;
         let mut effects = Vec::new();
         if let Some((target, _)) = self.postponed.take_if(|(_, due)| *due <= now) {
             self.begin_transfer(now, target)?;
@@ -294,11 +299,13 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
     /// state and reuses the stored chunks.
     fn install(&mut self) -> Result<Vec<ExecutionEffect>, ExecutionError> {
         let Some(transfer) = &mut self.transfer else { return Ok(Vec::new()) };
-        let Some(installed) = transfer.finish(|digest| self.fetched.get(digest))? else { return Ok(Vec::new()) };
+        let Some(installed) = transfer.finish_stored(|digest| self.fetched.get_stored(digest))? else { return Ok(Vec::new()) };
         self.transfer = None;
         self.is_full = false;
         let sequence = installed.state().sequence;
-        match self.executor.install(installed) {
+        let result = self.executor.install(installed);
+        self.check_storage()?;
+        match result {
             Ok(()) => {}
             Err(InstallError::NotNewer { .. }) => return Ok(vec![ExecutionEffect::Tell(FromExecutor::TransferFailed)]),
             Err(error) => return Err(ExecutionError::Install(error)),

@@ -43,7 +43,7 @@ impl NeededSnapshot {
     /// Like [`check`](Self::check), and returns the newest intact snapshot.
     pub(crate) fn load<D: Disk>(self, disk: D, journal: &Inspection) -> Result<Option<Snapshot>, SnapshotError> {
         let (snapshot, damaged) = choose_snapshot(&mut Snapshots::of(disk, &journal.summary.identity))?;
-        match self.missing(journal.is_compacted, snapshot.as_ref()) {
+        match self.missing(journal.is_compacted, snapshot.as_ref().map(|snapshot| snapshot.sequence)) {
             Some(missing) => Err(damaged.unwrap_or(missing)),
             None => Ok(snapshot),
         }
@@ -51,8 +51,8 @@ impl NeededSnapshot {
 
     /// The error for the needed snapshot, if `found` is older. A journal that was never compacted needs none: its replica may
     /// just have been lagging.
-    pub(crate) fn missing(self, is_compacted: bool, found: Option<&Snapshot>) -> Option<SnapshotError> {
-        let needed = self.lowest.filter(|needed| is_compacted && *needed > found.map_or(0, |snapshot| snapshot.sequence))?;
+    pub(crate) fn missing(self, is_compacted: bool, found: Option<u64>) -> Option<SnapshotError> {
+        let needed = self.lowest.filter(|needed| is_compacted && *needed > found.unwrap_or(0))?;
         let (file, source) = (format!("snapshot-{needed:020}.bin"), io::Error::new(io::ErrorKind::NotFound, CONSEQUENCE));
         Some(SnapshotError::Disk(DiskError { operation: "find", file, source }))
     }
@@ -71,8 +71,7 @@ mod tests {
         let batch =
             |at| Record::Committed(CommitCertificate { view: View(0), sequence: SequenceNumber(at), digest, commits: vec![] });
         let missing = |records: &[Record], is_compacted, found: Option<u64>| {
-            let found = found.map(|sequence| Snapshot { sequence, header: vec![], chunks: vec![] });
-            NeededSnapshot::of(records).missing(is_compacted, found.as_ref()).map(|error| error.to_string())
+            NeededSnapshot::of(records).missing(is_compacted, found).map(|error| error.to_string())
         };
         let at_16 = Some(format!("cannot find snapshot-00000000000000000016.bin: {CONSEQUENCE}"));
         for records in [vec![stable(16)], vec![stable(24), batch(17), batch(18)], vec![stable(16), stable(64), batch(65)]] {

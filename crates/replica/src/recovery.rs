@@ -2,14 +2,14 @@
 
 use crate::epoch_log::{EpochCursor, carry_over, extend_chain, hand_off_in, hand_off_records, replay_ended_epochs};
 use crate::needed_snapshot::NeededSnapshot;
-use crate::snapshots::choose_snapshot;
+use crate::snapshots::choose_with;
 use pbft_message::{Authenticator, Chain, Epoch, Invalid, Signer, codec};
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Config, Record, RecoverError, Replica, VerifiedRecord, verify_records};
 use pbft_protocol::execution::{BatchExecutor, InstallError, InstalledState, SavedStateError, saved_hand_offs};
 use pbft_protocol::service::Service;
 use pbft_storage::{
-    Disk, DiskError, FetchedChunks, Identity, Journal, JournalError, OpenError, SnapshotError, Snapshots, TornTail,
+    ChunkFiles, Disk, DiskError, FetchedChunks, Identity, Journal, JournalError, OpenError, SnapshotError, Snapshots, TornTail,
 };
 use std::sync::Arc;
 use std::{fmt, io};
@@ -121,7 +121,7 @@ pub fn recover<D: Disk, S: Service>(
 pub fn recover_with<D: Disk, S: Service>(
     (journal_disk, snapshot_disk, fetched_disk): (D, D, D),
     identity: &Identity,
-    service: S,
+    mut service: S,
     config: Config,
     signer: Signer,
     now: Now,
@@ -130,8 +130,9 @@ pub fn recover_with<D: Disk, S: Service>(
     let OpenJournal { mut journal, records, locations, torn } = read_journal(journal_disk, identity)?;
     let mut snapshots = Snapshots::open(snapshot_disk, identity)?;
     let genesis = config.authenticator.chain().head().genesis().clone();
-    let (snapshot, damaged) = choose_snapshot(&mut snapshots)?;
-    let damaged = damaged.or_else(|| NeededSnapshot::of(&records).missing(journal.is_compacted(), snapshot.as_ref()));
+    let (snapshot, damaged) = choose_with(&mut snapshots, Snapshots::load_stored)?;
+    let found = snapshot.as_ref().map(|snapshot| snapshot.sequence);
+    let damaged = damaged.or_else(|| NeededSnapshot::of(&records).missing(journal.is_compacted(), found));
     let chain = extend_chain(config.authenticator.chain(), &records).map_err(|_| broken_chain(&records, &locations))?;
     // A snapshot with invalid hand-offs is reported below.
     let chain = snapshot.as_ref().and_then(|snapshot| chain.extend(&saved_hand_offs(&snapshot.header)).ok()).unwrap_or(chain);
@@ -139,13 +140,20 @@ pub fn recover_with<D: Disk, S: Service>(
     let (signer, epoch) = member.unwrap_or((signer, Epoch(0)));
     let newest = config.authenticator.with_chain(chain.clone());
     let config = Config { authenticator: newest.in_epoch(epoch).unwrap_or(config.authenticator), ..config };
+    let files = snapshots.chunk_files().cloned();
+    let check_files = || files.as_ref().map_or(Ok(()), ChunkFiles::check).map_err(SnapshotError::Disk);
+    let mut fetched = match &files {
+        Some(files) if service.attach_storage(Arc::new(files.clone())) => FetchedChunks::with_files(fetched_disk, files.clone()),
+        _ => FetchedChunks::new(fetched_disk),
+    };
     let mut executor = match snapshot {
         Some(snapshot) => {
             let sequence = snapshot.sequence;
-            let saved = InstalledState::from_saved(&snapshot.header, snapshot.chunks, &newest);
+            let saved = InstalledState::from_stored(&snapshot.header, snapshot.chunks, &newest);
             let saved = saved.map_err(|source| RecoveryError::SavedState { sequence, source })?;
-            let executor =
-                BatchExecutor::restore(genesis, service, saved).map_err(|source| RecoveryError::Install { sequence, source })?;
+            let restored = BatchExecutor::restore(genesis, service, saved);
+            check_files()?;
+            let executor = restored.map_err(|source| RecoveryError::Install { sequence, source })?;
             snapshots.remove_above(sequence)?;
             // A crash may have undone the removal of an older snapshot.
             snapshots.keep_newest(2, sequence)?;
@@ -153,7 +161,6 @@ pub fn recover_with<D: Disk, S: Service>(
         }
         None => BatchExecutor::new(genesis, service),
     };
-    let mut fetched = FetchedChunks::new(fetched_disk);
     fetched.forget(executor.executed().0)?;
     append_hand_offs(&mut journal, &records, &chain)?;
     // A diverged state must not advance, or a repair would take it for the certified one.
@@ -161,6 +168,7 @@ pub fn recover_with<D: Disk, S: Service>(
     if !matches!(last_alarm, Some(Record::Halted(alarm)) if alarm.is_repairable()) {
         replay_ended_epochs(&mut executor, &records, &config.authenticator);
     }
+    check_files()?;
     executor.enter_epoch(epoch);
     // A journal outlives a rotation of its owner's key, and only that key had lost its votes.
     let (records, locations) = live_records(records, locations, epoch, identity.owner == signer.public_key());

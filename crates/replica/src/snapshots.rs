@@ -1,6 +1,8 @@
 //! Snapshot policy: when to save a snapshot, which ones to keep, and which one to recover from (R9).
 
-use pbft_message::{HandOff, ReplicaId, StableCertificate};
+use pbft_chunkmap::Chunk;
+use pbft_crypto::Digest;
+use pbft_message::{HandOff, ReplicaId, StableCertificate, StatePart};
 use pbft_protocol::agreement::Record;
 use pbft_protocol::execution::FrozenState;
 use pbft_storage::{Disk, Snapshot, SnapshotError, Snapshots};
@@ -37,9 +39,17 @@ impl SnapshotPolicy {
 /// Falling back is safe, because snapshots hold no votes. The missing batches are replayed from the journal, or a certified state
 /// is fetched from peers (R14).
 pub fn choose_snapshot<D: Disk>(snapshots: &mut Snapshots<D>) -> Result<(Option<Snapshot>, Option<SnapshotError>), SnapshotError> {
+    choose_with(snapshots, Snapshots::load)
+}
+
+/// Like [`choose_snapshot`], with any way to load a snapshot.
+pub(crate) fn choose_with<D: Disk, T>(
+    snapshots: &mut Snapshots<D>,
+    load: fn(&mut Snapshots<D>, u64) -> Result<T, SnapshotError>,
+) -> Result<(Option<T>, Option<SnapshotError>), SnapshotError> {
     let mut damaged = None;
     for sequence in snapshots.list()?.into_iter().rev() {
-        match snapshots.load(sequence) {
+        match load(snapshots, sequence) {
             Ok(snapshot) => return Ok((Some(snapshot), damaged)),
             Err(error @ SnapshotError::Damaged { .. }) => damaged = damaged.or(Some(error)),
             Err(error) => return Err(error),
@@ -62,7 +72,7 @@ const fn committed_at(record: &Record) -> Option<u64> {
 }
 
 /// Saves a snapshot and removes all but the two newest. If a third snapshot does not fit on the disk, the oldest is removed
-/// first. Returns the total size of the chunks in bytes.
+/// first. Returns the size in bytes of the chunks in the snapshot's own file, which are all unless the state is kept on disk.
 pub fn save_snapshot<D: Disk>(
     snapshots: &mut Snapshots<D>,
     state: &FrozenState,
@@ -80,6 +90,9 @@ pub fn save_snapshot_with<D: Disk>(
 ) -> Result<u64, SnapshotError> {
     let sequence = certificate.sequence.0;
     let save = |snapshots: &mut Snapshots<D>| {
+        if snapshots.chunk_files().is_some() && state.service.has_stored_chunks() {
+            return snapshots.save_stored(sequence, &state.header_with(certificate, hand_offs), lazy_chunks(state));
+        }
         let mut bytes: u64 = 0;
         let chunks = state.chunks().inspect(|chunk| bytes = bytes.saturating_add(chunk.len() as u64));
         snapshots.save(sequence, &state.header_with(certificate, hand_offs), chunks).map(|()| bytes)
@@ -87,18 +100,27 @@ pub fn save_snapshot_with<D: Disk>(
     let bytes = match save(snapshots) {
         Err(SnapshotError::Full(_)) if snapshots.list()?.iter().filter(|older| **older < sequence).count() > 1 => {
             snapshots.keep_newest(1, sequence.saturating_sub(1))?;
+            snapshots.remove_unused_chunks(sequence)?;
             save(snapshots)?
         }
         saved => saved?,
     };
     snapshots.keep_newest(2, sequence)?;
+    snapshots.remove_unused_chunks(sequence)?;
     Ok(bytes)
+}
+
+/// The digest of each chunk of a state, with a function that supplies the chunk.
+fn lazy_chunks(state: &FrozenState) -> impl Iterator<Item = (Digest, impl FnOnce() -> Chunk)> {
+    let part =
+        move |part| (0..).zip(state.leaves(part)).map(move |(index, leaf)| (*leaf, move || state.snapshot(part).handle(index)));
+    [StatePart::Service, StatePart::Clients].into_iter().flat_map(part)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_crypto::{Digest, PublicKey};
+    use pbft_crypto::PublicKey;
     use pbft_message::{CheckpointState, CommitCertificate, SequenceNumber, View};
     use pbft_storage::{Identity, MemoryDisk};
     use std::sync::Arc;

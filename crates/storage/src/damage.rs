@@ -23,8 +23,8 @@ pub enum Damage {
     /// A frame's checksum is correct, but its record lengths do not add up to its payload length.
     #[error("the records of the frame do not fill it")]
     Records,
-    /// A snapshot's header blob or one of its chunks is truncated or has a wrong checksum.
-    #[error("the chunk is cut off or has a wrong checksum")]
+    /// A snapshot's header blob or one of its chunks is missing, truncated or has a wrong checksum.
+    #[error("the chunk is missing or cut off, or has a wrong checksum")]
     Chunk,
     /// A snapshot's whole-file digest does not match, or extra bytes follow it.
     #[error("the digest over the whole file does not match")]

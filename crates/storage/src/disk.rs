@@ -33,6 +33,11 @@ pub trait Disk {
     fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError>;
     /// Removes a file.
     fn remove(&mut self, file: &str) -> Result<(), DiskError>;
+    /// A new handle to the place for this directory's [`ChunkFiles`](crate::ChunkFiles), which may be the directory itself. Without
+    /// one, the whole state stays in memory.
+    fn chunk_directory(&self) -> Option<Box<dyn Disk + Send>> {
+        None
+    }
 }
 
 /// A failed disk operation.
@@ -61,32 +66,41 @@ impl DiskError {
 /// The file name in errors that concern the directory itself.
 const DIRECTORY: &str = "the directory";
 
-impl<D: Disk> Disk for &mut D {
-    fn list(&mut self) -> Result<Vec<String>, DiskError> {
-        (**self).list()
-    }
-    fn size(&mut self, file: &str) -> Result<u64, DiskError> {
-        (**self).size(file)
-    }
-    fn read_at(&mut self, file: &str, offset: u64, length: u64) -> Result<Vec<u8>, DiskError> {
-        (**self).read_at(file, offset, length)
-    }
-    fn create(&mut self, file: &str) -> Result<(), DiskError> {
-        (**self).create(file)
-    }
-    fn write_at(&mut self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        (**self).write_at(file, offset, bytes)
-    }
-    fn sync(&mut self, file: &str) -> Result<(), DiskError> {
-        (**self).sync(file)
-    }
-    fn sync_directory(&mut self) -> Result<(), DiskError> {
-        (**self).sync_directory()
-    }
-    fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
-        (**self).rename(from, to)
-    }
-    fn remove(&mut self, file: &str) -> Result<(), DiskError> {
-        (**self).remove(file)
-    }
+/// Implements [`Disk`] for a pointer to a disk.
+macro_rules! forward_disk {
+    ($($header:tt)*) => { $($header)* {
+        fn list(&mut self) -> Result<Vec<String>, DiskError> {
+            (**self).list()
+        }
+        fn size(&mut self, file: &str) -> Result<u64, DiskError> {
+            (**self).size(file)
+        }
+        fn read_at(&mut self, file: &str, offset: u64, length: u64) -> Result<Vec<u8>, DiskError> {
+            (**self).read_at(file, offset, length)
+        }
+        fn create(&mut self, file: &str) -> Result<(), DiskError> {
+            (**self).create(file)
+        }
+        fn write_at(&mut self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
+            (**self).write_at(file, offset, bytes)
+        }
+        fn sync(&mut self, file: &str) -> Result<(), DiskError> {
+            (**self).sync(file)
+        }
+        fn sync_directory(&mut self) -> Result<(), DiskError> {
+            (**self).sync_directory()
+        }
+        fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
+            (**self).rename(from, to)
+        }
+        fn remove(&mut self, file: &str) -> Result<(), DiskError> {
+            (**self).remove(file)
+        }
+        fn chunk_directory(&self) -> Option<Box<dyn Disk + Send>> {
+            (**self).chunk_directory()
+        }
+    }};
 }
+
+forward_disk!(impl<D: Disk> Disk for &mut D);
+forward_disk!(impl Disk for Box<dyn Disk + Send>);

@@ -4,9 +4,11 @@
 mod tests;
 
 use crate::fields::{FieldReader, append_checksum, strip_checksum};
-use crate::{Disk, DiskError};
+use crate::{ChunkFiles, Disk, DiskError};
+use pbft_chunkmap::{Bytes, Chunk};
 use pbft_crypto::Digest;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 const PREFIX: &str = "transfer-";
 const SUFFIX: &str = ".bin";
@@ -14,6 +16,8 @@ const SUFFIX: &str = ".bin";
 const ENTRY_HEADER: u64 = 44;
 /// The file is synced after this many bytes.
 const MAX_UNSYNCED_BYTES: u64 = 16 << 20;
+/// A chunk of this size goes into a chunk file, so that it need not be in memory to be installed.
+const MIN_FILE_BYTES: usize = 128 << 10;
 
 /// The chunks of one state transfer, appended to the file `transfer-<sequence, 20 digits>.bin`.
 ///
@@ -27,12 +31,25 @@ pub struct FetchedChunks<D> {
     index: BTreeMap<Digest, (u64, u64)>,
     end: u64,
     unsynced: u64,
+    files: Option<ChunkFiles>,
+    /// The chunks that need not be fetched because they are in `files`.
+    in_files: BTreeSet<Digest>,
 }
 
 impl<D: Disk> FetchedChunks<D> {
     /// Creates the store without touching the disk. Call [`open`](Self::open) before storing chunks.
     pub const fn new(disk: D) -> Self {
-        Self { disk, file: String::new(), index: BTreeMap::new(), end: 0, unsynced: 0 }
+        Self { disk, file: String::new(), index: BTreeMap::new(), end: 0, unsynced: 0, files: None, in_files: BTreeSet::new() }
+    }
+
+    /// Like [`new`](Self::new), for a state that is kept in `files`. Large chunks go there, and those already there count as fetched.
+    pub fn with_files(disk: D, files: ChunkFiles) -> Self {
+        Self { files: Some(files), ..Self::new(disk) }
+    }
+
+    /// The files that were passed to [`with_files`](Self::with_files).
+    pub const fn chunk_files(&self) -> Option<&ChunkFiles> {
+        self.files.as_ref()
     }
 
     /// Opens the file for the state at `sequence`, reusing the chunks left by an earlier transfer.
@@ -49,6 +66,7 @@ impl<D: Disk> FetchedChunks<D> {
             self.disk.remove(&older)?;
         }
         self.disk.sync_directory()?;
+        self.in_files = self.files.as_ref().map(ChunkFiles::digests).unwrap_or_default();
         self.build_index()
     }
 
@@ -70,12 +88,17 @@ impl<D: Disk> FetchedChunks<D> {
 
     /// The digests of the stored chunks.
     pub fn digests(&self) -> impl Iterator<Item = &Digest> {
-        self.index.keys()
+        self.index.keys().chain(&self.in_files)
     }
 
     /// Stores a chunk, replacing any with the same digest. After a full-disk error, call [`open`](Self::open) again; the chunks
     /// stored earlier are kept.
     pub fn put(&mut self, digest: Digest, chunk: &[u8]) -> Result<(), DiskError> {
+        if let Some(files) = self.files.as_ref().filter(|_| chunk.len() >= MIN_FILE_BYTES) {
+            files.write(digest, chunk)?;
+            self.in_files.insert(digest);
+            return Ok(());
+        }
         let length = chunk.len() as u64;
         let mut entry = [digest.as_bytes().as_slice(), &length.to_le_bytes()].concat();
         append_checksum(&mut entry);
@@ -93,8 +116,22 @@ impl<D: Disk> FetchedChunks<D> {
 
     /// Reads a chunk without verifying it.
     pub fn get(&mut self, digest: &Digest) -> Result<Option<Vec<u8>>, DiskError> {
-        let Some((start, length)) = self.index.get(digest).copied() else { return Ok(None) };
-        self.disk.read_at(&self.file, start, length).map(Some)
+        match self.index.get(digest).copied() {
+            Some((start, length)) => self.disk.read_at(&self.file, start, length).map(Some),
+            None => Ok(self.in_file(digest).and_then(|chunk| chunk.read_all().ok()).map(Vec::from)),
+        }
+    }
+
+    /// Like [`get`](Self::get), but does not read a chunk that has a file of its own.
+    pub fn get_stored(&mut self, digest: &Digest) -> Result<Option<Chunk>, DiskError> {
+        match self.in_file(digest) {
+            Some(chunk) => Ok(Some(chunk)),
+            None => Ok(self.get(digest)?.map(|bytes| Arc::new(Bytes::from(bytes)) as Chunk)),
+        }
+    }
+
+    fn in_file(&self, digest: &Digest) -> Option<Chunk> {
+        self.files.as_ref()?.get(*digest)
     }
 
     /// Removes the files of transfers up to `sequence`, which a snapshot now covers. If the removal fails because the disk is
@@ -109,6 +146,11 @@ impl<D: Disk> FetchedChunks<D> {
         }
         Ok(())
     }
+}
+
+/// Whether the directory has the file of a transfer to a state after `sequence`.
+pub(crate) fn is_fetching_beyond(disk: &mut impl Disk, sequence: u64) -> Result<bool, DiskError> {
+    Ok(disk.list()?.iter().filter_map(|file| sequence_of(file)).any(|target| target > sequence))
 }
 
 fn decode_header(header: &[u8]) -> Option<(Digest, u64)> {

@@ -1,4 +1,5 @@
-//! Durable storage for a replica: the write-ahead journal, snapshots, and the chunks of a state transfer in progress.
+//! Durable storage for a replica: the write-ahead journal, snapshots, the chunk files of a state that is kept on disk, and the
+//! chunks of a state transfer in progress.
 //!
 //! [`Journal`] and [`Snapshots`] do all I/O through the [`Disk`] trait. [`FileDisk`] implements it with real files.
 //! [`MemoryDisk`] tracks which writes were synced, so that the simulator can crash it at any operation and tear the rest.
@@ -6,6 +7,7 @@
 //! Records and chunks are opaque bytes to this crate. Integers on disk are little-endian and of fixed width. No file content can
 //! cause a panic or an allocation larger than the file.
 
+mod chunk_files;
 mod compat;
 mod damage;
 mod disk;
@@ -16,6 +18,7 @@ mod identity;
 mod journal;
 mod snapshots;
 
+pub use chunk_files::{ChunkFiles, DEFAULT_CACHE_BYTES, is_chunk_file};
 pub use compat::*;
 pub use damage::Damage;
 pub use disk::{Disk, DiskError, DiskWork, FileDisk, LockError, MemoryDisk, Overlay, Unsynced};
@@ -25,4 +28,6 @@ pub use identity::Identity;
 pub use journal::{
     CreateError, END_FILE, Inspection, Journal, JournalError, Location, OpenError, SEGMENT_SIZE, Summary, TornTail, is_segment,
 };
-pub use snapshots::{Snapshot, SnapshotError, SnapshotReader, Snapshots, is_snapshot, write_backup, write_snapshot};
+pub use snapshots::{
+    Snapshot, SnapshotError, SnapshotReader, Snapshots, StoredSnapshot, is_snapshot, write_backup, write_snapshot,
+};

@@ -26,6 +26,9 @@ use std::ops::Bound;
 /// of the recent pointers and the bytes that opening a map reads.
 const RECORD_WEIGHT_DIVISOR: usize = 4;
 
+/// The metadata of a removal that needs no mark. The record holds that fact, so that opening a map need not search the runs.
+const LEAVES_NO_MARK: &[u8] = &[0];
+
 #[derive(Debug)]
 pub(crate) struct Index {
     /// The newest pointer for each key in the log's tail.
@@ -69,24 +72,34 @@ impl Index {
         Merge::new(once(recent).chain(self.runs.iter().map(|run| run.scan(start))))
     }
 
+    /// The record that removes a key. It leaves a mark in the index only if a run holds a value for the key, so scans are not slowed
+    /// down by keys that were short-lived.
+    pub fn removal<'a>(&self, key: &'a [u8]) -> Result<Record<'a>, Error> {
+        let hides_value = run::find(&self.runs, key)?.is_some_and(|pointer| pointer.record().is_some());
+        Ok(Record { key, metadata: if hides_value { &[] } else { LEAVES_NO_MARK }, value: None })
+    }
+
     /// Indexes a record of the tail.
     pub fn insert(&mut self, record: Record<'_>, position: Position) {
         let pointer = Pointer::to(record, position);
         self.tail_weight =
             self.tail_weight.saturating_add(pointer.encoding().len()).saturating_add(record.size() / RECORD_WEIGHT_DIVISOR);
-        self.recent.replace(pointer);
+        if record.value.is_none() && record.metadata == LEAVES_NO_MARK {
+            self.recent.remove(record.key);
+        } else {
+            self.recent.replace(pointer);
+        }
     }
 
     /// Writes the recent pointers to a new run.
-    pub fn flush(&mut self, sizes: &Sizes, store: &dyn ChunkStore) -> Result<(), Error> {
-        let pointers = run::drop_needless_removals(std::mem::take(&mut self.recent).into_iter().map(Ok), &self.runs)?;
+    pub fn flush(&mut self, sizes: &Sizes, store: &dyn ChunkStore) {
+        let pointers = Vec::from_iter(std::mem::take(&mut self.recent));
         self.tail_weight = 0;
         if !pointers.is_empty() {
             let number = self.runs.first().map_or(0, |newest| newest.number.saturating_add(1));
             let members = compaction::enrol(Table::build_all(&pointers, number, sizes, store), &mut self.tables);
             self.runs.insert(0, Run::new(number, members));
         }
-        Ok(())
     }
 
     pub fn needs_compaction(&self) -> bool {

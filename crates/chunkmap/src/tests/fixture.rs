@@ -70,7 +70,7 @@ pub fn fields(entry: &Entry<'_>) -> Result<Fields, Error> {
 
 /// The entries of a range, in the order in which a scan yields them.
 pub fn scan(map: &ChunkMap, start: &[u8], end: Option<&[u8]>) -> Result<Vec<(Vec<u8>, Fields)>, Error> {
-    let entries = map.scan(start, end)?.filter_map(Result::transpose);
+    let entries = map.scan(start, end.map(<[u8]>::to_vec))?.filter_map(Result::transpose);
     entries.map(|entry| entry.and_then(|entry| Ok((entry.key().to_vec(), fields(&entry)?)))).collect()
 }
 
@@ -153,5 +153,9 @@ impl StoredChunk for MeteredChunk {
 
     fn read_all(&self) -> Result<Bytes, Error> {
         self.read(0..self.1.len())
+    }
+
+    fn digest(&self) -> pbft_crypto::Digest {
+        self.1.digest()
     }
 }

@@ -1,12 +1,16 @@
-//! The snapshot thread: writes stable states to disk so that the journal can be compacted.
+//! The snapshot thread: writes stable states to disk so that the journal can be compacted. While it has none to write, it
+//! checks the chunk files for damage.
 
 use crate::error::RunError;
 use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
+use crate::setup::home::random_secret;
 use crate::shared::Shared;
 use crate::shared::meters::Stage;
 use crate::shared::watchdog::Worker;
 use crate::telemetry::cpu::CpuClock;
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
+use pbft_chunkmap::Chunk;
+use pbft_crypto::Digest;
 use pbft_message::{SequenceNumber, StableCertificate};
 use pbft_protocol::execution::FrozenState;
 use pbft_protocol::service::{Snapshot, Usage};
@@ -22,6 +26,9 @@ use std::time::{Duration, Instant};
 /// spaced out because a failing attempt uses space that the journal needs.
 const BASE_RETRY_DELAY: Duration = Duration::from_secs(5);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
+
+/// The pause between checking two chunk files. Most have 1 MiB, so a pass over 10 GB takes about three hours.
+const SCRUB_INTERVAL: Duration = Duration::from_secs(1);
 
 type StableState = (FrozenState, StableCertificate);
 
@@ -44,6 +51,9 @@ struct SnapshotThread {
     snapshots: Snapshots<FileDisk>,
     /// An older snapshot is removed if it exceeds the newest by this many bytes.
     margin: u64,
+    /// The last chunk file that was checked, and the times at which the next ones are due.
+    scrubbed: Digest,
+    scrub_ticks: Receiver<Instant>,
     due: Receiver<StableState>,
     installed: Receiver<StableState>,
     last_size: Arc<AtomicU64>,
@@ -68,6 +78,9 @@ impl SnapshotWriter {
         let thread = SnapshotThread {
             snapshots,
             margin: reclaim.margin(),
+            // A replica that restarts often must not always check the same files.
+            scrubbed: Digest::from_bytes(random_secret()?),
+            scrub_ticks: crossbeam_channel::tick(SCRUB_INTERVAL),
             due: due_inbox,
             installed: installed.1.clone(),
             last_size: last_size.clone(),
@@ -166,13 +179,8 @@ impl SnapshotThread {
 
     /// Returns the next state to save, or `None` on shutdown. A `unsaved` state is retried after `delay`, unless a newer one
     /// replaces it meanwhile, so only one state is held.
-    fn next(&self, unsaved: Option<StableState>, delay: Duration) -> Option<StableState> {
-        let Some(mut unsaved) = unsaved else {
-            return crossbeam_channel::select! {
-                recv(self.installed) -> stable => stable.ok(),
-                recv(self.due) -> stable => stable.ok(),
-            };
-        };
+    fn next(&mut self, unsaved: Option<StableState>, delay: Duration) -> Option<StableState> {
+        let Some(mut unsaved) = unsaved else { return self.scrub_until_next() };
         let retry = Instant::now().checked_add(delay).map_or_else(crossbeam_channel::never, crossbeam_channel::at);
         loop {
             let newer = crossbeam_channel::select! {
@@ -183,6 +191,18 @@ impl SnapshotThread {
             if newer.1.sequence > unsaved.1.sequence {
                 unsaved = newer;
             }
+        }
+    }
+
+    /// Checks chunk files until there is a state to save. The executor notices any damage that this finds.
+    fn scrub_until_next(&mut self) -> Option<StableState> {
+        loop {
+            crossbeam_channel::select! {
+                recv(self.installed) -> stable => return stable.ok(),
+                recv(self.due) -> stable => return stable.ok(),
+                recv(self.scrub_ticks) -> _ => {}
+            }
+            self.scrubbed = self.snapshots.chunk_files().map_or(self.scrubbed, |files| files.scrub(self.scrubbed));
         }
     }
 
@@ -237,5 +257,9 @@ impl Snapshot for WatchedChunks {
     fn chunk(&self, index: u32) -> Vec<u8> {
         self.shared.watchdog.progress(Worker::Snapshot);
         self.chunks.chunk(index)
+    }
+
+    fn stored_chunk(&self, index: u32) -> Option<Chunk> {
+        self.chunks.stored_chunk(index)
     }
 }

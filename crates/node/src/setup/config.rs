@@ -6,6 +6,7 @@ use pbft_files::{address_mistake, duration, is_host_and_port, size};
 use pbft_message::{Genesis, Parameters, ReplicaId};
 use pbft_network::NetworkConfig;
 use pbft_protocol::agreement::{Limits, Timing};
+use pbft_storage::DEFAULT_CACHE_BYTES;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -15,8 +16,8 @@ use std::time::Duration;
 /// Lowest state transfer rate, in bytes a second. Below it, a response takes longer than the requester waits.
 const MIN_TRANSFER_RATE: u64 = 1 << 20;
 
-/// A replica's `config.toml`: local settings, which are not part of the genesis. The file's `[network]` table is accepted
-/// but not held here; [`Home::network`](crate::Home::network) reads it.
+/// A replica's `config.toml`: local settings, which are not part of the genesis. The file's `[network]` and `[storage]` tables
+/// are accepted but not held here; [`Home::network`](crate::Home::network) and [`Home::storage`](crate::Home::storage) read them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "ConfigFile")]
 pub struct ReplicaConfig {
@@ -55,6 +56,8 @@ struct ConfigFile {
     limits: LimitsConfig,
     #[serde(default, rename = "network")]
     _network: NetworkConfig,
+    #[serde(default, rename = "storage")]
+    _storage: StorageConfig,
 }
 
 impl From<ConfigFile> for ReplicaConfig {
@@ -120,6 +123,23 @@ pub struct LimitsConfig {
     /// Per-client rate limit for requests and queries, with a burst of one second. Excess requests are refused as `Busy`. At most
     /// 100 queries a second are answered. Safe: at least 10.
     pub client_requests_per_second: u32,
+}
+
+/// Settings for a state that is kept on disk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct StorageConfig {
+    /// Memory for the store's entries and their index, from store version 3 on. Half of it caches reads, and half holds new data until
+    /// it is written. Any value works, but reads are slower if the index does not fit.
+    #[serde(deserialize_with = "size::deserialize")]
+    pub cache_bytes: u64,
+}
+
+impl Default for StorageConfig {
+    fn default() -> Self {
+        Self { cache_bytes: DEFAULT_CACHE_BYTES }
+    }
 }
 
 impl Default for TimingConfig {

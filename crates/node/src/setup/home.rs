@@ -1,6 +1,6 @@
 //! Loading, checking and initialising a replica's home directory.
 
-use crate::setup::config::ReplicaConfig;
+use crate::setup::config::{ReplicaConfig, StorageConfig};
 use crate::setup::home_error::{HomeError, read_error};
 use crate::setup::keys::read_keys;
 use pbft_crypto::{Digest, PublicKey, SecretKey};
@@ -26,6 +26,14 @@ pub struct Home {
     pub signing_key: SecretKey,
     /// Authenticates connections.
     pub transport_key: SecretKey,
+}
+
+/// The tables of `config.toml` that [`ReplicaConfig`] does not hold.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ExtraTables {
+    network: NetworkConfig,
+    storage: StorageConfig,
 }
 
 impl Home {
@@ -58,16 +66,20 @@ impl Home {
 
     /// Reads the `[network]` table of `config.toml`. A home that a program built without that file has the defaults.
     pub fn network(&self) -> Result<NetworkConfig, HomeError> {
-        #[derive(Deserialize)]
-        struct File {
-            #[serde(default)]
-            network: NetworkConfig,
-        }
+        self.extra_tables().map(|tables| tables.network)
+    }
+
+    /// Reads the `[storage]` table of `config.toml`, in the same way.
+    pub fn storage(&self) -> Result<StorageConfig, HomeError> {
+        self.extra_tables().map(|tables| tables.storage)
+    }
+
+    fn extra_tables(&self) -> Result<ExtraTables, HomeError> {
         let path = self.path.join("config.toml");
         if !path.exists() {
-            return Ok(NetworkConfig::default());
+            return Ok(ExtraTables::default());
         }
-        read_toml(&path, Limit::CONFIG).map(|file: File| file.network).map_err(|error| read_error(&path, error))
+        read_toml(&path, Limit::CONFIG).map_err(|error| read_error(&path, error))
     }
 
     /// The directory that holds the journal and the snapshots.

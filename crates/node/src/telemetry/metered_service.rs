@@ -1,6 +1,7 @@
 //! A service wrapper that separates the CPU time of hashing from that of execution.
 
 use crate::telemetry::cpu::thread_cpu;
+use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError};
 use pbft_message::Blobs;
 use pbft_protocol::service::{ClockReading, Context, Readout, RestoreError, Service, Snapshot, Usage};
 use std::sync::Arc;
@@ -110,5 +111,17 @@ impl<S: Service> Service for Metered<S> {
 
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
         self.service.restore(chunks)
+    }
+
+    fn attach_storage(&mut self, store: Arc<dyn ChunkStore>) -> bool {
+        self.service.attach_storage(store)
+    }
+
+    fn restore_stored(&mut self, chunks: Vec<Chunk>) -> Result<(), RestoreError> {
+        self.service.restore_stored(chunks)
+    }
+
+    fn storage_failure(&self) -> Option<StorageError> {
+        self.service.storage_failure()
     }
 }

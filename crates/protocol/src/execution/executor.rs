@@ -15,7 +15,8 @@ use super::membership;
 use super::merkle::MerkleTree;
 use super::server::Server;
 use super::window::RequestWindow;
-use crate::service::{ClockReading, Context, RestoreError, Service, Snapshot, Usage};
+use crate::service::{ClockReading, Context, RestoreError, Service, Snapshot, Usage, read_chunk};
+use pbft_chunkmap::Error as StorageError;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
     Batch, Blobs, Chain, CheckpointState, ClientEntry, ClientId, ClientRole, ClientStatus, Domain, Epoch, FetchState, Genesis,
@@ -318,14 +319,16 @@ impl<S: Service> BatchExecutor<S> {
         if state.sequence <= self.executed {
             return Err(InstallError::NotNewer { offered: state.sequence, executed: self.executed });
         }
-        let (table, rest) = clients.chunks.split_at(clients.chunks.len().min(CLIENT_CHUNKS as usize));
+        let client_chunks =
+            (0..).zip(clients.chunks).map(|(index, chunk)| read_chunk(index, chunk)).collect::<Result<Vec<_>, _>>()?;
+        let (table, rest) = client_chunks.split_at(client_chunks.len().min(CLIENT_CHUNKS as usize));
         let cluster = self.cluster.restored(rest.first()).ok_or(InstallError::OtherConfiguration)?;
         if (state.configuration, state.epoch) != (cluster.digest(), cluster.configuration().epoch()) {
             return Err(InstallError::OtherConfiguration);
         }
         let table = ClientTable::restore(&self.genesis, table)?;
         let Part { chunks, leaves } = service;
-        self.service.restore(chunks)?;
+        self.service.restore_stored(chunks)?;
         let snapshot = self.service.snapshot();
         if usize::try_from(snapshot.chunk_count()) != Ok(leaves.len()) {
             return Err(InstallError::NotRestored { expected: leaves.len(), found: snapshot.chunk_count() });
@@ -378,7 +381,13 @@ impl<S: Service> BatchExecutor<S> {
 
     /// The service's answer to a question, or `None` if it has none yet (R26).
     pub fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
-        self.service.query(question)
+        self.service.query(question).filter(|_| self.storage_failure().is_none())
+    }
+
+    /// The service's [failure](Service::storage_failure) to read its state. Check it after each [`execute`](Self::execute): if there
+    /// is one, discard the batch's output and do not use the executor again.
+    pub fn storage_failure(&self) -> Option<StorageError> {
+        self.service.storage_failure()
     }
 
     /// Whether the holder of the transport key `peer` may ask a question. Operators may not read the service's data (R26).

@@ -1,11 +1,13 @@
 //! States that are verified and ready to install, and the verification of saved snapshots.
 
 use super::client_entry::CLIENT_CHUNKS;
-use super::merkle::{chunk_digest, root_of};
+use super::merkle::root_of;
+use pbft_chunkmap::{Bytes, Chunk, chunk_digest};
 use pbft_crypto::Digest;
 use pbft_message::codec::{self, DecodeError};
 use pbft_message::{Authenticator, CheckpointState, HandOff, Invalid, StableCertificate, StatePart, Verified};
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// A complete state, verified against a stable certificate. Only a [`Transfer`](super::Transfer) and
 /// [`from_saved`](Self::from_saved) construct it.
@@ -18,10 +20,23 @@ pub struct InstalledState {
 }
 
 /// The chunks of a part, with their digests.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(super) struct Part {
-    pub(super) chunks: Vec<Vec<u8>>,
+    pub(super) chunks: Vec<Chunk>,
     pub(super) leaves: Vec<Digest>,
+}
+
+impl PartialEq for Part {
+    fn eq(&self, other: &Self) -> bool {
+        self.leaves == other.leaves
+    }
+}
+
+impl Eq for Part {}
+
+/// A handle to a chunk in memory.
+pub(super) fn in_memory(chunk: Vec<u8>) -> Chunk {
+    Arc::new(Bytes::from(chunk))
 }
 
 /// The reason why a saved snapshot failed verification.
@@ -77,11 +92,21 @@ impl InstalledState {
         chunks: impl IntoIterator<Item = Vec<u8>>,
         authenticator: &Authenticator,
     ) -> Result<Self, SavedStateError> {
+        Self::from_stored(header, chunks.into_iter().map(in_memory), authenticator)
+    }
+
+    /// Like [`from_saved`](Self::from_saved), with chunks that may be on disk. Those are not read: it checks only the digests that
+    /// their handles state, so they must come from a trusted store.
+    pub fn from_stored(
+        header: &[u8],
+        chunks: impl IntoIterator<Item = Chunk>,
+        authenticator: &Authenticator,
+    ) -> Result<Self, SavedStateError> {
         let mut check = SnapshotVerifier::begin(header, authenticator)?;
         let mut parts = [Vec::new(), Vec::new()];
         for chunk in chunks {
             let [service, clients] = &mut parts;
-            match check.add(&chunk)? {
+            match check.add_leaf(chunk.digest())? {
                 StatePart::Service => service.push(chunk),
                 StatePart::Clients => clients.push(chunk),
             }
@@ -132,13 +157,17 @@ impl SnapshotVerifier {
 
     /// Adds the next chunk and returns the part that it belongs to.
     pub fn add(&mut self, chunk: &[u8]) -> Result<StatePart, SavedStateError> {
+        self.add_leaf(chunk_digest(chunk))
+    }
+
+    fn add_leaf(&mut self, leaf: Digest) -> Result<StatePart, SavedStateError> {
         if self.found() == self.expected() {
             return Err(SavedStateError::ChunkCount { expected: self.expected(), found: self.found().saturating_add(1) });
         }
         let is_service = self.found() < self.service_chunks;
         let [service, clients] = &mut self.leaves;
         let (leaves, part) = if is_service { (service, StatePart::Service) } else { (clients, StatePart::Clients) };
-        leaves.push(chunk_digest(chunk));
+        leaves.push(leaf);
         Ok(part)
     }
 

@@ -3,7 +3,6 @@
 use crate::service::Snapshot;
 use pbft_crypto::Digest;
 use std::collections::BTreeSet;
-use std::sync::LazyLock;
 
 /// A Merkle tree over the digests of a state's chunks. Changing a chunk rehashes only its path to the root.
 ///
@@ -15,13 +14,6 @@ pub struct MerkleTree {
     levels: Vec<Vec<Digest>>,
     /// The leaves whose paths need rehashing.
     dirty: BTreeSet<usize>,
-}
-
-/// The digest of a chunk's bytes: a leaf.
-pub fn chunk_digest(chunk: &[u8]) -> Digest {
-    const DOMAIN: &str = "pbft chunk";
-    static EMPTY: LazyLock<Digest> = LazyLock::new(|| Digest::of(DOMAIN, &[]));
-    if chunk.is_empty() { *EMPTY } else { Digest::of(DOMAIN, &[chunk]) }
 }
 
 /// The root over a list of leaves.
@@ -41,7 +33,7 @@ impl MerkleTree {
 
     /// The tree over all chunks of a frozen state.
     pub(super) fn of_snapshot(snapshot: &dyn Snapshot) -> Self {
-        Self::new((0..snapshot.chunk_count()).map(|index| chunk_digest(&snapshot.chunk(index))).collect())
+        Self::new((0..snapshot.chunk_count()).map(|index| snapshot.handle(index).digest()).collect())
     }
 
     /// Rehashes the `changed` chunks and resizes the tree to the snapshot. New chunks are hashed even if they are not listed.
@@ -51,11 +43,11 @@ impl MerkleTree {
         if count != known {
             let mut leaves = self.leaves().to_vec();
             leaves.truncate(usize::try_from(count).unwrap_or(usize::MAX));
-            leaves.extend((known..count).map(|index| chunk_digest(&snapshot.chunk(index))));
+            leaves.extend((known..count).map(|index| snapshot.handle(index).digest()));
             *self = Self::new(leaves);
         }
         for index in changed.iter().filter(|index| **index < count) {
-            self.set(*index, chunk_digest(&snapshot.chunk(*index)));
+            self.set(*index, snapshot.handle(*index).digest());
         }
     }
 

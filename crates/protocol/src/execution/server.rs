@@ -52,7 +52,7 @@ impl Server {
             if index < min_index || index >= snapshot.chunk_count() || budget <= PIECE_OVERHEAD {
                 break;
             }
-            let chunk = self.chunk(frozen.state.sequence, part, index, snapshot);
+            let Some(chunk) = self.chunk(frozen.state.sequence, part, index, snapshot) else { break };
             budget = budget.saturating_sub(PIECE_OVERHEAD);
             let Some(piece) = piece_of(&chunk, index, offset, budget) else { break };
             budget = budget.saturating_sub(piece.bytes.len());
@@ -68,13 +68,14 @@ impl Server {
         pieces
     }
 
-    fn chunk(&mut self, sequence: SequenceNumber, part: StatePart, index: u32, snapshot: &dyn Snapshot) -> Blob {
+    /// Returns `None` if the chunk cannot be read. The peer then asks another replica.
+    fn chunk(&mut self, sequence: SequenceNumber, part: StatePart, index: u32, snapshot: &dyn Snapshot) -> Option<Blob> {
         match self.unfinished.take() {
-            Some(last) if (last.sequence, last.part, last.index) == (sequence, part, index) => last.chunk,
+            Some(last) if (last.sequence, last.part, last.index) == (sequence, part, index) => Some(last.chunk),
             _ => {
-                let chunk = snapshot.chunk(index);
+                let chunk = snapshot.handle(index).read_all().ok()?;
                 self.serialised_bytes = self.serialised_bytes.saturating_add(chunk.len());
-                Blob::from(chunk)
+                Some(Blob(chunk))
             }
         }
     }

@@ -1,10 +1,10 @@
 //! The state of one peer in a state transfer: its pending request, partial chunk, timeouts and backoff.
 
 use super::MAX_CHUNK_BYTES;
-use super::merkle::chunk_digest;
 use super::poison::Poison;
 use super::server::MAX_ANSWER_BYTES;
 use crate::Bandwidth;
+use pbft_chunkmap::chunk_digest;
 use pbft_crypto::Digest;
 use pbft_message::{ChunkPiece, SequenceNumber, StatePart};
 use std::collections::BTreeMap;

@@ -2,11 +2,12 @@
 
 use super::MAX_CHUNKS;
 use super::frozen::FrozenState;
-use super::installed::{InstalledState, Part, is_certified_by};
-use super::merkle::{chunk_digest, root_of};
+use super::installed::{InstalledState, Part, in_memory, is_certified_by};
+use super::merkle::root_of;
 use super::poison::Poison;
 use super::source::{ChunkSet, Source};
 use crate::Bandwidth;
+use pbft_chunkmap::Chunk;
 use pbft_crypto::Digest;
 use pbft_message::{
     CheckpointState, ChunkPiece, FetchState, ReplicaId, SequenceNumber, StableCertificate, StatePart, StateReply, Verified,
@@ -310,14 +311,22 @@ impl Transfer {
     /// Assembles the state once the transfer is complete. `read` loads a stored chunk by its digest. If a stored or local chunk
     /// turns out to be lost or damaged, this returns `None` and the chunk is fetched again.
     pub fn finish<E>(&mut self, mut read: impl FnMut(&Digest) -> Result<Option<Vec<u8>>, E>) -> Result<Option<InstalledState>, E> {
+        self.finish_stored(|digest| Ok(read(digest)?.map(in_memory)))
+    }
+
+    /// Like [`finish`](Self::finish), but leaves the chunks that are on disk there.
+    pub fn finish_stored<E>(
+        &mut self,
+        mut read: impl FnMut(&Digest) -> Result<Option<Chunk>, E>,
+    ) -> Result<Option<InstalledState>, E> {
         let Some(outline) = self.outline.as_ref().filter(|_| self.remaining == 0) else { return Ok(None) };
         let (mut service, mut clients) = (Vec::new(), Vec::new());
         for (position, digest) in outline.leaves() {
-            let local = self.local_chunks.get(&digest).map(|(part, index)| self.local.snapshot(*part).chunk(*index));
+            let local = self.local_chunks.get(&digest).map(|(part, index)| self.local.snapshot(*part).handle(*index));
             let is_local = local.is_some();
             let chunk = if is_local { local } else { read(&digest)? };
             // Verify again: disk or memory may have corrupted the chunk, or the service may have failed to report a change to it.
-            match chunk.filter(|chunk| chunk_digest(chunk) == digest) {
+            match chunk.filter(|chunk| chunk.digest() == digest) {
                 Some(chunk) if position.0 == StatePart::Service => service.push(chunk),
                 Some(chunk) => clients.push(chunk),
                 None if is_local => {

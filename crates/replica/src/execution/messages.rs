@@ -177,7 +177,7 @@ pub enum ExecutionError {
     /// A certified state could not be installed.
     #[error("cannot install the fetched state: {0}")]
     Install(InstallError),
-    /// The fetched chunks could not be stored or read.
-    #[error("cannot store the state that is being fetched: {0}")]
+    /// A chunk of the state, or of one that is being fetched, could not be stored or read.
+    #[error("cannot store or read the state: {0}")]
     Disk(#[from] DiskError),
 }

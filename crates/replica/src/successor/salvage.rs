@@ -99,7 +99,7 @@ impl Salvage {
         let needed = NeededSnapshot::of(&records);
         self.add_records(records);
         let (snapshot, damaged) = choose_snapshot(&mut Snapshots::of(snapshot_disk, &journal.summary.identity))?;
-        let missing = needed.missing(journal.is_compacted, snapshot.as_ref());
+        let missing = needed.missing(journal.is_compacted, snapshot.as_ref().map(|snapshot| snapshot.sequence));
         snapshot.map(|snapshot| self.add_snapshot(snapshot)).transpose()?;
         damaged.or(missing).map_or(Ok(()), |error| Err(error.into()))
     }

@@ -21,6 +21,16 @@ impl<'a> Bounds<'a> {
         Self { start, end }
     }
 
+    /// The start, and the lowest key above the range if there is one.
+    pub fn half_open(&self) -> (&[u8], Option<Cow<'_, [u8]>>) {
+        let end = match &self.end {
+            Bound::Included(last) => Some([last, &[0][..]].concat().into()),
+            Bound::Excluded(end) => Some(Cow::Borrowed(&**end)),
+            Bound::Unbounded => None,
+        };
+        (self.start, end)
+    }
+
     /// The argument for the `range` method of an ordered map or set.
     pub fn as_range(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
         (Bound::Included(self.start), self.end.as_ref().map(|end| &**end))

@@ -2,10 +2,10 @@
 
 use super::bounds::Bounds;
 use super::changes::Change;
-use super::entries::{Entries, EntryView, StoredEntry};
+use super::entries::{Entries, Metadata, StoredEntry};
 use super::limits::{Limits, result_too_large};
 use super::result::{EMPTY_RANGE_BYTES, EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
-use super::table::Table;
+use super::table::{EntryRef, Table, merge_by_key};
 use super::work::{Task, Work};
 use super::{Compare, Entry, Expected, KvError, KvResult, Operation, RangeEnd, Step, StepResult, Target};
 use pbft_message::Blob;
@@ -14,7 +14,7 @@ use pbft_message::Blob;
 #[derive(Debug, Default)]
 struct Changes {
     put: Entries,
-    /// The deleted entries, with their last values.
+    /// The deleted entries. Their values may be missing.
     deleted: Entries,
 }
 
@@ -79,26 +79,34 @@ impl<'a> Draft<'a> {
         if self.changes.is_empty() { self.base_revision } else { self.base_revision.saturating_add(1) }
     }
 
-    fn stored(&self, key: &[u8]) -> Option<&StoredEntry> {
+    fn find(&self, key: &[u8]) -> Option<EntryRef<'_>> {
         if self.changes.deleted.get(key).is_some() {
             return None;
         }
-        self.changes.put.get(key).or_else(|| self.entries.get(key))
+        self.changes.put.get(key).map(EntryRef::InMemory).or_else(|| self.entries.get(key))
     }
 
-    fn find(&self, key: &[u8]) -> Option<EntryView<'_>> {
-        self.stored(key).map(StoredEntry::view)
+    /// Finds an entry to compare, and charges for reading its value if `needs_value`.
+    fn compared(&self, key: &[u8], needs_value: bool) -> Result<Option<EntryRef<'_>>, KvError> {
+        let found = self.find(key);
+        found.iter().filter(|_| needs_value).try_for_each(|entry| self.afford(entry.loading()))?;
+        Ok(found)
     }
 
     /// Copies the entry at `key`. Fails before copying if the entry does not fit into the result.
     fn current(&self, key: &[u8]) -> Result<Option<Entry>, KvError> {
         self.afford(Task::Find(key.len()))?;
-        let Some(stored) = self.stored(key) else { return Ok(None) };
-        if stored.encoding().len() > self.remaining {
+        let Some(found) = self.find(key) else { return Ok(None) };
+        if found.encoded_len() > self.remaining {
             return Err(result_too_large(self.max_result_bytes));
         }
-        self.afford(Task::Return(stored.encoding().len()))?;
-        Ok(Some(stored.to_entry()))
+        self.afford(Task::Return(found.encoded_len()))?;
+        self.copy(&found).map(Some)
+    }
+
+    fn copy(&self, entry: &EntryRef<'_>) -> Result<Entry, KvError> {
+        self.afford(entry.loading())?;
+        Ok(entry.load().to_entry())
     }
 
     fn afford(&self, task: Task) -> Result<(), KvError> {
@@ -117,7 +125,7 @@ impl<'a> Draft<'a> {
 
     fn compare_and_swap(&mut self, key: &Blob, expected: &Expected, value: &Blob) -> Result<KvResult, KvError> {
         self.afford(Task::Find(key.len()))?;
-        let swapped = expected.holds(self.find(key));
+        let swapped = expected.holds(self.compared(key, matches!(expected, Expected::Value(_)))?);
         let current = if swapped { None } else { self.current(key)? };
         self.reserve(compare_and_swap_size(current.as_ref()))?;
         if swapped {
@@ -129,7 +137,10 @@ impl<'a> Draft<'a> {
     fn transaction(&mut self, compare: &[Compare], success: &[Step], failure: &[Step]) -> Result<KvResult, KvError> {
         self.reserve(EMPTY_TRANSACTION_BYTES)?;
         compare.iter().try_for_each(|compare| self.afford(Task::Find(compare.key.len())))?;
-        let succeeded = compare.iter().all(|compare| compare.holds(self.find(&compare.key)));
+        let mut succeeded = true;
+        for compare in compare {
+            succeeded = succeeded && compare.holds(self.compared(&compare.key, matches!(compare.target, Target::Value(_)))?);
+        }
         let steps = if succeeded { success } else { failure };
         let results = steps.iter().map(|step| self.step(step)).collect::<Result<Vec<_>, _>>()?;
         Ok(KvResult::Transaction { revision: self.revision(), succeeded, results })
@@ -149,7 +160,7 @@ impl<'a> Draft<'a> {
     fn put(&mut self, key: &Blob, value: &Blob) -> Result<StepResult, KvError> {
         self.afford(Task::Put(key.len()))?;
         let revision = self.base_revision.saturating_add(1);
-        let (previous, create_revision, version) = match self.find(key) {
+        let (previous, create_revision, version) = match self.find(key).map(|entry| entry.metadata()) {
             Some(entry) => (Some(entry.mod_revision), entry.create_revision, entry.version.saturating_add(1)),
             None => (None, revision, 1),
         };
@@ -162,7 +173,7 @@ impl<'a> Draft<'a> {
     fn delete(&mut self, key: &Blob) -> Result<StepResult, KvError> {
         self.afford(Task::Find(key.len()))?;
         self.afford(Task::Delete(key.len()))?;
-        let found = self.stored(key).cloned();
+        let found = self.find(key).map(|entry| entry.load_metadata());
         let deleted = u64::from(found.is_some());
         if let Some(entry) = found {
             self.changes.deleted.put(entry);
@@ -178,7 +189,7 @@ impl<'a> Draft<'a> {
         let mut more = false;
         self.afford(Task::Find(start.len()))?;
         for entry in self.entries_in(&Bounds::new(start, end)) {
-            let left = remaining.checked_sub(entry.encoding().len());
+            let left = remaining.checked_sub(entry.encoded_len());
             let (Some(left), true) = (left, entries.len() < limit) else {
                 more = true;
                 break;
@@ -186,49 +197,45 @@ impl<'a> Draft<'a> {
             remaining = left;
             entries.push(entry);
         }
-        self.afford(Task::Return(entries.iter().map(|entry| entry.encoding().len()).sum()))?;
+        self.afford(Task::Return(entries.iter().map(EntryRef::encoded_len).sum()))?;
         if more && entries.is_empty() {
             return Err(result_too_large(self.max_result_bytes));
         }
-        Ok(StepResult::Range { revision: self.revision(), entries: entries.into_iter().map(StoredEntry::to_entry).collect(), more })
+        let entries = entries.iter().map(|entry| self.copy(entry)).collect::<Result<_, _>>()?;
+        Ok(StepResult::Range { revision: self.revision(), entries, more })
     }
 
     /// The entries of a range, with the pending changes applied. They are borrowed, because a transaction may run many
     /// ranges over many large entries. The iterator ends early if the work is exceeded.
-    fn entries_in<'b>(&'b self, bounds: &Bounds<'_>) -> impl Iterator<Item = &'b StoredEntry> + use<'a, 'b> {
+    fn entries_in<'b>(&'b self, bounds: &Bounds<'_>) -> impl Iterator<Item = EntryRef<'b>> + use<'a, 'b> {
         let Changes { put, deleted } = &self.changes;
-        let task = |entry: &StoredEntry| if self.changes.is_empty() { Task::Read } else { Task::Find(entry.key().len()) };
-        let is_affordable = move |entry: &&StoredEntry| self.work.afford(task(entry));
-        let is_unchanged = |entry: &&StoredEntry| put.get(entry.key()).is_none() && deleted.get(entry.key()).is_none();
-        let mut unchanged = self.entries.range(bounds).take_while(is_affordable).filter(is_unchanged).peekable();
-        let mut changed = put.range(bounds).take_while(is_affordable).peekable();
-        std::iter::from_fn(move || match (unchanged.peek(), changed.peek()) {
-            (Some(left), Some(right)) if right < left => changed.next(),
-            (Some(_), _) => unchanged.next(),
-            (None, _) => changed.next(),
-        })
+        let task = |entry: &EntryRef<'_>| if self.changes.is_empty() { Task::Read } else { Task::Find(entry.key().len()) };
+        let is_affordable = move |entry: &EntryRef<'_>| self.work.afford(task(entry));
+        let is_unchanged = |entry: &EntryRef<'_>| put.get(entry.key()).is_none() && deleted.get(entry.key()).is_none();
+        let unchanged = self.entries.range(bounds, self.work).take_while(is_affordable).filter(is_unchanged);
+        merge_by_key(unchanged, put.range(bounds).map(EntryRef::InMemory).take_while(is_affordable))
     }
 }
 
 impl Expected {
-    fn holds(&self, current: Option<EntryView<'_>>) -> bool {
+    fn holds(&self, current: Option<EntryRef<'_>>) -> bool {
         match self {
             Self::Absent => current.is_none(),
-            Self::Value(value) => current.is_some_and(|entry| *entry.value == **value),
-            Self::ModRevision(revision) => current.map_or(0, |entry| entry.mod_revision) == *revision,
+            Self::Value(value) => current.is_some_and(|entry| *entry.value() == **value),
+            Self::ModRevision(revision) => current.map_or(0, |entry| entry.metadata().mod_revision) == *revision,
         }
     }
 }
 
 impl Compare {
-    fn holds(&self, current: Option<EntryView<'_>>) -> bool {
-        let number = |of: fn(EntryView<'_>) -> u64| current.map_or(0, of);
+    fn holds(&self, current: Option<EntryRef<'_>>) -> bool {
+        let metadata: Metadata = current.as_ref().map(EntryRef::metadata).unwrap_or_default();
         let ordering = match &self.target {
-            Target::Version(version) => number(|entry| entry.version).cmp(version),
-            Target::CreateRevision(revision) => number(|entry| entry.create_revision).cmp(revision),
-            Target::ModRevision(revision) => number(|entry| entry.mod_revision).cmp(revision),
+            Target::Version(version) => metadata.version.cmp(version),
+            Target::CreateRevision(revision) => metadata.create_revision.cmp(revision),
+            Target::ModRevision(revision) => metadata.mod_revision.cmp(revision),
             Target::Value(value) => match current {
-                Some(entry) => entry.value.cmp(&**value),
+                Some(entry) => (*entry.value()).cmp(&**value),
                 None => return false,
             },
         };

@@ -8,15 +8,26 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A borrowed view of an entry. It avoids copying the value, which may be large and is rarely needed.
+/// The fields of an entry apart from its key and value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct EntryView<'a> {
-    pub value: &'a [u8],
+pub(super) struct Metadata {
     pub create_revision: u64,
     pub mod_revision: u64,
     pub version: u64,
     pub lease: u64,
 }
+
+impl Metadata {
+    /// Reads the four 8-byte integers with which an entry's encoding ends.
+    pub fn decode(bytes: &[u8]) -> Self {
+        let (numbers, _) = bytes.as_chunks();
+        let number = |index: usize| numbers.get(index).map_or(0, |bytes| u64::from_le_bytes(*bytes));
+        Self { create_revision: number(0), mod_revision: number(1), version: number(2), lease: number(3) }
+    }
+}
+
+/// The size of an entry's encoding without its key and value: their lengths, and the metadata.
+pub(super) const ENTRY_FIXED_BYTES: usize = 48;
 
 /// A set of entries ordered by key. A map would store each key twice.
 #[derive(Clone, Debug, Default)]
@@ -40,22 +51,32 @@ impl StoredEntry {
         split_length_prefixed(&self.0).0
     }
 
-    /// A view of the fields after the key: the value, then four 8-byte integers.
-    pub(super) fn view(&self) -> EntryView<'_> {
-        let (value, numbers) = split_length_prefixed(split_length_prefixed(&self.0).1);
-        let (numbers, _) = numbers.as_chunks();
-        let number = |index: usize| numbers.get(index).map_or(0, |bytes| u64::from_le_bytes(*bytes));
-        EntryView { value, create_revision: number(0), mod_revision: number(1), version: number(2), lease: number(3) }
+    /// Builds an entry from its key, its value and its [encoded metadata](Self::encoded_metadata).
+    pub(super) fn from_parts(key: &[u8], value: &[u8], metadata: &[u8]) -> Self {
+        let length = |field: &[u8]| (field.len() as u64).to_le_bytes();
+        Self([&length(key), key, &length(value), value, metadata].concat().into())
+    }
+
+    pub(super) fn value(&self) -> &[u8] {
+        split_length_prefixed(split_length_prefixed(&self.0).1).0
+    }
+
+    pub(super) fn encoded_metadata(&self) -> &[u8] {
+        split_length_prefixed(split_length_prefixed(&self.0).1).1
+    }
+
+    pub(super) fn metadata(&self) -> Metadata {
+        Metadata::decode(self.encoded_metadata())
     }
 
     /// An owned copy.
     pub(super) fn to_entry(&self) -> Entry {
-        Entry { value: self.view().value.into(), ..self.to_entry_without_value() }
+        Entry { value: self.value().into(), ..self.to_entry_without_value() }
     }
 
     /// An owned copy with an empty value.
     pub(super) fn to_entry_without_value(&self) -> Entry {
-        let EntryView { create_revision, mod_revision, version, lease, .. } = self.view();
+        let Metadata { create_revision, mod_revision, version, lease } = self.metadata();
         Entry { key: self.key().into(), value: Blob::default(), create_revision, mod_revision, version, lease }
     }
 }
@@ -142,18 +163,18 @@ mod tests {
     }
 
     #[test]
-    fn a_view_shows_the_encoded_fields() {
-        let entries = Entries([stored("a", 7)].into());
-        let view = EntryView { value: b"value", create_revision: 2, mod_revision: 3, version: 7, lease: 0 };
-        assert_eq!(entries.get(b"a").map(StoredEntry::view), Some(view));
-        assert!(entries.get(b"").is_none());
+    fn the_parts_of_an_entry_are_its_encoded_fields() {
+        let entry = stored("a", 7);
+        let metadata = Metadata { create_revision: 2, mod_revision: 3, version: 7, lease: 0 };
+        assert_eq!((entry.value(), entry.metadata(), entry.encoding().len()), (&b"value"[..], metadata, ENTRY_FIXED_BYTES + 6));
+        assert_eq!(StoredEntry::from_parts(b"a", b"value", entry.encoded_metadata()).encoding(), entry.encoding());
     }
 
     #[test]
     fn put_replaces_the_entry_with_the_same_key() {
         let mut entries = Entries::default();
         (1..=2).for_each(|version| drop(entries.put(stored("a", version))));
-        assert_eq!((entries.len(), entries.get(b"a").map(|entry| entry.view().version)), (1, Some(2)));
+        assert_eq!((entries.len(), entries.get(b"a").map(|entry| entry.metadata().version)), (1, Some(2)));
         entries.remove(b"a");
         assert!(entries.len() == 0 && entries.get(b"a").is_none());
     }

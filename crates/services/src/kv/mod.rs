@@ -12,14 +12,14 @@
 //! An operation runs in three steps: `limits` checks its size, `draft` (for a command, `evaluate`) computes its result and changes
 //! without modifying the store, and `state` applies the changes. A refused operation therefore has no effect.
 //!
-//! Version 3 has the commands of version 2. It limits the rate of each client's `work`, and its leases recover from wrong clocks.
+//! Version 3 has the commands of version 2. Its `table` of entries can be on disk, it limits the rate of each client's `work`, and
+//! its leases recover from wrong clocks.
+//!
 //! The `legacy` modules hold the rules that only versions 1 and 2 use, apart from version 1's hashed placement in `table`.
 
 mod bounds;
-mod bucket;
 mod changes;
 mod command;
-mod cow_buckets;
 mod draft;
 mod entries;
 mod evaluate;

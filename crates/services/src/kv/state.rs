@@ -4,17 +4,17 @@ use super::changes::Change;
 use super::entries::StoredEntry;
 use super::history::{self, History, Record};
 use super::leases::{ClockCorrection, LeaseClock, Leases};
-use super::table::Table;
+use super::table::{BucketTable, EntryRef, Table};
 use super::work::Debts;
 use super::{Cursor, Event, EventPage, StoreError};
-use pbft_message::{Blob, DEFAULT_QUOTA_BYTES, codec};
+use pbft_message::{Blob, ClientId, DEFAULT_QUOTA_BYTES, codec};
 use pbft_protocol::service::Usage;
 use serde::{Deserialize, Serialize};
 
 /// The revision of a new store, as in etcd. In comparisons, 0 means "absent".
 pub(super) const FIRST_REVISION: u64 = 1;
 
-/// The memory of an entry beyond its value and two copies of its key.
+/// The space of an entry beyond its value and two copies of its key.
 const ENTRY_OVERHEAD: u64 = 128;
 /// The bytes that a lease counts towards the quota.
 pub(super) const LEASE_BYTES: u64 = 128;
@@ -34,7 +34,7 @@ pub(super) struct State {
     /// The epoch's quota, which the chunks do not hold.
     pub quota: u64,
     /// The bytes that the entries count towards the quota.
-    entry_bytes: u64,
+    pub entry_bytes: u64,
     /// Whether the revision has changed since the last call of `changed_chunks`.
     pub is_revised: bool,
 }
@@ -47,17 +47,21 @@ pub(super) struct Version3 {
 }
 
 /// The bytes that an entry counts towards the quota.
-fn quota_bytes(entry: &StoredEntry) -> u64 {
-    (entry.key().len().saturating_mul(2).saturating_add(entry.view().value.len()) as u64).saturating_add(ENTRY_OVERHEAD)
+fn quota_bytes(entry: &EntryRef<'_>) -> u64 {
+    (entry.key().len().saturating_mul(2).saturating_add(entry.value_len()) as u64).saturating_add(ENTRY_OVERHEAD)
+}
+
+fn stored_quota_bytes(entry: &StoredEntry) -> u64 {
+    quota_bytes(&EntryRef::InMemory(entry))
 }
 
 impl State {
     /// A state of version 1.
-    pub fn new(revision: u64, entries: Table) -> Self {
+    pub fn new(revision: u64, entries: BucketTable) -> Self {
         Self {
             revision,
-            entry_bytes: entries.iter().map(quota_bytes).sum(),
-            entries,
+            entry_bytes: entries.iter().map(stored_quota_bytes).sum(),
+            entries: Table { buckets: entries, map: None },
             history: History::default(),
             leases: Leases::default(),
             clock: LeaseClock::default(),
@@ -69,7 +73,7 @@ impl State {
 
     /// Whether the store has commands, history and leases, as every version after the first does.
     pub const fn has_commands(&self) -> bool {
-        self.entries.open.is_some()
+        self.entries.buckets.open.is_some()
     }
 
     pub fn usage(&self) -> Usage {
@@ -85,35 +89,41 @@ impl State {
 
     /// The net bytes that the changes add to the quota's count, or 0.
     pub fn growth(&self, changes: &[Change]) -> u64 {
-        let added: u64 = changes.iter().filter_map(|change| change.entry.as_ref()).map(quota_bytes).sum();
+        let added: u64 = changes.iter().filter_map(|change| change.entry.as_ref()).map(stored_quota_bytes).sum();
         // The lookups are needed only near the quota.
         if self.check_quota(added).is_ok() {
             return added;
         }
-        added.saturating_sub(changes.iter().filter_map(|change| self.entries.get(&change.key)).map(quota_bytes).sum())
+        added.saturating_sub(changes.iter().filter_map(|change| self.entries.get(&change.key)).map(|old| quota_bytes(&old)).sum())
     }
 
     /// Applies the changes as the next revision. Without changes, the revision stays.
-    pub fn commit(&mut self, changes: Vec<Change>) {
+    pub fn commit(&mut self, changes: Vec<Change>, writer: Option<ClientId>) {
         if changes.is_empty() {
             return;
         }
         self.revision = self.revision.saturating_add(1);
         self.is_revised = true;
+        let (budget, bytes_before) = (history::budget(self.quota), self.history.bytes());
         for Change { key, entry } in changes {
-            let previous = match &entry {
-                Some(entry) => self.entries.put(entry),
-                None => self.entries.remove(&key),
-            };
-            let [removed, added] = [&previous, &entry].map(|entry| entry.as_ref().map_or(0, quota_bytes));
-            self.entry_bytes = self.entry_bytes.saturating_add(added).saturating_sub(removed);
+            let old = self.entries.get(&key);
+            let (old_lease, removed) = (old.as_ref().map(|old| old.metadata().lease), old.as_ref().map_or(0, quota_bytes));
+            // A revision that exceeds the history's budget loses the entries that it replaced, so they need not be read.
+            let is_kept = self.version_3.is_none() || self.history.bytes().saturating_sub(bytes_before) <= budget;
+            let previous = old.filter(|_| is_kept).map(|old| old.load());
+            self.entries.set(&key, entry.as_ref(), old_lease, writer);
+            self.entry_bytes =
+                self.entry_bytes.saturating_add(entry.as_ref().map_or(0, stored_quota_bytes)).saturating_sub(removed);
             if self.has_commands() {
-                let [from, to] = [&previous, &entry].map(|entry| entry.as_ref().map_or(0, |entry| entry.view().lease));
-                self.leases.move_key(&key, from, to);
                 self.history.push(Record { revision: self.revision, key, previous });
             }
         }
-        self.history.shrink(history::budget(self.quota), self.revision);
+        self.history.shrink(budget, self.revision);
+    }
+
+    /// A key's entry at an earlier revision that is still in the history.
+    pub fn entry_at(&self, key: &[u8], revision: u64) -> Option<EntryRef<'_>> {
+        self.history.overwritten(key, revision).map_or_else(|| self.entries.get(key), |entry| entry.map(EntryRef::InMemory))
     }
 
     /// Checks that `revision` can be read; 0 stands for the current one.
@@ -145,11 +155,11 @@ impl State {
         while bytes < EVENT_PAGE_BYTES
             && let Some(Record { revision, key, previous }) = records.next()
         {
-            let entry = self.history.overwritten(key, *revision).unwrap_or_else(|| self.entries.get(key));
+            let entry = self.entry_at(key, *revision);
             let event = Event {
                 revision: *revision,
                 key: Blob::from(&**key),
-                entry: entry.map(StoredEntry::to_entry),
+                entry: entry.map(|entry| entry.load().to_entry()),
                 previous: previous.as_ref().map(StoredEntry::to_entry),
                 ends_revision: records.peek().is_none_or(|next| next.revision > *revision),
             };

@@ -5,16 +5,15 @@ mod legacy;
 mod metering;
 mod reads;
 
-use super::bucket::framed_size;
 use super::changes::Change;
-use super::cow_buckets::CowBuckets;
 use super::draft::Draft;
 use super::limits::Limits;
 use super::snapshot::{self, FrozenStore};
 use super::state::{FIRST_REVISION, State, Version3};
-use super::table::{MAX_FILL_BYTES, Table};
+use super::table::{BucketTable, CowBuckets, MAX_FILL_BYTES, MapTable, Storage, framed_size};
 use super::work::{BatchBudget, Work};
 use super::{Command, KvError, KvResult, Operation, Query};
+use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, MemoryChunks, Sizes};
 use pbft_message::{Blobs, ClientId, SequenceNumber, ServiceParameters, codec};
 use pbft_protocol::service::{ClockReading, Context, Readout, RestoreError, Service, Snapshot, Usage};
 use std::sync::Arc;
@@ -24,11 +23,12 @@ pub const NEWEST_STORE_VERSION: u32 = 3;
 
 /// The replicated key-value store.
 ///
-/// The state is split into the number of buckets set in the genesis. Snapshots share the buckets (copy on write), so the cost of
-/// a checkpoint is proportional to the buckets that changed.
+/// Snapshots share the state's chunks, so the cost of a checkpoint is proportional to the chunks that changed. From version 3 on,
+/// the entries are on disk if the store is [given a place there](Service::attach_storage).
 #[derive(Debug)]
 pub struct KeyValueStore {
     limits: Limits,
+    storage: Storage,
     state: State,
     /// The client and batch of the last operation. It is not part of the state, because snapshots are taken between batches.
     running: Option<(ClientId, SequenceNumber)>,
@@ -43,10 +43,16 @@ pub struct KeyValueStore {
 impl KeyValueStore {
     /// An empty store of version 1, at revision 1. All its chunks count as changed.
     pub fn new(limits: &ServiceParameters) -> Self {
-        let mut state = State::new(FIRST_REVISION, Table::new(CowBuckets::empty(limits.buckets)));
-        state.entries.changed.extend(0..limits.buckets);
+        Self::with_sizes(limits, Sizes::STANDARD)
+    }
+
+    /// Like [`new`](Self::new), with other sizes for the chunks of version 3. All replicas must use the same.
+    pub fn with_sizes(limits: &ServiceParameters, sizes: Sizes) -> Self {
+        let mut state = State::new(FIRST_REVISION, BucketTable::new(CowBuckets::empty(limits.buckets)));
+        state.entries.buckets.changed.extend(0..limits.buckets);
         state.is_revised = true;
-        Self { limits: Limits::new(limits), state, running: None, wasted: 0, batch_budget: BatchBudget::default(), agreed_time: 0 }
+        let (limits, storage) = (Limits::new(limits), Storage { sizes, chunks: Arc::new(MemoryChunks) });
+        Self { limits, storage, state, running: None, wasted: 0, batch_budget: BatchBudget::default(), agreed_time: 0 }
     }
 
     /// The current revision.
@@ -63,12 +69,18 @@ impl KeyValueStore {
     }
 
     /// Runs one operation. Its encoded result has at most `max_result_bytes` bytes, except for
-    /// [`KvResult::Error`], which may have a few more.
+    /// [`KvResult::Error`], which may have a few more. It is meaningless if there is a [storage failure](Service::storage_failure).
     pub fn apply(&mut self, operation: &Operation, max_result_bytes: usize) -> KvResult {
-        self.try_apply(operation, &Work::new(u64::MAX), max_result_bytes).unwrap_or_else(KvResult::Error)
+        self.try_apply(operation, None, &Work::new(u64::MAX), max_result_bytes).unwrap_or_else(KvResult::Error)
     }
 
-    fn try_apply(&mut self, operation: &Operation, work: &Work, max_result_bytes: usize) -> Result<KvResult, KvError> {
+    fn try_apply(
+        &mut self,
+        operation: &Operation,
+        writer: Option<ClientId>,
+        work: &Work,
+        max_result_bytes: usize,
+    ) -> Result<KvResult, KvError> {
         self.limits.check(operation)?;
         let mut draft = Draft::new(&self.state.entries, &self.limits, work, self.state.revision, max_result_bytes);
         let result = draft.run(operation);
@@ -84,7 +96,7 @@ impl KeyValueStore {
         if let Some((limit, maximum)) = self.exceeded_bucket_limit(&changes) {
             return Err(KvError::TooLarge { limit: limit.to_owned(), maximum });
         }
-        self.state.commit(changes);
+        self.state.commit(changes, writer);
         // The operation succeeded, so its work was not wasted.
         self.wasted = wasted;
         Ok(result)
@@ -96,7 +108,8 @@ impl KeyValueStore {
             return self.exceeded_hashed_bucket_limit(changes);
         }
         let added = changes.iter().filter_map(|change| change.entry.as_ref()).map(framed_size).sum();
-        let fits = added == 0 || self.state.entries.average_bytes(added) < MAX_FILL_BYTES;
+        let fits =
+            added == 0 || self.state.entries.map.is_some() || self.state.entries.buckets.average_bytes(added) < MAX_FILL_BYTES;
         (!fits).then_some(("the average size in bytes of a bucket", MAX_FILL_BYTES))
     }
 
@@ -119,7 +132,7 @@ impl KeyValueStore {
             return self.apply(&operation, result_limit);
         }
         let work = self.admit(context);
-        let result = self.try_apply(&operation, &work, result_limit);
+        let result = self.try_apply(&operation, Some(context.client), &work, result_limit);
         self.charge(context.client, &work);
         result.unwrap_or_else(KvResult::Error)
     }
@@ -165,11 +178,12 @@ impl Service for KeyValueStore {
     fn set_version(&mut self, version: u32) {
         if version >= 3 {
             self.state.version_3.get_or_insert_with(Version3::default);
+            self.state.entries.map.get_or_insert_with(|| MapTable::new(&self.storage));
         }
         if version < 2 || self.state.has_commands() {
             return;
         }
-        self.state.entries.stop_hashing_keys();
+        self.state.entries.buckets.stop_hashing_keys();
         if self.state.revision > FIRST_REVISION {
             self.state.history.discard_through(self.state.revision);
         }
@@ -198,6 +212,7 @@ impl Service for KeyValueStore {
     fn advance_clock(&mut self, clock: u64, time: u64) {
         self.repay_debts(self.proposal().unwrap_or_default().0, time);
         self.state.advance_clock(clock, self.batch_time(time));
+        self.state.entries.maintain();
     }
 
     fn corrects_clock(&self) -> bool {
@@ -207,6 +222,7 @@ impl Service for KeyValueStore {
     fn observe_clock(&mut self, reading: ClockReading) {
         if let ClockReading::Proposal { agreed, .. } = reading {
             self.agreed_time = agreed;
+            self.state.entries.migrate();
         }
         self.state.observe_clock(reading);
     }
@@ -229,9 +245,23 @@ impl Service for KeyValueStore {
     }
 
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
+        self.restore_stored(chunks.into_iter().map(|chunk| Arc::new(Bytes::from(chunk)) as Chunk).collect())
+    }
+
+    fn attach_storage(&mut self, store: Arc<dyn ChunkStore>) -> bool {
+        self.state.entries.map.iter_mut().for_each(|map| map.set_store(store.clone()));
+        self.storage.chunks = store;
+        true
+    }
+
+    fn restore_stored(&mut self, chunks: Vec<Chunk>) -> Result<(), RestoreError> {
         let quota = self.state.quota;
-        self.state = snapshot::restore(chunks, self.state.entries.buckets().count())?;
+        self.state = snapshot::restore(chunks, self.state.entries.buckets.buckets().count(), &self.storage)?;
         self.state.quota = quota;
         Ok(())
+    }
+
+    fn storage_failure(&self) -> Option<StorageError> {
+        self.state.entries.map.as_ref()?.failure().cloned()
     }
 }

@@ -7,6 +7,7 @@ mod commands;
 mod feed;
 mod history;
 mod leases;
+mod on_disk;
 mod properties;
 mod quota;
 mod reads;

@@ -3,13 +3,15 @@
 use super::{DIRECTORY, Disk, DiskError};
 use crate::fail_point::{fail_point, injected_error};
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions, Permissions, TryLockError};
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const LOCK: &str = "LOCK";
+/// Chunk files have a subdirectory, because listing thousands of them would slow down the work on the other files.
+const CHUNK_DIRECTORY: &str = "chunks";
 /// The lock file holds only a process id.
 const MAX_LOCK_BYTES: u64 = 32;
 
@@ -22,6 +24,8 @@ const MAX_WRITE_BYTES: usize = 64 << 10;
 #[derive(Debug)]
 pub struct FileDisk {
     directory: Arc<Directory>,
+    /// The subdirectory that holds the files, if any. It is created with its first file.
+    subdirectory: Option<PathBuf>,
     /// Open files. Opening a file closes all those without unsynced writes, because a directory may hold thousands.
     handles: BTreeMap<String, Handle>,
     work: DiskWork,
@@ -147,7 +151,12 @@ impl FileDisk {
     /// Returns another handle to the directory that shares its lock. Handles must work on different files, for example one thread
     /// on the journal and another on the snapshots.
     pub fn share(&self) -> Self {
-        Self { directory: Arc::clone(&self.directory), handles: BTreeMap::new(), work: DiskWork::default() }
+        Self {
+            directory: Arc::clone(&self.directory),
+            subdirectory: self.subdirectory.clone(),
+            handles: BTreeMap::new(),
+            work: DiskWork::default(),
+        }
     }
 
     /// The I/O counters of this handle.
@@ -156,11 +165,36 @@ impl FileDisk {
     }
 
     fn new(directory: Directory) -> Self {
-        Self { directory: Arc::new(directory), handles: BTreeMap::new(), work: DiskWork::default() }
+        Self { directory: Arc::new(directory), subdirectory: None, handles: BTreeMap::new(), work: DiskWork::default() }
+    }
+
+    fn location(&self) -> &Path {
+        self.subdirectory.as_ref().unwrap_or(&self.directory.path)
     }
 
     fn path(&self, file: &str) -> PathBuf {
-        self.directory.path.join(file)
+        self.location().join(file)
+    }
+
+    fn lacks_subdirectory(&self) -> io::Result<bool> {
+        self.subdirectory.as_ref().map_or(Ok(false), |path| path.try_exists().map(|exists| !exists))
+    }
+
+    fn create_file(&self, file: &str) -> io::Result<File> {
+        // The files contain client requests, so only the owner may read them.
+        if self.lacks_subdirectory()? {
+            DirBuilder::new().mode(0o700).create(self.location())?;
+            self.directory.handle.sync_all()?;
+        }
+        OpenOptions::new().read(true).write(true).create(true).truncate(true).mode(0o600).open(self.path(file))
+    }
+
+    fn sync_entries(&self) -> io::Result<()> {
+        match &self.subdirectory {
+            Some(_) if self.lacks_subdirectory()? => Ok(()),
+            Some(path) => File::open(path)?.sync_all(),
+            None => self.directory.handle.sync_all(),
+        }
     }
 
     fn handle(&mut self, file: &str) -> io::Result<&mut Handle> {
@@ -178,10 +212,13 @@ impl FileDisk {
 
     fn list_names(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in fs::read_dir(&self.directory.path)? {
+        if self.lacks_subdirectory()? {
+            return Ok(names);
+        }
+        for entry in fs::read_dir(self.location())? {
             let entry = entry?;
             let Ok(name) = entry.file_name().into_string() else { continue };
-            if name != LOCK && entry.path().is_file() {
+            if name != LOCK && (entry.file_type().is_ok_and(|kind| kind.is_file()) || entry.path().is_file()) {
                 names.push(name);
             }
         }
@@ -222,9 +259,7 @@ impl Disk for FileDisk {
     }
 
     fn create(&mut self, file: &str) -> Result<(), DiskError> {
-        // The files contain client requests, so only the owner may read them.
-        let open = || OpenOptions::new().read(true).write(true).create(true).truncate(true).mode(0o600).open(self.path(file));
-        let created = injected_error("create", file).and_then(|()| open());
+        let created = injected_error("create", file).and_then(|()| self.create_file(file));
         self.keep_open(file, created.map_err(|source| DiskError::new("create", file, source))?);
         fail_point("create", file);
         Ok(())
@@ -259,7 +294,7 @@ impl Disk for FileDisk {
     }
 
     fn sync_directory(&mut self) -> Result<(), DiskError> {
-        let synced = injected_error("sync", "directory").and_then(|()| self.directory.handle.sync_all());
+        let synced = injected_error("sync", "directory").and_then(|()| self.sync_entries());
         synced.map_err(|source| DiskError::new("sync", DIRECTORY, source))?;
         self.work.syncs = self.work.syncs.saturating_add(1);
         fail_point("sync", "directory");
@@ -283,6 +318,10 @@ impl Disk for FileDisk {
         removed.map_err(|source| DiskError::new("remove", file, source))?;
         fail_point("remove", file);
         Ok(())
+    }
+
+    fn chunk_directory(&self) -> Option<Box<dyn Disk + Send>> {
+        Some(Box::new(Self { subdirectory: Some(self.directory.path.join(CHUNK_DIRECTORY)), ..self.share() }))
     }
 }
 

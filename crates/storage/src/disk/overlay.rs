@@ -78,6 +78,10 @@ impl<D: Disk> Disk for Overlay<D> {
         self.size(file)?;
         if self.covered.insert(file.to_owned()) { Ok(()) } else { self.changed.remove(file) }
     }
+
+    fn chunk_directory(&self) -> Option<Box<dyn Disk + Send>> {
+        Some(Box::new(Overlay::new(self.base.chunk_directory()?)))
+    }
 }
 
 #[cfg(test)]

@@ -9,6 +9,9 @@
 //! Format 2 is for backups only. It inserts *attachments* after the header blob: their number as a chunk of 8 bytes, then each as
 //! a chunk. `chunks` does not count them.
 //!
+//! Format 3 is for a state that is kept on disk. It is like format 1, but each of `chunks` ends with a tag: 0 after the bytes of the
+//! state's chunk, or 1 after only its digest, which names a [chunk file](crate::ChunkFiles).
+//!
 //! In every format version the magic and the version come first, and the first 92 bytes end with their checksum.
 
 use crate::Identity;
@@ -20,6 +23,7 @@ pub const CHUNK_HEADER: usize = 8;
 pub const DIGEST: usize = 32;
 pub const FORMAT: u32 = 1;
 pub const FORMAT_WITH_ATTACHMENTS: u32 = 2;
+pub const FORMAT_WITH_REFERENCES: u32 = 3;
 const MAGIC: &[u8; 8] = b"PBFTSNAP";
 
 /// The fixed-size header of a snapshot file.
@@ -60,6 +64,32 @@ impl Header {
 
     fn decode_fields(format: u32, fields: &mut FieldReader<'_>) -> Option<Self> {
         Some(Self { format, identity: Identity::decode(fields)?, sequence: fields.u64()?, chunks: fields.u32()? })
+    }
+}
+
+/// A chunk of the state, as a snapshot holds it.
+#[derive(Debug)]
+pub enum Item {
+    Inline(Vec<u8>),
+    InFile(Digest),
+}
+
+impl Item {
+    pub fn encode(self) -> Vec<u8> {
+        let (mut bytes, tag) = match self {
+            Self::Inline(bytes) => (bytes, 0),
+            Self::InFile(digest) => (digest.as_bytes().to_vec(), 1),
+        };
+        bytes.push(tag);
+        bytes
+    }
+
+    pub fn decode(mut bytes: Vec<u8>) -> Option<Self> {
+        match bytes.pop()? {
+            0 => Some(Self::Inline(bytes)),
+            1 => Some(Self::InFile(Digest::from_bytes(bytes.try_into().ok()?))),
+            _ => None,
+        }
     }
 }
 

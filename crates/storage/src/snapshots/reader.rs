@@ -1,9 +1,12 @@
 //! Streaming reader for snapshot files.
 
 use super::error::SnapshotError;
-use super::format::{self, FileDigest, Header};
+use super::format::{self, FileDigest, Header, Item};
+use crate::chunk_files::{chunk_file_name, read_chunk_file};
 use crate::fields::HeaderError;
 use crate::{Damage, Disk, Identity};
+use pbft_crypto::Digest;
+use std::io::ErrorKind;
 
 /// Reads and checks a snapshot chunk by chunk. It accepts any file name and any owner.
 #[derive(Debug)]
@@ -21,12 +24,8 @@ pub struct SnapshotReader<D> {
 
 impl<D: Disk> SnapshotReader<D> {
     /// Opens the file and reads its header and attachments.
-    pub fn open(disk: D, file: &str) -> Result<Self, SnapshotError> {
-        Self::open_up_to(disk, file, format::FORMAT_WITH_ATTACHMENTS)
-    }
-
-    pub(super) fn open_up_to(mut disk: D, file: &str, newest_format: u32) -> Result<Self, SnapshotError> {
-        let fixed = read_header(&mut disk, file, newest_format)?;
+    pub fn open(mut disk: D, file: &str) -> Result<Self, SnapshotError> {
+        let fixed = read_header(&mut disk, file)?;
         let file_digest = Some(FileDigest::new());
         let end = format::HEADER as u64;
         let file = file.to_owned();
@@ -74,11 +73,36 @@ impl<D: Disk> SnapshotReader<D> {
         self.header
     }
 
-    /// Reads the next chunk. Returns `None` after the last one, once the whole-file digest has been verified.
+    pub(super) const fn format(&self) -> u32 {
+        self.fixed.format
+    }
+
+    /// Reads the next chunk, also if it is in a chunk file. Returns `None` after the last one, once the whole-file digest has been
+    /// verified.
     pub fn next_chunk(&mut self) -> Result<Option<Vec<u8>>, SnapshotError> {
+        match self.next_item()? {
+            Some(Item::Inline(chunk)) => Ok(Some(chunk)),
+            Some(Item::InFile(digest)) => self.read_file(&digest).map(Some),
+            None => Ok(None),
+        }
+    }
+
+    fn read_file(&self, digest: &Digest) -> Result<Vec<u8>, SnapshotError> {
+        let mut directory = self.disk.chunk_directory().ok_or_else(|| unusable_file(digest))?;
+        read_chunk_file(&mut *directory, digest).map_err(|error| match error.source.kind() {
+            ErrorKind::NotFound | ErrorKind::InvalidData => unusable_file(digest),
+            _ => error.into(),
+        })
+    }
+
+    /// Like [`next_chunk`](Self::next_chunk), but reads no chunk file.
+    pub(super) fn next_item(&mut self) -> Result<Option<Item>, SnapshotError> {
         if let Some(remaining) = self.remaining.checked_sub(1) {
             self.remaining = remaining;
-            return self.read_chunk().map(Some);
+            let bytes = self.read_chunk()?;
+            let item =
+                if self.fixed.format == format::FORMAT_WITH_REFERENCES { Item::decode(bytes) } else { Some(Item::Inline(bytes)) };
+            return item.map(Some).ok_or_else(|| self.damaged(Damage::Chunk));
         }
         let Some(file_digest) = self.file_digest.take() else { return Ok(None) };
         let rest = self.disk.read_at(&self.file, self.end, (format::DIGEST as u64).saturating_add(1))?;
@@ -113,7 +137,13 @@ impl<D: Disk> SnapshotReader<D> {
     }
 }
 
-fn read_header<D: Disk>(disk: &mut D, file: &str, newest_format: u32) -> Result<Header, SnapshotError> {
+/// The error for a chunk file that is missing or damaged.
+pub(super) fn unusable_file(digest: &Digest) -> SnapshotError {
+    SnapshotError::Damaged { file: chunk_file_name(digest), offset: 0, damage: Damage::Chunk }
+}
+
+fn read_header<D: Disk>(disk: &mut D, file: &str) -> Result<Header, SnapshotError> {
+    let newest_format = format::FORMAT_WITH_REFERENCES;
     let bytes = disk.read_at(file, 0, format::HEADER as u64)?;
     let file = file.to_owned();
     Header::decode(&bytes, newest_format).map_err(|error| match error {

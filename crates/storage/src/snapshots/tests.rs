@@ -70,14 +70,14 @@ fn r15_a_crash_at_any_operation_of_a_save_leaves_all_or_nothing_of_it() {
     let large = Snapshot { chunks: [5000, 5000, 0, 9000, 3].map(|size| vec![8; size]).into(), ..snapshot(8) };
     let before = saved(&[7]);
     let mut whole = before.clone();
-    save(&mut Snapshots { disk: &mut whole, identity: identity(2) }, &large).unwrap();
+    save(&mut Snapshots::of(&mut whole, &identity(2)), &large).unwrap();
     let mut durable = whole.clone();
     durable.crash(|_| false);
     assert_eq!(open(durable).load_newest().unwrap(), Some(large.clone()));
     for operation in before.operations()..whole.operations() {
         let mut disk = before.clone();
         disk.fail_at(operation);
-        assert!(save(&mut Snapshots { disk: &mut disk, identity: identity(2) }, &large).is_err());
+        assert!(save(&mut Snapshots::of(&mut disk, &identity(2)), &large).is_err());
         for kept in [false, true] {
             let mut disk = disk.clone();
             disk.crash(|unsynced| kept || matches!(unsynced, Unsynced::Name { .. }));
@@ -95,9 +95,9 @@ fn r15_a_crash_at_any_operation_of_a_save_leaves_all_or_nothing_of_it() {
 fn r15_a_snapshot_found_at_a_restart_is_durable() {
     let mut disk = saved(&[7]);
     let mut whole = disk.clone();
-    save(&mut Snapshots { disk: &mut whole, identity: identity(2) }, &snapshot(8)).unwrap();
+    save(&mut Snapshots::of(&mut whole, &identity(2)), &snapshot(8)).unwrap();
     disk.fail_at(whole.operations() - 1);
-    assert!(save(&mut Snapshots { disk: &mut disk, identity: identity(2) }, &snapshot(8)).is_err());
+    assert!(save(&mut Snapshots::of(&mut disk, &identity(2)), &snapshot(8)).is_err());
     let mut snapshots = open(&mut disk);
     assert_eq!(snapshots.load_newest().unwrap(), Some(snapshot(8)));
     snapshots.keep_newest(1, 8).unwrap();
@@ -116,14 +116,16 @@ fn r16_a_snapshot_of_another_replica_is_refused() {
 }
 
 #[test]
-fn an_unsupported_format_version_is_refused() {
+fn an_unsupported_format_version_and_a_backup_with_batches_are_refused() {
     let mut disk = saved(&[7]);
     disk.damage(&format::name(7), |bytes| {
         let mut header = bytes[..format::HEADER - 4].to_vec();
-        header[8..12].copy_from_slice(&2u32.to_le_bytes());
+        header[8..12].copy_from_slice(&4u32.to_le_bytes());
         crate::fields::append_checksum(&mut header);
         bytes[..format::HEADER].copy_from_slice(&header);
     });
+    assert!(matches!(open(&mut disk).load(7), Err(SnapshotError::Format { found: 4, supported: 3, .. })));
+    write_backup(&mut disk, &format::name(7), (&identity(2), 7), (b"", vec![vec![1]]), []).unwrap();
     assert!(matches!(open(disk).load(7), Err(SnapshotError::Format { found: 2, supported: 1, .. })));
 }
 

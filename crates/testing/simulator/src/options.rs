@@ -45,6 +45,8 @@ pub enum Fault {
     Rollback,
     /// A replica's service diverges from those of the other replicas.
     Nondeterminism,
+    /// Chunk files of a correct replica are damaged or removed, also while it runs.
+    RottenChunk,
 }
 
 /// The error for a string that is not the name of a [`Fault`].
@@ -62,7 +64,7 @@ impl std::error::Error for UnknownFault {}
 
 impl Fault {
     /// All faults.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::Loss,
         Self::Duplication,
         Self::Delay,
@@ -82,6 +84,7 @@ impl Fault {
         Self::Amnesiac,
         Self::Rollback,
         Self::Nondeterminism,
+        Self::RottenChunk,
     ];
 
     /// The name on the command line.
@@ -106,6 +109,7 @@ impl Fault {
             Self::Amnesiac => "amnesiac",
             Self::Rollback => "rollback",
             Self::Nondeterminism => "nondeterminism",
+            Self::RottenChunk => "rotten-chunk",
         }
     }
 

@@ -1,5 +1,6 @@
 //! The replicated service that simulated replicas run.
 
+use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError, Sizes};
 use pbft_message::{Blobs, SequenceNumber, ServiceParameters};
 use pbft_protocol::service::{ClockReading, Context, Readout, RestoreError, Service, Snapshot, Usage};
 use pbft_services::kv::{KeyValueStore, Operation};
@@ -7,6 +8,11 @@ use std::sync::Arc;
 
 /// The operation that returns the agreed time in microseconds since 1970, which is the same on all replicas (R3).
 pub const CLOCK_OPERATION: &[u8] = b"what time is it?";
+
+/// An empty store whose chunks are so small that a short run seals, merges and cleans them.
+pub fn new_store(parameters: &ServiceParameters) -> KeyValueStore {
+    KeyValueStore::with_sizes(parameters, Sizes::TINY)
+}
 
 /// The key-value store, extended with a clock operation and an optional nondeterminism bug.
 pub struct TestService {
@@ -17,7 +23,7 @@ pub struct TestService {
 
 impl TestService {
     pub fn new(parameters: &ServiceParameters) -> Self {
-        Self { store: KeyValueStore::new(parameters), diverges_at: None }
+        Self { store: new_store(parameters), diverges_at: None }
     }
 }
 
@@ -51,6 +57,7 @@ impl Service for TestService {
         fn query(&self, question: &[u8]) -> Option<Vec<u8>>;
         fn is_status_query(&self, question: &[u8]) -> bool;
         fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout;
+        fn storage_failure(&self) -> Option<StorageError>;
     }
 
     forward! {
@@ -60,5 +67,7 @@ impl Service for TestService {
         fn advance_clock(&mut self, clock: u64, time: u64);
         fn observe_clock(&mut self, reading: ClockReading);
         fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError>;
+        fn attach_storage(&mut self, store: Arc<dyn ChunkStore>) -> bool;
+        fn restore_stored(&mut self, chunks: Vec<Chunk>) -> Result<(), RestoreError>;
     }
 }

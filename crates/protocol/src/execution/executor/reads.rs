@@ -27,7 +27,7 @@ impl<S: Service> BatchExecutor<S> {
         let limit = self.genesis.service.max_result_bytes.min(MAX_ANSWER_BYTES);
         let Readout { revision, mut results } =
             if is_client { self.service.read(&read.operations, limit) } else { Readout::default() };
-        if results.iter().map(Vec::len).sum::<usize>() > limit {
+        if results.iter().map(Vec::len).sum::<usize>() > limit || self.storage_failure().is_some() {
             results.clear();
         }
         Some(ReadAnswer { nonce: read.nonce, epoch: barrier.epoch(), revision, results: Blobs::new(&results) })

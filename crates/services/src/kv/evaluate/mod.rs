@@ -9,8 +9,8 @@ pub(super) use outcome::Outcome;
 
 use super::changes::Change;
 use super::entries::StoredEntry;
-use super::leases::LeaseSize;
 use super::state::State;
+use super::table::{EntryRef, LeaseSize};
 use super::work::{Task, Work};
 use super::{Action, ActionResult, Entry, KeyRange, LeaseId, Put, Range, StoreError, Transaction};
 use pbft_message::Blob;
@@ -147,12 +147,6 @@ impl<'a> Evaluation<'a> {
         Ok(Outcome { result: ActionResult::Range(result), entries, keys_only: range.keys_only })
     }
 
-    /// Reserves the space for an entry in the result.
-    fn report(&mut self, entry: &StoredEntry) -> Result<StoredEntry, StoreError> {
-        self.reserve(entry.encoding().len())?;
-        Ok(entry.clone())
-    }
-
     fn change(&mut self, key: Arc<[u8]>, entry: Option<StoredEntry>) -> Result<(), StoreError> {
         if self.is_transaction && self.pending.insert(key.clone(), entry.clone()).is_some() {
             return Err(StoreError::DuplicateKey);
@@ -165,9 +159,9 @@ impl<'a> Evaluation<'a> {
         self.afford(Task::Put(put.key.len()))?;
         self.check_lease(put)?;
         let stored = self.state.entries.get(&put.key);
-        let old = stored.map(StoredEntry::view);
+        let old = stored.as_ref().map(EntryRef::metadata);
         let lease = put.lease.or_else(|| Some(old?.lease)).ok_or(StoreError::KeyNotFound)?;
-        let value = put.value.clone().or_else(|| Some(self.keep_value(old?.value))).ok_or(StoreError::KeyNotFound)?;
+        let value = put.value.clone().or_else(|| Some(self.keep_value(stored.as_ref()?))).ok_or(StoreError::KeyNotFound)?;
         if lease != 0 && old.is_none_or(|old| old.lease != lease) {
             self.attach(lease, &put.key)?;
         }
@@ -175,33 +169,43 @@ impl<'a> Evaluation<'a> {
         let (create_revision, version) = old.map_or((revision, 1), |old| (old.create_revision, old.version.saturating_add(1)));
         let entry = Entry { key: put.key.clone(), value, create_revision, mod_revision: revision, version, lease };
         self.change(Arc::from(&*put.key), Some(StoredEntry::new(&entry)))?;
-        let previous = stored.filter(|_| put.previous).map(|stored| self.report(stored)).transpose()?;
+        let previous = stored.filter(|_| put.previous).map(|stored| report(&stored, &mut self.remaining, self.work)).transpose()?;
         Ok(Outcome::new(ActionResult::Put { revision, previous: None }, previous.into_iter().collect()))
     }
 
     /// Copies the value that a put keeps, unless that exceeds the limit on work and so dooms the command. The rest of the put goes
     /// on, because version 2 charges it too.
-    fn keep_value(&self, value: &[u8]) -> Blob {
-        if self.work.afford(Task::Rewrite(value.len())) { value.into() } else { Blob::default() }
+    fn keep_value(&self, old: &EntryRef<'_>) -> Blob {
+        if self.work.afford(Task::Rewrite(old.value_len())) { old.value().into_owned().into() } else { Blob::default() }
     }
 
     fn attach(&mut self, lease: LeaseId, key: &[u8]) -> Result<(), StoreError> {
-        let size = self.attached.entry(lease).or_insert_with(|| self.state.leases.size(lease));
+        let size = self.attached.entry(lease).or_insert_with(|| self.state.entries.lease_size(lease));
         size.add(key);
         self.state.check_lease_size(*size)
     }
 
     fn delete(&mut self, keys: &KeyRange, with_previous: bool) -> Result<Outcome, StoreError> {
-        let view = self.view();
+        let view = View { state: self.state, pending: &self.pending, work: self.work };
         let affordable = view.scan(keys, 0).take_while(|found| view.work.afford(Task::Delete(found.key_length())));
-        let found: Vec<StoredEntry> = affordable.filter_map(|found| view.entry(found)).cloned().collect();
+        let found: Vec<EntryRef<'_>> = affordable.filter_map(|found| view.entry(found)).collect();
         self.check_work()?;
-        let mut previous = Vec::new();
+        let (mut deleted, mut previous) = (Vec::with_capacity(found.len()), Vec::new());
         for entry in &found {
-            self.change(entry.key().into(), None)?;
-            previous.extend(with_previous.then(|| self.report(entry)).transpose()?);
+            if self.pending.contains_key(entry.key()) {
+                return Err(StoreError::DuplicateKey);
+            }
+            deleted.push(Arc::from(entry.key()));
+            previous.extend(with_previous.then(|| report(entry, &mut self.remaining, self.work)).transpose()?);
         }
-        let result = ActionResult::Delete { revision: self.revision(), deleted: found.len() as u64, previous: Vec::new() };
-        Ok(Outcome::new(result, previous))
+        let count = deleted.len() as u64;
+        deleted.into_iter().try_for_each(|key| self.change(key, None))?;
+        Ok(Outcome::new(ActionResult::Delete { revision: self.revision(), deleted: count, previous: Vec::new() }, previous))
     }
+}
+
+/// Reserves the space for an entry in the result, and reads it.
+fn report(entry: &EntryRef<'_>, remaining: &mut usize, work: &Work) -> Result<StoredEntry, StoreError> {
+    *remaining = remaining.checked_sub(entry.encoded_len()).ok_or(StoreError::ResultTooLarge)?;
+    work.afford(entry.loading()).then(|| entry.load()).ok_or(StoreError::Busy)
 }

@@ -1,7 +1,7 @@
 //! Chooses the branches of nested transactions, all from the state before the outermost one.
 
 use super::scan::View;
-use crate::kv::entries::EntryView;
+use crate::kv::table::EntryRef;
 use crate::kv::work::Task;
 use crate::kv::{Action, Condition, Operand, Transaction};
 
@@ -32,18 +32,24 @@ pub(super) fn plan<'a>(view: View<'_>, all: &'a [Transaction]) -> Vec<Planned<'a
 fn holds(view: View<'_>, condition: &Condition) -> bool {
     let mut entries = view.scan(&condition.keys, 0).filter_map(|found| view.entry(found)).peekable();
     if entries.peek().is_none() {
-        return !matches!(condition.operand, Operand::Value(_)) && holds_for(EntryView::default(), condition);
+        return holds_for(None, condition);
     }
-    let compared_bytes = if let Operand::Value(value) = &condition.operand { value.len() } else { 0 };
-    entries.all(|entry| view.work.afford(Task::Compare(compared_bytes)) && holds_for(entry.view(), condition))
+    let is_affordable = |entry: &EntryRef<'_>| match &condition.operand {
+        Operand::Value(value) => view.work.afford(Task::Compare(value.len())) && view.work.afford(entry.loading()),
+        _ => view.work.afford(Task::Compare(0)),
+    };
+    entries.all(|entry| is_affordable(&entry) && holds_for(Some(&entry), condition))
 }
 
-fn holds_for(entry: EntryView<'_>, condition: &Condition) -> bool {
-    condition.relation.holds(match &condition.operand {
-        Operand::Version(version) => entry.version.cast_signed().cmp(version),
-        Operand::CreateRevision(revision) => entry.create_revision.cast_signed().cmp(revision),
-        Operand::ModRevision(revision) => entry.mod_revision.cast_signed().cmp(revision),
-        Operand::Value(value) => entry.value.cmp(value),
-        Operand::Lease(lease) => entry.lease.cast_signed().cmp(lease),
+/// An absent entry has zeros for its numbers, and fails every comparison of its value.
+fn holds_for(entry: Option<&EntryRef<'_>>, condition: &Condition) -> bool {
+    let metadata = entry.map(EntryRef::metadata).unwrap_or_default();
+    condition.relation.holds(match (&condition.operand, entry) {
+        (Operand::Version(version), _) => metadata.version.cast_signed().cmp(version),
+        (Operand::CreateRevision(revision), _) => metadata.create_revision.cast_signed().cmp(revision),
+        (Operand::ModRevision(revision), _) => metadata.mod_revision.cast_signed().cmp(revision),
+        (Operand::Lease(lease), _) => metadata.lease.cast_signed().cmp(lease),
+        (Operand::Value(value), Some(entry)) => (*entry.value()).cmp(value),
+        (Operand::Value(_), None) => return false,
     })
 }

@@ -2,8 +2,10 @@
 
 use super::scan::{Found, View};
 use crate::kv::entries::StoredEntry;
+use crate::kv::table::EntryRef;
 use crate::kv::work::Task;
 use crate::kv::{Range, RangeResult, Sort, SortField};
+use std::borrow::Cow;
 use std::cmp::Reverse;
 
 /// Reads a range, and returns the entries apart from the result. They take at most `remaining` bytes, which is reduced by their
@@ -17,31 +19,37 @@ pub(super) fn read(view: View<'_>, range: &Range, remaining: &mut usize) -> (Ran
     }
     let is_within = |(min, max): (u64, u64), revision: u64| (min..=max).contains(&revision);
     let selected = scan().filter_map(|found: Found<'_>| view.entry(found)).filter(|entry| {
-        let entry = entry.view();
+        let entry = entry.metadata();
         is_within(range.mod_revisions, entry.mod_revision) && is_within(range.create_revisions, entry.create_revision)
     });
-    let ordered: Box<dyn Iterator<Item = &StoredEntry>> = match range.sort {
+    let ordered: Box<dyn Iterator<Item = EntryRef<'_>>> = match range.sort {
         Some(sort) => Box::new(sorted(view, selected, sort).into_iter()),
         None => Box::new(selected),
     };
     for stored in ordered.skip(usize::try_from(range.offset).unwrap_or(usize::MAX)) {
-        let omitted = if range.keys_only { stored.view().value.len() } else { 0 };
-        let left = remaining.checked_sub(stored.encoding().len().saturating_sub(omitted));
+        let omitted = if range.keys_only { stored.value_len() } else { 0 };
+        let left = remaining.checked_sub(stored.encoded_len().saturating_sub(omitted));
         let is_at_limit = range.limit > 0 && entries.len() as u64 == range.limit;
         let Some(left) = left.filter(|_| !is_at_limit) else {
             (result.more, result.is_partial) = (true, !is_at_limit);
             break;
         };
+        if !range.keys_only && !view.work.afford(stored.loading()) {
+            break;
+        }
         *remaining = left;
-        entries.push(stored.clone());
+        entries.push(if range.keys_only { stored.load_metadata() } else { stored.load() });
     }
     (result, entries)
 }
 
 /// Sorts entries that arrive in the order of their keys.
-fn sorted<'a>(view: View<'_>, entries: impl Iterator<Item = &'a StoredEntry>, sort: Sort) -> Vec<&'a StoredEntry> {
-    let compared_bytes = |entry: &StoredEntry| if sort.field == SortField::Value { entry.view().value.len() } else { 0 };
-    let mut entries: Vec<_> = entries.take_while(|entry| view.work.afford(Task::Sort(compared_bytes(entry)))).collect();
+fn sorted<'a>(view: View<'_>, entries: impl Iterator<Item = EntryRef<'a>>, sort: Sort) -> Vec<EntryRef<'a>> {
+    let is_affordable = |entry: &EntryRef<'_>| match sort.field {
+        SortField::Value => view.work.afford(Task::Sort(entry.value_len())) && view.work.afford(Task::Load(0)),
+        _ => view.work.afford(Task::Sort(0)),
+    };
+    let mut entries: Vec<_> = entries.take_while(is_affordable).collect();
     match (sort.field, sort.descending) {
         (SortField::Key, false) => {}
         (SortField::Key, true) => entries.reverse(),
@@ -52,13 +60,13 @@ fn sorted<'a>(view: View<'_>, entries: impl Iterator<Item = &'a StoredEntry>, so
 }
 
 /// The field as a number or as bytes. The other part is the same for all entries.
-fn sort_key(stored: &StoredEntry, field: SortField) -> (u64, Option<&[u8]>) {
-    let entry = stored.view();
+fn sort_key<'a>(entry: &EntryRef<'a>, field: SortField) -> (u64, Option<Cow<'a, [u8]>>) {
+    let metadata = entry.metadata();
     match field {
-        SortField::Key => (0, Some(stored.key())),
-        SortField::Version => (entry.version, None),
-        SortField::CreateRevision => (entry.create_revision, None),
-        SortField::ModRevision => (entry.mod_revision, None),
-        SortField::Value => (0, Some(entry.value)),
+        SortField::Key => (0, Some(entry.key().to_vec().into())),
+        SortField::Version => (metadata.version, None),
+        SortField::CreateRevision => (metadata.create_revision, None),
+        SortField::ModRevision => (metadata.mod_revision, None),
+        SortField::Value => (0, Some(entry.value())),
     }
 }

@@ -3,6 +3,7 @@
 use crate::kv::bounds::Bounds;
 use crate::kv::entries::StoredEntry;
 use crate::kv::state::State;
+use crate::kv::table::EntryRef;
 use crate::kv::work::{Task, Work};
 use crate::kv::{KeyRange, RangeEnd};
 use std::cmp::Ordering;
@@ -14,19 +15,18 @@ use std::sync::Arc;
 pub(super) type Pending = BTreeMap<Arc<[u8]>, Option<StoredEntry>>;
 
 /// An entry that a scan found. Reading it is charged separately, which makes counting cheap.
-#[derive(Clone, Copy)]
 pub(super) struct Found<'a> {
-    entry: &'a StoredEntry,
+    entry: EntryRef<'a>,
     /// Whether finding the entry has paid for reading it.
     is_paid: bool,
 }
 
 impl<'a> Found<'a> {
-    const fn paid(entry: &'a StoredEntry) -> Self {
+    const fn paid(entry: EntryRef<'a>) -> Self {
         Self { entry, is_paid: true }
     }
 
-    pub fn key_length(self) -> usize {
+    pub fn key_length(&self) -> usize {
         self.entry.key().len()
     }
 }
@@ -42,7 +42,7 @@ pub(super) struct View<'a> {
 type Overrides<'a> = Box<dyn Iterator<Item = (&'a [u8], Option<&'a StoredEntry>)> + 'a>;
 
 impl<'a> View<'a> {
-    pub fn entry(self, found: Found<'a>) -> Option<&'a StoredEntry> {
+    pub fn entry(self, found: Found<'a>) -> Option<EntryRef<'a>> {
         (found.is_paid || self.work.afford(Task::Read)).then_some(found.entry)
     }
 
@@ -54,12 +54,12 @@ impl<'a> View<'a> {
             return Box::new(empty());
         }
         if keys.end == RangeEnd::Start {
-            let changed = if revision == 0 {
-                pending.get(&*keys.start).map(Option::as_ref)
-            } else {
-                state.history.overwritten(&keys.start, revision)
+            let entry = match (revision, pending.get(&*keys.start)) {
+                (0, Some(changed)) => changed.as_ref().map(EntryRef::InMemory),
+                (0, None) => state.entries.get(&keys.start),
+                _ => state.entry_at(&keys.start, revision),
             };
-            return Box::new(changed.unwrap_or_else(|| state.entries.get(&keys.start)).map(Found::paid).into_iter());
+            return Box::new(entry.map(Found::paid).into_iter());
         }
         let bounds = Bounds::new(&keys.start, &keys.end);
         let overrides: Overrides<'a> = if revision == 0 {
@@ -72,13 +72,13 @@ impl<'a> View<'a> {
         } else {
             Box::new(empty())
         };
-        Box::new(merge(state.entries.range(&bounds).take_while(|_| work.afford(Task::Step)), overrides, work))
+        Box::new(merge(state.entries.range(&bounds, work).take_while(|_| work.afford(Task::Step)), overrides, work))
     }
 }
 
 /// Merges the current entries with those that replace or hide them.
 fn merge<'a>(
-    current: impl Iterator<Item = &'a StoredEntry>,
+    current: impl Iterator<Item = EntryRef<'a>>,
     overrides: Overrides<'a>,
     work: &'a Work,
 ) -> impl Iterator<Item = Found<'a>> {
@@ -95,7 +95,7 @@ fn merge<'a>(
             return current.next().map(|entry| Some(Found { entry, is_paid: false }));
         }
         current.next_if(|_| order.is_eq());
-        overrides.next().map(|(_, entry)| entry.map(Found::paid))
+        overrides.next().map(|(_, entry)| entry.map(EntryRef::InMemory).map(Found::paid))
     };
     from_fn(next).flatten()
 }

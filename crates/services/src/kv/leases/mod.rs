@@ -9,11 +9,12 @@ mod correction;
 mod table;
 
 pub(super) use clock::{ClockCorrection, LeaseClock};
-pub(super) use table::{LEASE_CHUNKS, LeaseBuckets, LeaseSize, Leases};
+pub(super) use table::{LEASE_CHUNKS, LeaseBuckets, Leases};
 
 use super::changes::Change;
 use super::state::{LEASE_BYTES, State};
-use super::work::{MAX_EXPIRED_PER_REPORT, MAX_WORK, price};
+use super::table::LeaseSize;
+use super::work::{MAX_EXPIRED_PER_REPORT, MAX_WORK, Work, price};
 use super::{LeaseId, LeaseInfo, StoreError};
 use clock::{MAX_CLOCK_LEAD, MAX_GRACE, OVERDUE, SECOND};
 use pbft_crypto::Digest;
@@ -88,8 +89,9 @@ impl State {
     }
 
     fn end_lease(&mut self, id: LeaseId) {
-        let keys = self.leases.remove(id);
-        self.commit(keys.map(|key| Change { key, entry: None }).collect());
+        self.leases.remove(id);
+        let keys = self.entries.lease_keys(id, &Work::new(u64::MAX));
+        self.commit(keys.into_iter().map(|key| Change { key, entry: None }).collect(), None);
     }
 
     /// Checks that a lease may grow to this size. Its expiry cannot be refused, so the work of that is limited in advance.
@@ -112,7 +114,7 @@ impl State {
     }
 
     pub(super) fn next_deadline(&self) -> Option<u64> {
-        if self.clock.doubted.is_some() || self.is_surveying() {
+        if self.clock.doubted.is_some() || self.is_surveying() || self.entries.needs_maintenance() {
             Some(0)
         } else {
             self.leases.earliest().map(|(_, lease)| lease.deadline)
@@ -127,7 +129,7 @@ impl State {
         self.survey_if_ahead_of(clock);
         let (now, mut expired) = (clock.max(time), 0_usize);
         while let Some((id, lease)) = self.leases.earliest().filter(|(_, lease)| lease.deadline <= clock) {
-            let size = self.leases.size(id);
+            let size = self.entries.lease_size(id);
             let ends = lease.had_grace || now <= lease.deadline.saturating_add(OVERDUE);
             let deleted = if ends { size } else { LeaseSize::default() };
             let is_admitted = match &mut self.version_3 {

@@ -1,8 +1,7 @@
-//! The leases, with indexes by deadline and of their keys.
+//! The leases, with indexes by deadline and by start.
 
 use super::clock::{MAX_GRACE, SECOND};
 use crate::kv::LeaseId;
-use crate::kv::work::Task;
 use pbft_message::codec;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,31 +27,6 @@ impl Lease {
     }
 }
 
-/// The number of a lease's keys, and their total length.
-#[derive(Clone, Copy, Debug, Default)]
-pub(in crate::kv) struct LeaseSize {
-    pub keys: usize,
-    pub key_bytes: usize,
-}
-
-impl LeaseSize {
-    pub const fn add(&mut self, key: &[u8]) {
-        (self.keys, self.key_bytes) = (self.keys.saturating_add(1), self.key_bytes.saturating_add(key.len()));
-    }
-
-    /// The work of ending a lease of this size.
-    pub const fn ending(self) -> Task {
-        Task::EndLease { keys: self.keys, key_bytes: self.key_bytes }
-    }
-}
-
-/// The keys of one lease.
-#[derive(Debug, Default)]
-struct Attached {
-    keys: BTreeSet<Arc<[u8]>>,
-    key_bytes: usize,
-}
-
 /// The part of the leases that is replicated state. A clone shares each bucket until it changes.
 #[derive(Clone, Debug, Default)]
 pub(in crate::kv) struct LeaseBuckets(BTreeMap<u32, Arc<BTreeMap<LeaseId, Lease>>>);
@@ -71,8 +45,6 @@ pub(in crate::kv) struct Leases {
     by_deadline: BTreeSet<(u64, LeaseId)>,
     /// The short leases, by the time from which their deadlines were counted.
     short_by_start: BTreeSet<(u64, LeaseId)>,
-    /// The keys of each lease that has any.
-    attached: BTreeMap<LeaseId, Attached>,
     /// The buckets that changed since the last call of `changed_buckets`.
     changed: BTreeSet<u32>,
 }
@@ -82,7 +54,7 @@ fn bucket_of(id: LeaseId) -> u32 {
 }
 
 impl Leases {
-    /// Rebuilds the leases from their chunks. The caller attaches the keys.
+    /// Rebuilds the leases from their chunks.
     pub fn restore(chunks: Vec<Vec<u8>>) -> Result<Self, String> {
         let mut leases = Self::default();
         for chunk in chunks.into_iter().filter(|chunk| !chunk.is_empty()) {
@@ -137,12 +109,10 @@ impl Leases {
         self.short_by_start.extend(lease.start_if_short().map(|start| (start, id)));
     }
 
-    /// Removes a lease, and returns its keys in ascending order.
-    pub fn remove(&mut self, id: LeaseId) -> impl Iterator<Item = Arc<[u8]>> + use<> {
+    pub fn remove(&mut self, id: LeaseId) {
         if let Some(removed) = self.bucket_mut(id).remove(&id) {
             self.remove_from_indexes(id, removed);
         }
-        self.attached.remove(&id).unwrap_or_default().keys.into_iter()
     }
 
     fn remove_from_indexes(&mut self, id: LeaseId, lease: Lease) {
@@ -155,35 +125,5 @@ impl Leases {
     fn bucket_mut(&mut self, id: LeaseId) -> &mut BTreeMap<LeaseId, Lease> {
         self.changed.insert(bucket_of(id));
         Arc::make_mut(self.buckets.0.entry(bucket_of(id)).or_default())
-    }
-
-    /// A lease's keys, in ascending order.
-    pub fn keys(&self, id: LeaseId) -> impl Iterator<Item = &Arc<[u8]>> {
-        self.attached.get(&id).into_iter().flat_map(|attached| &attached.keys)
-    }
-
-    pub fn size(&self, id: LeaseId) -> LeaseSize {
-        let size = |attached: &Attached| LeaseSize { keys: attached.keys.len(), key_bytes: attached.key_bytes };
-        self.attached.get(&id).map(size).unwrap_or_default()
-    }
-
-    /// Moves a key from one lease to another; 0 stands for none.
-    pub fn move_key(&mut self, key: &[u8], from: LeaseId, to: LeaseId) {
-        if from == to {
-            return;
-        }
-        if let Some(attached) = self.attached.get_mut(&from)
-            && attached.keys.remove(key)
-        {
-            attached.key_bytes = attached.key_bytes.saturating_sub(key.len());
-            if attached.keys.is_empty() {
-                self.attached.remove(&from);
-            }
-        }
-        if to != 0 {
-            let attached = self.attached.entry(to).or_default();
-            attached.keys.insert(key.into());
-            attached.key_bytes = attached.key_bytes.saturating_add(key.len());
-        }
     }
 }

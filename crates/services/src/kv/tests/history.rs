@@ -54,6 +54,7 @@ proptest! {
             prop_assert!(state == entries(&mut copy, 0));
             states.insert(fixture.store.revision(), state);
             let snapshot = fixture.store.snapshot();
+            tracked.resize(snapshot.chunk_count() as usize, Vec::new());
             fixture.store.changed_chunks().into_iter().for_each(|index| tracked[index as usize] = snapshot.chunk(index));
         }
         prop_assert!(tracked == chunks(&*fixture.store.snapshot()) && tracked == chunks(&*copy.store.snapshot()));

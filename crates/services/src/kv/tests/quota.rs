@@ -27,7 +27,7 @@ fn the_quota_refuses_growth_only_and_a_deletion_frees_it_at_once() {
 
 #[test]
 fn new_keys_change_few_buckets_and_growing_values_spread_out() {
-    let mut fixture = Fixture::new();
+    let mut fixture = Fixture::of_version(2);
     let sizes = |fixture: &Fixture| (1..=8).map(|index| fixture.store.snapshot().chunk(index).len()).collect::<Vec<_>>();
     (0..60).for_each(|key| _ = fixture.put(&format!("{key:02}"), ""));
     assert_eq!(sizes(&fixture), [60 * 58, 0, 0, 0, 0, 0, 0, 0]);

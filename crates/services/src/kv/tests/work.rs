@@ -94,7 +94,7 @@ fn r19_the_operations_of_version_1_are_priced_too() {
     let mut fixture = with_large_value();
     let mut run = |operation: Operation| KvResult::decode(&fixture.store.execute(&fixture.context, &operation.encode())).unwrap();
     let is_busy = |result: KvResult| matches!(result, KvResult::Error(error) if error.is_busy());
-    assert_eq!((0..100).map(|_| run(Operation::get("large"))).position(is_busy), Some(16));
+    assert_eq!((0..100).map(|_| run(Operation::get("large"))).position(is_busy), Some(13));
     assert!(matches!(run(Operation::put("small", "")), KvResult::Step(StepResult::Put { .. })));
 }
 
@@ -116,7 +116,19 @@ fn r19_a_lease_takes_no_more_keys_than_one_command_may_delete() {
     };
     assert_eq!((0..10_000).position(|number| is_too_much_work(&attach(number))), Some(9113));
     assert!(fixture.run(Command::Revoke { id: 1 }).is_ok());
+    fixture.context.time += SECOND;
     assert_eq!(fixture.at(0), [""; 0]);
+}
+
+#[test]
+fn r19_short_lived_keys_do_not_make_later_scans_costly() {
+    let mut fixture = with_large_value();
+    for key in (0..2000).map(|number| format!("queue/{number}")) {
+        fixture.put(&key, "");
+        fixture.actions(Command::Action(delete(KeyRange::key(key))));
+    }
+    assert!(fixture.run(sorts(120)).is_ok());
+    assert_eq!(fixture.range(Range::new(KeyRange::prefix("queue/"))).count, 0, "a client in debt may run only cheap commands");
 }
 
 #[test]

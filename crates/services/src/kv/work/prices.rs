@@ -17,6 +17,8 @@ pub(in crate::kv) enum Task {
     Resolve,
     /// Reading the fields of an entry that a scan has found.
     Read,
+    /// Reading a value of this length, which may be on disk.
+    Load(usize),
     /// Comparing two keys, the shorter of which has this length.
     CompareKeys(usize),
     /// Comparing an entry with a condition, whose value has this length.
@@ -50,6 +52,7 @@ pub(in crate::kv) fn price(task: Task) -> u64 {
         Task::Resolve => 16,
         Task::Read => 8,
         Task::Find(bytes) => units(96, bytes, 8),
+        Task::Load(bytes) => units(96, bytes, 32),
         Task::CompareKeys(bytes) => units(4, bytes, 128),
         Task::Compare(bytes) => units(1, bytes, 128),
         Task::Sort(bytes) => units(24, bytes, 16),

@@ -64,6 +64,7 @@ situations! {
     BackupRestored, "a backup of a running replica is restored";
     CompleteSalvage, "a salvage claims that it holds every acknowledged write";
     SalvageOfPreparedBatch, "a salvage executes a batch that is only prepared";
+    DamagedChunkFound, "a correct replica finds that a chunk file is damaged or missing";
 }
 
 /// The situations that a run has reached. All clones share them.

@@ -1,13 +1,15 @@
 //! Corrupts a replica's disk and checks that the replica detects it on restart.
 
-use crate::checks::{Invariant, Promises};
+use crate::checks::{Invariant, Promises, Situation};
 use crate::options::Fault;
 use crate::world::World;
+use crate::world::disk::is_injected;
 use crate::world::process::{JournalBeforeDamage, Process};
+use pbft_crypto::Digest;
 use pbft_message::codec;
 use pbft_protocol::agreement::Record;
 use pbft_replica::RecoveryError;
-use pbft_storage::{Journal, OpenError, SnapshotError};
+use pbft_storage::{DiskError, Journal, OpenError, SnapshotError};
 
 impl JournalBeforeDamage {
     /// Whether only duplicates of `records` are missing. These belong to a compaction point whose snapshot is not yet durable.
@@ -36,6 +38,32 @@ impl World {
         let Some(damage) = node.disk.damage(fault, &mut self.rng) else { return };
         self.trace.event(self.now, [13, u64::from(process), 0], &[], || format!("{process}: {damage}"));
         node.before_damage = Some(JournalBeforeDamage { records, frames, may_lose_last: !sealed, damage });
+    }
+
+    /// Damages a chunk file of the replica that the plan has chosen, and sometimes lets its scrubber check all files.
+    pub fn rot_chunk(&mut self) {
+        let Some(node) = self.plan.rotten_chunks.map(|process| &mut self.processes[process as usize]) else { return };
+        let Some(damage) = node.disk.rot_chunk(&mut self.rng) else { return };
+        node.has_rotten_chunks = true;
+        self.trace.event(self.now, [13, u64::from(node.index), 1], &[], || format!("{}: {damage}", node.index));
+        if self.rng.percent(30) {
+            self.scrub_rotten_chunks();
+        }
+    }
+
+    /// Lets the scrubber of the replica whose chunk files rot check them all, if the replica is running.
+    pub fn scrub_rotten_chunks(&self) {
+        let running = self.plan.rotten_chunks.and_then(|process| self.processes[process as usize].running.as_ref());
+        if let Some(files) = running.and_then(|running| running.snapshots.chunk_files()) {
+            (0..files.file_count()).fold(Digest::ZERO, |last, _| files.scrub(last));
+        }
+    }
+
+    /// Whether a process ends and starts again after a disk error, because the simulator has caused the error.
+    pub fn is_expected(&self, process: u32, error: &DiskError) -> bool {
+        let node = &self.processes[process as usize];
+        self.situations.reach_if(error.is_lost_chunk() && node.correct, Situation::DamagedChunkFound);
+        is_injected(error) || (error.is_lost_chunk() && (node.has_rotten_chunks || !node.correct))
     }
 
     /// Checks a start from a damaged disk: either no promise is lost, or the start fails with an error that locates the damage.

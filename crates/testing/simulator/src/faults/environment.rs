@@ -71,6 +71,7 @@ impl World {
                 self.damage(process, fault);
             }
         }
+        self.rot_chunk();
         let gap = self.rng.micros(1000, gap_millis * 1000);
         self.schedule(gap, Event::InjectFault);
     }
@@ -130,6 +131,8 @@ impl World {
                 self.schedule(Duration::from_millis(1), Event::Start { process });
             }
         }
+        // The checks of a healed cluster do not expect a restart, so all damage must be found now or at the next start.
+        self.scrub_rotten_chunks();
         self.reconnect_all();
     }
 

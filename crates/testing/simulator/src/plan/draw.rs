@@ -2,7 +2,7 @@
 
 use super::activities::{APPROVERS, Activities, SMALL_QUOTAS, Workload};
 use super::{NetworkConditions, Plan, TimeLie, wide_area};
-use crate::options::Options;
+use crate::options::{Fault, Options};
 use pbft_byzantine::{Lie, Strategy};
 use pbft_message::{DEFAULT_QUOTA_BYTES, ServiceSettings};
 use pbft_random::Rng;
@@ -19,6 +19,7 @@ impl Plan {
         let wide_area = (workload != Workload::Store).then(|| wide_area::draw(seed, options)).flatten();
         let mut plan = wide_area.unwrap_or_else(|| Self::draw_local(seed, options));
         add_activities(&mut plan, &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000C), options, workload);
+        plan.rotten_chunks = draw_rotten_chunks(&plan, &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000D), options);
         plan
     }
 }
@@ -61,6 +62,14 @@ fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: W
             plan.limits.batch_requests = 64;
         }
     }
+}
+
+/// In some runs with faults, chooses a correct replica whose chunk files rot.
+fn draw_rotten_chunks(plan: &Plan, rng: &mut Rng, options: &Options) -> Option<u32> {
+    let is_reliable = |id: &u32| !plan.faulty().contains(id) && !plan.lost.contains_key(id);
+    let candidates: Vec<u32> = (0..plan.replicas).filter(is_reliable).collect();
+    let has_fault = options.faults.contains(&Fault::RottenChunk) && !plan.safety.is_zero() && rng.percent(25);
+    rng.choose(&candidates).copied().filter(|_| has_fault)
 }
 
 /// Only one strategy answers queries falsely, so runs with queries draw it more often.

@@ -85,6 +85,8 @@ pub struct Plan {
     pub execute_micros: (u64, u64),
     /// A process that executes a few milliseconds slower, so that checkpoints become stable before it reaches them.
     pub slow_executor: Option<u32>,
+    /// The replica whose chunk files rot. It stays correct.
+    pub rotten_chunks: Option<u32>,
     /// The length of the fault phase. The phase ends earlier if all requests have been answered.
     pub safety: Duration,
 }
@@ -252,6 +254,7 @@ impl Plan {
             old_replicas: draw_old_replicas(&mut Rng::new(seed ^ 0x5EED_0F9B_F700_000B), replicas as u32),
             snapshot_bytes: if slow_executor.is_some() { 4 << 10 } else { snapshot_bytes },
             slow_executor,
+            rotten_chunks: None,
             slow_disk,
             transfer_bytes_per_second: rng.pick(&[64 << 10, 1 << 20, 32 << 20]),
             segment_bytes: rng.pick(&[4 << 10, 32 << 10, 128 << 10]),

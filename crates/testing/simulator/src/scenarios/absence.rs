@@ -8,7 +8,7 @@ use std::time::Duration;
 impl World {
     pub(super) fn short_absence(&mut self) {
         let (before, client, away) = (self.checker().suspicion_count(), self.honest_client(), self.backups()[0]);
-        let installed = self.checker().installs();
+        let (installed, first) = (self.checker().installs(), self.history.reference.through());
         self.isolate(away);
         let end = self.now + Duration::from_millis(250);
         let (interval, window) = (self.members().parameters.checkpoint_interval, self.members().parameters.log_window);
@@ -18,6 +18,8 @@ impl World {
                 break;
             }
         }
+        // The replicas' clock reports take batches too, for example while the store frees space.
+        let has_missed_more = self.history.reference.through().above(first) >= window - interval;
         self.network.restore_links();
         self.expect_answer(client, self.now + AGREEMENT_TIME, "while one replica was cut off");
         // The replica learns of a checkpoint before it receives the batches that the checkpoint covers.
@@ -26,7 +28,8 @@ impl World {
             self.expect_answer(client, self.now + AGREEMENT_TIME, "after one replica was cut off");
         }
         // Peers discard large batches earlier, and then the replica must fetch a state.
-        let (tight, time_limit) = if self.plan.value_bytes > 0 { (true, SETTLING_TIME * 2) } else { (false, RETRANSMIT_TIME) };
+        let tight = self.plan.value_bytes > 0 || has_missed_more;
+        let time_limit = if tight { SETTLING_TIME * 2 } else { RETRANSMIT_TIME };
         if !self.wait_for(self.now + time_limit, Self::have_converged) {
             self.fail_stuck(Invariant::LaggardsCatchUp);
         }

@@ -3,6 +3,7 @@
 use crate::options::Options;
 use crate::plan::{Activities, Plan};
 use crate::run::start_all;
+use crate::service::new_store;
 use crate::world::World;
 use crate::world::disk::SharedDisk;
 use pbft_message::{Blob, Checkpoint, CommitCertificate, ReplicaId, SequenceNumber, StableCertificate, codec};
@@ -53,7 +54,7 @@ fn finished_run() -> (World, MemoryDisk) {
 
 /// The state that a backup of this disk would hold, and its certificate.
 fn newest(world: &World, disk: MemoryDisk) -> Result<(FrozenState, StableCertificate), BackupError> {
-    let service = KeyValueStore::new(&world.authenticator.genesis().service);
+    let service = new_store(&world.authenticator.genesis().service);
     newest_stable_state(handles(disk), service, &world.authenticator)
 }
 
@@ -78,7 +79,7 @@ fn restore(world: &World, file: &MemoryDisk, disk: &SharedDisk, identity: &Ident
 
 fn recovered(world: &World, id: usize, disk: MemoryDisk) -> Recovered<SharedDisk, KeyValueStore> {
     let process = &world.processes[id];
-    let service = KeyValueStore::new(&world.authenticator.genesis().service);
+    let service = new_store(&world.authenticator.genesis().service);
     let now = process.now(Duration::ZERO);
     let (journal, snapshots) = handles(disk);
     recover(
@@ -239,7 +240,7 @@ fn restore_refuses_a_halted_diverged_or_foreign_replica() {
 }
 
 fn store(world: &World) -> KeyValueStore {
-    KeyValueStore::new(&world.authenticator.genesis().service)
+    new_store(&world.authenticator.genesis().service)
 }
 
 fn extract(world: &World, disk: MemoryDisk) -> Result<Backup, BackupError> {

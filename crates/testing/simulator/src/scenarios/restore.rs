@@ -35,7 +35,8 @@ impl World {
 
     /// Salvages the disks of up to four correct replicas and of all learners, and restores the first.
     pub fn salvage_some_disks(&mut self) {
-        let mut sources: Vec<&Process> = self.processes.iter().filter(|process| process.correct && !process.is_new).collect();
+        let is_intact = |process: &&Process| process.correct && !process.is_new && !process.has_rotten_chunks;
+        let mut sources: Vec<&Process> = self.processes.iter().filter(is_intact).collect();
         self.rng.shuffle(&mut sources);
         sources.truncate(self.rng.between(1, 4) as usize);
         let numbers: Vec<u32> = sources.iter().map(|process| process.index).collect();

@@ -151,6 +151,7 @@ impl TwinsScenario {
             sync_micros: (80, 400),
             execute_micros: (5, 50),
             slow_executor: None,
+            rotten_chunks: None,
             slow_disk: None,
             safety: Duration::from_millis(self.rounds.iter().map(|round| round.millis).sum()),
         }

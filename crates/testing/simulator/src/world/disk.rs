@@ -2,11 +2,9 @@
 
 use crate::options::Fault;
 use pbft_random::Rng;
-use pbft_storage::{Disk, DiskError, MemoryDisk, Unsynced};
-use std::cell::RefCell;
+use pbft_storage::{Disk, DiskError, MemoryDisk, Unsynced, is_chunk_file};
 use std::collections::VecDeque;
-use std::io::ErrorKind;
-use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard};
 
 const SECTOR: usize = 512;
 /// The number of recent journal writes that a fault may lose or misdirect.
@@ -14,7 +12,7 @@ const RECENT_WRITES: usize = 4;
 
 /// A handle on one process's disk and its recent writes. The journal and the snapshot store each hold a clone.
 #[derive(Clone, Debug, Default)]
-pub struct SharedDisk(Rc<RefCell<MemoryDisk>>, Rc<RefCell<VecDeque<Write>>>);
+pub struct SharedDisk(Arc<Mutex<MemoryDisk>>, Arc<Mutex<VecDeque<Write>>>);
 
 /// A frame written to the journal.
 #[derive(Clone, Debug)]
@@ -30,19 +28,27 @@ impl Write {
     }
 }
 
-/// Whether the simulator injected this error. The only other error is access to a missing file, which is always a bug.
+/// Whether the simulator made this operation fail.
 pub fn is_injected(error: &DiskError) -> bool {
-    error.source.kind() != ErrorKind::NotFound
+    error.is_full() || error.source.to_string() == "injected failure"
 }
 
 impl SharedDisk {
     pub fn of(disk: MemoryDisk) -> Self {
-        Self(Rc::new(RefCell::new(disk)), Rc::default())
+        Self(Arc::new(Mutex::new(disk)), Arc::default())
+    }
+
+    fn disk(&self) -> MutexGuard<'_, MemoryDisk> {
+        self.0.lock().expect("a panic ends the run")
+    }
+
+    fn recent_writes(&self) -> MutexGuard<'_, VecDeque<Write>> {
+        self.1.lock().expect("a panic ends the run")
     }
 
     /// An independent copy of the disk.
     pub fn copy(&self) -> MemoryDisk {
-        let mut copy = self.0.borrow().clone();
+        let mut copy = self.disk().clone();
         // Keep all unsynced writes and clear any scheduled failure.
         copy.crash(|_| true);
         copy
@@ -50,7 +56,7 @@ impl SharedDisk {
 
     /// An independent copy of the disk that has only its synced writes.
     pub fn after_power_failure(&self) -> Self {
-        let copy = Self::of(self.0.borrow().clone());
+        let copy = Self::of(self.disk().clone());
         copy.crash(|_| false);
         copy.set_free_space(None);
         copy
@@ -58,12 +64,12 @@ impl SharedDisk {
 
     /// Replaces the contents of the disk for all handles.
     pub fn replace(&self, other: MemoryDisk) {
-        *self.0.borrow_mut() = other;
+        *self.disk() = other;
     }
 
     /// Lets `operations` more operations succeed and fails the next one.
     pub fn fail_after(&self, operations: u64) {
-        let mut disk = self.0.borrow_mut();
+        let mut disk = self.disk();
         let at = disk.operations() + operations;
         disk.fail_at(at);
     }
@@ -75,12 +81,12 @@ impl SharedDisk {
 
     /// The number of operations so far.
     pub fn operations(&self) -> u64 {
-        self.0.borrow().operations()
+        self.disk().operations()
     }
 
     /// Limits the free space to `bytes`, or lifts the limit with `None`.
     pub fn set_free_space(&self, bytes: Option<u64>) {
-        let mut disk = self.0.borrow_mut();
+        let mut disk = self.disk();
         let used = disk.used();
         disk.set_capacity(bytes.map(|bytes| used + bytes));
     }
@@ -89,7 +95,7 @@ impl SharedDisk {
     pub fn damage(&self, fault: Fault, rng: &mut Rng) -> Option<String> {
         match fault {
             Fault::MisdirectedWrite | Fault::LostWrite => {
-                let recent = self.1.borrow();
+                let recent = self.recent_writes();
                 let Write { file, offset, bytes } = recent.get(rng.below(recent.len() as u64) as usize)?;
                 let mut description = format!("{} bytes at offset {offset} of {file} were never written", bytes.len());
                 self.overwrite(file, *offset, &vec![0; bytes.len()]);
@@ -105,9 +111,7 @@ impl SharedDisk {
                 match rng.below(3) {
                     0 => {
                         let at = at + rng.below(SECTOR as u64) as usize;
-                        self.0
-                            .borrow_mut()
-                            .damage(&file, |content| content.iter_mut().skip(at).take(1).for_each(|byte| *byte ^= 4));
+                        self.disk().damage(&file, |content| content.iter_mut().skip(at).take(1).for_each(|byte| *byte ^= 4));
                         Some(format!("a bit flips at offset {at} of {file}"))
                     }
                     1 => {
@@ -124,9 +128,23 @@ impl SharedDisk {
         }
     }
 
+    /// Flips a bit in a random chunk file, cuts it off or removes it, and returns a description of the damage.
+    pub fn rot_chunk(&self, rng: &mut Rng) -> Option<String> {
+        let mut disk = self.disk();
+        let files: Vec<String> = disk.list().ok()?.into_iter().filter(|file| is_chunk_file(file)).collect();
+        let file = rng.choose(&files)?;
+        let at = rng.below(disk.size(file).ok()?) as usize;
+        match rng.below(3) {
+            0 => disk.damage(file, |content| content.iter_mut().skip(at).take(1).for_each(|byte| *byte ^= 4)),
+            1 => disk.damage(file, |content| content.truncate(at)),
+            _ => return disk.remove(file).ok().map(|()| format!("{file} is removed")),
+        }
+        Some(format!("{file} is damaged at offset {at}"))
+    }
+
     /// The name of a random file and the offset of a random sector in it.
     fn random_sector(&self, rng: &mut Rng) -> Option<(String, usize)> {
-        let mut disk = self.0.borrow_mut();
+        let mut disk = self.disk();
         let files = disk.list().ok()?;
         let file = files.get(rng.below(files.len() as u64) as usize)?.clone();
         let sectors = disk.size(&file).ok()?.div_ceil(SECTOR as u64);
@@ -138,57 +156,61 @@ impl SharedDisk {
         let change = |content: &mut Vec<u8>| {
             content.iter_mut().skip(offset).zip(bytes).for_each(|(byte, new)| *byte = *new);
         };
-        self.0.borrow_mut().damage(file, change);
+        self.disk().damage(file, change);
     }
 
     /// Simulates a power failure. `keep` selects the unsynced changes that survive.
     pub fn crash(&self, keep: impl FnMut(Unsynced<'_>) -> bool) {
-        self.0.borrow_mut().crash(keep);
+        self.disk().crash(keep);
     }
 }
 
 impl Disk for SharedDisk {
     fn list(&mut self) -> Result<Vec<String>, DiskError> {
-        self.0.borrow_mut().list()
+        self.disk().list()
     }
 
     fn size(&mut self, file: &str) -> Result<u64, DiskError> {
-        self.0.borrow_mut().size(file)
+        self.disk().size(file)
     }
 
     fn read_at(&mut self, file: &str, offset: u64, length: u64) -> Result<Vec<u8>, DiskError> {
-        self.0.borrow_mut().read_at(file, offset, length)
+        self.disk().read_at(file, offset, length)
     }
 
     fn create(&mut self, file: &str) -> Result<(), DiskError> {
-        self.0.borrow_mut().create(file)
+        self.disk().create(file)
     }
 
     fn write_at(&mut self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
         // A write that has been overwritten can no longer be lost. Nor can the zeros that erase a torn tail, because later frames
         // are written over them.
-        let mut recent = self.1.borrow_mut();
+        let mut recent = self.recent_writes();
         recent.retain(|earlier| !earlier.overlaps(file, offset as usize, bytes.len()));
         if file.ends_with(".log") && bytes.iter().any(|byte| *byte != 0) {
             recent.truncate(RECENT_WRITES - 1);
             recent.push_front(Write { file: file.to_owned(), offset: offset as usize, bytes: bytes.to_vec() });
         }
-        self.0.borrow_mut().write_at(file, offset, bytes)
+        self.disk().write_at(file, offset, bytes)
     }
 
     fn sync(&mut self, file: &str) -> Result<(), DiskError> {
-        self.0.borrow_mut().sync(file)
+        self.disk().sync(file)
     }
 
     fn sync_directory(&mut self) -> Result<(), DiskError> {
-        self.0.borrow_mut().sync_directory()
+        self.disk().sync_directory()
     }
 
     fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
-        self.0.borrow_mut().rename(from, to)
+        self.disk().rename(from, to)
     }
 
     fn remove(&mut self, file: &str) -> Result<(), DiskError> {
-        self.0.borrow_mut().remove(file)
+        self.disk().remove(file)
+    }
+
+    fn chunk_directory(&self) -> Option<Box<dyn Disk + Send>> {
+        Some(Box::new(self.clone()))
     }
 }

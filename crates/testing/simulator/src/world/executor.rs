@@ -3,7 +3,6 @@
 use crate::checks::{Invariant, Situation};
 use crate::plan::ReplicaFault;
 use crate::world::World;
-use crate::world::disk::is_injected;
 use crate::world::event::Event;
 use crate::world::process::Command;
 use crate::world::seat::Seat;
@@ -91,8 +90,8 @@ impl World {
 
     pub fn execution_failed(&mut self, process: u32, error: &ExecutionError) {
         match error {
-            // An injected disk error during state transfer ends the process.
-            ExecutionError::Disk(error) if is_injected(error) => self.crash(process),
+            // A disk error ends the process, and a lost chunk file makes it recover again.
+            ExecutionError::Disk(error) if self.is_expected(process, error) => self.crash(process),
             error => {
                 let is_faulty = !self.processes[process as usize].correct;
                 self.verdict.expect(is_faulty, Invariant::ExecutedOnceInOrder, || format!("process {process}: {error}"));
@@ -217,8 +216,10 @@ impl World {
                 (running.saving, running.snapshot_retry) = (Some((state, certificate)), true);
                 return self.schedule(SNAPSHOT_RETRY, Event::SaveSnapshot { process, incarnation });
             }
-            Err(SnapshotError::Disk(error)) if is_injected(&error) => return self.crash(process),
             Err(error) => {
+                if matches!(&error, SnapshotError::Disk(error) if self.is_expected(process, error)) {
+                    return self.crash(process);
+                }
                 return self.verdict.fail(Invariant::Recovers, || format!("process {process} cannot save a snapshot: {error}"));
             }
         }

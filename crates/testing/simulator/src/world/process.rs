@@ -17,13 +17,16 @@ use pbft_replica::{
     Attester, ExecutionStage, ExecutorCommand, JournalWriter, Reads, Recovered, RecoveryError, ServiceQueries, Throttle,
     recover_with,
 };
-use pbft_storage::{Identity, Journal, MemoryDisk, Snapshots};
+use pbft_storage::{DEFAULT_CACHE_BYTES, Identity, Journal, MemoryDisk, Snapshots};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
 /// The wall clock time at the start of a run, in microseconds since 1970.
 pub const WALL_AT_START: u64 = 1_700_000_000_000_000;
+
+/// The sizes of the chunk files' cache. They differ between replicas and between starts, which must not affect any result.
+const CACHE_BYTES: [u64; 3] = [0, 4 << 10, DEFAULT_CACHE_BYTES];
 
 /// One process of a replica, running or not. Twins are two processes with the same key.
 pub struct Process {
@@ -68,6 +71,8 @@ pub struct Process {
     pub is_new: bool,
     /// Set if the disk was damaged since the last successful start.
     pub before_damage: Option<JournalBeforeDamage>,
+    /// Set once a chunk file was damaged. A start may then find no usable snapshot.
+    pub has_rotten_chunks: bool,
     /// Whether the replica acts on recovery responses (R16). Byzantine replicas ignore them.
     pub obeys_recovery: bool,
     /// An earlier copy of the disk, for a rollback.
@@ -174,6 +179,7 @@ impl Process {
             started_at: Duration::ZERO,
             is_new: true,
             before_damage: None,
+            has_rotten_chunks: false,
             obeys_recovery: correct || plan.replica_faults.contains_key(&index),
             disk_copy: None,
             diverges_at: match plan.replica_faults.get(&index) {
@@ -253,9 +259,11 @@ impl Process {
         let recovered = recover_with(disks, &self.identity, service, self.config.clone(), signer, self.now(at), verify_records)?;
         let Recovered { journal, snapshots, fetched, executor, mut replica, damaged, .. } = recovered;
         // No crash or full disk may look like a damaged or missing snapshot.
-        if let Some(error) = damaged.filter(|_| self.correct) {
+        if let Some(error) = damaged.filter(|_| self.correct && !self.has_rotten_chunks) {
             return Err(error.into());
         }
+        let cache_bytes = CACHE_BYTES[(self.index as usize + self.incarnation as usize) % CACHE_BYTES.len()];
+        snapshots.chunk_files().into_iter().for_each(|files| files.set_cache_bytes(cache_bytes));
         let seat = Seat::new(&authenticator, replica.chain(), self.key);
         self.take_seat(&seat);
         let mut execution = ExecutionStage::new(executor, seat.peers(), fetched, plan.transfer_bytes_per_second);

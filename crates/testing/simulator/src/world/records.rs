@@ -1,6 +1,6 @@
 //! Shows a replica's journal records to the checker of the epoch to which each belongs.
 
-use crate::checks::{DurableGroup, split_by_epoch};
+use crate::checks::{DurableGroup, Replay, split_by_epoch};
 use crate::world::World;
 use pbft_message::{Epoch, codec};
 use pbft_protocol::agreement::{Action, Record, Retirement, Unpersisted};
@@ -18,6 +18,9 @@ impl World {
         let (checker, id, executed) = (self.checkers.of(running.core.epoch()), running.core.id.0, running.execution.executed());
         if node.correct {
             checker.recovered(id, &records, &running.replica, executed);
+            if node.has_rotten_chunks {
+                node.replay = Replay::default();
+            }
             node.replay.recovered(&records, executed, &self.verdict);
         }
         checker.recovery_started(id, &records, &running.replica);

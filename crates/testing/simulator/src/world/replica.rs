@@ -3,7 +3,6 @@
 use crate::checks::{DurableGroup, Invariant, Situation};
 use crate::plan::ReplicaFault;
 use crate::world::World;
-use crate::world::disk::is_injected;
 use crate::world::event::Event;
 use crate::world::process::Command;
 use crate::world::seat::Seat;
@@ -36,7 +35,7 @@ impl World {
             format!("{process} starts: {}", if result.is_ok() { "up" } else { "down" })
         });
         if let Err(RecoveryError::Journal(OpenError::Disk(error)) | RecoveryError::Snapshot(SnapshotError::Disk(error))) = &result
-            && is_injected(error)
+            && self.is_expected(process, error)
         {
             return self.crash(process);
         }
@@ -54,6 +53,9 @@ impl World {
         self.situations.reach_if(chain.epoch() > Epoch(0) && node.incarnation > 1, Situation::RestartInLaterEpoch);
         self.adopt(&chain);
         self.check_start(process);
+        if self.healed {
+            self.scrub_rotten_chunks();
+        }
         self.fake_recovery_responses(process);
         self.announce_end_of_epoch(process);
         self.report_clock(process);

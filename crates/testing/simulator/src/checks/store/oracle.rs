@@ -8,6 +8,7 @@ use super::model::Model;
 use crate::checks::invariant::Invariant;
 use crate::checks::situation::{Situation, Situations};
 use crate::checks::verdict::Verdict;
+use crate::service::new_store;
 use pbft_message::{ClientId, Configuration, SequenceNumber, ServiceSettings, codec};
 use pbft_protocol::service::{ClockReading, Context, Service};
 use pbft_services::kv::{
@@ -40,7 +41,7 @@ pub struct Oracle {
 impl Oracle {
     pub fn new(configuration: &Configuration, verdict: Verdict, situations: Situations) -> Self {
         let genesis = configuration.genesis();
-        let (store, observer) = (KeyValueStore::new(&genesis.service), ClientId(genesis.replicas[0].signing_key));
+        let (store, observer) = (new_store(&genesis.service), ClientId(genesis.replicas[0].signing_key));
         let (model, promised) = (Model::new(), BTreeMap::new());
         let mut oracle = Self { model, store, promised, batch_time: 0, clock: 0, observer, verdict, situations };
         oracle.configure(configuration.service_settings());

@@ -1,35 +1,46 @@
-//! The store's entries, in buckets that are chunks of the state, with an ordered key index.
+//! The entries of versions 1 and 2: buckets in memory that are chunks of the state, with indexes by key and by lease.
 //!
 //! Version 1 puts a key into the bucket of its hash. In a large store, a burst of new keys then changes every bucket, and the next
 //! checkpoint rehashes the whole state. Version 2 fills one *open* bucket after another instead, and leaves existing keys in place.
 
-use super::bounds::Bounds;
 use super::bucket::{Bucket, framed_size};
 use super::cow_buckets::CowBuckets;
-use super::entries::StoredEntry;
-use super::legacy::bucket_of;
+use super::lease_size::LeaseSize;
+use crate::kv::LeaseId;
+use crate::kv::bounds::Bounds;
+use crate::kv::entries::StoredEntry;
+use crate::kv::legacy::bucket_of;
 use pbft_protocol::execution::MAX_CHUNK_BYTES;
 use std::borrow::Borrow;
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The open bucket takes new keys until it has twice the average size, and at least this many bytes.
 const MIN_FILL_BYTES: u64 = 4 << 10;
 /// The size up to which a bucket can take the largest entry that any genesis allows, and still be a chunk.
-pub(super) const MAX_FILL_BYTES: u64 = MAX_CHUNK_BYTES - (10 << 20);
+pub(in crate::kv) const MAX_FILL_BYTES: u64 = MAX_CHUNK_BYTES - (10 << 20);
 
-/// All entries of a store.
 #[derive(Debug)]
-pub(super) struct Table {
+pub(in crate::kv) struct BucketTable {
     buckets: CowBuckets,
     /// All entries in the order of their keys.
     index: BTreeSet<Indexed>,
+    /// The keys of each lease that has any.
+    attached: BTreeMap<LeaseId, Attached>,
     /// The bucket that takes new keys; `None` in version 1.
-    pub(super) open: Option<u32>,
+    pub open: Option<u32>,
     /// The size of all buckets.
     bytes: u64,
     /// The buckets that changed since this was last taken.
-    pub(super) changed: BTreeSet<u32>,
+    pub changed: BTreeSet<u32>,
+}
+
+/// The keys of one lease.
+#[derive(Debug, Default)]
+struct Attached {
+    keys: BTreeSet<Arc<[u8]>>,
+    size: LeaseSize,
 }
 
 /// An entry with the number of its bucket. It compares by key only.
@@ -65,34 +76,37 @@ impl PartialEq for Indexed {
     }
 }
 
-impl Table {
-    pub(super) fn new(buckets: CowBuckets) -> Self {
+impl BucketTable {
+    pub fn new(buckets: CowBuckets) -> Self {
         let numbered = (0..).zip(buckets.iter());
         let index = numbered.flat_map(|(bucket, all)| all.entries().cloned().map(move |entry| Indexed { entry, bucket })).collect();
         let bytes = buckets.iter().map(Bucket::bytes).sum();
-        Self { buckets, index, open: None, bytes, changed: BTreeSet::new() }
+        let mut table =
+            Self { buckets: buckets.clone(), index, attached: BTreeMap::new(), open: None, bytes, changed: BTreeSet::new() };
+        buckets.iter().flat_map(Bucket::entries).for_each(|entry| table.attach(entry));
+        table
     }
 
-    pub(super) const fn buckets(&self) -> &CowBuckets {
+    pub const fn buckets(&self) -> &CowBuckets {
         &self.buckets
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.index.len()
     }
 
     /// The average size of a bucket after `added` more bytes.
-    pub(super) fn average_bytes(&self, added: u64) -> u64 {
+    pub fn average_bytes(&self, added: u64) -> u64 {
         self.bytes.saturating_add(added).checked_div(self.buckets.count().into()).unwrap_or(u64::MAX)
     }
 
     /// Switches from the placement of version 1 to the open bucket.
-    pub(super) const fn stop_hashing_keys(&mut self) {
+    pub const fn stop_hashing_keys(&mut self) {
         self.open = Some(0);
     }
 
     /// The bucket that holds `key`; in version 1 also the one that would hold it.
-    pub(super) fn bucket(&self, key: &[u8]) -> Option<&Bucket> {
+    pub fn bucket(&self, key: &[u8]) -> Option<&Bucket> {
         self.buckets.get(self.number_of(key)?)
     }
 
@@ -100,42 +114,84 @@ impl Table {
         if self.open.is_some() { Some(self.index.get(key)?.bucket) } else { Some(bucket_of(key, self.buckets.count())) }
     }
 
-    pub(super) fn get(&self, key: &[u8]) -> Option<&StoredEntry> {
+    pub fn get(&self, key: &[u8]) -> Option<&StoredEntry> {
         // In version 1 the key's hash names its bucket, which is quicker to search than the index.
         if self.open.is_some() { Some(&self.index.get(key)?.entry) } else { self.bucket(key)?.get(key) }
     }
 
     /// The entries of a range, in order.
-    pub(super) fn range<'a>(&'a self, bounds: &Bounds<'_>) -> impl Iterator<Item = &'a StoredEntry> + use<'a> {
+    pub fn range<'a>(&'a self, bounds: &Bounds<'_>) -> impl Iterator<Item = &'a StoredEntry> + use<'a> {
         self.index.range::<[u8], _>(bounds.as_range()).map(|indexed| &indexed.entry)
     }
 
     /// All entries, bucket by bucket.
-    pub(super) fn iter(&self) -> impl Iterator<Item = &StoredEntry> {
+    pub fn iter(&self) -> impl Iterator<Item = &StoredEntry> {
         self.buckets.iter().flat_map(Bucket::entries)
     }
 
-    /// Inserts an entry, and returns the one that it replaces.
-    pub(super) fn put(&mut self, entry: &StoredEntry) -> Option<StoredEntry> {
-        let (number, moved) = match self.number_of(entry.key()) {
-            Some(number) if self.open.is_none() || self.may_stay(number, entry) => (number, None),
-            Some(_) => (self.open_bucket(), self.remove(entry.key())),
-            None => (self.open_bucket(), None),
+    pub fn lease_size(&self, lease: LeaseId) -> LeaseSize {
+        self.attached.get(&lease).map(|attached| attached.size).unwrap_or_default()
+    }
+
+    pub fn lease_keys(&self, lease: LeaseId) -> impl Iterator<Item = &Arc<[u8]>> {
+        self.attached.get(&lease).into_iter().flat_map(|attached| &attached.keys)
+    }
+
+    /// Inserts or replaces an entry.
+    pub fn put(&mut self, entry: &StoredEntry) {
+        let number = match self.number_of(entry.key()) {
+            Some(number) if self.open.is_none() || self.may_stay(number, entry) => number,
+            _ => {
+                let open = self.open_bucket();
+                self.remove(entry.key());
+                open
+            }
         };
         let replaced = self.buckets.get_mut(number).and_then(|bucket| bucket.put(entry.clone()));
         self.index.replace(Indexed { entry: entry.clone(), bucket: number });
         self.bytes = self.bytes.saturating_add(framed_size(entry)).saturating_sub(replaced.as_ref().map_or(0, framed_size));
         self.changed.insert(number);
-        replaced.or(moved)
+        replaced.iter().for_each(|replaced| self.detach(replaced));
+        self.attach(entry);
     }
 
     /// Removes an entry and returns it.
-    pub(super) fn remove(&mut self, key: &[u8]) -> Option<StoredEntry> {
+    pub fn remove(&mut self, key: &[u8]) -> Option<StoredEntry> {
         let number = self.index.take(key)?.bucket;
         let removed = self.buckets.get_mut(number)?.remove(key)?;
         self.bytes = self.bytes.saturating_sub(framed_size(&removed));
         self.changed.insert(number);
+        self.detach(&removed);
         Some(removed)
+    }
+
+    /// Removes and returns about `bytes` of entries, and at least one. It empties one bucket after another, so few chunks change.
+    pub fn take_first(&mut self, bytes: usize) -> Vec<StoredEntry> {
+        let mut taken = 0_usize;
+        let fits = |entry: &&StoredEntry| {
+            let total = taken.saturating_add(entry.encoding().len());
+            std::mem::replace(&mut taken, total) < bytes
+        };
+        let entries: Vec<StoredEntry> = self.iter().take_while(fits).cloned().collect();
+        entries.iter().filter_map(|entry| self.remove(entry.key())).collect()
+    }
+
+    fn attach(&mut self, entry: &StoredEntry) {
+        if let lease @ 1.. = entry.metadata().lease {
+            let attached = self.attached.entry(lease).or_default();
+            attached.keys.insert(entry.key().into());
+            attached.size.add(entry.key());
+        }
+    }
+
+    fn detach(&mut self, entry: &StoredEntry) {
+        let lease = entry.metadata().lease;
+        let Some(attached) = self.attached.get_mut(&lease) else { return };
+        attached.keys.remove(entry.key());
+        attached.size.remove(entry.key());
+        if attached.keys.is_empty() {
+            self.attached.remove(&lease);
+        }
     }
 
     /// The size from which a bucket takes no new key. It is above the average, so some bucket is always below it.

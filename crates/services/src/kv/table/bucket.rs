@@ -1,43 +1,43 @@
 //! Buckets. Each holds a share of the store's entries and is encoded as one snapshot chunk.
 
-use super::Entry;
-use super::entries::{Entries, StoredEntry};
-use super::legacy::bucket_of;
+use crate::kv::Entry;
+use crate::kv::entries::{Entries, StoredEntry};
+use crate::kv::legacy::bucket_of;
 use pbft_message::{Blob, codec};
 
 /// The entries of one bucket, by key.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Bucket {
+pub(in crate::kv) struct Bucket {
     entries: Entries,
     /// The size of its encoding.
     bytes: u64,
 }
 
 impl Bucket {
-    pub(super) fn get(&self, key: &[u8]) -> Option<&StoredEntry> {
+    pub fn get(&self, key: &[u8]) -> Option<&StoredEntry> {
         self.entries.get(key)
     }
 
     /// Inserts or replaces an entry. Returns the one that it replaces.
-    pub(super) fn put(&mut self, entry: StoredEntry) -> Option<StoredEntry> {
+    pub fn put(&mut self, entry: StoredEntry) -> Option<StoredEntry> {
         self.bytes = self.bytes.saturating_add(framed_size(&entry));
         let replaced = self.entries.put(entry);
         self.bytes = self.bytes.saturating_sub(replaced.as_ref().map_or(0, framed_size));
         replaced
     }
 
-    pub(super) fn remove(&mut self, key: &[u8]) -> Option<StoredEntry> {
+    pub fn remove(&mut self, key: &[u8]) -> Option<StoredEntry> {
         let removed = self.entries.remove(key);
         self.bytes = self.bytes.saturating_sub(removed.as_ref().map_or(0, framed_size));
         removed
     }
 
-    pub(super) fn entries(&self) -> impl Iterator<Item = &StoredEntry> {
+    pub fn entries(&self) -> impl Iterator<Item = &StoredEntry> {
         self.entries.iter()
     }
 
     /// The size of its encoding.
-    pub(super) const fn bytes(&self) -> u64 {
+    pub const fn bytes(&self) -> u64 {
         self.bytes
     }
 
@@ -45,7 +45,7 @@ impl Bucket {
     ///
     /// The entries are not encoded as one list, because a client can choose colliding keys and grow a bucket beyond the codec's
     /// size limit.
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(usize::try_from(self.bytes).unwrap_or(0));
         for entry in self.entries() {
             bytes.extend_from_slice(&(entry.encoding().len() as u64).to_le_bytes());
@@ -55,7 +55,7 @@ impl Bucket {
     }
 
     /// Decodes and validates a bucket of a store at `revision`. In version 1, `place` is its number and the count of buckets.
-    pub(super) fn decode(mut bytes: &[u8], place: Option<(u32, u32)>, revision: u64) -> Result<Self, String> {
+    pub fn decode(mut bytes: &[u8], place: Option<(u32, u32)>, revision: u64) -> Result<Self, String> {
         let mut bucket = Self::default();
         let mut last = Blob::default();
         while !bytes.is_empty() {
@@ -73,7 +73,7 @@ impl Bucket {
 }
 
 /// The size of an entry in a bucket's encoding, including its length prefix.
-pub(super) fn framed_size(entry: &StoredEntry) -> u64 {
+pub(in crate::kv) fn framed_size(entry: &StoredEntry) -> u64 {
     (entry.encoding().len() as u64).saturating_add(8)
 }
 

@@ -10,39 +10,39 @@ const GROUP_SIZE: usize = 16;
 
 /// The store's buckets, indexed by number. A clone shares each bucket until it changes.
 #[derive(Clone, Debug)]
-pub(super) struct CowBuckets {
+pub(in crate::kv) struct CowBuckets {
     count: u32,
     groups: Vec<Arc<[Arc<Bucket>]>>,
 }
 
 impl CowBuckets {
     /// Creates `count` empty buckets.
-    pub(super) fn empty(count: u32) -> Self {
+    pub fn empty(count: u32) -> Self {
         let empty = Arc::new(Bucket::default());
         Self::of(&vec![empty; count as usize])
     }
 
-    pub(super) fn of(buckets: &[Arc<Bucket>]) -> Self {
+    pub fn of(buckets: &[Arc<Bucket>]) -> Self {
         let count = u32::try_from(buckets.len()).unwrap_or(u32::MAX);
         Self { count, groups: buckets.chunks(GROUP_SIZE).map(Arc::from).collect() }
     }
 
-    pub(super) const fn count(&self) -> u32 {
+    pub const fn count(&self) -> u32 {
         self.count
     }
 
-    pub(super) fn get(&self, number: u32) -> Option<&Bucket> {
+    pub fn get(&self, number: u32) -> Option<&Bucket> {
         let (group, index) = position(number);
         self.groups.get(group)?.get(index).map(|bucket| &**bucket)
     }
 
     /// Mutable access to a bucket. The bucket and its group are copied first if they are shared.
-    pub(super) fn get_mut(&mut self, number: u32) -> Option<&mut Bucket> {
+    pub fn get_mut(&mut self, number: u32) -> Option<&mut Bucket> {
         let (group, index) = position(number);
         Arc::make_mut(self.groups.get_mut(group)?).get_mut(index).map(Arc::make_mut)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Bucket> {
+    pub fn iter(&self) -> impl Iterator<Item = &Bucket> {
         self.groups.iter().flat_map(|group| group.iter()).map(|bucket| &**bucket)
     }
 }

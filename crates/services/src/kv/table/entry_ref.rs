@@ -1,0 +1,82 @@
+//! The result of a lookup, whose value may still be on disk.
+
+use super::map_table::MapEntry;
+use crate::kv::entries::{ENTRY_FIXED_BYTES, Metadata, StoredEntry};
+use crate::kv::work::Task;
+use std::borrow::Cow;
+
+/// An entry that was found. Only [`value`](Self::value) and [`load`](Self::load) may read from the disk.
+#[derive(Clone, Debug)]
+pub(in crate::kv) enum EntryRef<'a> {
+    InMemory(&'a StoredEntry),
+    InMap(MapEntry<'a>),
+}
+
+impl<'a> EntryRef<'a> {
+    pub fn key(&self) -> &[u8] {
+        match self {
+            Self::InMemory(entry) => entry.key(),
+            Self::InMap(entry) => entry.key(),
+        }
+    }
+
+    pub fn metadata(&self) -> Metadata {
+        match self {
+            Self::InMemory(entry) => entry.metadata(),
+            Self::InMap(entry) => Metadata::decode(entry.encoded_metadata()),
+        }
+    }
+
+    pub fn value_len(&self) -> usize {
+        match self {
+            Self::InMemory(entry) => entry.value().len(),
+            Self::InMap(entry) => entry.value_len(),
+        }
+    }
+
+    /// The size of the entry in a result.
+    pub fn encoded_len(&self) -> usize {
+        self.key().len().saturating_add(self.value_len()).saturating_add(ENTRY_FIXED_BYTES)
+    }
+
+    /// The work of reading the value.
+    pub fn loading(&self) -> Task {
+        Task::Load(self.value_len())
+    }
+
+    pub fn value(&self) -> Cow<'a, [u8]> {
+        match self {
+            Self::InMemory(entry) => entry.value().into(),
+            Self::InMap(entry) => Vec::from(entry.value()).into(),
+        }
+    }
+
+    /// The whole entry, which no longer borrows the store.
+    pub fn load(&self) -> StoredEntry {
+        match self {
+            Self::InMemory(entry) => (*entry).clone(),
+            Self::InMap(entry) => StoredEntry::from_parts(entry.key(), &entry.value(), entry.encoded_metadata()),
+        }
+    }
+
+    /// Like [`load`](Self::load), for a caller that ignores the value.
+    pub fn load_metadata(&self) -> StoredEntry {
+        match self {
+            Self::InMemory(entry) => (*entry).clone(),
+            Self::InMap(entry) => StoredEntry::from_parts(entry.key(), &[], entry.encoded_metadata()),
+        }
+    }
+}
+
+/// Merges two ascending sequences of entries that have no key in common.
+pub(in crate::kv) fn merge_by_key<'a>(
+    left: impl Iterator<Item = EntryRef<'a>>,
+    right: impl Iterator<Item = EntryRef<'a>>,
+) -> impl Iterator<Item = EntryRef<'a>> {
+    let (mut left, mut right) = (left.peekable(), right.peekable());
+    std::iter::from_fn(move || match (left.peek(), right.peek()) {
+        (Some(first), Some(second)) if second.key() < first.key() => right.next(),
+        (Some(_), _) => left.next(),
+        (None, _) => right.next(),
+    })
+}

@@ -1,0 +1,185 @@
+//! The entries of version 3, in a map whose chunks can be on disk.
+//!
+//! | the map's key | its metadata | its value |
+//! |---|---|---|
+//! | 0, a key | the entry's revisions, version and lease | the writer's signing key or zeros, and the entry's value |
+//! | 1, a lease | the number of the lease's keys, and their total length | |
+//! | 1, a lease, a key | | |
+//!
+//! A failed read is recorded in the table, and the caller continues as if nothing was found. The store must therefore check
+//! [`MapTable::failure`] before it gives out a result.
+
+use super::lease_size::LeaseSize;
+use crate::kv::LeaseId;
+use crate::kv::bounds::Bounds;
+use crate::kv::entries::StoredEntry;
+use crate::kv::work::{Task, Work};
+use pbft_chunkmap::{Bytes, Chunk, ChunkMap, ChunkStore, Entry, Error, FrozenMap, Sizes};
+use pbft_message::{ClientId, codec};
+use std::sync::{Arc, OnceLock};
+
+const ENTRY_PREFIX: u8 = 0;
+const LEASE_PREFIX: u8 = 1;
+const WRITER_BYTES: usize = 32;
+
+/// The sizes of a map's chunks, and the place where they are kept.
+#[derive(Clone, Debug)]
+pub(in crate::kv) struct Storage {
+    pub sizes: Sizes,
+    pub chunks: Arc<dyn ChunkStore>,
+}
+
+#[derive(Debug)]
+pub(in crate::kv) struct MapTable {
+    map: ChunkMap,
+    /// The number of entries. The map has further keys for the leases.
+    entries: u64,
+    failure: OnceLock<Error>,
+}
+
+/// An entry whose value has not been read.
+#[derive(Clone, Debug)]
+pub(in crate::kv) struct MapEntry<'a> {
+    table: &'a MapTable,
+    entry: Entry<'a>,
+}
+
+impl MapEntry<'_> {
+    pub fn key(&self) -> &[u8] {
+        self.entry.key().get(1..).unwrap_or_default()
+    }
+
+    pub fn encoded_metadata(&self) -> &[u8] {
+        self.entry.metadata()
+    }
+
+    pub const fn value_len(&self) -> usize {
+        self.entry.value_len().saturating_sub(WRITER_BYTES)
+    }
+
+    pub fn value(&self) -> Bytes {
+        self.table.checked(self.entry.value()).map(|record| record.slice(WRITER_BYTES.min(record.len())..)).unwrap_or_default()
+    }
+}
+
+impl MapTable {
+    pub fn new(storage: &Storage) -> Self {
+        Self { map: ChunkMap::new(storage.sizes, storage.chunks.clone()), entries: 0, failure: OnceLock::new() }
+    }
+
+    /// Opens the chunks of a frozen table that has this many entries.
+    pub fn open(storage: &Storage, chunks: &[Chunk], entries: u64) -> Result<Self, Error> {
+        Ok(Self { map: ChunkMap::open(storage.sizes, storage.chunks.clone(), chunks)?, entries, failure: OnceLock::new() })
+    }
+
+    pub fn set_store(&mut self, store: Arc<dyn ChunkStore>) {
+        self.map.set_store(store);
+    }
+
+    /// The first failed read.
+    pub fn failure(&self) -> Option<&Error> {
+        self.failure.get()
+    }
+
+    pub const fn len(&self) -> u64 {
+        self.entries
+    }
+
+    pub fn get(&self, key: &[u8]) -> Option<MapEntry<'_>> {
+        Some(MapEntry { table: self, entry: self.checked(self.map.get(&entry_key(key)))?? })
+    }
+
+    pub fn range<'a>(&'a self, bounds: &Bounds<'_>, work: &'a Work) -> impl Iterator<Item = MapEntry<'a>> + use<'a> {
+        let (start, end) = bounds.half_open();
+        let end = end.map_or_else(|| vec![LEASE_PREFIX], |end| entry_key(&end));
+        self.scan(&entry_key(start), Some(end), work).map(|entry| MapEntry { table: self, entry })
+    }
+
+    pub fn lease_size(&self, lease: LeaseId) -> LeaseSize {
+        let decode = |entry: Entry<'_>| codec::decode(entry.metadata()).or(Err(Error::Malformed("a lease's size does not decode")));
+        let size = self.map.get(&lease_key(lease, &[])).and_then(|entry| entry.map(decode).transpose());
+        self.checked(size).flatten().map(|(keys, key_bytes)| LeaseSize { keys, key_bytes }).unwrap_or_default()
+    }
+
+    /// A lease's keys in ascending order.
+    pub fn lease_keys<'a>(&'a self, lease: LeaseId, work: &'a Work) -> impl Iterator<Item = Arc<[u8]>> {
+        let prefix_bytes = lease_key(lease, &[]).len();
+        // No key is empty, so this starts after the lease's size.
+        let keys = self.scan(&lease_key(lease, &[0]), None, work).take(self.lease_size(lease).keys);
+        keys.map(move |entry| entry.key().get(prefix_bytes..).unwrap_or_default().into())
+    }
+
+    /// Puts or removes a key. `old_lease` is that of the key's entry in this table, or `None` if it has none.
+    pub fn set(&mut self, key: &[u8], entry: Option<&StoredEntry>, old_lease: Option<LeaseId>, writer: Option<ClientId>) {
+        let writer = writer.map_or([0; WRITER_BYTES], |writer| *writer.0.as_bytes());
+        let written = match entry {
+            Some(entry) => self.map.put(&entry_key(key), entry.encoded_metadata(), &[&writer, entry.value()].concat()),
+            None => self.map.remove(&entry_key(key)),
+        };
+        let (from, to) = (old_lease.unwrap_or(0), entry.map_or(0, |entry| entry.metadata().lease));
+        let moved = written.and_then(|()| self.move_key(key, from, to));
+        self.checked(moved);
+        self.entries = self.entries.saturating_add(entry.is_some().into()).saturating_sub(old_lease.is_some().into());
+    }
+
+    /// The bytes of entries that one step of a migration moves.
+    pub const fn migration_bytes(&self) -> usize {
+        self.map.sizes().segment_bytes()
+    }
+
+    pub fn needs_maintenance(&self) -> bool {
+        self.map.needs_maintenance()
+    }
+
+    pub fn maintain(&mut self) {
+        let maintained = self.map.maintain();
+        self.checked(maintained);
+    }
+
+    /// The present state, or `None` after a failure.
+    pub fn freeze(&self) -> Option<FrozenMap> {
+        self.checked(self.map.freeze())
+    }
+
+    pub fn changed_chunks(&mut self) -> Vec<u32> {
+        self.map.changed_chunks()
+    }
+
+    /// Moves a key from one lease to another; 0 stands for none.
+    fn move_key(&mut self, key: &[u8], from: LeaseId, to: LeaseId) -> Result<(), Error> {
+        if from != to && from != 0 {
+            self.map.remove(&lease_key(from, key))?;
+            self.resize_lease(from, |size| size.remove(key))?;
+        }
+        if from != to && to != 0 {
+            self.map.put(&lease_key(to, key), &[], &[])?;
+            self.resize_lease(to, |size| size.add(key))?;
+        }
+        Ok(())
+    }
+
+    fn resize_lease(&mut self, lease: LeaseId, change: impl FnOnce(&mut LeaseSize)) -> Result<(), Error> {
+        let (key, mut size) = (lease_key(lease, &[]), self.lease_size(lease));
+        change(&mut size);
+        if size.keys == 0 { self.map.remove(&key) } else { self.map.put(&key, &codec::encode(&(size.keys, size.key_bytes)), &[]) }
+    }
+
+    /// Scans the map, and charges `work` for each removed key that the index still marks.
+    fn scan<'a>(&'a self, start: &[u8], end: Option<Vec<u8>>, work: &'a Work) -> impl Iterator<Item = Entry<'a>> + use<'a> {
+        let items = self.checked(self.map.scan(start, end)).into_iter().flatten().map_while(|item| self.checked(item));
+        items.take_while(|item| item.is_some() || work.afford(Task::Step)).flatten()
+    }
+
+    /// Records a failure.
+    fn checked<T>(&self, result: Result<T, Error>) -> Option<T> {
+        result.map_err(|error| self.failure.set(error)).ok()
+    }
+}
+
+fn entry_key(key: &[u8]) -> Vec<u8> {
+    [&[ENTRY_PREFIX], key].concat()
+}
+
+fn lease_key(lease: LeaseId, key: &[u8]) -> Vec<u8> {
+    [&[LEASE_PREFIX][..], &lease.to_be_bytes(), key].concat()
+}

@@ -1,0 +1,97 @@
+//! The store's entries, with an index of each lease's keys.
+//!
+//! Versions 1 and 2 keep the entries in memory, in a `bucket_table`. Version 3 writes them to a `map_table`, whose chunks can be on
+//! disk. After the switch, the entries move out of the buckets a few at a time. Until then each key is in exactly one of the two.
+
+mod bucket;
+mod bucket_table;
+mod cow_buckets;
+mod entry_ref;
+mod lease_size;
+mod map_table;
+
+pub(super) use bucket::{Bucket, framed_size};
+pub(super) use bucket_table::{BucketTable, MAX_FILL_BYTES};
+pub(super) use cow_buckets::CowBuckets;
+pub(super) use entry_ref::{EntryRef, merge_by_key};
+pub(super) use lease_size::LeaseSize;
+pub(super) use map_table::{MapTable, Storage};
+
+use super::LeaseId;
+use super::bounds::Bounds;
+use super::entries::StoredEntry;
+use super::work::Work;
+use pbft_message::ClientId;
+use std::sync::Arc;
+
+/// All entries of a store.
+#[derive(Debug)]
+pub(super) struct Table {
+    pub buckets: BucketTable,
+    /// `None` before version 3.
+    pub map: Option<MapTable>,
+}
+
+impl Table {
+    pub fn len(&self) -> u64 {
+        (self.buckets.len() as u64).saturating_add(self.map.as_ref().map_or(0, MapTable::len))
+    }
+
+    pub fn get(&self, key: &[u8]) -> Option<EntryRef<'_>> {
+        self.buckets.get(key).map(EntryRef::InMemory).or_else(|| self.map.as_ref()?.get(key).map(EntryRef::InMap))
+    }
+
+    /// The entries of a range, in order. Passing a deleted key is charged to `work`, and the iterator ends if that is exceeded.
+    pub fn range<'a>(&'a self, bounds: &Bounds<'_>, work: &'a Work) -> impl Iterator<Item = EntryRef<'a>> + use<'a> {
+        let in_map = self.map.as_ref().map(|map| map.range(bounds, work)).into_iter().flatten();
+        merge_by_key(self.buckets.range(bounds).map(EntryRef::InMemory), in_map.map(EntryRef::InMap))
+    }
+
+    pub fn lease_size(&self, lease: LeaseId) -> LeaseSize {
+        self.buckets.lease_size(lease).plus(self.map.as_ref().map(|map| map.lease_size(lease)).unwrap_or_default())
+    }
+
+    /// A lease's keys in ascending order. It charges `work` as [`range`](Self::range) does.
+    pub fn lease_keys(&self, lease: LeaseId, work: &Work) -> Vec<Arc<[u8]>> {
+        let in_map = self.map.iter().flat_map(|map| map.lease_keys(lease, work));
+        let mut keys: Vec<Arc<[u8]>> = self.buckets.lease_keys(lease).cloned().chain(in_map).collect();
+        keys.sort();
+        keys
+    }
+
+    /// Puts or removes a key. `old_lease` is that of the key's present entry, or `None` if there is no entry.
+    pub fn set(&mut self, key: &[u8], entry: Option<&StoredEntry>, old_lease: Option<LeaseId>, writer: Option<ClientId>) {
+        match (&mut self.map, entry) {
+            (Some(map), _) => {
+                let was_in_map = self.buckets.remove(key).is_none();
+                map.set(key, entry, old_lease.filter(|_| was_in_map), writer);
+            }
+            (None, Some(entry)) => self.buckets.put(entry),
+            (None, None) => _ = self.buckets.remove(key),
+        }
+    }
+
+    /// Whether entries are still to be moved out of the buckets.
+    pub fn is_migrating(&self) -> bool {
+        self.map.is_some() && self.buckets.len() > 0
+    }
+
+    /// Moves the next entries from the buckets to the map, if any are left. Their writers are not known.
+    pub fn migrate(&mut self) {
+        let Some(map) = self.map.as_mut().filter(|_| self.buckets.len() > 0) else { return };
+        for entry in self.buckets.take_first(map.migration_bytes()) {
+            map.set(entry.key(), Some(&entry), None, None);
+        }
+    }
+
+    /// Whether [`maintain`](Self::maintain) has work to do.
+    pub fn needs_maintenance(&self) -> bool {
+        self.is_migrating() || self.map.as_ref().is_some_and(MapTable::needs_maintenance)
+    }
+
+    /// Does a bounded step of the upkeep that writes have left, such as freeing the space of deleted entries.
+    pub fn maintain(&mut self) {
+        self.migrate();
+        self.map.iter_mut().for_each(MapTable::maintain);
+    }
+}

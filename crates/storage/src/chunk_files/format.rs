@@ -1,0 +1,93 @@
+//! The format and names of chunk files.
+//!
+//! A file is a sequence of pages of 4 KiB, each with 4,092 bytes of the chunk and a crc32c. The last page is shorter than the others
+//! and may hold only its checksum, so a truncated file is recognised. A checksum also covers the chunk's digest and the page's number,
+//! so a page that was written to the wrong place is recognised too.
+
+use crate::{Disk, DiskError};
+use pbft_crypto::Digest;
+use std::io::{self, ErrorKind};
+use std::ops::Range;
+
+const PAGE_BYTES: usize = 4096;
+const CONTENT_BYTES: usize = PAGE_BYTES - 4;
+
+const PREFIX: &str = "chunk-";
+const SUFFIX: &str = ".bin";
+/// Added to the name of a file until it is complete.
+pub const TEMPORARY_SUFFIX: &str = ".tmp";
+/// Added to the name of a file that failed a read.
+pub const DAMAGED_SUFFIX: &str = ".damaged";
+
+pub fn name(digest: &Digest) -> String {
+    format!("{PREFIX}{digest}{SUFFIX}")
+}
+
+/// The digest in the name of a chunk file, and the suffix that was added to the name. `None` for other files.
+pub fn parse_name(file: &str) -> Option<(Digest, &str)> {
+    let (digest, suffix) = file.strip_prefix(PREFIX)?.split_once(SUFFIX)?;
+    let digest = Digest::from_bytes(hex::decode(digest).ok()?.try_into().ok()?);
+    (file.starts_with(&name(&digest)) && ["", TEMPORARY_SUFFIX, DAMAGED_SUFFIX].contains(&suffix)).then_some((digest, suffix))
+}
+
+fn checksum(digest: &Digest, page: usize, content: &[u8]) -> [u8; 4] {
+    let seed = crc32c::crc32c_append(crc32c::crc32c(digest.as_bytes()), &(page as u64).to_le_bytes());
+    crc32c::crc32c_append(seed, content).to_le_bytes()
+}
+
+/// Writes a chunk's file. It has its name only once its contents are durable; the name is durable after the directory's next sync.
+pub fn write(disk: &mut dyn Disk, digest: &Digest, chunk: &[u8]) -> Result<(), DiskError> {
+    let (whole, last) = chunk.as_chunks::<CONTENT_BYTES>();
+    let mut pages = Vec::with_capacity(whole.len().saturating_add(1).saturating_mul(PAGE_BYTES));
+    for (page, content) in whole.iter().map(<[u8; CONTENT_BYTES]>::as_slice).chain([last]).enumerate() {
+        pages.extend_from_slice(content);
+        pages.extend_from_slice(&checksum(digest, page, content));
+    }
+    let file = name(digest);
+    let temporary = format!("{file}{TEMPORARY_SUFFIX}");
+    disk.create(&temporary)?;
+    let written = disk.write_at(&temporary, 0, &pages).and_then(|()| disk.sync(&temporary));
+    if written.as_ref().is_err_and(DiskError::is_full) {
+        // The journal needs the space. A file that cannot be removed now is removed at the next start.
+        let _ = disk.remove(&temporary);
+    }
+    written.and_then(|()| disk.rename(&temporary, &file))
+}
+
+/// Reads and checks a part of a chunk.
+pub fn read(disk: &mut dyn Disk, digest: &Digest, range: Range<usize>) -> Result<Vec<u8>, DiskError> {
+    let (first, skipped) = (range.start / CONTENT_BYTES, range.start % CONTENT_BYTES);
+    let pages = range.end.div_ceil(CONTENT_BYTES).saturating_sub(first);
+    let content = read_pages(disk, digest, first, pages.saturating_mul(PAGE_BYTES) as u64)?;
+    content.get(skipped..skipped.saturating_add(range.len())).map(<[u8]>::to_vec).ok_or_else(|| truncated(digest))
+}
+
+/// Reads and checks a whole chunk.
+pub fn read_all(disk: &mut dyn Disk, digest: &Digest) -> Result<Vec<u8>, DiskError> {
+    let size = disk.size(&name(digest))?;
+    if size.is_multiple_of(PAGE_BYTES as u64) {
+        return Err(truncated(digest));
+    }
+    read_pages(disk, digest, 0, size)
+}
+
+/// The contents of `length` bytes of pages, or of fewer if the file ends first.
+fn read_pages(disk: &mut dyn Disk, digest: &Digest, first: usize, length: u64) -> Result<Vec<u8>, DiskError> {
+    let pages = disk.read_at(&name(digest), first.saturating_mul(PAGE_BYTES) as u64, length)?;
+    let mut contents = Vec::with_capacity(pages.len());
+    for (page, bytes) in (first..).zip(pages.chunks(PAGE_BYTES)) {
+        match bytes.split_last_chunk() {
+            Some((content, found)) if *found == checksum(digest, page, content) => contents.extend_from_slice(content),
+            _ => return Err(corrupt(digest, format!("page {page} has a wrong checksum"))),
+        }
+    }
+    Ok(contents)
+}
+
+fn truncated(digest: &Digest) -> DiskError {
+    corrupt(digest, "the file is cut off".to_owned())
+}
+
+pub fn corrupt(digest: &Digest, reason: String) -> DiskError {
+    DiskError::new("read", &name(digest), io::Error::new(ErrorKind::InvalidData, reason))
+}

@@ -1,0 +1,213 @@
+//! The chunks of a state that is kept on disk, one file for each, named by its digest.
+//!
+//! A new chunk stays in memory until a snapshot refers to it or the memory is needed, so a short-lived one is never written. A file is
+//! removed once neither a snapshot nor a handle refers to it.
+
+mod cache;
+mod format;
+mod state;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use format::{name as chunk_file_name, read_all as read_chunk_file};
+
+use crate::{Disk, DiskError};
+use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error, StoredChunk, chunk_digest};
+use pbft_crypto::Digest;
+use state::State;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::ops::{Bound, Range};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// The memory for cached and unwritten chunks, unless [`ChunkFiles::set_cache_bytes`] changes it.
+pub const DEFAULT_CACHE_BYTES: u64 = 128 << 20;
+
+/// Whether `file` is the name of a complete chunk file.
+pub fn is_chunk_file(file: &str) -> bool {
+    format::parse_name(file).is_some_and(|(_, suffix)| suffix.is_empty())
+}
+
+/// The chunk files of one directory. Clones share them, and may be used by different threads.
+#[derive(Clone)]
+pub struct ChunkFiles(Arc<Shared>);
+
+struct Shared {
+    state: Mutex<State>,
+    /// The handle for writing and scrubbing, which must not hold up reads. Lock it before `state`.
+    background: Mutex<Box<dyn Disk + Send>>,
+}
+
+/// A handle to a chunk, which keeps it from being removed.
+#[derive(Debug)]
+struct Handle {
+    files: ChunkFiles,
+    digest: Digest,
+}
+
+impl ChunkFiles {
+    /// Lists the chunk files that belong to a directory, and changes nothing. Returns `None` if the disk has no place for them.
+    pub fn open(directory: &impl Disk) -> Result<Option<Self>, DiskError> {
+        let Some((mut disk, background)) = directory.chunk_directory().zip(directory.chunk_directory()) else { return Ok(None) };
+        let names = disk.list()?;
+        let complete = names.iter().filter_map(|file| format::parse_name(file)).filter(|(_, suffix)| suffix.is_empty());
+        let mut state = State::new(disk, complete.map(|(digest, _)| digest).collect());
+        state.set_memory(DEFAULT_CACHE_BYTES);
+        Ok(Some(Self(Arc::new(Shared { state: Mutex::new(state), background: Mutex::new(background) }))))
+    }
+
+    /// Limits the memory for cached and unwritten chunks together.
+    pub fn set_cache_bytes(&self, bytes: u64) {
+        self.state().set_memory(bytes);
+    }
+
+    /// Fails once any read has failed. The replica must then stop, because it may have acted on the missing data.
+    pub fn check(&self) -> Result<(), DiskError> {
+        self.state().check()
+    }
+
+    /// Writes the oldest unwritten chunks until the rest fit in memory. After an error they all stay readable.
+    pub fn write_excess(&self) -> Result<(), DiskError> {
+        while let Some((digest, bytes)) = self.excess() {
+            self.write(digest, &bytes)?;
+        }
+        Ok(())
+    }
+
+    /// Checks the file that follows `previous` in the order of digests, or else the first, and returns its digest. Damage is reported
+    /// by [`check`](Self::check).
+    pub fn scrub(&self, previous: Digest) -> Digest {
+        let mut disk = lock(&self.0.background);
+        let Some(digest) = self.next_written(previous) else { return previous };
+        let read = format::read_all(&mut **disk, &digest).and_then(|chunk| {
+            let is_right = chunk_digest(&chunk) == digest;
+            if is_right { Ok(()) } else { Err(format::corrupt(&digest, "the contents have another digest".to_owned())) }
+        });
+        if let Err(error) = read {
+            self.state().fail(&digest, error);
+        }
+        digest
+    }
+
+    /// The number of complete files.
+    pub fn file_count(&self) -> usize {
+        self.state().written.len()
+    }
+
+    /// The digests of the complete files.
+    pub(crate) fn digests(&self) -> BTreeSet<Digest> {
+        self.state().written.clone()
+    }
+
+    /// A handle to a chunk, if it is here. The chunk is not read.
+    pub(crate) fn get(&self, digest: Digest) -> Option<Chunk> {
+        let state = self.state();
+        state.contains(&digest).then(|| self.handle(state, digest))
+    }
+
+    /// Makes sure that a chunk has a file, if it is here. Returns whether it is.
+    pub(crate) fn persist(&self, digest: Digest) -> Result<bool, DiskError> {
+        let state = self.state();
+        let (is_here, unwritten) = (state.contains(&digest), state.unwritten(&digest));
+        drop(state);
+        unwritten.map_or(Ok(()), |bytes| self.write(digest, &bytes)).map(|()| is_here)
+    }
+
+    /// Writes a chunk's file, unless it exists.
+    pub(crate) fn write(&self, digest: Digest, chunk: &[u8]) -> Result<(), DiskError> {
+        let mut disk = lock(&self.0.background);
+        if !self.state().written.contains(&digest) {
+            format::write(&mut **disk, &digest, chunk)?;
+            self.state().mark_written(digest);
+        }
+        Ok(())
+    }
+
+    /// Makes the files that were written durable.
+    pub(crate) fn sync(&self) -> Result<(), DiskError> {
+        lock(&self.0.background).sync_directory()
+    }
+
+    /// The total size of these chunks' files. A missing file counts as empty.
+    pub(crate) fn size_of<'a>(&self, digests: impl Iterator<Item = &'a Digest>) -> u64 {
+        digests.filter_map(|digest| lock(&self.0.background).size(&format::name(digest)).ok()).sum()
+    }
+
+    /// Removes the files of the chunks that have no handle and are not in `referenced`, and the remains of failed writes and reads.
+    pub(crate) fn remove_unused(&self, referenced: &BTreeSet<Digest>) -> Result<(), DiskError> {
+        let names = lock(&self.0.background).list()?;
+        for (file, (digest, suffix)) in names.iter().filter_map(|file| Some((file, format::parse_name(file)?))) {
+            let (mut disk, mut state) = (lock(&self.0.background), self.state());
+            let is_needed = referenced.contains(&digest) || state.is_in_use(&digest);
+            let is_unused = match suffix {
+                "" => !is_needed && state.written.remove(&digest),
+                format::DAMAGED_SUFFIX => !is_needed || state.written.contains(&digest),
+                // The file may have been completed since it was listed.
+                _ => disk.size(file).is_ok(),
+            };
+            drop(state);
+            if is_unused {
+                disk.remove(file)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.0.state)
+    }
+
+    fn excess(&self) -> Option<(Digest, Bytes)> {
+        self.state().excess()
+    }
+
+    fn next_written(&self, previous: Digest) -> Option<Digest> {
+        let written = &self.state().written;
+        written.range((Bound::Excluded(previous), Bound::Unbounded)).next().or_else(|| written.first()).copied()
+    }
+
+    fn handle(&self, mut state: MutexGuard<'_, State>, digest: Digest) -> Chunk {
+        state.add_handle(digest);
+        Arc::new(Handle { files: self.clone(), digest })
+    }
+}
+
+/// A panic in another thread stops the replica anyway, and must not cause a second one while handles are dropped.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl ChunkStore for ChunkFiles {
+    fn store(&self, bytes: Bytes) -> Chunk {
+        let digest = chunk_digest(&bytes);
+        let mut state = self.state();
+        state.add(digest, bytes);
+        self.handle(state, digest)
+    }
+}
+
+impl fmt::Debug for ChunkFiles {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("ChunkFiles").finish_non_exhaustive()
+    }
+}
+
+impl StoredChunk for Handle {
+    fn read(&self, range: Range<usize>) -> Result<Bytes, Error> {
+        self.files.state().read(self.digest, range)
+    }
+
+    fn read_all(&self) -> Result<Bytes, Error> {
+        self.files.state().read_all(&self.digest)
+    }
+
+    fn digest(&self) -> Digest {
+        self.digest
+    }
+}
+
+impl Drop for Handle {
+    fn drop(&mut self) {
+        self.files.state().drop_handle(&self.digest);
+    }
+}

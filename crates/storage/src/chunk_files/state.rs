@@ -1,0 +1,162 @@
+//! The bookkeeping of [`ChunkFiles`](super::ChunkFiles): where each chunk is, and which ones are in use.
+
+use super::cache::{self, PartCache};
+use super::format;
+use crate::{Disk, DiskError};
+use pbft_chunkmap::{Bytes, Error, StoredChunk};
+use pbft_crypto::Digest;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind};
+use std::ops::Range;
+
+/// `EIO`, with which the operating system reports an unreadable sector.
+const IO_ERROR: i32 = 5;
+
+pub struct State {
+    pub disk: Box<dyn Disk + Send>,
+    cache: PartCache,
+    /// The chunks that have a complete file.
+    pub written: BTreeSet<Digest>,
+    /// The chunks that are only in memory, each with the number of its arrival.
+    unwritten: BTreeMap<Digest, (u64, Bytes)>,
+    arrivals: u64,
+    unwritten_bytes: u64,
+    max_unwritten_bytes: u64,
+    /// The number of handles of each chunk that has any.
+    handles: BTreeMap<Digest, usize>,
+    /// The first failed read.
+    failure: Option<DiskError>,
+}
+
+impl State {
+    pub fn new(disk: Box<dyn Disk + Send>, written: BTreeSet<Digest>) -> Self {
+        Self {
+            disk,
+            cache: cache::with_capacity(0),
+            written,
+            unwritten: BTreeMap::new(),
+            arrivals: 0,
+            unwritten_bytes: 0,
+            max_unwritten_bytes: 0,
+            handles: BTreeMap::new(),
+            failure: None,
+        }
+    }
+
+    /// Divides the memory evenly between the cache and the unwritten chunks.
+    pub fn set_memory(&mut self, bytes: u64) {
+        (self.cache, self.max_unwritten_bytes) = (cache::with_capacity(bytes / 2), bytes / 2);
+    }
+
+    pub fn contains(&self, digest: &Digest) -> bool {
+        self.written.contains(digest) || self.unwritten.contains_key(digest)
+    }
+
+    pub fn is_in_use(&self, digest: &Digest) -> bool {
+        self.handles.contains_key(digest)
+    }
+
+    pub fn add(&mut self, digest: Digest, bytes: Bytes) {
+        if !self.contains(&digest) {
+            self.arrivals = self.arrivals.saturating_add(1);
+            self.unwritten_bytes = self.unwritten_bytes.saturating_add(bytes.len() as u64);
+            self.unwritten.insert(digest, (self.arrivals, bytes));
+        }
+    }
+
+    pub fn add_handle(&mut self, digest: Digest) {
+        let count = self.handles.entry(digest).or_default();
+        *count = count.saturating_add(1);
+    }
+
+    /// A chunk that loses its last handle before it is written never gets a file.
+    pub fn drop_handle(&mut self, digest: &Digest) {
+        match self.handles.get_mut(digest) {
+            Some(count @ 2..) => *count = count.saturating_sub(1),
+            _ => {
+                self.handles.remove(digest);
+                self.drop_unwritten(digest);
+            }
+        }
+    }
+
+    pub fn unwritten(&self, digest: &Digest) -> Option<Bytes> {
+        self.unwritten.get(digest).map(|(_, bytes)| bytes.clone())
+    }
+
+    /// The oldest unwritten chunk, if they take more than their share of the memory.
+    pub fn excess(&self) -> Option<(Digest, Bytes)> {
+        if self.unwritten_bytes <= self.max_unwritten_bytes {
+            return None;
+        }
+        self.unwritten.iter().min_by_key(|(_, (arrival, _))| *arrival).map(|(digest, (_, bytes))| (*digest, bytes.clone()))
+    }
+
+    pub fn mark_written(&mut self, digest: Digest) {
+        self.written.insert(digest);
+        self.drop_unwritten(&digest);
+    }
+
+    fn drop_unwritten(&mut self, digest: &Digest) {
+        let freed = self.unwritten.remove(digest).map_or(0, |(_, bytes)| bytes.len());
+        self.unwritten_bytes = self.unwritten_bytes.saturating_sub(freed as u64);
+    }
+
+    pub fn read(&mut self, digest: Digest, range: Range<usize>) -> Result<Bytes, Error> {
+        if let Some((_, bytes)) = self.unwritten.get(&digest) {
+            return bytes.read(range);
+        }
+        let part = (digest, range);
+        if let Some(bytes) = self.cache.get(&part) {
+            return Ok(bytes.clone());
+        }
+        let bytes = Bytes::from(format::read(&mut *self.disk, &digest, part.1.clone()).map_err(|error| self.fail(&digest, error))?);
+        self.cache.insert(part, bytes.clone());
+        Ok(bytes)
+    }
+
+    pub fn read_all(&mut self, digest: &Digest) -> Result<Bytes, Error> {
+        let read = |state: &mut Self| format::read_all(&mut *state.disk, digest).map_err(|error| state.fail(digest, error));
+        self.unwritten(digest).map_or_else(|| read(self).map(Bytes::from), Ok)
+    }
+
+    /// Records a failed read. A file that is at fault is set aside, so that the next start fetches the chunk again. It is not removed,
+    /// because it may be the last copy.
+    pub fn fail(&mut self, digest: &Digest, error: DiskError) -> Error {
+        let unreadable = Error::Unreadable(error.to_string());
+        let is_missing = error.source.kind() == ErrorKind::NotFound;
+        let is_corrupt = error.source.kind() == ErrorKind::InvalidData || error.source.raw_os_error() == Some(IO_ERROR);
+        let file = format::name(digest);
+        let is_gone = is_missing || (is_corrupt && self.disk.rename(&file, &format!("{file}{}", format::DAMAGED_SUFFIX)).is_ok());
+        if is_gone {
+            self.written.remove(digest);
+        }
+        self.failure.get_or_insert(if is_gone { lost(digest, error.source.to_string()) } else { error });
+        unreadable
+    }
+
+    pub fn check(&self) -> Result<(), DiskError> {
+        let Some(error) = &self.failure else { return Ok(()) };
+        let reason = error.source.to_string();
+        let source =
+            if error.is_lost_chunk() { io::Error::other(LostChunk(reason)) } else { io::Error::new(error.source.kind(), reason) };
+        Err(DiskError::new(error.operation, &error.file, source))
+    }
+}
+
+/// The cause of an error after which a chunk has no file.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct LostChunk(String);
+
+fn lost(digest: &Digest, reason: String) -> DiskError {
+    DiskError::new("read", &format::name(digest), io::Error::other(LostChunk(reason)))
+}
+
+impl DiskError {
+    /// Whether a chunk file was missing, or was damaged and has been set aside. A replica that starts again fetches the chunk from
+    /// its peers.
+    pub fn is_lost_chunk(&self) -> bool {
+        self.source.get_ref().is_some_and(|cause| cause.is::<LostChunk>())
+    }
+}

@@ -1,0 +1,311 @@
+//! Tests of chunk files, and of the snapshots and transfers that refer to them.
+
+#![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::panic, clippy::unwrap_used, reason = "tests")]
+
+use super::*;
+use crate::{FetchedChunks, FileDisk, Identity, MemoryDisk, SnapshotError, Snapshots, Unsynced};
+use pbft_crypto::PublicKey;
+
+/// A disk in memory that holds its chunk files itself.
+#[derive(Clone, Debug, Default)]
+struct TestDisk(Arc<Mutex<MemoryDisk>>);
+
+impl TestDisk {
+    fn get(&self) -> MutexGuard<'_, MemoryDisk> {
+        lock(&self.0)
+    }
+
+    fn copy(&self) -> Self {
+        Self(Arc::new(Mutex::new(self.get().clone())))
+    }
+
+    fn files(&self) -> ChunkFiles {
+        ChunkFiles::open(self).unwrap().unwrap()
+    }
+
+    fn snapshots(&self) -> Snapshots<Self> {
+        Snapshots::open(self.clone(), &identity()).unwrap()
+    }
+
+    fn chunk_names(&self) -> BTreeSet<String> {
+        self.get().list().unwrap().into_iter().filter(|file| file.starts_with("chunk-")).collect()
+    }
+}
+
+impl Disk for TestDisk {
+    fn list(&mut self) -> Result<Vec<String>, DiskError> {
+        self.get().list()
+    }
+    fn size(&mut self, file: &str) -> Result<u64, DiskError> {
+        self.get().size(file)
+    }
+    fn read_at(&mut self, file: &str, offset: u64, length: u64) -> Result<Vec<u8>, DiskError> {
+        self.get().read_at(file, offset, length)
+    }
+    fn create(&mut self, file: &str) -> Result<(), DiskError> {
+        self.get().create(file)
+    }
+    fn write_at(&mut self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        self.get().write_at(file, offset, bytes)
+    }
+    fn sync(&mut self, file: &str) -> Result<(), DiskError> {
+        self.get().sync(file)
+    }
+    fn sync_directory(&mut self) -> Result<(), DiskError> {
+        self.get().sync_directory()
+    }
+    fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
+        self.get().rename(from, to)
+    }
+    fn remove(&mut self, file: &str) -> Result<(), DiskError> {
+        self.get().remove(file)
+    }
+    fn chunk_directory(&self) -> Option<Box<dyn Disk + Send>> {
+        Some(Box::new(self.clone()))
+    }
+}
+
+fn identity() -> Identity {
+    Identity { cluster: Digest::from_bytes([1; 32]), owner: PublicKey::from_bytes([2; 32]) }
+}
+
+fn content(seed: u8, length: usize) -> Bytes {
+    (0..length).map(|index| (index % 251) as u8 ^ seed).collect()
+}
+
+fn name(bytes: &[u8]) -> String {
+    format::name(&chunk_digest(bytes))
+}
+
+/// A disk with the file of one chunk, and a handle to it that has read nothing yet.
+fn written(bytes: &Bytes) -> (TestDisk, ChunkFiles, Chunk) {
+    let disk = TestDisk::default();
+    let files = disk.files();
+    let chunk = files.store(bytes.clone());
+    assert!(files.persist(chunk.digest()).unwrap());
+    (disk, files, chunk)
+}
+
+fn save<D: Disk>(snapshots: &mut Snapshots<D>, sequence: u64, chunks: &[Bytes]) -> Result<u64, SnapshotError> {
+    let lazy = chunks.iter().map(|bytes| (chunk_digest(bytes), || Arc::new(bytes.clone()) as Chunk));
+    snapshots.save_stored(sequence, b"header", lazy)
+}
+
+fn load<D: Disk>(snapshots: &mut Snapshots<D>, sequence: u64) -> Vec<Bytes> {
+    snapshots.load_stored(sequence).unwrap().chunks.iter().map(|chunk| chunk.read_all().unwrap()).collect()
+}
+
+const LARGE: usize = 40_000;
+
+#[test]
+fn any_part_of_a_chunk_of_any_length_is_read_back() {
+    for length in [0, 1, 4091, 4092, 4093, 8184, 10_000] {
+        let bytes = content(0, length);
+        let (_, _, chunk) = written(&bytes);
+        assert_eq!(chunk.read_all(), Ok(bytes.clone()));
+        let edges = || [0, 1, 4091, 4092, 4093, 8184, length].into_iter().filter(|edge| *edge <= length);
+        for range in edges().flat_map(|start| edges().filter(move |end| start <= *end).map(move |end| start..end)) {
+            assert_eq!(chunk.read(range.clone()), Ok(bytes.slice(range)));
+        }
+    }
+}
+
+#[test]
+fn a_flipped_bit_or_a_cut_at_any_position_is_found() {
+    let bytes = content(0, 4092);
+    for position in 0..4100 {
+        for is_cut in [false, true] {
+            let (disk, files, chunk) = written(&bytes);
+            disk.get().damage(&name(&bytes), |file| if is_cut { file.truncate(position) } else { file[position] ^= 1 });
+            assert!(matches!(chunk.read_all(), Err(Error::Unreadable(_))), "{position} {is_cut}");
+            assert!(files.check().unwrap_err().is_lost_chunk());
+        }
+    }
+}
+
+#[test]
+fn a_page_from_another_place_is_found_and_the_file_is_set_aside() {
+    let bytes = content(0, 10_000);
+    let (other_disk, ..) = written(&content(1, 10_000));
+    let other_file = other_disk.get().read_at(&name(&content(1, 10_000)), 0, 4096).unwrap();
+    for is_other_file in [false, true] {
+        let (disk, files, chunk) = written(&bytes);
+        disk.get().damage(&name(&bytes), |file| {
+            if is_other_file { file[..4096].copy_from_slice(&other_file) } else { file.copy_within(4096..8192, 0) }
+        });
+        assert_eq!(chunk.read(5000..5001), Ok(bytes.slice(5000..5001)));
+        assert!(chunk.read(0..1).is_err());
+        assert_eq!(files.check().unwrap_err().to_string(), format!("cannot read {}: page 0 has a wrong checksum", name(&bytes)));
+        assert_eq!((disk.chunk_names(), disk.files().file_count()), ([format!("{}.damaged", name(&bytes))].into(), 0));
+    }
+}
+
+#[test]
+fn an_unreadable_or_missing_file_is_lost_but_an_error_that_may_pass_leaves_the_file_alone() {
+    let bytes = content(0, 100);
+    // EIO, and EMFILE.
+    for (code, is_lost) in [(5, true), (24, false)] {
+        let (disk, files, chunk) = written(&bytes);
+        files.state().fail(&chunk.digest(), DiskError::new("read", &name(&bytes), std::io::Error::from_raw_os_error(code)));
+        assert_eq!((files.check().unwrap_err().is_lost_chunk(), disk.chunk_names().contains(&name(&bytes))), (is_lost, !is_lost));
+    }
+    let (mut disk, files, chunk) = written(&bytes);
+    disk.remove(&name(&bytes)).unwrap();
+    assert!(chunk.read(0..1).is_err() && files.check().unwrap_err().is_lost_chunk());
+}
+
+#[test]
+fn the_scrubber_visits_every_file_in_turn_and_finds_cold_damage() {
+    let (disk, chunks) = (TestDisk::default(), [0, 1, 2].map(|seed| content(seed, LARGE)));
+    save(&mut disk.snapshots(), 1, &chunks).unwrap();
+    let (files, mut last) = (disk.files(), Digest::from_bytes([0x80; 32]));
+    let mut next = || {
+        last = files.scrub(last);
+        last
+    };
+    let mut pass = || BTreeSet::from([next(), next(), next()]);
+    assert_eq!(pass(), files.digests());
+    assert!(files.check().is_ok());
+    disk.get().damage(&name(&chunks[1]), |file| file[30_000] ^= 1);
+    pass();
+    assert_eq!((files.check().unwrap_err().file, files.file_count()), (name(&chunks[1]), 2));
+}
+
+#[test]
+fn only_the_oldest_chunks_beyond_the_memory_are_written_and_a_dropped_one_never_is() {
+    let disk = TestDisk::default();
+    let files = disk.files();
+    files.set_cache_bytes(400);
+    let contents = [0, 1, 2, 3, 4].map(|seed| content(seed, 100));
+    let mut handles = contents.clone().map(|bytes| Some(files.store(bytes)));
+    handles[0] = None;
+    files.write_excess().unwrap();
+    assert_eq!(disk.chunk_names(), [name(&contents[1]), name(&contents[2])].into());
+    assert!(handles.iter().flatten().map(|chunk| chunk.read_all().unwrap()).eq(contents[1..].iter().cloned()));
+}
+
+#[test]
+fn a_chunk_stays_readable_while_the_disk_is_full() {
+    let (disk, bytes) = (TestDisk::default(), content(0, LARGE));
+    let files = disk.files();
+    files.set_cache_bytes(0);
+    let chunk = files.store(bytes.clone());
+    disk.get().set_capacity(Some(1000));
+    assert!(files.write_excess().unwrap_err().is_full());
+    assert_eq!((chunk.read_all(), disk.chunk_names().len()), (Ok(bytes.clone()), 0));
+    disk.get().set_capacity(None);
+    files.write_excess().unwrap();
+    assert_eq!((chunk.read_all(), disk.chunk_names()), (Ok(bytes.clone()), [name(&bytes)].into()));
+}
+
+#[test]
+fn r09_a_snapshot_writes_only_its_small_and_its_new_chunks() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = || Snapshots::open(FileDisk::open(folder.path()).unwrap(), &identity()).unwrap();
+    let chunks = [content(0, LARGE), Bytes::new(), content(1, 100), content(2, LARGE)];
+    assert_eq!(save(&mut open(), 1, &chunks[..3]).unwrap(), 100);
+    let mut supplied = Vec::new();
+    let supplied_by = Mutex::new(&mut supplied);
+    let supply = |index: usize| {
+        lock(&supplied_by).push(index);
+        Arc::new(chunks[index].clone()) as Chunk
+    };
+    open().save_stored(2, b"", (0..4).map(|index| (chunk_digest(&chunks[index]), move || supply(index)))).unwrap();
+    assert_eq!(supplied, [1, 2, 3]);
+    assert_eq!(load(&mut open(), 2), chunks);
+    assert_eq!(open().load(2).unwrap().chunks, chunks);
+    assert_eq!(std::fs::read_dir(folder.path().join("chunks")).unwrap().count(), 2);
+}
+
+#[test]
+fn r09_a_file_is_never_named_by_a_wrong_digest() {
+    let disk = TestDisk::default();
+    disk.snapshots().save_stored(1, b"", [(Digest::ZERO, || Arc::new(content(0, LARGE)) as Chunk)]).unwrap();
+    assert_eq!((disk.chunk_names().len(), load(&mut disk.snapshots(), 1)), (0, vec![content(0, LARGE)]));
+}
+
+#[test]
+fn r09_a_snapshot_whose_chunk_file_is_missing_is_damaged() {
+    let (mut disk, chunks) = (TestDisk::default(), [content(0, LARGE)]);
+    save(&mut disk.snapshots(), 1, &chunks).unwrap();
+    disk.remove(&name(&chunks[0])).unwrap();
+    for error in [disk.snapshots().load_stored(1).unwrap_err(), disk.snapshots().load(1).unwrap_err()] {
+        assert!(matches!(&error, SnapshotError::Damaged { file, .. } if *file == name(&chunks[0])), "{error}");
+    }
+}
+
+#[test]
+fn r15_a_crash_at_any_operation_leaves_only_snapshots_that_have_all_their_files() {
+    let states = [[0, 1], [1, 2]].map(|seeds| seeds.map(|seed| content(seed, LARGE)));
+    let before = TestDisk::default();
+    save(&mut before.snapshots(), 0, &states[0]).unwrap();
+    for operation in 0.. {
+        let disk = before.copy();
+        let mut snapshots = disk.snapshots();
+        let next = disk.get().operations();
+        disk.get().fail_at(next + operation);
+        let saved = save(&mut snapshots, 1, &states[1]);
+        let keeps: [fn(Unsynced<'_>) -> bool; 3] =
+            [|_| true, |_| false, |change| matches!(change, Unsynced::Name { file } if file.starts_with("snapshot"))];
+        for keep in keeps {
+            let crashed = disk.copy();
+            crashed.get().crash(keep);
+            let mut snapshots = crashed.snapshots();
+            let found = snapshots.list().unwrap();
+            assert!(found == [0, 1] || (found == [0] && saved.is_err()));
+            found.into_iter().for_each(|sequence| assert_eq!(load(&mut snapshots, sequence), states[sequence as usize]));
+        }
+        if saved.is_ok() {
+            return assert!(operation > 8);
+        }
+    }
+}
+
+#[test]
+fn r09_a_file_is_removed_once_no_snapshot_handle_or_transfer_needs_it() {
+    let (disk, chunks) = (TestDisk::default(), [0, 1, 2].map(|seed| content(seed, LARGE)));
+    let names = |indices: &[usize]| indices.iter().map(|index| name(&chunks[*index])).collect::<BTreeSet<_>>();
+    (0..3).for_each(|index| _ = save(&mut disk.snapshots(), index as u64, &chunks[index..=index]).unwrap());
+    let mut snapshots = disk.snapshots();
+    let held = snapshots.load_stored(0).unwrap();
+    snapshots.keep_newest(2, 2).unwrap();
+    snapshots.remove_unused_chunks(2).unwrap();
+    assert_eq!(disk.chunk_names(), names(&[0, 1, 2]));
+    drop(held);
+    let mut fetched = FetchedChunks::new(disk.clone());
+    fetched.open(3).unwrap();
+    snapshots.remove_unused_chunks(2).unwrap();
+    assert_eq!(disk.chunk_names(), names(&[0, 1, 2]));
+    fetched.forget(3).unwrap();
+    snapshots.remove_unused_chunks(2).unwrap();
+    assert_eq!(disk.chunk_names(), names(&[1, 2]));
+}
+
+#[test]
+fn an_older_snapshot_is_removed_if_its_own_files_exceed_the_margin() {
+    let (disk, chunks) = (TestDisk::default(), [0, 1, 2].map(|seed| content(seed, LARGE)));
+    let mut snapshots = disk.snapshots();
+    save(&mut snapshots, 1, &chunks).unwrap();
+    save(&mut snapshots, 2, &chunks[..1]).unwrap();
+    snapshots.remove_larger(2, 81_000).unwrap();
+    assert_eq!(disk.chunk_names().len(), 3);
+    snapshots.remove_larger(2, 80_000).unwrap();
+    assert_eq!((snapshots.list().unwrap(), disk.chunk_names()), (vec![2], [name(&chunks[0])].into()));
+}
+
+#[test]
+fn r14_a_transfer_puts_large_chunks_into_files_and_finds_them_after_a_restart() {
+    let (disk, chunks) = (TestDisk::default(), [content(0, 100), content(1, 200_000)]);
+    let open = || {
+        let mut fetched = FetchedChunks::with_files(disk.clone(), disk.files());
+        fetched.open(7).unwrap();
+        fetched
+    };
+    chunks.iter().for_each(|bytes| open().put(chunk_digest(bytes), bytes).unwrap());
+    assert_eq!(disk.chunk_names(), [name(&chunks[1])].into());
+    let mut fetched = open();
+    assert!(fetched.digests().copied().eq(chunks.iter().map(|bytes| chunk_digest(bytes))));
+    for bytes in chunks {
+        assert_eq!(fetched.get_stored(&chunk_digest(&bytes)).unwrap().unwrap().read_all(), Ok(bytes));
+    }
+}
