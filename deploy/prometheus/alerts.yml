@@ -197,6 +197,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: {{ $value | humanize1024 }}B are left on its disk"
           action: "Free up space: a replica with a full disk does not vote."
+      - alert: PbftStateDamaged
+        expr: increase(pbft_chunks_damaged_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} found a damaged or missing file of its state"
+          action: "The replica repairs itself from the others. Check its disk; the log event damaged_chunk names the file."
       - alert: PbftDiskSlow
         expr: histogram_quantile(0.99, rate(pbft_journal_group_duration_seconds_bucket[5m])) > 0.1
         for: 5m

@@ -197,6 +197,7 @@ tests:
       - { series: 'pbft_journal_group_duration_seconds_bucket{job="pbft",instance="r0",le="0.1"}', values: '0+10x60' }
       - { series: 'pbft_journal_group_duration_seconds_bucket{job="pbft",instance="r0",le="0.2"}', values: '0+1000x60' }
       - { series: 'pbft_journal_group_duration_seconds_bucket{job="pbft",instance="r0",le="+Inf"}', values: '0+1000x60' }
+      - { series: 'pbft_chunks_damaged_total{job="pbft",instance="r0"}', values: '0x30 1x29' }
       - { series: 'process_open_fds{job="pbft",instance="r0"}', values: '1000x60' }
       - { series: 'process_max_fds{job="pbft",instance="r0"}', values: '1024x60' }
       - { series: 'pbft_log_lines_left_out_total{job="pbft",instance="r0"}', values: '0+10x60' }
@@ -206,6 +207,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="PbftDiskFull"}', value: 1 }
           - { labels: '{alertname="PbftDiskFills"}', value: 1 }
+          - { labels: '{alertname="PbftStateDamaged"}', value: 1 }
           - { labels: '{alertname="PbftDiskSlow"}', value: 1 }
           - { labels: '{alertname="PbftFilesRunOut"}', value: 1 }
           - { labels: '{alertname="PbftLogFlood"}', value: 1 }

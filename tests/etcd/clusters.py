@@ -70,10 +70,10 @@ class Cluster:
     def primary(self) -> int:
         return self.view() % REPLICAS
 
-    def restart(self, replica: int, number: signal.Signals, timeout: float = TIMEOUT) -> None:
+    def restart(self, replica: int, number: signal.Signals) -> None:
         self.replicas[replica].stop(number)
         self.replicas[replica].start()
-        self.wait_until_ready(replica, timeout)
+        self.wait_until_ready(replica)
 
 
 def start_etcd(space: Workspace, members: int, *flags: str) -> list[Endpoint]:

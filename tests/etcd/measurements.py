@@ -3,25 +3,21 @@
 import collections
 import contextlib
 import http.client
-import os
 import re
-import signal
 import ssl
 import subprocess
 import time
 from collections.abc import Iterator
 from functools import partial
 
-from clusters import REPLICAS, Cluster, Endpoint
+from clusters import Endpoint
 from grpc_client import Connection, message, parse, poll, poll_until
 from harness import (
-    ENVIRONMENT, HOST, Failure, Workspace, call, expect, expect_equal, free_ports, output_of, prefix_range, wait_until, workspace,
+    ENVIRONMENT, HOST, Failure, call, expect, expect_equal, free_ports, output_of, prefix_range, wait_until, workspace,
 )
 
-MIB = 1 << 20
 # Below the limits on concurrent HTTP/2 streams of both servers.
 STREAMS_PER_CONNECTION = 100
-RESTART_TIMEOUT = 900
 
 
 @contextlib.contextmanager
@@ -178,69 +174,3 @@ def leases(endpoint: Endpoint, count: int, ttl: int) -> str:
         f"{lost} lost; granted in {granted - began:.1f} s; {len(holders.renewal_times) / (2 * ttl):.0f} renewals/s, "
         f"{_percentiles(holders.renewal_times)}; all gone {time.monotonic() - abandoned:.1f} s after the renewals stopped"
     )
-
-
-def _write(endpoint: Endpoint, keys: int, value: bytes) -> int:
-    """Writes the keys with up to 8 MiB in flight. Returns the number of puts that failed and were repeated."""
-    unwritten = iter(range(keys))
-    written = repeated = 0
-
-    def put(connection: Connection, number: int | None) -> None:
-        if number is not None:
-            connection.call("KV/Put", message({1: b"fill/%011d" % number, 2: value}), partial(answered, connection, number))
-
-    def answered(connection: Connection, number: int, response: bytes | None) -> None:
-        nonlocal written, repeated
-        if response is None:
-            repeated += 1
-            expect(repeated < 10_000, f"{repeated} puts failed, with {written} of {keys} keys written")
-            put(connection, number)
-        else:
-            written += 1
-            put(connection, next(unwritten, None))
-
-    with _connections(endpoint, 4) as connections:
-        for slot in range(min(len(connections) * STREAMS_PER_CONNECTION, max(1, 8 * MIB // len(value)))):
-            put(connections[slot % len(connections)], next(unwritten, None))
-        poll_until("the store is filled", connections, lambda: written == keys, 3600)
-    return repeated
-
-
-def fill(space: Workspace, size: int, value_size: int) -> Iterator[str]:
-    """Fills a new cluster with `size` bytes of 16-byte keys and their values, then restarts one replica and all of them."""
-    keys = max(1, size // (16 + value_size))
-    # The quota counts a key twice and 128 bytes more for each entry.
-    cluster = Cluster(space, {}, quota=max(2048 * MIB, keys * (2 * 16 + value_size + 128) * 11 // 10))
-    gateway = cluster.gateways[0]
-    began = time.monotonic()
-    repeated = _write(gateway, keys, os.urandom(value_size))
-    took = time.monotonic() - began
-    yield f"{keys} keys in {took:.1f} s, {size / took / 1e6:.1f} MB/s, {repeated} puts repeated"
-
-    # The last checkpoint and snapshot follow the load.
-    time.sleep(5)
-    yield f"view changes: {cluster.view()}"
-    aim = 1.5 * size + cluster.metric(0, "pbft_memory_limit_bytes")
-    yield f"{_memory(cluster)}; 1.5 times the state plus the fixed bound is {aim / MIB:.0f} MiB"
-    disk = sum(path.stat().st_size for path in (space.folder / "net/replica-0/data").rglob("*"))
-    yield f"disk of replica 0: {disk / MIB:.0f} MiB; peak memory of the gateway: {gateway.process.memory('VmHWM') / MIB:.0f} MiB"
-
-    began = time.monotonic()
-    cluster.restart((cluster.primary() + 2) % REPLICAS, signal.SIGKILL, RESTART_TIMEOUT)
-    yield f"a backup is ready {time.monotonic() - began:.1f} s after kill -9"
-
-    for replica in cluster.replicas:
-        replica.stop()
-    began = time.monotonic()
-    for replica in cluster.replicas:
-        replica.start()
-    for number in range(REPLICAS):
-        cluster.wait_until_ready(number, RESTART_TIMEOUT)
-    gateway.wait_until_serving(RESTART_TIMEOUT)
-    yield f"all are ready and serve {time.monotonic() - began:.1f} s after kill -9 of all; {_memory(cluster)}"
-    expect_equal("the keys after the restart", _count(gateway, "fill/"), keys)
-
-
-def _memory(cluster: Cluster) -> str:
-    now, peak = (", ".join(f"{replica.memory(field) / MIB:.0f}" for replica in cluster.replicas) for field in ("VmRSS", "VmHWM"))
-    return f"resident {now} MiB, peak {peak} MiB"

@@ -67,7 +67,7 @@ pub use refusal::RequestRefusal;
 pub use report::{Awaited, Condition, LinkReport, PeerReport, ReplicaReport};
 pub use request::Request;
 pub use signed::{Body, Domain, Party, Signed, Signer, Verified, sign_request};
-pub use state::{CheckpointState, ChunkPiece, FetchState, StatePart, StateReply};
+pub use state::{CheckpointState, ChunkPiece, FetchState, OutlinePage, StatePart, StateReply};
 pub use statement::{Statement, StatementKey, StatementKind};
 pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice};
 pub use versions::{ADDRESS_VERSION, EPOCH_VERSION, QUERY_VERSION, READ_VERSION, RECEIPT_VERSION, TRANSFER_VERSION, WIRE_VERSIONS};

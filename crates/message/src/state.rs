@@ -56,13 +56,20 @@ pub enum FetchState {
         /// The byte offset at which to start in the first chunk.
         offset: u64,
     },
+    /// Asks for a further page of an outline that came as an [`OutlinePage`]. It needs wire version 6.
+    OutlinePage {
+        /// The stable checkpoint wanted.
+        sequence: SequenceNumber,
+        /// The page's index.
+        page: u32,
+    },
 }
 
 impl FetchState {
     /// The requested checkpoint.
     pub const fn sequence(&self) -> SequenceNumber {
         match self {
-            Self::Outline { sequence } | Self::Chunks { sequence, .. } => *sequence,
+            Self::Outline { sequence } | Self::Chunks { sequence, .. } | Self::OutlinePage { sequence, .. } => *sequence,
         }
     }
 }
@@ -95,6 +102,25 @@ pub enum StateReply {
         /// The newest checkpoint that the sender can serve.
         newest: SequenceNumber,
     },
+    /// A part of an outline. It needs wire version 6, and is sent only if the whole outline would exceed the limit on messages.
+    OutlinePage(Box<OutlinePage>),
+}
+
+/// An outline with only some of the digests of the service's chunks. It can be verified without the other pages.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutlinePage {
+    /// The input of the certified digest.
+    pub state: CheckpointState,
+    /// The number of the service's chunks.
+    pub service_chunks: u32,
+    /// For each page, the node of the Merkle tree above its digests.
+    pub nodes: Vec<Digest>,
+    /// The index of this page.
+    pub page: u32,
+    /// The digests of the service's chunks on this page.
+    pub service: Vec<Digest>,
+    /// The digests of the client table's chunks.
+    pub clients: Vec<Digest>,
 }
 
 /// A piece of one chunk.

@@ -14,7 +14,7 @@ use pbft_protocol::agreement::NonVotingReason;
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use pbft_services::kv::KeyValueStore;
 use pbft_services::null::NullService;
-use pbft_storage::{FileDisk, Identity, LockError, Overlay};
+use pbft_storage::{ChunkFiles, FileDisk, Identity, LockError, Overlay};
 use rustix::fs::{Access, access};
 use std::io::ErrorKind;
 use std::net::{TcpListener, UdpSocket};
@@ -62,9 +62,13 @@ pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>
     }
     let is_running = matches!(FileDisk::holder(&home.data()), Ok(Some(_)) | Err(LockError::Locked { .. }));
     if is_running {
-        home.load_initial_state(&identity, &mut service)?;
-        check_limits(home, &chain)?;
         let data = home.data();
+        let mut disk = FileDisk::open_unlocked_to_read(&data).map_err(HomeError::Lock)?;
+        // A replica that has chunk files unpacked its initial state, and that state may not fit in memory.
+        if !ChunkFiles::open_to_read(&mut disk).is_ok_and(|files| files.is_some_and(|files| files.counts().files > 0)) {
+            home.load_initial_state(&identity, &mut service, None)?;
+        }
+        check_limits(home, &chain)?;
         warnings.push(format!("{} was not examined, because the replica is running: stop it and check again", data.display()));
     } else {
         warnings.extend(try_recovery(home, (chain, identity), service)?);

@@ -102,14 +102,14 @@ async fn run_all_keys<S: Service>(
     home.check_data()?;
     let Some(admitted) = stop.run_until_cancelled(admit(home.finish_promotion()?)).await else { return Ok(()) };
     let (home, mut chain, identity) = admitted?;
-    let (mut home, mut restarted_at, mut damage) = (Arc::new(home), None, None);
+    let (mut home, mut restarted_at, mut damage, mut damaged_chunks) = (Arc::new(home), None, None, 0);
     loop {
         let rotated = || HomeError::Config {
             path: home.path.join("keys"),
             reason: "the keys have been rotated: start the replica again".to_owned(),
         };
         let service = new_service().ok_or_else(|| damage.take().unwrap_or_else(|| rotated().into()))?;
-        match run_with_keys(home.clone(), (chain.clone(), identity), service, outbound.take(), &stop).await {
+        match run_with_keys(home.clone(), (chain.clone(), identity), service, outbound.take(), damaged_chunks, &stop).await {
             Ok(Ended::Stopped) => return Ok(()),
             Ok(Ended::Retired(newest)) => {
                 let Some(keys) = home.next_keys()?.filter(|[signing, _]| was_admitted(&newest, signing.public())) else {
@@ -119,7 +119,7 @@ async fn run_all_keys<S: Service>(
             }
             Err(error) if error.is_lost_chunk() => {
                 tracing::error!(event = "damaged_chunk", %error, "a file of the state is damaged or missing, check the disk: recovering to fetch it from the other replicas");
-                (damage, restarted_at) = (Some(error), Some(Instant::now()));
+                (damage, restarted_at, damaged_chunks) = (Some(error), Some(Instant::now()), damaged_chunks.saturating_add(1));
             }
             Err(error) if is_still_held(&error) && restarted_at.is_some_and(|at| at.elapsed() < RELEASE_TIMEOUT) => {
                 sleep(RELEASE_POLL_INTERVAL).await;

@@ -29,7 +29,7 @@ use pbft_network::{Channels, Class, Directory, Endpoint, LARGE_FRAMES, SMALL_FRA
 use pbft_protocol::service::Service;
 use pbft_protocol::{Bandwidth, Outbound};
 use pbft_replica::{GROUP_BYTES, MAX_WAITING_READS};
-use pbft_storage::{FileDisk, Identity};
+use pbft_storage::{FileDisk, Identity, SnapshotError, is_chunk_file};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::{mpsc, oneshot};
@@ -44,11 +44,13 @@ pub enum Ended {
 }
 
 /// Runs a replica until `stop` is cancelled or its keys are removed. `chain` must admit them, and `identity` is that of its data.
+/// `damaged_chunks` is the number of earlier runs that ended because a chunk file was lost.
 pub async fn run_with_keys<S: Service>(
     home: Arc<Home>,
     (chain, identity): (Chain, Identity),
     service: S,
     outbound: Option<Outbound>,
+    damaged_chunks: u64,
     stop: &CancellationToken,
 ) -> Result<Ended, RunError> {
     let clock = Clock::start();
@@ -56,6 +58,7 @@ pub async fn run_with_keys<S: Service>(
     // Lock the data directory first, so that a second start reports the lock and not a port in use.
     let disk = FileDisk::open(&home.data()).map_err(HomeError::Lock)?;
     let shared = Arc::new(Shared::new(Roster::new(chain.clone(), home.signing_key.public(), home.config.replica)));
+    shared.damaged_chunks.store(damaged_chunks, Ordering::Relaxed);
     let inspector = Arc::new(Inspector::new(&home, shared.clone(), clock, memory_bound(&home, chain.head())));
     inspector.disk.start(home.data(), shared.clone()).map_err(RunError::Thread)?;
     let http = home.config.http_address();
@@ -76,6 +79,10 @@ pub async fn run_with_keys<S: Service>(
         () = stop.cancelled() => return Ok(Ended::Stopped),
         recovered = tokio::task::spawn_blocking(read) => recovered.unwrap_or(Err(RunError::Panicked("recovery")))?,
     };
+    if matches!(&recovered.damaged, Some(SnapshotError::Damaged { file, .. }) if is_chunk_file(file)) {
+        shared.damaged_chunks.fetch_max(1, Ordering::Relaxed);
+        shared.is_damaged.store(true, Ordering::Relaxed);
+    }
     let roster = shared.roster().next(recovered.replica.chain().clone());
     shared.enter_epoch(roster.clone());
     shared.durable_epoch.store(roster.epoch().0, Ordering::Relaxed);

@@ -8,10 +8,22 @@ use crate::setup::recovery;
 use pbft_message::{Authenticator, Chain, Signer};
 use pbft_protocol::agreement::Config;
 use pbft_protocol::service::Service;
-use pbft_replica::{Recovered, recover_with};
-use pbft_storage::{Disk, Identity, Journal};
+use pbft_replica::{Recovered, RecoveryError, recover_successor};
+use pbft_storage::{ChunkFiles, Disk, Identity, Journal};
 use rayon::{ThreadPool, ThreadPoolBuilder};
 use std::io;
+
+/// The reason why recovery failed.
+enum Failure {
+    InitialState(HomeError),
+    Data(RecoveryError),
+}
+
+impl From<RecoveryError> for Failure {
+    fn from(error: RecoveryError) -> Self {
+        Self::Data(error)
+    }
+}
 
 /// Creates the verification pool: one thread per CPU, named `pbft-verify-N`.
 pub fn verification_pool() -> Result<ThreadPool, RunError> {
@@ -23,20 +35,25 @@ pub fn verification_pool() -> Result<ThreadPool, RunError> {
 /// its settings can run the epoch found there. `disks` are three handles to the data directory.
 pub fn recover_replica<D: Disk, S: Service>(
     (home, identity, mut disks): (&Home, &Identity, (D, D, D)),
-    mut service: S,
+    service: S,
     chain: Chain,
     clock: Clock,
     pool: &ThreadPool,
 ) -> Result<Recovered<D, S>, RunError> {
-    home.load_initial_state(identity, &mut service)?;
     Journal::bind(&mut disks.0, identity).map_err(|source| RunError::Disk { path: home.data(), source })?;
     let signer = Signer::new(home.config.replica, *chain.head().domain(), home.signing_key.clone());
     let authenticator = Authenticator::for_chain(chain);
     let config = Config { authenticator, timing: home.config.timing.timing(), limits: home.config.limits.limits() };
     tracing::info!(event = "recovering", data = %home.data().display(), "reading the journal and the newest snapshot");
     let verify = |authenticator: &Authenticator, records| pool.install(|| recovery::verify(authenticator, records));
-    let recovered = recover_with(disks, identity, service, config, signer, clock.now(), verify);
-    let recovered = recovered.map_err(|error| RunError::from_recovery(home.data(), error))?;
+    let load_initial = |service: &mut S, files: Option<&ChunkFiles>| {
+        home.load_initial_state(identity, service, files).map_err(Failure::InitialState)
+    };
+    let recovered = match recover_successor(disks, identity, (service, load_initial), config, signer, clock.now(), verify) {
+        Ok(recovered) => recovered,
+        Err(Failure::InitialState(error)) => return Err(error.into()),
+        Err(Failure::Data(error)) => return Err(RunError::from_recovery(home.data(), error)),
+    };
     log_findings(&recovered);
     let cache_bytes = home.storage()?.cache_bytes;
     recovered.snapshots.chunk_files().into_iter().for_each(|files| files.set_cache_bytes(cache_bytes));

@@ -157,9 +157,17 @@ pub fn start<S: Service>(
     let reclaim = ReclaimPolicy::new(home.config.limits.journal_bytes, executor.usage());
     let failure = fail.clone();
     let on_failure = move |error| drop(failure.try_send(error));
-    let (snapshots, snapshot_thread) =
-        SnapshotWriter::start(snapshots, (policy, reclaim), shared.clone(), (for_core.clone(), for_queries.clone()), on_failure)
-            .map_err(RunError::Thread)?;
+    // A successor that has no snapshot yet must unpack its initial state at each start, so it should save one soon.
+    let is_initial = executor.executed().0 == 0 && home.genesis.initial_state().is_some();
+    let saved_leaves = if is_initial { Arc::default() } else { executor.local().service_leaves };
+    let (snapshots, snapshot_thread) = SnapshotWriter::start(
+        (snapshots, saved_leaves),
+        (policy, reclaim),
+        shared.clone(),
+        (for_core.clone(), for_queries.clone()),
+        on_failure,
+    )
+    .map_err(RunError::Thread)?;
 
     let core = Core {
         replica,

@@ -6,14 +6,16 @@ mod restore;
 mod verify;
 
 pub use contents::BackupContents;
-pub use extract::{Backup, newest_stable_state};
+pub use extract::{BACKUP_FILE, Backup, newest_stable_state};
 pub use restore::{RestoredInto, import_restored_batches, restore_backup, restore_snapshot};
 pub(crate) use verify::read_backup;
 pub use verify::{InvalidBackup, read_service_state, replay_backup, verify_backup, verify_snapshot};
 
+use crate::execution::check_service;
 use pbft_message::{Invalid, SequenceNumber, codec};
 use pbft_protocol::agreement::{Alarm, Record};
-use pbft_protocol::execution::{InstallError, OutOfOrder, SavedStateError};
+use pbft_protocol::execution::{BatchExecutor, InstallError, Ordered, OutOfOrder, SavedStateError};
+use pbft_protocol::service::Service;
 use pbft_storage::{Disk, Inspection, Journal, JournalError, OpenError, SnapshotError};
 
 /// An error creating, verifying or restoring a backup.
@@ -71,6 +73,12 @@ pub enum BackupError {
 /// The error for hand-offs that do not verify.
 pub(crate) const fn broken_chain() -> BackupError {
     BackupError::SavedState(SavedStateError::Certificate(Invalid::BadCertificate))
+}
+
+/// Executes a batch outside a replica. Fails if the service could not read its state.
+pub(crate) fn replay_batch<S: Service>(executor: &mut BatchExecutor<S>, ordered: &Ordered) -> Result<(), BackupError> {
+    executor.execute(ordered)?;
+    Ok(check_service(executor).map_err(SnapshotError::Disk)?)
 }
 
 pub(crate) fn read_records<D: Disk>(disk: D) -> Result<(Inspection, Vec<Record>), BackupError> {

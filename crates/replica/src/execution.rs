@@ -10,6 +10,8 @@ mod storage;
 
 pub use messages::{EpochNotice, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, executor_command};
 
+pub(crate) use storage::check_service;
+
 use crate::reply_limiter::ReplyLimiter;
 use crate::state_server::StateServer;
 use pbft_crypto::PublicKey;

@@ -42,7 +42,7 @@ mod waiting;
 pub use attester::{AttestationQuery, Attester, MAX_WAITING_ATTESTATIONS};
 pub use audit::Audit;
 pub use backup::{
-    Backup, BackupContents, BackupError, InvalidBackup, RestoredInto, import_restored_batches, newest_stable_state,
+    BACKUP_FILE, Backup, BackupContents, BackupError, InvalidBackup, RestoredInto, import_restored_batches, newest_stable_state,
     read_service_state, replay_backup, restore_backup, restore_snapshot, verify_backup, verify_snapshot,
 };
 pub use compat::*;
@@ -56,12 +56,13 @@ pub use needed_snapshot::NeededSnapshot;
 pub use operator::{RejoinError, RepairError, create_learner, repair};
 pub use reads::{ArrivedRead, MAX_WAITING_READS, Reads};
 pub use reclaim::ReclaimPolicy;
-pub use recovery::{RecordLocation, Recovered, RecoveryError, recover, recover_with};
+pub use recovery::{RecordLocation, Recovered, RecoveryError, recover, recover_successor, recover_with};
 pub use routing::{Route, route};
 pub use service_queries::{MAX_QUESTION_BYTES, MAX_WAITING_QUERIES, ServiceQueries, ServiceQuery};
 pub use snapshots::{SnapshotPolicy, choose_snapshot, save_snapshot, save_snapshot_with};
 pub use successor::{
-    Doubt, INITIAL_STATE_FILE, InitialStateError, Loss, Salvage, Salvaged, load_initial_state, write_initial_state,
+    Doubt, INITIAL_STATE_FILE, InitialStateError, Loss, Salvage, Salvaged, load_initial_state, unpack_initial_state,
+    write_initial_state,
 };
 pub use throttle::Throttle;
 pub use token_bucket::Bucket;

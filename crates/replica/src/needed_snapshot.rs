@@ -1,8 +1,8 @@
 //! Finds the snapshot from which a compacted journal continues, so that its loss is noticed (R9).
 
-use crate::snapshots::choose_snapshot;
+use crate::snapshots::{checked, choose_with};
 use pbft_protocol::agreement::Record;
-use pbft_storage::{Disk, DiskError, Inspection, Snapshot, SnapshotError, Snapshots};
+use pbft_storage::{Disk, DiskError, Inspection, SnapshotError, Snapshots, StoredSnapshot};
 use std::io;
 
 const CONSEQUENCE: &str =
@@ -37,13 +37,23 @@ impl NeededSnapshot {
 
     /// Fails unless the journal's directory holds the needed snapshot or a newer one, intact. Call it after the last record.
     pub fn check<D: Disk>(self, disk: D, journal: &Inspection) -> Result<(), SnapshotError> {
-        self.load(disk, journal).map(drop)
+        self.choose(disk, journal, checked, |sequence| *sequence).map(drop)
     }
 
-    /// Like [`check`](Self::check), and returns the newest intact snapshot.
-    pub(crate) fn load<D: Disk>(self, disk: D, journal: &Inspection) -> Result<Option<Snapshot>, SnapshotError> {
-        let (snapshot, damaged) = choose_snapshot(&mut Snapshots::of(disk, &journal.summary.identity))?;
-        match self.missing(journal.is_compacted, snapshot.as_ref().map(|snapshot| snapshot.sequence)) {
+    /// Like [`check`](Self::check), and returns the newest snapshot whose files exist. Its chunk files are not read yet.
+    pub(crate) fn load<D: Disk>(self, disk: D, journal: &Inspection) -> Result<Option<StoredSnapshot>, SnapshotError> {
+        self.choose(disk, journal, Snapshots::load_stored, |snapshot| snapshot.sequence)
+    }
+
+    fn choose<D: Disk, T>(
+        self,
+        disk: D,
+        journal: &Inspection,
+        load: fn(&mut Snapshots<D>, u64) -> Result<T, SnapshotError>,
+        sequence_of: fn(&T) -> u64,
+    ) -> Result<Option<T>, SnapshotError> {
+        let (snapshot, damaged) = choose_with(&mut Snapshots::of(disk, &journal.summary.identity), load)?;
+        match self.missing(journal.is_compacted, snapshot.as_ref().map(sequence_of)) {
             Some(missing) => Err(damaged.unwrap_or(missing)),
             None => Ok(snapshot),
         }

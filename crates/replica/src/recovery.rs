@@ -9,7 +9,8 @@ use pbft_protocol::agreement::{Config, Record, RecoverError, Replica, VerifiedRe
 use pbft_protocol::execution::{BatchExecutor, InstallError, InstalledState, SavedStateError, saved_hand_offs};
 use pbft_protocol::service::Service;
 use pbft_storage::{
-    ChunkFiles, Disk, DiskError, FetchedChunks, Identity, Journal, JournalError, OpenError, SnapshotError, Snapshots, TornTail,
+    ChunkFiles, Disk, DiskError, FetchedChunks, Identity, Journal, JournalError, OpenError, SnapshotError, Snapshots,
+    StoredSnapshot, TornTail,
 };
 use std::sync::Arc;
 use std::{fmt, io};
@@ -119,18 +120,62 @@ pub fn recover<D: Disk, S: Service>(
 /// That is the newest epoch that the journal, the snapshot or `config` proves. The signer's id and domain are adjusted to it. If
 /// its key has been removed by then, the replica is [retired](Replica::retirement).
 pub fn recover_with<D: Disk, S: Service>(
-    (journal_disk, snapshot_disk, fetched_disk): (D, D, D),
+    disks: (D, D, D),
     identity: &Identity,
-    mut service: S,
+    service: S,
     config: Config,
     signer: Signer,
     now: Now,
     verify: impl FnOnce(&Authenticator, Vec<Record>) -> Result<Vec<VerifiedRecord>, RecoverError>,
 ) -> Result<Recovered<D, S>, RecoveryError> {
-    let OpenJournal { mut journal, records, locations, torn } = read_journal(journal_disk, identity)?;
-    let mut snapshots = Snapshots::open(snapshot_disk, identity)?;
+    recover_successor(disks, identity, (service, |_: &mut S, _: Option<&ChunkFiles>| Ok(())), config, signer, now, verify)
+}
+
+/// Like [`recover_with`], for a service whose initial state is costly to load. `load_initial` is called only if no snapshot is usable.
+/// It gets the chunk files if the service keeps its state in them.
+pub fn recover_successor<D: Disk, S: Service, E: From<RecoveryError>>(
+    (journal_disk, snapshot_disk, fetched_disk): (D, D, D),
+    identity: &Identity,
+    (mut service, load_initial): (S, impl FnOnce(&mut S, Option<&ChunkFiles>) -> Result<(), E>),
+    config: Config,
+    signer: Signer,
+    now: Now,
+    verify: impl FnOnce(&Authenticator, Vec<Record>) -> Result<Vec<VerifiedRecord>, RecoverError>,
+) -> Result<Recovered<D, S>, E> {
+    let journal = read_journal(journal_disk, identity)?;
+    let mut snapshots = Snapshots::open(snapshot_disk, identity).map_err(RecoveryError::from)?;
+    let (snapshot, damaged) = choose_with(&mut snapshots, Snapshots::load_stored).map_err(RecoveryError::from)?;
+    let fetched = match snapshots.chunk_files() {
+        Some(files) if service.attach_storage(Arc::new(files.clone())) => FetchedChunks::with_files(fetched_disk, files.clone()),
+        _ => FetchedChunks::new(fetched_disk),
+    };
+    if snapshot.is_none() {
+        load_initial(&mut service, fetched.chunk_files())?;
+    }
+    Ok(resume(Opened { journal, snapshots, fetched, snapshot, damaged }, identity, service, config, signer, now, verify)?)
+}
+
+/// The files of a data directory, and the snapshot that was chosen among them.
+struct Opened<D> {
+    journal: OpenJournal<D>,
+    snapshots: Snapshots<D>,
+    fetched: FetchedChunks<D>,
+    snapshot: Option<StoredSnapshot>,
+    damaged: Option<SnapshotError>,
+}
+
+/// Builds the executor and the agreement core from the opened files.
+fn resume<D: Disk, S: Service>(
+    Opened { journal, mut snapshots, mut fetched, snapshot, damaged }: Opened<D>,
+    identity: &Identity,
+    service: S,
+    config: Config,
+    signer: Signer,
+    now: Now,
+    verify: impl FnOnce(&Authenticator, Vec<Record>) -> Result<Vec<VerifiedRecord>, RecoverError>,
+) -> Result<Recovered<D, S>, RecoveryError> {
+    let OpenJournal { mut journal, records, locations, torn } = journal;
     let genesis = config.authenticator.chain().head().genesis().clone();
-    let (snapshot, damaged) = choose_with(&mut snapshots, Snapshots::load_stored)?;
     let found = snapshot.as_ref().map(|snapshot| snapshot.sequence);
     let damaged = damaged.or_else(|| NeededSnapshot::of(&records).missing(journal.is_compacted(), found));
     let chain = extend_chain(config.authenticator.chain(), &records).map_err(|_| broken_chain(&records, &locations))?;
@@ -142,10 +187,6 @@ pub fn recover_with<D: Disk, S: Service>(
     let config = Config { authenticator: newest.in_epoch(epoch).unwrap_or(config.authenticator), ..config };
     let files = snapshots.chunk_files().cloned();
     let check_files = || files.as_ref().map_or(Ok(()), ChunkFiles::check).map_err(SnapshotError::Disk);
-    let mut fetched = match &files {
-        Some(files) if service.attach_storage(Arc::new(files.clone())) => FetchedChunks::with_files(fetched_disk, files.clone()),
-        _ => FetchedChunks::new(fetched_disk),
-    };
     let mut executor = match snapshot {
         Some(snapshot) => {
             let sequence = snapshot.sequence;

@@ -8,6 +8,10 @@ use pbft_protocol::execution::FrozenState;
 use pbft_storage::{Disk, Snapshot, SnapshotError, Snapshots};
 use std::collections::BTreeSet;
 
+/// A state that is kept on disk is saved this many times as often, because its snapshot costs only what has changed. A restart then
+/// has a shorter journal to replay.
+const ON_DISK_FREQUENCY: u64 = 4;
+
 /// Decides when a snapshot is due.
 ///
 /// A snapshot is due once the journal has grown by the size of the last snapshot, and at least by the configured minimum. This
@@ -28,6 +32,14 @@ impl SnapshotPolicy {
         Self { journal_bytes, first_bytes: journal_bytes.saturating_sub(earlier) }
     }
 
+    /// The policy for this state, which depends on whether it is kept on disk.
+    #[must_use]
+    pub fn for_state(self, state: &FrozenState) -> Self {
+        let on_disk =
+            Self { journal_bytes: self.journal_bytes / ON_DISK_FREQUENCY, first_bytes: self.first_bytes / ON_DISK_FREQUENCY };
+        if state.service.has_stored_chunks() { on_disk } else { self }
+    }
+
     /// Whether to save a stable state now. `last_size` is the size of the last snapshot in bytes, or 0 if there is none.
     pub fn is_due(&self, journal_bytes: u64, last_size: u64) -> bool {
         journal_bytes >= if last_size == 0 { self.first_bytes } else { self.journal_bytes.max(last_size) }
@@ -42,10 +54,15 @@ pub fn choose_snapshot<D: Disk>(snapshots: &mut Snapshots<D>) -> Result<(Option<
     choose_with(snapshots, Snapshots::load)
 }
 
+/// Checks a snapshot without keeping it in memory, and returns its sequence number.
+pub(crate) fn checked<D: Disk>(snapshots: &mut Snapshots<D>, sequence: u64) -> Result<u64, SnapshotError> {
+    snapshots.check(sequence).map(|()| sequence)
+}
+
 /// Like [`choose_snapshot`], with any way to load a snapshot.
 pub(crate) fn choose_with<D: Disk, T>(
     snapshots: &mut Snapshots<D>,
-    load: fn(&mut Snapshots<D>, u64) -> Result<T, SnapshotError>,
+    load: impl Fn(&mut Snapshots<D>, u64) -> Result<T, SnapshotError>,
 ) -> Result<(Option<T>, Option<SnapshotError>), SnapshotError> {
     let mut damaged = None;
     for sequence in snapshots.list()?.into_iter().rev() {
@@ -111,7 +128,7 @@ pub fn save_snapshot_with<D: Disk>(
 }
 
 /// The digest of each chunk of a state, with a function that supplies the chunk.
-fn lazy_chunks(state: &FrozenState) -> impl Iterator<Item = (Digest, impl FnOnce() -> Chunk)> {
+pub(crate) fn lazy_chunks(state: &FrozenState) -> impl Iterator<Item = (Digest, impl FnOnce() -> Chunk)> {
     let part =
         move |part| (0..).zip(state.leaves(part)).map(move |(index, leaf)| (*leaf, move || state.snapshot(part).handle(index)));
     [StatePart::Service, StatePart::Clients].into_iter().flat_map(part)

@@ -75,6 +75,7 @@ impl StateServer {
 fn approximate_size(reply: &StateReply) -> u64 {
     let bytes = match reply {
         StateReply::Outline { service, clients, .. } => service.len().saturating_add(clients.len()).saturating_mul(32),
+        StateReply::OutlinePage(page) => page.service.len().saturating_add(page.clients.len()).saturating_mul(32),
         StateReply::Chunks { pieces, .. } => pieces.iter().map(|piece| piece.bytes.len().saturating_add(28)).sum(),
         StateReply::Gone { .. } => 0,
     };

@@ -4,7 +4,7 @@ mod file;
 mod memory;
 mod overlay;
 
-pub use file::{DiskWork, FileDisk, LockError};
+pub use file::{CHUNK_DIRECTORY, DiskWork, FileDisk, LockError};
 pub use memory::{MemoryDisk, Unsynced};
 pub use overlay::Overlay;
 
@@ -37,6 +37,10 @@ pub trait Disk {
     /// one, the whole state stays in memory.
     fn chunk_directory(&self) -> Option<Box<dyn Disk + Send>> {
         None
+    }
+    /// Whether another process is copying the files, so that none should be removed now.
+    fn is_being_copied(&self) -> bool {
+        false
     }
 }
 
@@ -98,6 +102,9 @@ macro_rules! forward_disk {
         }
         fn chunk_directory(&self) -> Option<Box<dyn Disk + Send>> {
             (**self).chunk_directory()
+        }
+        fn is_being_copied(&self) -> bool {
+            (**self).is_being_copied()
         }
     }};
 }

@@ -18,10 +18,10 @@ mod identity;
 mod journal;
 mod snapshots;
 
-pub use chunk_files::{ChunkFiles, DEFAULT_CACHE_BYTES, is_chunk_file};
+pub use chunk_files::{ChunkCounts, ChunkFiles, DEFAULT_CACHE_BYTES, is_chunk_file};
 pub use compat::*;
 pub use damage::Damage;
-pub use disk::{Disk, DiskError, DiskWork, FileDisk, LockError, MemoryDisk, Overlay, Unsynced};
+pub use disk::{CHUNK_DIRECTORY, Disk, DiskError, DiskWork, FileDisk, LockError, MemoryDisk, Overlay, Unsynced};
 pub use fail_point::fail_point;
 pub use fetched::FetchedChunks;
 pub use identity::Identity;
@@ -29,5 +29,6 @@ pub use journal::{
     CreateError, END_FILE, Inspection, Journal, JournalError, Location, OpenError, SEGMENT_SIZE, Summary, TornTail, is_segment,
 };
 pub use snapshots::{
-    Snapshot, SnapshotError, SnapshotReader, Snapshots, StoredSnapshot, is_snapshot, write_backup, write_snapshot,
+    Placement, Snapshot, SnapshotError, SnapshotReader, Snapshots, StoredSnapshot, is_snapshot, write_backup, write_snapshot,
+    write_stored,
 };

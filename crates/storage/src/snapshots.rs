@@ -2,6 +2,7 @@
 
 mod error;
 mod format;
+mod placement;
 mod reader;
 mod stored;
 #[cfg(test)]
@@ -9,13 +10,17 @@ mod tests;
 mod writer;
 
 pub use error::SnapshotError;
+pub use placement::{Placement, write_stored};
 pub use reader::SnapshotReader;
 pub use stored::StoredSnapshot;
 pub use writer::{write_backup, write_snapshot};
 
 use crate::{ChunkFiles, Damage, Disk, Identity};
 use pbft_crypto::Digest;
+use placement::write_items;
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::from_fn;
+use writer::with_attachments;
 
 /// Whether `file` is the name of a complete snapshot.
 pub fn is_snapshot(file: &str) -> bool {
@@ -70,15 +75,20 @@ impl<D: Disk> Snapshots<D> {
     }
 
     /// Copies a snapshot from any replica of the same cluster and saves it under this replica's identity. It replaces one at the
-    /// same sequence number.
-    pub fn adopt<F: Disk>(&mut self, mut other: SnapshotReader<F>) -> Result<(), SnapshotError> {
+    /// same sequence number. Chunk files that are already here and intact are not copied.
+    pub fn adopt<F: Disk>(&mut self, other: SnapshotReader<F>) -> Result<(), SnapshotError> {
         if other.identity().cluster != self.identity.cluster {
             return Err(other.foreign());
         }
         let (sequence, header) = (other.sequence(), other.header().to_vec());
-        let chunks = std::iter::from_fn(|| other.next_chunk().transpose());
+        let (file, origin, mut other) =
+            (format::name(sequence), (&self.identity, sequence), other.unpacking_into(self.files.as_ref()));
         self.references.remove(&sequence);
-        write_snapshot(&mut self.disk, &format::name(sequence), (&self.identity, sequence), &header, chunks)
+        if !other.is_stored() {
+            return write_snapshot(&mut self.disk, &file, origin, &header, from_fn(|| other.next_chunk().transpose()));
+        }
+        let items = from_fn(|| other.next_unpacked().transpose());
+        write_items((&mut self.disk, self.files.as_ref()), &file, origin, with_attachments(&header, Vec::new()), items).map(drop)
     }
 
     /// The sequence numbers of all snapshots, in ascending order. The contents are not checked.
@@ -95,15 +105,22 @@ impl<D: Disk> Snapshots<D> {
     /// Loads and checks the snapshot at this sequence number. It reads the whole state into memory.
     pub fn load(&mut self, sequence: u64) -> Result<Snapshot, SnapshotError> {
         let mut reader = self.reader(sequence)?;
-        let chunks = std::iter::from_fn(|| reader.next_chunk().transpose()).collect::<Result<_, _>>()?;
+        let chunks = from_fn(|| reader.next_chunk().transpose()).collect::<Result<_, _>>()?;
         Ok(Snapshot { sequence, header: reader.into_header(), chunks })
+    }
+
+    /// Checks the snapshot at this sequence number and its chunk files, one chunk in memory at a time.
+    pub fn check(&mut self, sequence: u64) -> Result<(), SnapshotError> {
+        let mut reader = self.reader(sequence)?;
+        while reader.next_chunk()?.is_some() {}
+        Ok(())
     }
 
     fn reader(&mut self, sequence: u64) -> Result<SnapshotReader<&mut D>, SnapshotError> {
         let file = format::name(sequence);
-        let reader = SnapshotReader::open(&mut self.disk, &file)?;
+        let mut reader = SnapshotReader::open(&mut self.disk, &file)?;
         // The batches of a backup would be ignored.
-        if reader.format() == format::FORMAT_WITH_ATTACHMENTS {
+        if reader.format() == format::FORMAT_WITH_ATTACHMENTS || !reader.take_attachments().is_empty() {
             return Err(SnapshotError::Format { file, found: reader.format(), supported: format::FORMAT });
         }
         if *reader.identity() != self.identity {

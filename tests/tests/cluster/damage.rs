@@ -6,13 +6,14 @@ use crate::{OBSERVER, assert_healthy, replica, start_under_load};
 use pbft_message::ReplicaId;
 use pbft_services::kv::{Operation, Step};
 use pbft_tests::{Network, Plan, Rng, eventually, pbft, test_rng};
+use std::collections::BTreeMap;
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-/// A replica's data files whose names start with `prefix`, in ascending order.
+/// A replica's data and chunk files whose names start with `prefix`, in ascending order.
 fn files(network: &Network, id: ReplicaId, prefix: &str) -> Vec<PathBuf> {
-    let Ok(entries) = fs::read_dir(network.home(id).join("data")) else { return Vec::new() };
+    let entries = ["data", "data/chunks"].into_iter().flat_map(|folder| fs::read_dir(network.home(id).join(folder))).flatten();
     let mut files: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
     files.retain(|file| name(file).starts_with(prefix));
     files.sort();
@@ -116,21 +117,25 @@ async fn r14_a_damaged_partial_state_transfer_is_fetched_again_and_blames_no_pee
     }
     network.wait_for_agreement(&observer, &network.others(lagging)).await;
 
-    let mut kept = 0;
+    let chunks = |network: &Network| files(network, lagging, "chunk-").into_iter().filter(|file| name(file).ends_with(".bin"));
     let mut logs = String::new();
     for _ in 0..4 {
-        let enough = kept + 500_000 + random.below(1_000_000);
+        let before = chunks(&network).count();
         network.start(lagging);
-        let fetched =
-            async || files(&network, lagging, "transfer-").last().map(|file| length(file)).filter(|bytes| *bytes >= enough);
-        eventually("some of the state is fetched", fetched).await;
+        eventually("some of the state is fetched", async || (chunks(&network).count() > before).then_some(())).await;
         network.kill(lagging);
         logs += &network.log(lagging);
-        let file = files(&network, lagging, "transfer-").pop().unwrap();
-        damage(&file, 0..length(&file), &mut random);
-        kept = length(&file);
+        for file in
+            files(&network, lagging, "transfer-").into_iter().chain(chunks(&network).take(1)).filter(|file| length(file) > 0)
+        {
+            damage(&file, 0..length(&file), &mut random);
+        }
     }
     network.start(lagging);
+    let names = |id| files(&network, id, "chunk-").into_iter().map(|file| (name(&file).to_owned(), fs::read(&file).ok()));
+    let reference: BTreeMap<_, _> = names(network.others(lagging)[0]).collect();
+    let is_intact = |(name, bytes)| reference.get(&name).is_none_or(|expected| *expected == bytes);
+    eventually("the damaged files are fetched again", async || names(lagging).all(is_intact).then_some(())).await;
     network.wait_for_agreement(&observer, &network.ids()).await;
     logs += &network.log(lagging);
     assert!(logs.contains("state_installed"), "{logs}");

@@ -94,3 +94,27 @@ async fn r22_a_change_waits_until_every_replica_is_upgraded() {
     assert_eq!(change("90s")["epoch"], 1);
     put();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the programs of a release"]
+async fn r22_the_data_of_a_released_cluster_moves_to_disk_under_load_and_crashes() {
+    let mut network = Network::new(&released_plan().with_short_log()).await;
+    for id in network.ids() {
+        network.spawn(id, released("pbftd").arg("start"));
+    }
+    let observer = network.client(OBSERVER);
+    let mut load = Load::start(&network, 28);
+    for id in network.ids() {
+        load.wait_for_answers(100).await;
+        assert_eq!(network.drain(id), Some(0));
+        network.start_and_wait(&observer, id).await;
+    }
+    stdout(pbft().args(["change", "version", "--service", "3", "--timeout", "90s"]).env("PBFT_HOME", network.operator_home()));
+    for id in network.ids() {
+        network.kill(id);
+        network.start_and_wait(&observer, id).await;
+        load.wait_for_answers(50).await;
+    }
+    assert_healthy(&network, &observer, load.finish().await).await;
+    network.audit_journals();
+}

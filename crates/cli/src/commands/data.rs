@@ -1,7 +1,7 @@
 //! Helpers for commands that open a replica's data directory directly.
 
 use pbft_node::ExitCode;
-use pbft_storage::{FileDisk, LockError};
+use pbft_storage::{ChunkFiles, FileDisk, LockError};
 use pbft_toolkit::failure::Failure;
 use std::path::{Path, PathBuf};
 
@@ -26,4 +26,9 @@ pub fn open_to_read(given: &Path) -> Result<FileDisk, Failure> {
         }
         error => Failure::io(error),
     })
+}
+
+/// Opens the chunk files of a directory that only this command uses, to unpack a large state into it.
+pub fn chunk_files(directory: &Path) -> Result<Option<ChunkFiles>, Failure> {
+    ChunkFiles::open(&FileDisk::open_unlocked(directory).map_err(Failure::io)?).map_err(Failure::io)
 }

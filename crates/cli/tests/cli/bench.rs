@@ -55,6 +55,17 @@ fn a_short_run_yields_the_documented_figures() {
 }
 
 #[test]
+fn a_fill_writes_each_key_once_and_can_be_skipped_for_reads() {
+    let network = Network::start(None);
+    let run = |options: &str| network.succeed(&format!("bench --home net/client-1 --keys 300 --reads 100 --warmup 0s {options}"));
+    assert!(run("--fill --duration 2s")["fill"]["keys_per_s"].as_f64().unwrap() > 0.0);
+    let again = run("--fill=false --duration 2s");
+    assert_eq!((&again["fill"], &again["errors"]), (&Value::Null, &Value::from(0)));
+    assert_eq!(network.succeed("del key- --prefix")["deleted"], 300);
+    assert_eq!(network.succeed("put last 1")["revision"], 303);
+}
+
+#[test]
 fn a_byzantine_replica_is_labelled_and_ops_per_request_and_latency_are_respected() {
     let arguments =
         ["--clients", "1", "--service", "null", "--durability", "memory", "--ops-per-request", "4", "--byzantine", "3=mute"];

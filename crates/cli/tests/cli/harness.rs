@@ -5,7 +5,8 @@ use pbft_message::ReplicaId;
 use pbft_node::ReplicaConfig;
 use serde_json::Value;
 use std::fs;
-use std::io::Write;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
@@ -109,11 +110,60 @@ impl Network {
 
     /// Keeps a slow machine from replacing the Byzantine primary before it has lied.
     fn raise_timeouts(&self, replica: usize) {
-        let file = self.home(replica).join("config.toml");
-        let mut config: ReplicaConfig = toml::from_str(&fs::read_to_string(&file).unwrap()).unwrap();
-        config.timing.base_timeout = Duration::from_secs(3600);
-        config.timing.max_timeout = config.timing.base_timeout;
-        fs::write(file, toml::to_string(&config).unwrap()).unwrap();
+        self.configure(replica, |config| {
+            config.timing.base_timeout = Duration::from_secs(3600);
+            config.timing.max_timeout = config.timing.base_timeout;
+        });
+    }
+
+    fn config(&self, replica: usize) -> ReplicaConfig {
+        toml::from_str(&fs::read_to_string(self.home(replica).join("config.toml")).unwrap()).unwrap()
+    }
+
+    fn configure(&self, replica: usize, change: impl FnOnce(&mut ReplicaConfig)) {
+        let mut config = self.config(replica);
+        change(&mut config);
+        fs::write(self.home(replica).join("config.toml"), toml::to_string(&config).unwrap()).unwrap();
+    }
+
+    /// Restarts all replicas so that a few megabytes of writes cause a snapshot.
+    pub fn restart_with_short_journals(&mut self) {
+        self.kill_all();
+        for replica in 0..4 {
+            self.configure(replica, |config| config.limits.journal_bytes = 2 << 20);
+            self.restart(replica);
+        }
+    }
+
+    /// A replica's `/metrics`. It is empty if the replica does not answer.
+    pub fn metrics(&self, replica: usize) -> String {
+        let mut page = String::new();
+        if let Ok(mut stream) = TcpStream::connect(self.config(replica).http_address()) {
+            let sent = stream.write_all(b"GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
+            let _ = sent.and_then(|()| stream.read_to_string(&mut page));
+        }
+        page
+    }
+
+    /// Creates the keys of four new replicas, and returns the options that name them to `pbft recover`.
+    pub fn successor_replicas(&self) -> &'static str {
+        (0..4).for_each(|id| self.redirect(&format!("keygen --replica --output new-{id}"), &format!("new-{id}.toml")));
+        "--replica new-0.toml --replica new-1.toml --replica new-2.toml --replica new-3.toml"
+    }
+
+    /// Starts those replicas, as numbers 4 to 7, with the files in the folder `successor`, and gives client 0 the new genesis.
+    pub fn start_successor(&mut self) {
+        let folder = self.folder().to_owned();
+        let copy =
+            |from: &str, home: &str, file: &str| fs::copy(folder.join(from).join(file), folder.join(home).join(file)).unwrap();
+        for id in 0..4 {
+            let home = format!("new-{id}");
+            copy("successor", &home, "genesis.toml");
+            copy("successor", &home, "initial-state");
+            copy(&format!("net/replica-{id}"), &home, "config.toml");
+            self.start_home(&home);
+        }
+        copy("successor", "net/client-0", "genesis.toml");
     }
 
     /// Starts a replica in the folder `name`. Returns the number under which it can be killed.

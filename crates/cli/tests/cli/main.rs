@@ -3,6 +3,7 @@
 // A panic fails the test.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
+mod background;
 mod backup;
 mod bench;
 mod client_commands;
@@ -18,6 +19,7 @@ mod homes;
 mod journal;
 mod membership;
 mod offline;
+mod on_disk;
 mod quota;
 mod receipts;
 mod sim;

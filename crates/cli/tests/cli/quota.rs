@@ -3,8 +3,6 @@
 use crate::harness::{Network, assert_error, eventually, path, pbft, pbft_json};
 use serde_json::{Value, json};
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 
 const AS_OPERATOR: &str = "--home net/operator";
 
@@ -17,17 +15,6 @@ fn store_findings(network: &Network, home: &str) -> Vec<Value> {
     let diagnosis = network.line(&format!("doctor --home net/{home} -o json")).json();
     let codes = diagnosis["findings"].as_array().unwrap().iter().map(|finding| finding["code"].clone());
     codes.filter(|code| code.as_str().unwrap().starts_with("Store")).collect()
-}
-
-fn config(network: &Network, replica: usize) -> pbft_node::ReplicaConfig {
-    toml::from_str(&fs::read_to_string(network.home(replica).join("config.toml")).unwrap()).unwrap()
-}
-
-fn metrics(network: &Network) -> String {
-    let (mut stream, mut page) = (TcpStream::connect(config(network, 0).http_address()).unwrap(), String::new());
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").unwrap();
-    stream.read_to_string(&mut page).unwrap();
-    page
 }
 
 #[test]
@@ -105,7 +92,7 @@ fn a_full_store_refuses_growth_until_keys_are_deleted_or_the_quota_is_raised() {
     network.refuse(&format!("{} --prev-kv", put("e")), "NoSpace");
     assert_eq!(store_findings(&network, "client-0"), ["StoreFull"]);
     assert_eq!(store_findings(&network, "replica-0"), ["StoreFull"]);
-    let page = metrics(&network);
+    let page = network.metrics(0);
     assert!(page.contains("\npbft_store_bytes 4000\n") && page.contains("\npbft_store_quota_bytes 4096\n"), "{page}");
 
     assert_eq!(network.line("get a").text().trim().len(), 870);
@@ -143,21 +130,11 @@ fn backups_and_a_successor_keep_the_version_and_the_quota() {
     network.succeed("snapshot save net/replica-0 backup");
     network.succeed("snapshot verify backup --genesis net/genesis.toml");
     network.succeed("audit net/replica-0 net/replica-1 --genesis net/genesis.toml");
-    (0..4).for_each(|id| network.redirect(&format!("keygen --replica --output new-{id}"), &format!("new-{id}.toml")));
-    let replicas = "--replica new-0.toml --replica new-1.toml --replica new-2.toml --replica new-3.toml";
+    let replicas = network.successor_replicas();
     network.succeed(&format!("recover backup net/replica-1 {replicas} --revision-margin 1000 --output successor {AS_OPERATOR}"));
     assert_eq!(settings(&network.succeed("genesis show successor/genesis.toml")), json!([2, 2048]));
 
-    let folder = network.folder().to_owned();
-    let copy = |from: &str, home: &str, file: &str| fs::copy(folder.join(from).join(file), folder.join(home).join(file)).unwrap();
-    for id in 0..4 {
-        let home = format!("new-{id}");
-        copy("successor", &home, "genesis.toml");
-        copy("successor", &home, "initial-state");
-        copy(&format!("net/replica-{id}"), &home, "config.toml");
-        network.start_home(&home);
-    }
-    copy("successor", "net/client-0", "genesis.toml");
+    network.start_successor();
     fs::remove_file(network.client().join("hand-offs")).unwrap();
     assert_eq!(network.line("get a").text().trim(), "2");
     network.refuse("get a --rev 2", "Compacted");
@@ -179,15 +156,9 @@ fn file_sizes(network: &Network, replica: usize, extension: &str) -> Vec<u64> {
 }
 
 #[test]
-fn compacted_data_leaves_the_disk_without_further_writes() {
-    let mut network = Network::start(None);
-    for replica in 0..4 {
-        let mut config = config(&network, replica);
-        config.limits.journal_bytes = 2 << 20;
-        fs::write(network.home(replica).join("config.toml"), toml::to_string(&config).unwrap()).unwrap();
-    }
-    network.kill_all();
-    (0..4).for_each(|replica| network.restart(replica));
+fn compacted_data_leaves_the_snapshots_of_version_2_without_further_writes() {
+    let mut network = Network::start_with(None, &["--service-version", "2"]);
+    network.restart_with_short_journals();
     for number in 0..8 {
         let key = format!("large/{number}");
         assert_eq!(network.json_with_input(&["put", &key, "-", "--timeout", "60s"], &[b'x'; 500_000]).0, 0);

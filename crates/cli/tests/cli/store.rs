@@ -1,5 +1,6 @@
 //! Tests history, watches, leases, locks and elections against real replicas, through the commands and through `pbft-kv`.
 
+use crate::background::Background;
 use crate::harness::{Network, assert_error, command, eventually};
 use pbft_client::ClientHome;
 use pbft_kv::{Election, Error, Lease, Lock, Loss, Store, Watch};
@@ -13,48 +14,6 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::task::JoinSet;
-
-/// A command that runs in the background as client 0, in the network's folder.
-struct Background(Process);
-
-impl Background {
-    fn start(network: &Network, line: &str) -> Self {
-        Self::spawn(network, &line.split(' ').collect::<Vec<_>>())
-    }
-
-    /// Runs a shell script under a lock. `lock` holds the name and options.
-    fn locked(network: &Network, lock: &str, script: &str) -> Self {
-        Self::spawn(network, &[&["lock"], &*lock.split(' ').collect::<Vec<_>>(), &["--", "sh", "-c", script]].concat())
-    }
-
-    fn spawn(network: &Network, arguments: &[&str]) -> Self {
-        static NUMBER: AtomicU32 = AtomicU32::new(0);
-        let log = network.folder().join(format!("{}.log", NUMBER.fetch_add(1, Ordering::Relaxed)));
-        let mut command = command();
-        command.args(arguments).current_dir(network.folder()).env("PBFT_HOME", network.client()).env("PBFT_TIMEOUT", "60s");
-        Self(Process::spawn(&mut command, log).unwrap())
-    }
-
-    /// Waits for at least `count` whole lines, and returns all.
-    fn lines(&self, count: usize) -> Vec<String> {
-        let log =
-            eventually("more output", || Some(self.0.log()).filter(|log| log.ends_with('\n') && log.lines().count() >= count));
-        log.lines().map(str::to_owned).collect()
-    }
-
-    fn documents(&self, count: usize) -> Vec<Value> {
-        self.lines(count).iter().map(|line| serde_json::from_str(line).expect(line)).collect()
-    }
-
-    fn exit_code(&mut self) -> i32 {
-        eventually("the command to exit", || self.0.exit_status()).code().unwrap()
-    }
-
-    fn end(&mut self, signal: Signal) -> i32 {
-        self.0.signal(signal).unwrap();
-        self.exit_code()
-    }
-}
 
 /// The output of a command that must succeed.
 #[track_caller]

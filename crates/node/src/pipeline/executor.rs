@@ -119,6 +119,8 @@ impl<S: Service> ExecutionThread<S> {
         let usage = self.execution.usage();
         self.shared.meters.usage.set(usage);
         self.snapshots.record_usage(usage);
+        let counts = self.execution.chunk_counts();
+        *self.shared.chunk_counts() = counts;
     }
 
     /// Publishes whether state transfer is waiting for free space, and logs when that changes.

@@ -15,7 +15,7 @@ use pbft_message::{SequenceNumber, StableCertificate};
 use pbft_protocol::execution::FrozenState;
 use pbft_protocol::service::{Snapshot, Usage};
 use pbft_replica::{ExecutorCommand, FromExecutor, ReclaimPolicy, SnapshotPolicy, save_snapshot_with};
-use pbft_storage::{FileDisk, SnapshotError, Snapshots};
+use pbft_storage::{ChunkFiles, FileDisk, SnapshotError, Snapshots};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,6 +30,13 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// The pause between checking two chunk files. Most have 1 MiB, so a pass over 10 GB takes about three hours.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The pause between two removals of unused chunk files while no snapshot is being saved.
+const REMOVAL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// An idle replica saves a state that is kept on disk once this many chunks have changed. That frees the files of the replaced ones,
+/// which cleaning produces without much growth of the journal.
+const IDLE_CHANGED_CHUNKS: usize = 32;
+
 type StableState = (FrozenState, StableCertificate);
 
 /// The executor's handle to the snapshot thread. It never blocks.
@@ -43,6 +50,8 @@ pub struct SnapshotWriter {
     reclaim: ReclaimPolicy,
     /// The newest stable state, unless the thread has taken it. The executor holds the same state, so it costs no memory.
     unsaved: Option<StableState>,
+    /// The digests of the service's chunks in the last snapshot.
+    saved_leaves: Arc<Vec<Digest>>,
     shared: Arc<Shared>,
 }
 
@@ -54,6 +63,9 @@ struct SnapshotThread {
     /// The last chunk file that was checked, and the times at which the next ones are due.
     scrubbed: Digest,
     scrub_ticks: Receiver<Instant>,
+    removal_ticks: Receiver<Instant>,
+    /// The sequence number of the last snapshot that this thread has saved.
+    saved: Option<u64>,
     due: Receiver<StableState>,
     installed: Receiver<StableState>,
     last_size: Arc<AtomicU64>,
@@ -64,9 +76,9 @@ struct SnapshotThread {
 
 impl SnapshotWriter {
     /// Starts the thread, which exits when the writer is dropped. A write error or a panic in the service is passed to `failed`.
-    /// On a full disk the thread retries, with a newer state if there is one.
+    /// On a full disk the thread retries, with a newer state if there is one. `saved_leaves` are those of the recovered state.
     pub fn start(
-        snapshots: Snapshots<FileDisk>,
+        (snapshots, saved_leaves): (Snapshots<FileDisk>, Arc<Vec<Digest>>),
         (policy, reclaim): (SnapshotPolicy, ReclaimPolicy),
         shared: Arc<Shared>,
         (core, executor): (Sender<ExecutorReport>, Sender<ExecutorMessage>),
@@ -81,6 +93,8 @@ impl SnapshotWriter {
             // A replica that restarts often must not always check the same files.
             scrubbed: Digest::from_bytes(random_secret()?),
             scrub_ticks: crossbeam_channel::tick(SCRUB_INTERVAL),
+            removal_ticks: crossbeam_channel::tick(REMOVAL_INTERVAL),
+            saved: None,
             due: due_inbox,
             installed: installed.1.clone(),
             last_size: last_size.clone(),
@@ -94,7 +108,7 @@ impl SnapshotWriter {
             Err(_) => failed(RunError::Panicked("snapshots")),
         };
         let thread = std::thread::Builder::new().name("snapshots".to_owned()).spawn(run)?;
-        Ok((Self { due, installed, last_size, policy, reclaim, unsaved: None, shared }, thread))
+        Ok((Self { due, installed, last_size, policy, reclaim, unsaved: None, saved_leaves, shared }, thread))
     }
 
     /// Records the present size of the state.
@@ -113,7 +127,7 @@ impl SnapshotWriter {
         self.reclaim.record_stable(stable.1.sequence);
         if installed {
             self.unsaved = None;
-            self.reclaim.record_snapshot();
+            self.record_snapshot(stable.0.service_leaves.clone());
             return self.save_installed(stable);
         }
         self.unsaved = Some(stable);
@@ -129,7 +143,10 @@ impl SnapshotWriter {
         if self.unsaved.as_ref().is_none_or(|(_, certificate)| certificate.sequence < executed) {
             return;
         }
-        if self.is_due() || self.reclaim.is_excessive(self.shared.journal_bytes.load(Ordering::Relaxed)) {
+        if self.is_due()
+            || self.has_changed_on_disk()
+            || self.reclaim.is_excessive(self.shared.journal_bytes.load(Ordering::Relaxed))
+        {
             self.offer();
         }
     }
@@ -137,14 +154,27 @@ impl SnapshotWriter {
     fn is_due(&self) -> bool {
         let journal_bytes = self.shared.journal_bytes.load(Ordering::Relaxed);
         let is_retry = self.shared.snapshots_full.load(Ordering::Relaxed);
-        is_retry || self.policy.is_due(journal_bytes, self.last_size.load(Ordering::Relaxed)) || self.reclaim.has_shrunk()
+        let policy = self.unsaved.as_ref().map_or(self.policy, |(state, _)| self.policy.for_state(state));
+        is_retry || policy.is_due(journal_bytes, self.last_size.load(Ordering::Relaxed)) || self.reclaim.has_shrunk()
+    }
+
+    fn has_changed_on_disk(&self) -> bool {
+        let Some((state, _)) = self.unsaved.as_ref().filter(|(state, _)| state.service.has_stored_chunks()) else { return false };
+        let changed = state.service_leaves.iter().enumerate().filter(|(index, leaf)| self.saved_leaves.get(*index) != Some(leaf));
+        changed.count() >= IDLE_CHANGED_CHUNKS
+    }
+
+    fn record_snapshot(&mut self, leaves: Arc<Vec<Digest>>) {
+        self.reclaim.record_snapshot();
+        self.saved_leaves = leaves;
     }
 
     /// Passes the newest stable state to the thread, unless the thread is busy.
     fn offer(&mut self) {
         let Some(stable) = self.unsaved.take() else { return };
+        let leaves = stable.0.service_leaves.clone();
         match self.due.try_send(stable) {
-            Ok(()) => self.reclaim.record_snapshot(),
+            Ok(()) => self.record_snapshot(leaves),
             Err(refused) => self.unsaved = Some(refused.into_inner()),
         }
     }
@@ -200,9 +230,22 @@ impl SnapshotThread {
             crossbeam_channel::select! {
                 recv(self.installed) -> stable => return stable.ok(),
                 recv(self.due) -> stable => return stable.ok(),
-                recv(self.scrub_ticks) -> _ => {}
+                recv(self.scrub_ticks) -> _ => {
+                    self.scrubbed = self.snapshots.chunk_files().map_or(self.scrubbed, |files| files.scrub(self.scrubbed));
+                }
+                recv(self.removal_ticks) -> _ => self.remove_unused_chunks(),
             }
-            self.scrubbed = self.snapshots.chunk_files().map_or(self.scrubbed, |files| files.scrub(self.scrubbed));
+        }
+    }
+
+    /// Removes the files that an older state or a backup kept when the last snapshot was saved. Before the first snapshot, the files may
+    /// be what is left of a damaged state, which a transfer will reuse.
+    fn remove_unused_chunks(&mut self) {
+        let Some(saved) = self.saved.filter(|_| self.snapshots.chunk_files().is_some_and(ChunkFiles::may_have_unused)) else {
+            return;
+        };
+        if let Err(error) = self.snapshots.remove_unused_chunks(saved) {
+            tracing::warn!(event = "removal_failed", %error, "cannot remove unused files of the state; the next snapshot tries again");
         }
     }
 
@@ -222,6 +265,8 @@ impl SnapshotThread {
         match result {
             Ok(bytes) => {
                 tracing::info!(event = "snapshot", sequence = sequence.0, bytes, "saved a snapshot");
+                self.saved = Some(sequence.0);
+                self.shared.is_damaged.store(false, Ordering::Relaxed);
                 self.last_size.store(bytes, Ordering::Relaxed);
                 self.shared.meters.snapshots.observe(started.elapsed().as_secs_f64());
                 self.shared.meters.snapshot_bytes.store(bytes, Ordering::Relaxed);

@@ -6,8 +6,8 @@ use crate::setup::keys::is_listed;
 use pbft_crypto::{PublicKey, key_path};
 use pbft_message::{Chain, ReplicaId};
 use pbft_protocol::service::Service;
-use pbft_replica::{INITIAL_STATE_FILE, load_initial_state, read_hand_offs};
-use pbft_storage::{FileDisk, Identity};
+use pbft_replica::{INITIAL_STATE_FILE, read_hand_offs, unpack_initial_state};
+use pbft_storage::{ChunkFiles, FileDisk, Identity};
 
 impl Home {
     /// Whether the replica has the keys that the genesis names. Otherwise it joined later, or has rotated its keys.
@@ -50,11 +50,16 @@ impl Home {
 
     /// Puts `service` into the initial state of a successor cluster. A replica that joined later never runs the first batches, and
     /// so needs no such state.
-    pub(crate) fn load_initial_state(&self, identity: &Identity, service: &mut impl Service) -> Result<(), HomeError> {
+    pub(crate) fn load_initial_state(
+        &self,
+        identity: &Identity,
+        service: &mut impl Service,
+        files: Option<&ChunkFiles>,
+    ) -> Result<(), HomeError> {
         if self.genesis.initial_state().is_none() || !is_listed(&self.genesis, identity.owner) {
             return Ok(());
         }
-        let loaded = load_initial_state(FileDisk::open_unlocked_to_read(&self.path)?, &self.genesis, service);
+        let loaded = unpack_initial_state(FileDisk::open_unlocked_to_read(&self.path)?, &self.genesis, service, files);
         loaded.map_err(|error| HomeError::Config { path: self.path.join(INITIAL_STATE_FILE), reason: error.to_string() })
     }
 

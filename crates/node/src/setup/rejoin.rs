@@ -114,7 +114,7 @@ pub fn rejoin(home: &Home) -> Result<(), OperatorError> {
 
 /// After a rotation, snapshots name the old key as their owner, whereas the learner's journal will name the current one.
 fn adopt_snapshots(data: &FileDisk, identity: &Identity) -> Result<(), SnapshotError> {
-    let mut snapshots = Snapshots::of(data.share(), identity);
+    let mut snapshots = Snapshots::open(data.share(), identity)?;
     let files = data.share().list()?.into_iter().filter(|file| is_snapshot(file));
     // A damaged one is left for the start to report.
     let readers = files.filter_map(|file| SnapshotReader::open(data.share(), &file).ok());

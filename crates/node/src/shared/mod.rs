@@ -19,6 +19,7 @@ use pbft_message::{Epoch, Evidence, Lie, ReplicaId, SequenceNumber, Status, View
 use pbft_protocol::agreement::{
     Alarm, Held, NonVotingReason, PeerProgress, Progress, ReadBarrier, RequestDelays, Retirement, Timer,
 };
+use pbft_storage::ChunkCounts;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -36,6 +37,7 @@ pub struct Shared {
     status: Mutex<ReplicaStatus>,
     read_barrier: Mutex<Option<ReadBarrier>>,
     details: Mutex<Option<StatusDetails>>,
+    chunk_counts: Mutex<ChunkCounts>,
     evidence: Mutex<Vec<Evidence>>,
     past_evidence: Mutex<Vec<(Epoch, Evidence)>>,
     roster: watch::Sender<Arc<Roster>>,
@@ -59,6 +61,10 @@ pub struct Shared {
     pub snapshots_full: AtomicBool,
     /// Set while state transfer waits for free space.
     pub transfer_full: AtomicBool,
+    /// The number of times that the process has found a chunk file damaged or missing.
+    pub damaged_chunks: AtomicU64,
+    /// Set from a recovery that lacked a chunk file until the next snapshot.
+    pub is_damaged: AtomicBool,
     /// Tracks the threads' progress.
     pub watchdog: Watchdog,
     /// Monotonic time of each replica's last message, in milliseconds plus 1; 0 means never.
@@ -126,6 +132,9 @@ impl Shared {
             journal_full: AtomicBool::default(),
             snapshots_full: AtomicBool::default(),
             transfer_full: AtomicBool::default(),
+            chunk_counts: Mutex::default(),
+            damaged_chunks: AtomicU64::default(),
+            is_damaged: AtomicBool::default(),
             watchdog: Watchdog::default(),
             heard: (0..MAX_REPLICAS).map(|_| AtomicU64::default()).collect(),
         }
@@ -142,6 +151,11 @@ impl Shared {
 
     pub fn details(&self) -> MutexGuard<'_, Option<StatusDetails>> {
         self.details.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A copy of the figures of the chunk files, whose own lock is held while the disk is read.
+    pub fn chunk_counts(&self) -> MutexGuard<'_, ChunkCounts> {
+        self.chunk_counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn evidence(&self) -> MutexGuard<'_, Vec<Evidence>> {

@@ -134,6 +134,7 @@ impl Inspector {
             present: others.saturating_add(own),
             quorum: self.members().quorum(),
             disk_full: self.disk_full(),
+            is_damaged: self.shared.is_damaged.load(Ordering::Relaxed),
             stall: self.shared.watchdog.stall(Instant::now()),
             checkpoint_interval: self.members().parameters.checkpoint_interval,
         };

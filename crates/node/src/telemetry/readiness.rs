@@ -22,6 +22,8 @@ pub struct ReadinessInputs<'a> {
     pub quorum: usize,
     /// Whether the journal is waiting for free space.
     pub disk_full: bool,
+    /// Whether the replica recovered without one of its chunk files.
+    pub is_damaged: bool,
     /// A stall that the watchdog has found.
     pub stall: Option<Stall>,
     /// The largest lag, in sequence numbers, that is tolerated while execution progresses.
@@ -49,6 +51,8 @@ pub enum Unready {
     ViewChange { view: u64, primary: u32 },
     #[error("behind: the state of checkpoint {0} is being fetched")]
     Transferring(u64),
+    #[error("behind: a file of its state was damaged, and is being fetched with the state of checkpoint {0}")]
+    Damaged(u64),
     #[error("behind: executed up to sequence number {executed}, while other replicas are at {elsewhere}")]
     Behind { executed: u64, elsewhere: u64 },
 }
@@ -68,13 +72,14 @@ impl Unready {
             Self::NoQuorum { .. } => "no_quorum",
             Self::ViewChange { .. } => "view_change",
             Self::Transferring(_) => "transferring",
+            Self::Damaged(_) => "damaged",
             Self::Behind { .. } => "behind",
         }
     }
 }
 
 /// The names of all reasons.
-pub const REASONS: [&str; 11] = [
+pub const REASONS: [&str; 12] = [
     "starting",
     "still",
     "snapshot_stalled",
@@ -85,6 +90,7 @@ pub const REASONS: [&str; 11] = [
     "no_quorum",
     "view_change",
     "transferring",
+    "damaged",
     "behind",
 ];
 
@@ -111,7 +117,7 @@ impl ReadinessInputs<'_> {
             return Some(Unready::ViewChange { view: progress.view.0, primary: progress.primary.0 });
         }
         if let Some(target) = progress.transferring {
-            return Some(Unready::Transferring(target.0));
+            return Some(if self.is_damaged { Unready::Damaged(target.0) } else { Unready::Transferring(target.0) });
         }
         let (executed, elsewhere) = (progress.executed.0, progress.executed_elsewhere.0);
         let lag = elsewhere.saturating_sub(executed);
@@ -187,6 +193,7 @@ mod tests {
             present: 3,
             quorum: 3,
             disk_full: false,
+            is_damaged: false,
             stall: None,
             checkpoint_interval: 128,
         };
@@ -229,6 +236,14 @@ mod tests {
         assert_eq!(non_voting(NonVotingReason::Halted(alarm)), Some(Unready::Halted(alarm)));
         assert_eq!(non_voting(NonVotingReason::Repairing(alarm)), Some(Unready::Repairing(alarm)));
         assert_eq!(non_voting(NonVotingReason::Recovering), Some(Unready::Recovering));
+    }
+
+    #[test]
+    fn a_transfer_after_the_loss_of_a_chunk_file_has_its_own_reason() {
+        let fetching = |target: Option<u64>| {
+            with(move |_, details, inputs| (details.progress.transferring, inputs.is_damaged) = (target.map(SequenceNumber), true))
+        };
+        assert_eq!([Some(64), None].map(fetching), [Some(Unready::Damaged(64)), None]);
     }
 
     #[test]

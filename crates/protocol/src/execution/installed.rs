@@ -160,7 +160,8 @@ impl SnapshotVerifier {
         self.add_leaf(chunk_digest(chunk))
     }
 
-    fn add_leaf(&mut self, leaf: Digest) -> Result<StatePart, SavedStateError> {
+    /// Like [`add`](Self::add), with the digest of the chunk.
+    pub fn add_leaf(&mut self, leaf: Digest) -> Result<StatePart, SavedStateError> {
         if self.found() == self.expected() {
             return Err(SavedStateError::ChunkCount { expected: self.expected(), found: self.found().saturating_add(1) });
         }

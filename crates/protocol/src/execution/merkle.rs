@@ -21,6 +21,16 @@ pub fn root_of(leaves: &[Digest]) -> Digest {
     MerkleTree::new(leaves.to_vec()).root()
 }
 
+/// The highest node above some leaves or nodes.
+pub(super) fn top_of(nodes: &[Digest]) -> Digest {
+    MerkleTree::new(nodes.to_vec()).top()
+}
+
+/// The root of a tree with this many leaves and this highest node.
+pub(super) fn root_above(leaves: usize, top: Digest) -> Digest {
+    Digest::of("pbft merkle root", &[&(leaves as u64).to_le_bytes(), top.as_bytes()])
+}
+
 impl MerkleTree {
     /// A tree over these leaves.
     pub fn new(leaves: Vec<Digest>) -> Self {
@@ -77,8 +87,11 @@ impl MerkleTree {
             }
             rest = above;
         }
-        let top = self.levels.last().and_then(|level| level.first()).copied().unwrap_or(Digest::ZERO);
-        Digest::of("pbft merkle root", &[&(self.leaves().len() as u64).to_le_bytes(), top.as_bytes()])
+        root_above(self.leaves().len(), self.top())
+    }
+
+    fn top(&self) -> Digest {
+        self.levels.last().and_then(|level| level.first()).copied().unwrap_or(Digest::ZERO)
     }
 }
 

@@ -20,6 +20,7 @@ mod frozen;
 mod installed;
 mod membership;
 mod merkle;
+mod outline;
 mod poison;
 mod server;
 mod source;
@@ -46,4 +47,4 @@ pub use window::{Admission, RequestWindow};
 pub const MAX_CHUNK_BYTES: u64 = 256 << 20;
 
 /// The maximum number of chunks in either part of a state (the service or the client table).
-pub const MAX_CHUNKS: usize = 1 << 20;
+pub const MAX_CHUNKS: usize = 1 << 22;

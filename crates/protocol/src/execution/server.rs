@@ -1,6 +1,7 @@
 //! The serving side of state transfer (R14): cuts a frozen state into replies of bounded size.
 
 use super::frozen::FrozenState;
+use super::outline::page_of;
 use crate::service::Snapshot;
 use pbft_message::{Blob, ChunkPiece, FetchState, Genesis, SequenceNumber, StatePart, StateReply};
 
@@ -10,9 +11,16 @@ pub(super) const MAX_ANSWER_BYTES: usize = 1 << 20;
 /// The overhead charged for each piece, which also bounds the number of pieces in a reply.
 const PIECE_OVERHEAD: usize = 128;
 
+/// The space that a message keeps for everything in an outline but its digests.
+const OUTLINE_OVERHEAD: usize = 1 << 10;
+/// Hashing a leaf to build a page of the outline counts as serialising this many bytes.
+const LEAF_COST: usize = 128;
+
 /// Answers state transfer requests. For any request, it serialises at most the size of the reply plus one chunk.
 pub(super) struct Server {
     max_answer_bytes: usize,
+    /// The most digests of an outline that is sent whole.
+    max_outline_leaves: usize,
     /// The last chunk that did not fit in a reply, cached because its next piece is likely to be requested next.
     unfinished: Option<Unfinished>,
     /// The bytes of chunks serialised for the last reply, whether or not they were sent.
@@ -28,19 +36,33 @@ struct Unfinished {
 
 impl Server {
     pub(super) fn new(genesis: &Genesis) -> Self {
-        Self { max_answer_bytes: MAX_ANSWER_BYTES.min(genesis.max_message_bytes() / 2), unfinished: None, serialised_bytes: 0 }
+        let max_outline_leaves = genesis.max_message_bytes().saturating_sub(OUTLINE_OVERHEAD) / 32;
+        Self {
+            max_answer_bytes: MAX_ANSWER_BYTES.min(genesis.max_message_bytes() / 2),
+            max_outline_leaves,
+            unfinished: None,
+            serialised_bytes: 0,
+        }
     }
 
     /// Answers a request from `frozen`.
     pub(super) fn answer(&mut self, frozen: &FrozenState, request: &FetchState) -> StateReply {
+        let leaves = frozen.service_leaves.len().saturating_add(frozen.clients_leaves.len());
         match request {
-            FetchState::Outline { .. } => frozen.outline(),
+            FetchState::Outline { .. } if leaves <= self.max_outline_leaves => frozen.outline(),
+            FetchState::Outline { .. } => self.outline_page(frozen, 0),
+            FetchState::OutlinePage { page, .. } => self.outline_page(frozen, *page),
             FetchState::Chunks { part, indices, offset, .. } => StateReply::Chunks {
                 sequence: frozen.state.sequence,
                 part: *part,
                 pieces: self.pieces(frozen, *part, indices, *offset),
             },
         }
+    }
+
+    fn outline_page(&mut self, frozen: &FrozenState, page: u32) -> StateReply {
+        self.serialised_bytes = frozen.service_leaves.len().saturating_mul(LEAF_COST);
+        StateReply::OutlinePage(Box::new(page_of(frozen, page)))
     }
 
     fn pieces(&mut self, frozen: &FrozenState, part: StatePart, indices: &[u32], mut offset: u64) -> Vec<ChunkPiece> {

@@ -1,17 +1,14 @@
 //! The fetching side of state transfer (R14): downloads a certified state from several peers and verifies it.
 
-use super::MAX_CHUNKS;
 use super::frozen::FrozenState;
-use super::installed::{InstalledState, Part, in_memory, is_certified_by};
-use super::merkle::root_of;
+use super::installed::{InstalledState, Part, in_memory};
+use super::outline::{Outline, Pages};
 use super::poison::Poison;
 use super::source::{ChunkSet, Source};
 use crate::Bandwidth;
 use pbft_chunkmap::Chunk;
 use pbft_crypto::Digest;
-use pbft_message::{
-    CheckpointState, ChunkPiece, FetchState, ReplicaId, SequenceNumber, StableCertificate, StatePart, StateReply, Verified,
-};
+use pbft_message::{ChunkPiece, FetchState, ReplicaId, SequenceNumber, StableCertificate, StatePart, StateReply, Verified};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -35,19 +32,13 @@ pub struct Transfer {
     /// The chunks that the caller has stored, for this target or an earlier one.
     stored: BTreeSet<Digest>,
     outline: Option<Outline>,
+    pages: Pages,
     /// The missing chunks that are not assigned to a peer. Each digest appears once.
     missing: ChunkSet,
     /// The number of missing chunks, assigned or not.
     remaining: usize,
     requests_sent: u64,
     wakes_at: Option<Duration>,
-}
-
-#[derive(Debug)]
-struct Outline {
-    state: CheckpointState,
-    service: Vec<Digest>,
-    clients: Vec<Digest>,
 }
 
 /// The outcome of [`Transfer::handle`].
@@ -77,6 +68,7 @@ impl Transfer {
             local_chunks,
             stored,
             outline: None,
+            pages: Pages::default(),
             missing: ChunkSet::new(),
             remaining: 0,
             requests_sent: 0,
@@ -101,6 +93,7 @@ impl Transfer {
         }
         self.target = certificate;
         self.outline = None;
+        self.pages = Pages::default();
         self.missing.clear();
         self.peers.values_mut().for_each(Source::retarget);
     }
@@ -187,7 +180,8 @@ impl Transfer {
         peer.last_request = self.requests_sent;
         if self.outline.is_none() {
             peer.ask(now, sequence, ChunkSet::new());
-            return Some((id, FetchState::Outline { sequence }));
+            let page = self.pages.next_missing().map(|page| FetchState::OutlinePage { sequence, page });
+            return Some((id, page.unwrap_or(FetchState::Outline { sequence })));
         }
         let unfinished = peer.unfinished();
         let first = unfinished.map(|(position, ..)| position).or_else(|| self.missing.keys().next().copied());
@@ -236,23 +230,16 @@ impl Transfer {
 
     /// Verifies and adopts an outline. Returns whether the transfer made progress.
     fn take_outline(&mut self, reply: StateReply) -> Result<bool, Poison> {
-        let StateReply::Outline { state, service, clients } = reply else { return Ok(false) };
         if self.outline.is_some() {
             return Ok(false);
         }
-        let outline = Outline { state, service, clients };
-        if !is_certified_by(&outline.state, &self.target) {
-            return Err(Poison::Outline);
-        }
-        let parts = [
-            (StatePart::Service, &outline.service, outline.state.service_root),
-            (StatePart::Clients, &outline.clients, outline.state.clients_root),
-        ];
-        for (part, leaves, root) in parts {
-            if leaves.len() > MAX_CHUNKS || root_of(leaves) != root {
-                return Err(Poison::Leaves(part));
-            }
-        }
+        let outline = match reply {
+            StateReply::Outline { state, service, clients } => Some(Outline { state, service, clients }),
+            StateReply::OutlinePage(page) => self.pages.add(*page, &self.target)?,
+            StateReply::Chunks { .. } | StateReply::Gone { .. } => return Ok(false),
+        };
+        let Some(outline) = outline else { return Ok(true) };
+        outline.verify(&self.target)?;
         let mut seen = BTreeSet::new();
         for (position, digest) in outline.leaves() {
             let is_present = self.stored.contains(&digest) || self.local_chunks.contains_key(&digest);
@@ -350,19 +337,10 @@ impl Transfer {
     }
 }
 
-impl Outline {
-    fn leaves(&self) -> impl Iterator<Item = ((StatePart, u32), Digest)> {
-        let part = |part, leaves: &[Digest]| {
-            let leaves: Vec<Digest> = leaves.to_vec();
-            (0..).zip(leaves).map(move |(index, digest)| ((part, index), digest))
-        };
-        part(StatePart::Service, &self.service).chain(part(StatePart::Clients, &self.clients))
-    }
-}
-
 const fn sequence_of(reply: &StateReply) -> SequenceNumber {
     match reply {
         StateReply::Gone { sequence, .. } | StateReply::Chunks { sequence, .. } => *sequence,
         StateReply::Outline { state, .. } => state.sequence,
+        StateReply::OutlinePage(page) => page.state.sequence,
     }
 }

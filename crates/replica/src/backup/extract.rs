@@ -1,15 +1,19 @@
 //! Extracts a backup from a replica's data directory, without modifying it.
 
 use super::contents::BackupContents;
-use super::{BackupError, broken_chain, read_records};
+use super::{BackupError, broken_chain, read_records, replay_batch};
 use crate::commit_log::CommitLog;
 use crate::committed_batch::CommittedBatch;
 use crate::epoch_log::{extend_chain, records_in};
 use crate::needed_snapshot::NeededSnapshot;
+use crate::snapshots::lazy_chunks;
 use pbft_message::{Authenticator, Epoch, SequenceNumber, StableCertificate};
 use pbft_protocol::execution::{BatchExecutor, FrozenState, InstalledState, saved_hand_offs};
 use pbft_protocol::service::Service;
-use pbft_storage::{Disk, Identity, write_backup};
+use pbft_storage::{ChunkFiles, Disk, Identity, Placement, SnapshotError, write_backup, write_stored};
+
+/// The file in a backup directory that holds all but the large chunks.
+pub const BACKUP_FILE: &str = "backup.bin";
 
 /// A replica's newest stable state and the batches that it has committed since, ready to be written.
 #[derive(Debug)]
@@ -38,7 +42,7 @@ impl Backup {
             Some(snapshot) => {
                 chain = chain.extend(&saved_hand_offs(&snapshot.header)).map_err(|_| broken_chain())?;
                 let saved =
-                    InstalledState::from_saved(&snapshot.header, snapshot.chunks, &authenticator.with_chain(chain.clone()))?;
+                    InstalledState::from_stored(&snapshot.header, snapshot.chunks, &authenticator.with_chain(chain.clone()))?;
                 BatchExecutor::restore(genesis, service, saved)?
             }
             None => BatchExecutor::new(genesis, service),
@@ -77,14 +81,35 @@ impl Backup {
         self.newest_commit
     }
 
-    /// Writes the backup durably. An existing file is replaced atomically.
+    /// Writes the backup durably as one file. An existing file is replaced atomically.
     pub fn write<D: Disk>(&self, disk: &mut D, file: &str) -> Result<(), BackupError> {
-        let stable = self.state.as_ref().zip(self.contents.certificate());
-        let header =
-            stable.map(|(state, certificate)| state.header_with(certificate, &self.contents.hand_offs)).unwrap_or_default();
-        let batches = self.contents.batches.iter().map(CommittedBatch::encode).collect();
+        if self.state.as_ref().is_some_and(|state| state.service.has_stored_chunks()) {
+            return Ok(self.write_stored((disk, None), file).map(drop)?);
+        }
         let chunks = self.state.iter().flat_map(FrozenState::chunks).map(Ok);
-        Ok(write_backup(disk, file, (&self.owner, self.contents.checkpoint().0), (&header, batches), chunks)?)
+        Ok(write_backup(disk, file, (&self.owner, self.contents.checkpoint().0), (&self.header(), self.batches()), chunks)?)
+    }
+
+    /// Writes the backup durably as a directory, with [`BACKUP_FILE`] and a file for each large chunk. Only the chunks that the directory
+    /// lacks are copied. An earlier backup in it stays valid until it is replaced atomically.
+    pub fn write_directory<D: Disk>(&self, directory: &mut D) -> Result<(), BackupError> {
+        let files = ChunkFiles::open(directory).map_err(SnapshotError::Disk)?;
+        let placement = self.write_stored((directory, files.as_ref()), BACKUP_FILE)?;
+        Ok(files.map_or(Ok(()), |files| placement.remove_others(&files)).map_err(SnapshotError::Disk)?)
+    }
+
+    fn write_stored<D: Disk>(&self, place: (&mut D, Option<&ChunkFiles>), file: &str) -> Result<Placement, SnapshotError> {
+        let (origin, chunks) = ((&self.owner, self.contents.checkpoint().0), self.state.iter().flat_map(lazy_chunks));
+        write_stored(place, file, origin, (&self.header(), self.batches()), chunks)
+    }
+
+    fn header(&self) -> Vec<u8> {
+        let stable = self.state.as_ref().zip(self.contents.certificate());
+        stable.map(|(state, certificate)| state.header_with(certificate, &self.contents.hand_offs)).unwrap_or_default()
+    }
+
+    fn batches(&self) -> Vec<Vec<u8>> {
+        self.contents.batches.iter().map(CommittedBatch::encode).collect()
     }
 }
 
@@ -108,7 +133,8 @@ fn replay<S: Service>(
     while !executor.has_ended_epoch()
         && let Some(batch) = log.take_batch(executor.executed().next(), authenticator)
     {
-        let sequence = executor.execute(&batch.ordered())?.sequence;
+        replay_batch(executor, &batch.ordered())?;
+        let sequence = executor.executed();
         batches.push(batch);
         if let Some(Ok(certificate)) = log.stable.remove(&sequence).map(|certificate| authenticator.verify_stable(certificate)) {
             executor.stable(certificate);

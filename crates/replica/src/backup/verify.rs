@@ -1,11 +1,12 @@
 //! Verifies and reads a backup, using only the genesis.
 
 use super::contents::BackupContents;
-use super::{BackupError, broken_chain};
+use super::{BackupError, broken_chain, replay_batch};
 use crate::committed_batch::CommittedBatch;
+use pbft_chunkmap::Chunk;
 use pbft_message::{Authenticator, CheckpointState, Epoch, SequenceNumber, StableCertificate, StatePart, Verified};
-use pbft_protocol::execution::{BatchExecutor, InstalledState, SavedStateError, SnapshotVerifier, saved_hand_offs};
-use pbft_protocol::service::Service;
+use pbft_protocol::execution::{BatchExecutor, InstallError, InstalledState, SavedStateError, SnapshotVerifier, saved_hand_offs};
+use pbft_protocol::service::{Service, read_chunk};
 use pbft_storage::{Disk, SnapshotReader};
 
 /// The reason why a backup was refused.
@@ -34,7 +35,8 @@ pub fn verify_backup<D: Disk>(mut file: SnapshotReader<D>, authenticator: &Authe
 
 /// Checks a backup as [`verify_backup`] does, and returns `service` in the state after the backup's last batch.
 ///
-/// `service` must be in its initial state, with the parameters of the backup's genesis.
+/// `service` must be in its initial state, with the parameters of the backup's genesis. The state need not fit in memory if `file`
+/// is [unpacked](SnapshotReader::unpacking_into).
 pub fn replay_backup<D: Disk, S: Service>(
     file: SnapshotReader<D>,
     service: S,
@@ -45,7 +47,7 @@ pub fn replay_backup<D: Disk, S: Service>(
     state.map(|state| executor.install(state)).transpose().map_err(BackupError::from)?;
     executor.enter_epoch(Epoch(contents.hand_offs.len() as u64));
     for batch in &contents.batches {
-        executor.execute(&batch.ordered()).map_err(BackupError::from)?;
+        replay_batch(&mut executor, &batch.ordered())?;
     }
     Ok(executor.into_service())
 }
@@ -58,7 +60,7 @@ pub(crate) fn read_backup<D: Disk>(
     let (attachments, header, mut chunks) = (file.take_attachments(), file.header().to_vec(), Vec::new());
     let certificate = check_state(file, authenticator, !attachments.is_empty(), |_, chunk| chunks.push(chunk))?;
     let contents = check_batches(certificate, &header, attachments, authenticator)?;
-    let state = contents.certificate.is_some().then(|| InstalledState::from_saved(&header, chunks, authenticator));
+    let state = contents.certificate.is_some().then(|| InstalledState::from_stored(&header, chunks, authenticator));
     Ok((state.transpose().map_err(BackupError::from)?, contents))
 }
 
@@ -67,7 +69,7 @@ fn check_state<D: Disk>(
     mut file: SnapshotReader<D>,
     authenticator: &Authenticator,
     has_batches: bool,
-    each: impl FnMut(StatePart, Vec<u8>),
+    each: impl FnMut(StatePart, Chunk),
 ) -> Result<Option<StableCertificate>, BackupError> {
     if !has_batches || !file.header().is_empty() {
         return Ok(Some(check_chunks(file, authenticator, each)?.0.into_inner()));
@@ -122,18 +124,18 @@ pub fn read_service_state<D: Disk>(
             chunks.push(chunk);
         }
     })?;
-    Ok(chunks)
+    Ok((0..).zip(chunks).map(|(index, chunk)| read_chunk(index, chunk)).collect::<Result<_, _>>().map_err(InstallError::Service)?)
 }
 
 fn check_chunks<D: Disk>(
     mut snapshot: SnapshotReader<D>,
     authenticator: &Authenticator,
-    mut each: impl FnMut(StatePart, Vec<u8>),
+    mut each: impl FnMut(StatePart, Chunk),
 ) -> Result<(Verified<StableCertificate>, CheckpointState), BackupError> {
     check_cluster(&snapshot, authenticator)?;
     let mut check = SnapshotVerifier::begin(snapshot.header(), authenticator)?;
-    while let Some(chunk) = snapshot.next_chunk()? {
-        each(check.add(&chunk)?, chunk);
+    while let Some(chunk) = snapshot.next_stored()? {
+        each(check.add_leaf(chunk.digest())?, chunk);
     }
     let (certificate, state) = check.finish()?;
     // The sequence number in the file header is unsigned. A forged higher one would make this the newest snapshot at every start.

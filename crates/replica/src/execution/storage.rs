@@ -2,8 +2,9 @@
 
 use super::ExecutionStage;
 use super::messages::ExecutionError;
+use pbft_protocol::execution::BatchExecutor;
 use pbft_protocol::service::Service;
-use pbft_storage::{ChunkFiles, Disk, DiskError};
+use pbft_storage::{ChunkCounts, ChunkFiles, Disk, DiskError};
 use std::io;
 use std::time::Duration;
 
@@ -11,11 +12,15 @@ use std::time::Duration;
 pub(super) const FULL_DISK_RETRY: Duration = Duration::from_secs(1);
 
 impl<S: Service, D: Disk> ExecutionStage<S, D> {
+    /// The figures of the chunk files. They are zero if the service keeps its state in memory.
+    pub fn chunk_counts(&self) -> ChunkCounts {
+        self.fetched.chunk_files().map(ChunkFiles::counts).unwrap_or_default()
+    }
+
     /// Fails if a chunk could not be read. No result that was computed since may leave the replica.
     pub(super) fn check_storage(&self) -> Result<(), ExecutionError> {
         self.fetched.chunk_files().map_or(Ok(()), ChunkFiles::check)?;
-        let malformed = |error| DiskError { operation: "use", file: "the state".to_owned(), source: io::Error::other(error) };
-        self.executor.storage_failure().map_or(Ok(()), |error| Err(malformed(error).into()))
+        Ok(check_service(&self.executor)?)
     }
 
     /// Writes the new chunks that exceed their share of the memory. On a full disk they stay there. Few more can follow, because the
@@ -27,4 +32,10 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         }
         Ok(())
     }
+}
+
+/// Fails if the service could not read its state, or found it malformed.
+pub(crate) fn check_service<S: Service>(executor: &BatchExecutor<S>) -> Result<(), DiskError> {
+    let unusable = |error| DiskError { operation: "use", file: "the state".to_owned(), source: io::Error::other(error) };
+    executor.storage_failure().map_or(Ok(()), |error| Err(unusable(error)))
 }

@@ -2,11 +2,11 @@
 
 use super::initial_state::state_root;
 use super::witness::{Doubt, Witness, cross_check};
-use crate::backup::{BackupError, InvalidBackup, broken_chain, read_backup, read_records};
+use crate::backup::{BackupError, InvalidBackup, broken_chain, read_backup, read_records, replay_batch};
 use crate::commit_log::CommitLog;
 use crate::epoch_log::{EpochCursor, extend_chain, hand_off_in};
 use crate::needed_snapshot::NeededSnapshot;
-use crate::snapshots::choose_snapshot;
+use crate::snapshots::choose_with;
 use pbft_message::{
     Authenticator, Chain, ClientEntry, ClientId, ClientRole, ClientStatus, Epoch, Genesis, ReplicaEntry, SequenceNumber,
     Succession, codec,
@@ -14,7 +14,7 @@ use pbft_message::{
 use pbft_protocol::agreement::Record;
 use pbft_protocol::execution::{BatchExecutor, InstalledState, saved_hand_offs};
 use pbft_protocol::service::Service;
-use pbft_storage::{Disk, Identity, Journal, Snapshot, SnapshotError, SnapshotReader, Snapshots, is_snapshot};
+use pbft_storage::{ChunkFiles, Disk, Identity, Journal, SnapshotError, SnapshotReader, Snapshots, StoredSnapshot, is_snapshot};
 use std::collections::BTreeMap;
 
 /// Collects the surviving data of a cluster. No source is trusted: every state and batch needs its certificate.
@@ -25,6 +25,7 @@ pub struct Salvage {
     records: BTreeMap<Epoch, Vec<Record>>,
     /// One entry for each data directory.
     witnesses: Vec<Result<Witness, Doubt>>,
+    files: Option<ChunkFiles>,
 }
 
 /// The rebuilt state.
@@ -75,7 +76,14 @@ impl Loss {
 impl Salvage {
     /// Starts with the lost cluster's genesis and any known hand-offs.
     pub const fn new(chain: Chain) -> Self {
-        Self { chain, newest: None, records: BTreeMap::new(), witnesses: Vec::new() }
+        Self { chain, newest: None, records: BTreeMap::new(), witnesses: Vec::new(), files: None }
+    }
+
+    /// Copies the large chunks of a state that is kept on disk to `files`, so that it need not fit in memory. A chunk that one source
+    /// has supplied is not read from another.
+    #[must_use]
+    pub fn unpacking_into(self, files: Option<&ChunkFiles>) -> Self {
+        Self { files: files.cloned(), ..self }
     }
 
     /// Adds a replica's data directory. The two disks are handles to it.
@@ -98,7 +106,9 @@ impl Salvage {
         self.witnesses.push(Witness::new(&journal, &records, &self.chain));
         let needed = NeededSnapshot::of(&records);
         self.add_records(records);
-        let (snapshot, damaged) = choose_snapshot(&mut Snapshots::of(snapshot_disk, &journal.summary.identity))?;
+        let mut snapshots = Snapshots::of(snapshot_disk, &journal.summary.identity);
+        let (snapshot, damaged) =
+            choose_with(&mut snapshots, |snapshots, sequence| snapshots.unpack(sequence, self.files.as_ref()))?;
         let missing = needed.missing(journal.is_compacted, snapshot.as_ref().map(|snapshot| snapshot.sequence));
         snapshot.map(|snapshot| self.add_snapshot(snapshot)).transpose()?;
         damaged.or(missing).map_or(Ok(()), |error| Err(error.into()))
@@ -132,15 +142,16 @@ impl Salvage {
         records.into_iter().for_each(|record| self.records.entry(cursor.advance(&record)).or_default().push(record));
     }
 
-    fn add_snapshot(&mut self, snapshot: Snapshot) -> Result<(), BackupError> {
+    fn add_snapshot(&mut self, snapshot: StoredSnapshot) -> Result<(), BackupError> {
         self.chain = self.chain.extend(&saved_hand_offs(&snapshot.header)).map_err(|_| broken_chain())?;
         let authenticator = Authenticator::for_chain(self.chain.clone());
-        self.offer(InstalledState::from_saved(&snapshot.header, snapshot.chunks, &authenticator)?);
+        self.offer(InstalledState::from_stored(&snapshot.header, snapshot.chunks, &authenticator)?);
         Ok(())
     }
 
     /// Adds a backup.
     pub fn add_backup<D: Disk>(&mut self, file: SnapshotReader<D>) -> Result<(), InvalidBackup> {
+        let file = file.unpacking_into(self.files.as_ref());
         let (state, contents) = read_backup(file, &Authenticator::for_chain(self.chain.clone()))?;
         self.chain = self.chain.extend(contents.hand_offs()).map_err(|_| broken_chain())?;
         state.into_iter().for_each(|state| self.offer(state));
@@ -162,7 +173,7 @@ impl Salvage {
     /// Installs the newest certified state, and executes each later batch that has a commit certificate or, failing that, a
     /// prepared certificate: the one from the highest view, as a view change would choose. `service` must be in its initial state.
     pub fn finish<S: Service>(self, service: S) -> Result<Salvaged<S>, BackupError> {
-        let Self { chain, newest, records, witnesses } = self;
+        let Self { chain, newest, records, witnesses, .. } = self;
         let mut executor = BatchExecutor::new(chain.head().genesis().clone(), service);
         newest.map(|state| executor.install(state)).transpose()?;
         let (mut prepared_only, mut highest_seen) = (0_u64, chain.start().max(executor.executed()));
@@ -184,7 +195,7 @@ impl Salvage {
                 };
                 prepared_only = prepared_only.saturating_add((!is_committed).into());
                 time = time.max(ordered.body.as_ref().map_or(0, |batch| batch.time()));
-                executor.execute(&ordered)?;
+                replay_batch(&mut executor, &ordered)?;
             }
         }
         // Batches that the newest epoch ordered beyond its end are void, and so are not lost.

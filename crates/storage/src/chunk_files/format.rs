@@ -5,6 +5,7 @@
 //! so a page that was written to the wrong place is recognised too.
 
 use crate::{Disk, DiskError};
+use pbft_chunkmap::chunk_digest;
 use pbft_crypto::Digest;
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -71,6 +72,12 @@ pub fn read_all(disk: &mut dyn Disk, digest: &Digest) -> Result<Vec<u8>, DiskErr
     read_pages(disk, digest, 0, size)
 }
 
+/// Like [`read_all`], and checks the digest too. Anyone can compute checksums, so they do not expose a forged file.
+pub fn read_verified(disk: &mut dyn Disk, digest: &Digest) -> Result<Vec<u8>, DiskError> {
+    let chunk = read_all(disk, digest)?;
+    if chunk_digest(&chunk) == *digest { Ok(chunk) } else { Err(corrupt(digest, "the contents have another digest".to_owned())) }
+}
+
 /// The contents of `length` bytes of pages, or of fewer if the file ends first.
 fn read_pages(disk: &mut dyn Disk, digest: &Digest, first: usize, length: u64) -> Result<Vec<u8>, DiskError> {
     let pages = disk.read_at(&name(digest), first.saturating_mul(PAGE_BYTES) as u64, length)?;
@@ -88,6 +95,6 @@ fn truncated(digest: &Digest) -> DiskError {
     corrupt(digest, "the file is cut off".to_owned())
 }
 
-pub fn corrupt(digest: &Digest, reason: String) -> DiskError {
+fn corrupt(digest: &Digest, reason: String) -> DiskError {
     DiskError::new("read", &name(digest), io::Error::new(ErrorKind::InvalidData, reason))
 }

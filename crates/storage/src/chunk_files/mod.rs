@@ -9,9 +9,9 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use format::{name as chunk_file_name, read_all as read_chunk_file};
+pub(crate) use format::{name as chunk_file_name, read_verified as read_chunk_file};
 
-use crate::{Disk, DiskError};
+use crate::{Disk, DiskError, Overlay};
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error, StoredChunk, chunk_digest};
 use pbft_crypto::Digest;
 use state::State;
@@ -38,6 +38,20 @@ struct Shared {
     background: Mutex<Box<dyn Disk + Send>>,
 }
 
+/// Figures about [`ChunkFiles`], for monitoring.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ChunkCounts {
+    /// The number of complete files.
+    pub files: u64,
+    /// The size of the chunks that are only in memory.
+    pub unwritten_bytes: u64,
+    /// The number of reads that the cache could not answer.
+    pub cache_misses: u64,
+    /// The number of files that [`ChunkFiles::scrub`] has checked.
+    pub scrubbed: u64,
+}
+
 /// A handle to a chunk, which keeps it from being removed.
 #[derive(Debug)]
 struct Handle {
@@ -56,6 +70,11 @@ impl ChunkFiles {
         Ok(Some(Self(Arc::new(Shared { state: Mutex::new(state), background: Mutex::new(background) }))))
     }
 
+    /// Like [`open`](Self::open), but any later change stays in memory, so the files may belong to a running replica.
+    pub fn open_to_read(directory: &mut impl Disk) -> Result<Option<Self>, DiskError> {
+        Self::open(&Overlay::new(directory))
+    }
+
     /// Limits the memory for cached and unwritten chunks together.
     pub fn set_cache_bytes(&self, bytes: u64) {
         self.state().set_memory(bytes);
@@ -64,6 +83,11 @@ impl ChunkFiles {
     /// Fails once any read has failed. The replica must then stop, because it may have acted on the missing data.
     pub fn check(&self) -> Result<(), DiskError> {
         self.state().check()
+    }
+
+    /// Fails if the last attempt to write a file failed.
+    pub fn check_writes(&self) -> Result<(), DiskError> {
+        self.state().write_failure.as_ref().map_or(Ok(()), |error| Err(state::copy(error)))
     }
 
     /// Writes the oldest unwritten chunks until the rest fit in memory. After an error they all stay readable.
@@ -79,19 +103,39 @@ impl ChunkFiles {
     pub fn scrub(&self, previous: Digest) -> Digest {
         let mut disk = lock(&self.0.background);
         let Some(digest) = self.next_written(previous) else { return previous };
-        let read = format::read_all(&mut **disk, &digest).and_then(|chunk| {
-            let is_right = chunk_digest(&chunk) == digest;
-            if is_right { Ok(()) } else { Err(format::corrupt(&digest, "the contents have another digest".to_owned())) }
-        });
+        let read = format::read_verified(&mut **disk, &digest);
+        let mut state = self.state();
+        state.scrubbed = state.scrubbed.saturating_add(1);
         if let Err(error) = read {
-            self.state().fail(&digest, error);
+            state.fail(&digest, error);
         }
         digest
     }
 
-    /// The number of complete files.
-    pub fn file_count(&self) -> usize {
-        self.state().written.len()
+    /// The present figures.
+    pub fn counts(&self) -> ChunkCounts {
+        self.state().counts()
+    }
+
+    /// Whether a file may have become unused since unused files were last removed.
+    pub fn may_have_unused(&self) -> bool {
+        self.state().may_have_unused
+    }
+
+    /// Removes the files of all chunks that have no handle.
+    pub fn clear(&self) -> Result<(), DiskError> {
+        self.remove_unused(&BTreeSet::new())
+    }
+
+    /// Whether a chunk has a file with the right contents. A wrong one is replaced by the next [`write`](Self::write).
+    pub(crate) fn has_intact(&self, digest: &Digest) -> bool {
+        let mut disk = lock(&self.0.background);
+        let is_written = self.state().written.contains(digest);
+        let is_intact = is_written && format::read_verified(&mut **disk, digest).is_ok();
+        if !is_intact {
+            self.state().written.remove(digest);
+        }
+        is_intact
     }
 
     /// The digests of the complete files.
@@ -117,8 +161,11 @@ impl ChunkFiles {
     pub(crate) fn write(&self, digest: Digest, chunk: &[u8]) -> Result<(), DiskError> {
         let mut disk = lock(&self.0.background);
         if !self.state().written.contains(&digest) {
-            format::write(&mut **disk, &digest, chunk)?;
-            self.state().mark_written(digest);
+            let written = format::write(&mut **disk, &digest, chunk);
+            let mut state = self.state();
+            state.write_failure = written.as_ref().err().map(state::copy);
+            written?;
+            state.mark_written(digest);
         }
         Ok(())
     }
@@ -134,7 +181,13 @@ impl ChunkFiles {
     }
 
     /// Removes the files of the chunks that have no handle and are not in `referenced`, and the remains of failed writes and reads.
+    /// It removes nothing while a backup is copying the files.
     pub(crate) fn remove_unused(&self, referenced: &BTreeSet<Digest>) -> Result<(), DiskError> {
+        let is_being_copied = lock(&self.0.background).is_being_copied();
+        self.state().may_have_unused = is_being_copied;
+        if is_being_copied {
+            return Ok(());
+        }
         let names = lock(&self.0.background).list()?;
         for (file, (digest, suffix)) in names.iter().filter_map(|file| Some((file, format::parse_name(file)?))) {
             let (mut disk, mut state) = (lock(&self.0.background), self.state());

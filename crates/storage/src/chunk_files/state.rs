@@ -1,7 +1,7 @@
 //! The bookkeeping of [`ChunkFiles`](super::ChunkFiles): where each chunk is, and which ones are in use.
 
 use super::cache::{self, PartCache};
-use super::format;
+use super::{ChunkCounts, format};
 use crate::{Disk, DiskError};
 use pbft_chunkmap::{Bytes, Error, StoredChunk};
 use pbft_crypto::Digest;
@@ -26,6 +26,11 @@ pub struct State {
     handles: BTreeMap<Digest, usize>,
     /// The first failed read.
     failure: Option<DiskError>,
+    /// The error of the last write, if it failed.
+    pub write_failure: Option<DiskError>,
+    pub may_have_unused: bool,
+    cache_misses: u64,
+    pub scrubbed: u64,
 }
 
 impl State {
@@ -40,7 +45,16 @@ impl State {
             max_unwritten_bytes: 0,
             handles: BTreeMap::new(),
             failure: None,
+            write_failure: None,
+            may_have_unused: false,
+            cache_misses: 0,
+            scrubbed: 0,
         }
+    }
+
+    pub fn counts(&self) -> ChunkCounts {
+        let Self { unwritten_bytes, cache_misses, scrubbed, .. } = *self;
+        ChunkCounts { files: self.written.len() as u64, unwritten_bytes, cache_misses, scrubbed }
     }
 
     /// Divides the memory evenly between the cache and the unwritten chunks.
@@ -76,6 +90,7 @@ impl State {
             _ => {
                 self.handles.remove(digest);
                 self.drop_unwritten(digest);
+                self.may_have_unused |= self.written.contains(digest);
             }
         }
     }
@@ -110,6 +125,7 @@ impl State {
         if let Some(bytes) = self.cache.get(&part) {
             return Ok(bytes.clone());
         }
+        self.cache_misses = self.cache_misses.saturating_add(1);
         let bytes = Bytes::from(format::read(&mut *self.disk, &digest, part.1.clone()).map_err(|error| self.fail(&digest, error))?);
         self.cache.insert(part, bytes.clone());
         Ok(bytes)
@@ -136,12 +152,16 @@ impl State {
     }
 
     pub fn check(&self) -> Result<(), DiskError> {
-        let Some(error) = &self.failure else { return Ok(()) };
-        let reason = error.source.to_string();
-        let source =
-            if error.is_lost_chunk() { io::Error::other(LostChunk(reason)) } else { io::Error::new(error.source.kind(), reason) };
-        Err(DiskError::new(error.operation, &error.file, source))
+        self.failure.as_ref().map_or(Ok(()), |error| Err(copy(error)))
     }
+}
+
+/// An error with the same text and kind, because an I/O error cannot be cloned.
+pub fn copy(error: &DiskError) -> DiskError {
+    let reason = error.source.to_string();
+    let source =
+        if error.is_lost_chunk() { io::Error::other(LostChunk(reason)) } else { io::Error::new(error.source.kind(), reason) };
+    DiskError::new(error.operation, &error.file, source)
 }
 
 /// The cause of an error after which a chunk has no file.

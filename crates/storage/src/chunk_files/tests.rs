@@ -3,7 +3,7 @@
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::panic, clippy::unwrap_used, reason = "tests")]
 
 use super::*;
-use crate::{FetchedChunks, FileDisk, Identity, MemoryDisk, SnapshotError, Snapshots, Unsynced};
+use crate::{FetchedChunks, FileDisk, Identity, MemoryDisk, SnapshotError, SnapshotReader, Snapshots, Unsynced};
 use pbft_crypto::PublicKey;
 
 /// A disk in memory that holds its chunk files itself.
@@ -136,7 +136,7 @@ fn a_page_from_another_place_is_found_and_the_file_is_set_aside() {
         assert_eq!(chunk.read(5000..5001), Ok(bytes.slice(5000..5001)));
         assert!(chunk.read(0..1).is_err());
         assert_eq!(files.check().unwrap_err().to_string(), format!("cannot read {}: page 0 has a wrong checksum", name(&bytes)));
-        assert_eq!((disk.chunk_names(), disk.files().file_count()), ([format!("{}.damaged", name(&bytes))].into(), 0));
+        assert_eq!((disk.chunk_names(), disk.files().counts().files), ([format!("{}.damaged", name(&bytes))].into(), 0));
     }
 }
 
@@ -168,7 +168,7 @@ fn the_scrubber_visits_every_file_in_turn_and_finds_cold_damage() {
     assert!(files.check().is_ok());
     disk.get().damage(&name(&chunks[1]), |file| file[30_000] ^= 1);
     pass();
-    assert_eq!((files.check().unwrap_err().file, files.file_count()), (name(&chunks[1]), 2));
+    assert_eq!((files.check().unwrap_err().file, files.counts().files), (name(&chunks[1]), 2));
 }
 
 #[test]
@@ -308,4 +308,61 @@ fn r14_a_transfer_puts_large_chunks_into_files_and_finds_them_after_a_restart() 
     for bytes in chunks {
         assert_eq!(fetched.get_stored(&chunk_digest(&bytes)).unwrap().unwrap().read_all(), Ok(bytes));
     }
+}
+
+#[test]
+fn no_file_is_removed_while_a_backup_keeps_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut snapshots = Snapshots::open(FileDisk::open(folder.path()).unwrap(), &identity()).unwrap();
+    let files = snapshots.chunk_files().unwrap().clone();
+    save(&mut snapshots, 1, &[content(1, LARGE)]).unwrap();
+    let kept = FileDisk::open_unlocked_to_read(folder.path()).unwrap().keep_chunk_files().unwrap();
+    save(&mut snapshots, 2, &[content(2, LARGE)]).unwrap();
+    snapshots.keep_newest(1, 2).unwrap();
+    snapshots.remove_unused_chunks(2).unwrap();
+    assert_eq!((files.counts().files, files.may_have_unused()), (2, true));
+    drop(kept);
+    snapshots.remove_unused_chunks(2).unwrap();
+    assert_eq!((files.counts().files, files.may_have_unused()), (1, false));
+}
+
+#[test]
+fn a_forged_file_with_right_checksums_is_not_unpacked() {
+    let (mut disk, bytes) = (TestDisk::default(), content(1, LARGE));
+    save(&mut disk.snapshots(), 1, std::slice::from_ref(&bytes)).unwrap();
+    format::write(&mut disk, &chunk_digest(&bytes), &content(2, LARGE)).unwrap();
+    for files in [None, Some(TestDisk::default().files())] {
+        let error = disk.snapshots().unpack(1, files.as_ref()).unwrap_err();
+        assert!(matches!(error, SnapshotError::Damaged { file, .. } if file == name(&bytes)));
+    }
+}
+
+#[test]
+fn adopting_a_snapshot_resumes_after_a_crash_at_any_operation() {
+    let (source, chunks) = (TestDisk::default(), [content(1, LARGE), content(2, 9), content(3, LARGE)]);
+    save(&mut source.snapshots(), 1, &chunks).unwrap();
+    let adopt = |disk: &TestDisk| {
+        let reader = SnapshotReader::open(source.clone(), "snapshot-00000000000000000001.bin")?;
+        Snapshots::open(disk.clone(), &identity())?.adopt(reader)
+    };
+    for failing in 0.. {
+        let disk = TestDisk::default();
+        disk.get().fail_at(failing);
+        if adopt(&disk).is_ok() {
+            return assert!(failing > 10);
+        }
+        disk.get().crash(|_| failing % 2 == 0);
+        adopt(&disk).unwrap();
+        assert_eq!(load(&mut disk.snapshots(), 1), chunks);
+    }
+}
+
+#[test]
+fn files_that_are_opened_to_read_are_never_changed() {
+    let bytes = content(0, LARGE);
+    let (mut disk, ..) = written(&bytes);
+    disk.get().damage(&name(&bytes), |file| file[9] ^= 1);
+    let files = ChunkFiles::open_to_read(&mut disk).unwrap().unwrap();
+    assert!(files.get(chunk_digest(&bytes)).unwrap().read_all().is_err());
+    assert_eq!(disk.chunk_names(), [name(&bytes)].into());
 }

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const LOCK: &str = "LOCK";
-/// Chunk files have a subdirectory, because listing thousands of them would slow down the work on the other files.
-const CHUNK_DIRECTORY: &str = "chunks";
+/// The subdirectory for chunk files. Listing thousands of them would slow down the work on the other files.
+pub const CHUNK_DIRECTORY: &str = "chunks";
 /// The lock file holds only a process id.
 const MAX_LOCK_BYTES: u64 = 32;
 
@@ -156,6 +156,15 @@ impl FileDisk {
             subdirectory: self.subdirectory.clone(),
             handles: BTreeMap::new(),
             work: DiskWork::default(),
+        }
+    }
+
+    /// Keeps a running replica from removing chunk files until the returned lock is dropped. Returns `None` if it has none.
+    pub fn keep_chunk_files(&self) -> Result<Option<File>, LockError> {
+        let directory = self.directory.path.join(CHUNK_DIRECTORY);
+        match File::open(&directory).and_then(|lock| lock.lock_shared().map(|()| lock)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            locked => locked.map(Some).map_err(|source| LockError::Io { directory, source }),
         }
     }
 
@@ -322,6 +331,10 @@ impl Disk for FileDisk {
 
     fn chunk_directory(&self) -> Option<Box<dyn Disk + Send>> {
         Some(Box::new(Self { subdirectory: Some(self.directory.path.join(CHUNK_DIRECTORY)), ..self.share() }))
+    }
+
+    fn is_being_copied(&self) -> bool {
+        File::open(self.location()).is_ok_and(|directory| matches!(directory.try_lock(), Err(TryLockError::WouldBlock)))
     }
 }
 

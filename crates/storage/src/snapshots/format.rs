@@ -9,8 +9,8 @@
 //! Format 2 is for backups only. It inserts *attachments* after the header blob: their number as a chunk of 8 bytes, then each as
 //! a chunk. `chunks` does not count them.
 //!
-//! Format 3 is for a state that is kept on disk. It is like format 1, but each of `chunks` ends with a tag: 0 after the bytes of the
-//! state's chunk, or 1 after only its digest, which names a [chunk file](crate::ChunkFiles).
+//! Format 3 is for a state that is kept on disk. It is like format 2, but it may have no attachments, and each of `chunks` ends with
+//! a tag: 0 after the bytes of the state's chunk, or 1 after only its digest, which names a [chunk file](crate::ChunkFiles).
 //!
 //! In every format version the magic and the version come first, and the first 92 bytes end with their checksum.
 

@@ -2,11 +2,14 @@
 
 use super::error::SnapshotError;
 use super::format::{self, FileDigest, Header, Item};
+use super::placement::MIN_FILE_BYTES;
 use crate::chunk_files::{chunk_file_name, read_chunk_file};
 use crate::fields::HeaderError;
-use crate::{Damage, Disk, Identity};
+use crate::{ChunkFiles, Damage, Disk, Identity};
+use pbft_chunkmap::{Bytes, Chunk, chunk_digest};
 use pbft_crypto::Digest;
 use std::io::ErrorKind;
+use std::sync::Arc;
 
 /// Reads and checks a snapshot chunk by chunk. It accepts any file name and any owner.
 #[derive(Debug)]
@@ -20,6 +23,8 @@ pub struct SnapshotReader<D> {
     file_digest: Option<FileDigest>,
     header: Vec<u8>,
     attachments: Vec<Vec<u8>>,
+    /// The place to which large chunks are unpacked.
+    files: Option<ChunkFiles>,
 }
 
 impl<D: Disk> SnapshotReader<D> {
@@ -29,10 +34,19 @@ impl<D: Disk> SnapshotReader<D> {
         let file_digest = Some(FileDigest::new());
         let end = format::HEADER as u64;
         let file = file.to_owned();
-        let mut reader =
-            Self { disk, file, remaining: fixed.chunks, fixed, end, file_digest, header: Vec::new(), attachments: Vec::new() };
+        let mut reader = Self {
+            disk,
+            file,
+            remaining: fixed.chunks,
+            fixed,
+            end,
+            file_digest,
+            header: Vec::new(),
+            attachments: Vec::new(),
+            files: None,
+        };
         reader.header = reader.read_chunk()?;
-        if reader.fixed.format == format::FORMAT_WITH_ATTACHMENTS {
+        if reader.fixed.format >= format::FORMAT_WITH_ATTACHMENTS {
             reader.read_attachments()?;
         }
         Ok(reader)
@@ -77,6 +91,43 @@ impl<D: Disk> SnapshotReader<D> {
         self.fixed.format
     }
 
+    /// Whether the file holds a state that is kept on disk, and so may be larger than memory.
+    pub const fn is_stored(&self) -> bool {
+        self.fixed.format == format::FORMAT_WITH_REFERENCES
+    }
+
+    /// Makes [`next_stored`](Self::next_stored) copy the large chunks of a state that is kept on disk to `files`. Chunks that are
+    /// already there and intact are not copied again, so an interrupted copy resumes.
+    #[must_use]
+    pub fn unpacking_into(self, files: Option<&ChunkFiles>) -> Self {
+        Self { files: files.filter(|_| self.is_stored()).cloned(), ..self }
+    }
+
+    /// Like [`next_chunk`](Self::next_chunk), but returns a handle, whose digest has been computed from the contents.
+    pub fn next_stored(&mut self) -> Result<Option<Chunk>, SnapshotError> {
+        match self.next_unpacked()? {
+            Some(Item::Inline(chunk)) => Ok(Some(Arc::new(Bytes::from(chunk)))),
+            Some(Item::InFile(digest)) => {
+                self.files.as_ref().and_then(|files| files.get(digest)).map(Some).ok_or_else(|| unusable_file(&digest))
+            }
+            None => Ok(None),
+        }
+    }
+
+    /// The next chunk, or its digest if it is now in `files`.
+    pub(super) fn next_unpacked(&mut self) -> Result<Option<Item>, SnapshotError> {
+        let Some(files) = self.files.clone() else { return Ok(self.next_chunk()?.map(Item::Inline)) };
+        let (digest, chunk) = match self.next_item()? {
+            Some(Item::InFile(digest)) => (digest, None),
+            Some(Item::Inline(chunk)) if chunk.len() >= MIN_FILE_BYTES => (chunk_digest(&chunk), Some(chunk)),
+            small => return Ok(small),
+        };
+        if !files.has_intact(&digest) {
+            files.write(digest, &chunk.map_or_else(|| self.read_file(&digest), Ok)?)?;
+        }
+        Ok(Some(Item::InFile(digest)))
+    }
+
     /// Reads the next chunk, also if it is in a chunk file. Returns `None` after the last one, once the whole-file digest has been
     /// verified.
     pub fn next_chunk(&mut self) -> Result<Option<Vec<u8>>, SnapshotError> {
@@ -100,8 +151,7 @@ impl<D: Disk> SnapshotReader<D> {
         if let Some(remaining) = self.remaining.checked_sub(1) {
             self.remaining = remaining;
             let bytes = self.read_chunk()?;
-            let item =
-                if self.fixed.format == format::FORMAT_WITH_REFERENCES { Item::decode(bytes) } else { Some(Item::Inline(bytes)) };
+            let item = if self.is_stored() { Item::decode(bytes) } else { Some(Item::Inline(bytes)) };
             return item.map(Some).ok_or_else(|| self.damaged(Damage::Chunk));
         }
         let Some(file_digest) = self.file_digest.take() else { return Ok(None) };

@@ -1,19 +1,16 @@
 //! Snapshots of a state that is kept on disk. They refer to its chunk files, so saving one costs only what has changed.
 
 use super::format::{self, Item};
+use super::placement::write_stored;
 use super::reader::unusable_file;
-use super::writer::write_file;
 use super::{SnapshotError, Snapshots};
 use crate::fetched::is_fetching_beyond;
 use crate::{ChunkFiles, Disk};
-use pbft_chunkmap::{Bytes, Chunk, chunk_digest};
+use pbft_chunkmap::{Bytes, Chunk};
 use pbft_crypto::Digest;
 use std::collections::BTreeSet;
-use std::iter::{from_fn, once_with};
+use std::iter::from_fn;
 use std::sync::Arc;
-
-/// A smaller chunk is not worth a file and a sync of its own, unless the service has asked to store it.
-const MIN_FILE_BYTES: usize = 32 << 10;
 
 /// The contents of a snapshot, with handles to the chunks that are in files.
 #[derive(Clone, Debug)]
@@ -33,34 +30,31 @@ impl<D: Disk> Snapshots<D> {
         self.files.as_ref()
     }
 
-    /// Saves a snapshot durably, with its large chunks in chunk files. Each chunk is given as its digest and a function that supplies
-    /// it, which is not called if the chunk files have it. Returns the size of the chunks that are in the snapshot's own file.
+    /// Saves a snapshot durably, with its large chunks in chunk files, as [`write_stored`] does. Returns the size of the chunks that are
+    /// in the snapshot's own file.
     pub fn save_stored(
         &mut self,
         sequence: u64,
         header: &[u8],
         chunks: impl IntoIterator<Item = (Digest, impl FnOnce() -> Chunk)>,
     ) -> Result<u64, SnapshotError> {
-        let (files, mut references, mut inline_bytes) = (self.files.as_ref(), BTreeSet::new(), 0_u64);
-        let items = chunks.into_iter().map(|(digest, supply)| {
-            let item = place(files, digest, supply)?;
-            match &item {
-                Item::Inline(bytes) => inline_bytes = inline_bytes.saturating_add(bytes.len() as u64),
-                Item::InFile(digest) => _ = references.insert(*digest),
-            }
-            Ok(item.encode())
-        });
-        // The chunk files must be durable before the snapshot gets its name.
-        let sync = once_with(|| files?.sync().err()).flatten().map(|error| Err(error.into()));
-        let leading = (format::FORMAT_WITH_REFERENCES, vec![header.to_vec()]);
-        write_file(&mut self.disk, &format::name(sequence), (&self.identity, sequence), leading, items.chain(sync))?;
-        self.references.insert(sequence, references);
-        Ok(inline_bytes)
+        let (place, origin) = ((&mut self.disk, self.files.as_ref()), (&self.identity, sequence));
+        let placement = write_stored(place, &format::name(sequence), origin, (header, Vec::new()), chunks)?;
+        self.references.insert(sequence, placement.references);
+        Ok(placement.inline_bytes)
+    }
+
+    /// Like [`load`](Self::load), but trusts no chunk file, and copies the large chunks of a state that is kept on disk to `files`.
+    pub fn unpack(&mut self, sequence: u64, files: Option<&ChunkFiles>) -> Result<StoredSnapshot, SnapshotError> {
+        let mut reader = self.reader(sequence)?.unpacking_into(files);
+        let chunks = from_fn(|| reader.next_stored().transpose()).collect::<Result<_, _>>()?;
+        Ok(StoredSnapshot { sequence, header: reader.into_header(), chunks })
     }
 
     /// Like [`load`](Self::load), but only checks that the chunk files exist.
     pub fn load_stored(&mut self, sequence: u64) -> Result<StoredSnapshot, SnapshotError> {
-        let (files, mut references) = (self.files.clone(), BTreeSet::new());
+        let files = self.files.clone().map_or_else(|| ChunkFiles::open_to_read(&mut self.disk), |files| Ok(Some(files)))?;
+        let mut references = BTreeSet::new();
         let mut reader = self.reader(sequence)?;
         let chunks = from_fn(|| reader.next_item().transpose()).map(|item| match item? {
             Item::Inline(bytes) => Ok(Arc::new(Bytes::from(bytes)) as Chunk),
@@ -78,7 +72,7 @@ impl<D: Disk> Snapshots<D> {
     /// Removes the chunk files that no snapshot or handle needs. `saved` is the sequence number of the newest snapshot. While a later
     /// state is being fetched, any file may be part of it, so none is removed.
     pub fn remove_unused_chunks(&mut self, saved: u64) -> Result<(), SnapshotError> {
-        let Some(files) = self.files.clone().filter(|files| files.file_count() > 0) else { return Ok(()) };
+        let Some(files) = self.files.clone().filter(|files| files.counts().files > 0) else { return Ok(()) };
         if is_fetching_beyond(&mut self.disk, saved)? {
             return Ok(());
         }
@@ -112,7 +106,7 @@ impl<D: Disk> Snapshots<D> {
 
     fn read_references(&mut self, sequence: u64) -> Result<BTreeSet<Digest>, SnapshotError> {
         let (mut reader, mut references) = (self.reader(sequence)?, BTreeSet::new());
-        while reader.format() == format::FORMAT_WITH_REFERENCES
+        while reader.is_stored()
             && let Some(item) = reader.next_item()?
         {
             if let Item::InFile(digest) = item {
@@ -120,20 +114,5 @@ impl<D: Disk> Snapshots<D> {
             }
         }
         Ok(references)
-    }
-}
-
-/// Decides where a chunk is saved, and writes its file if it gets one.
-fn place(files: Option<&ChunkFiles>, digest: Digest, supply: impl FnOnce() -> Chunk) -> Result<Item, SnapshotError> {
-    if files.map_or(Ok(false), |files| files.persist(digest))? {
-        return Ok(Item::InFile(digest));
-    }
-    let Ok(bytes) = supply().read_all() else {
-        return Err(files.and_then(|files| files.check().err()).map_or_else(|| unusable_file(&digest), SnapshotError::Disk));
-    };
-    // A file's name is trusted when a snapshot is loaded, so it must be right even if the caller's digest is not.
-    match files.filter(|_| bytes.len() >= MIN_FILE_BYTES && chunk_digest(&bytes) == digest) {
-        Some(files) => Ok(files.write(digest, &bytes).map(|()| Item::InFile(digest))?),
-        None => Ok(Item::Inline(bytes.into())),
     }
 }

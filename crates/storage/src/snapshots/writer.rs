@@ -30,13 +30,17 @@ pub fn write_backup<D: Disk>(
     chunks: impl IntoIterator<Item = Result<Vec<u8>, SnapshotError>>,
 ) -> Result<(), SnapshotError> {
     let (header, attachments) = header;
-    let (mut format, mut leading) = (format::FORMAT, vec![header.to_vec()]);
-    if !attachments.is_empty() {
-        format = format::FORMAT_WITH_ATTACHMENTS;
-        leading.push((attachments.len() as u64).to_le_bytes().to_vec());
-        leading.extend(attachments);
-    }
-    write_file(disk, file, origin, (format, leading), chunks)
+    let leading = if attachments.is_empty() {
+        (format::FORMAT, vec![header.to_vec()])
+    } else {
+        (format::FORMAT_WITH_ATTACHMENTS, with_attachments(header, attachments))
+    };
+    write_file(disk, file, origin, leading, chunks)
+}
+
+/// The leading chunks of formats 2 and 3.
+pub(super) fn with_attachments(header: &[u8], attachments: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+    [header.to_vec(), (attachments.len() as u64).to_le_bytes().to_vec()].into_iter().chain(attachments).collect()
 }
 
 /// Writes a file of any format. The `leading` chunks come first, and are not counted in the header.

@@ -55,10 +55,14 @@ pub struct Bench {
     /// Number of distinct keys.
     #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
     keys: u64,
-    /// Make this percentage of the operations linearizable gets. Every key is written once first.
+    /// Make this percentage of the operations linearizable gets. It implies --fill.
     #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=100))]
     #[arg(conflicts_with_all = ["floor", "wide_area"])]
     reads: u8,
+    /// Write every key once first, and report how long that takes. --fill=false lets --reads use a store that is already filled.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(conflicts_with_all = ["floor", "wide_area"])]
+    fill: Option<bool>,
     /// Operations per signed request. auto groups the operations that are submitted while a request is in flight.
     #[arg(long, value_name = "N|auto", default_value = "auto", value_parser = parse_grouping)]
     ops_per_request: Grouping,
@@ -142,6 +146,7 @@ fn after_help() -> String {
   pbft bench --clients 16 --in-flight 400 --duration 30s -o json
   pbft bench --rate 5000 --clients 8
   pbft bench --reads 90 --keys 1000
+  pbft bench --fill --keys 250000 --payload 4KiB
   pbft bench --etcd http://127.0.0.1:2379 --reads 90 --keys 1000
   pbft bench --replicas 7 --byzantine 5=mute --byzantine 6=equivocate
   pbft bench --sweep --plot curve.svg
@@ -259,6 +264,7 @@ impl Bench {
             keys: self.keys,
             rate: self.rate,
             reads_percent: self.reads,
+            fills: self.fill.unwrap_or(self.reads > 0),
         }
     }
 }

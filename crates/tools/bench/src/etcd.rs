@@ -1,6 +1,7 @@
 //! Measures a server that speaks etcd's API, such as etcd or the gateway, with the benchmark's load generator.
 
 use super::figures::rounded;
+use super::fill::Fill;
 use super::load::Load;
 use super::report::Latency;
 use super::run::{Times, wait};
@@ -28,6 +29,7 @@ pub struct EtcdReport {
     keys: u64,
     reads_percent: u8,
     rate: Option<f64>,
+    fill: Option<Fill>,
     duration_s: f64,
     operations: u64,
     throughput_ops_per_s: f64,
@@ -51,7 +53,8 @@ impl EtcdReport {
             let client = EtcdClient::connect(url, REQUEST_TIMEOUT).await;
             submitters.push(Submitter::Etcd(client.map_err(|error| Failure::io(format!("cannot connect to {url}: {error}")))?));
         }
-        let load = Load::start(submitters, Service::Kv, workload).await?;
+        let fill = Fill::measure(&submitters, workload, progress).await?;
+        let load = Load::start(submitters, Service::Kv, workload)?;
         wait(&load, "warming up", times.warmup, progress).await;
         let began = load.take().map(|_| Instant::now())?;
         wait(&load, "measuring", times.duration, progress).await;
@@ -69,6 +72,7 @@ impl EtcdReport {
             keys: workload.keys,
             reads_percent: workload.reads_percent,
             rate: workload.rate,
+            fill,
             duration_s: rounded(seconds),
             operations: readings.operations,
             throughput_ops_per_s: rounded(readings.operations as f64 / seconds),
@@ -92,7 +96,7 @@ impl EtcdReport {
             ["errors".to_owned(), self.errors.to_string()],
         ];
         let unanswered = self.unanswered.map(|count| ["unanswered at the end".to_owned(), count.to_string()]);
-        print_table(&["measured", ""], rows.into_iter().chain(unanswered));
+        print_table(&["measured", ""], self.fill.map(Fill::row).into_iter().chain(rows).chain(unanswered));
         self.errors_by_name.iter().for_each(|(error, count)| print_text(&format!("{count} operations failed with {error}")));
     }
 }

@@ -25,11 +25,8 @@ pub struct Load {
 
 impl Load {
     /// Starts enough workers to keep the workload's operations in flight for each client.
-    pub async fn start(clients: Vec<Submitter>, service: Service, workload: &Workload) -> Result<Self, Failure> {
+    pub fn start(clients: Vec<Submitter>, service: Service, workload: &Workload) -> Result<Self, Failure> {
         let source = Arc::new(Operations::new(service, workload.payload, workload.keys, workload.reads_percent));
-        if let Some(client) = clients.first().filter(|_| workload.reads_percent > 0) {
-            client.fill(&source, workload).await?;
-        }
         let (workers, operations) = workload.workers();
         let schedules = match workload.rate {
             Some(rate) => schedule::start(rate / operations as f64, clients.len())?,

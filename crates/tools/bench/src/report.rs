@@ -1,6 +1,7 @@
 //! Computes the benchmark's figures from the raw data. [`Report`] is also the JSON output.
 
 use super::figures::{ratio, rounded};
+use super::fill::Fill;
 use super::floor::{SignatureCost, cores};
 use super::folder::Durability;
 use super::meter::Readings;
@@ -39,6 +40,8 @@ pub struct Report {
     pub profile: Option<Profile>,
     /// The emulated link, if any.
     pub link: Option<LinkSettings>,
+    /// The time and speed of writing every key first, if that was done.
+    pub fill: Option<Fill>,
     pub duration_s: f64,
     /// The number of answered operations.
     pub operations: u64,
@@ -174,6 +177,7 @@ impl Report {
             base_timeout_ms: target.base_timeout.map(|time| rounded(time.as_secs_f64() * 1e3)),
             profile: target.profile,
             link: target.link.map(LinkSettings),
+            fill: measured.fill,
             duration_s: rounded(measured.time.as_secs_f64()),
             operations: readings.operations,
             throughput_ops_per_s: rounded(throughput),
@@ -322,6 +326,7 @@ fn grouping<S: Serializer>(grouping: &Grouping, serializer: S) -> Result<S::Ok, 
 
 /// The raw data of the measured interval.
 pub struct Measured {
+    pub fill: Option<Fill>,
     /// The signature costs, measured beforehand. Present only if the benchmark started the replicas itself.
     pub signatures: Option<SignatureCost>,
     /// The actual length of the interval.

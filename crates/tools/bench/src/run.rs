@@ -1,5 +1,6 @@
 //! Runs one measurement: signature costs, warm-up, the measured interval and the report.
 
+use super::fill::Fill;
 use super::floor::SignatureCost;
 use super::load::Load;
 use super::metrics::Metrics;
@@ -48,7 +49,9 @@ pub async fn run(target: &mut Target, workload: &Workload, times: Times, progres
         false => None,
     };
     let clients = target.clients.iter().map(|client| Submitter::native(client.clone(), workload.grouping));
-    let load = Load::start(clients.collect(), target.service, workload).await?;
+    let clients: Vec<Submitter> = clients.collect();
+    let fill = Fill::measure(&clients, workload, progress).await?;
+    let load = Load::start(clients, target.service, workload)?;
     wait(&load, "warming up", times.warmup, progress).await;
     let before = Sample::now(target).await;
     load.take()?;
@@ -67,6 +70,7 @@ pub async fn run(target: &mut Target, workload: &Workload, times: Times, progres
     target.check()?;
     let measured = Measured {
         signatures,
+        fill,
         time: after.at.saturating_duration_since(before.at),
         readings,
         min_answered,

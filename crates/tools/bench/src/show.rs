@@ -1,6 +1,7 @@
 //! Prints a [`Report`] as text.
 
 use super::figures::number;
+use super::fill::Fill;
 use super::folder::Durability;
 use super::report::{Floor, Latency, ReplicaUsage, Report};
 use super::workload::Grouping;
@@ -10,7 +11,7 @@ impl Report {
     /// Prints the settings, the result tables and any warnings.
     pub fn show(&self) {
         print_text(&self.settings());
-        print_table(&["measured", ""], self.rows());
+        print_table(&["measured", ""], self.fill.map(Fill::row).into_iter().chain(self.rows()));
         if !self.stage_us_per_op.is_empty() {
             let stages = self.stage_us_per_op.iter();
             let rows =

@@ -1,15 +1,10 @@
 //! Submits the benchmark's operations through the client library or through etcd's API.
 
 use super::operations::{Access, Operations};
-use super::workload::{Grouping, Workload};
+use super::workload::Grouping;
 use pbft_client::Client;
 use pbft_gateway::EtcdClient;
-use pbft_toolkit::failure::Failure;
-use std::sync::Arc;
-use tokio::task::JoinSet;
 
-/// The number of concurrent puts that create the keys for a workload with reads.
-const FILL_TASKS: usize = 64;
 const UNEXPECTED: &str = "UnexpectedResult";
 
 /// One client, and the API through which its workers submit operations.
@@ -54,20 +49,8 @@ impl Submitter {
         is_valid.map_err(|error| error.name())?.then_some(()).ok_or(UNEXPECTED)
     }
 
-    /// Writes every key once, so that every get finds a value.
-    pub async fn fill(&self, source: &Arc<Operations>, workload: &Workload) -> Result<(), Failure> {
-        let submitter = if let Self::Requests { client, .. } = self { Self::Operations(client.clone()) } else { self.clone() };
-        let task = |first: u64| {
-            let (submitter, source, keys) = (submitter.clone(), source.clone(), workload.keys);
-            async move {
-                for number in (first..keys).step_by(FILL_TASKS) {
-                    submitter.submit(source.put(number, 0), &source).await?;
-                }
-                Ok::<(), &str>(())
-            }
-        };
-        let filled: Result<(), &str> =
-            (0..FILL_TASKS as u64).map(task).collect::<JoinSet<_>>().join_all().await.into_iter().collect();
-        filled.map_err(|error| Failure::io(format!("cannot write the keys that --reads needs: {error}")))
+    /// The same client, with requests of any number of operations.
+    pub fn grouping_freely(&self) -> Self {
+        if let Self::Requests { client, .. } = self { Self::Operations(client.clone()) } else { self.clone() }
     }
 }

@@ -23,6 +23,8 @@ pub struct Workload {
     pub rate: Option<f64>,
     /// The percentage of the operations that are gets.
     pub reads_percent: u8,
+    /// Whether every key is written once first.
+    pub fills: bool,
 }
 
 /// The grouping of operations into signed requests.
@@ -41,6 +43,9 @@ impl Workload {
         let (operations, limits) = (self.workers().1, &genesis.parameters);
         if self.reads_percent > 0 && (service != Service::Kv || operations > 1) {
             return reject("--reads needs the service kv, and --ops-per-request 1 or auto".to_owned());
+        }
+        if self.fills && service != Service::Kv {
+            return reject("--fill needs the service kv".to_owned());
         }
         if operations > limits.max_operations {
             return reject(format!("--ops-per-request can be {} at most in this cluster", limits.max_operations));
@@ -83,7 +88,15 @@ mod tests {
 
     #[test]
     fn in_flight_counts_operations() {
-        let workload = |in_flight, grouping| Workload { in_flight, grouping, payload: 100, keys: 1, rate: None, reads_percent: 0 };
+        let workload = |in_flight, grouping| Workload {
+            in_flight,
+            grouping,
+            payload: 100,
+            keys: 1,
+            rate: None,
+            reads_percent: 0,
+            fills: false,
+        };
         let fixed = |operations| Grouping::Fixed(NonZeroUsize::new(operations).unwrap());
         assert_eq!(workload(256, fixed(1)).workers(), (256, 1));
         assert_eq!(workload(256, fixed(100)).workers(), (3, 100));

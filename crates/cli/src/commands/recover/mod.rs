@@ -2,6 +2,7 @@
 
 mod loss;
 mod revision;
+mod work_files;
 
 use super::data::open_to_read;
 use super::genesis::write_finalised;
@@ -14,18 +15,18 @@ use pbft_crypto::{Digest, key_path, read_secret_key};
 use pbft_message::{Approval, Chain, ChangeError, ClientId, ClientRole, Genesis, ReplicaEntry};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
-use pbft_replica::{INITIAL_STATE_FILE, Loss, Salvage, Salvaged, load_initial_state, write_initial_state};
+use pbft_replica::{INITIAL_STATE_FILE, Loss, Salvage, Salvaged, unpack_initial_state, write_initial_state};
 use pbft_services::kv::KeyValueStore;
 use pbft_services::null::NullService;
-use pbft_storage::FileDisk;
+use pbft_storage::{ChunkFiles, FileDisk};
 use pbft_toolkit::client_home::known_chain;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{FormatOption, escape_path, print_text, print_warning};
 use pbft_toolkit::submit_change::refusal;
-use pbft_toolkit::testnet::make_folder;
 use revision::{LostStore, Start};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
+use work_files::with_work_files;
 
 /// Build a successor for a cluster that has lost more than f replicas for good.
 ///
@@ -37,7 +38,7 @@ use std::path::{Path, PathBuf};
         \n  pbft recover net/replica-0 nightly.snapshot --home net/operator --output successor \\\
         \n      --replica a.toml --replica b.toml --replica c.toml --replica d.toml")]
 pub struct Recover {
-    /// Homes or data directories of stopped replicas, and files written by `pbft snapshot save`. Give all that survive.
+    /// Homes or data directories of stopped replicas, and backups written by `pbft snapshot save`. Give all that survive.
     #[arg(required = true, value_name = "SOURCE")]
     sources: Vec<PathBuf>,
     /// File with the public keys of a new replica, as printed by `pbft keygen --replica`. Give at least four, in the order of ids.
@@ -93,20 +94,21 @@ impl Recover {
     fn recover(&self) -> Result<Output, Failure> {
         let chain = known_chain(None, Some(&self.home))?;
         let replicas = self.replicas.iter().map(|file| read_entry(file)).collect::<Result<Vec<_>, _>>()?;
-        if self.output.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
-            return Err(Failure::new(ExitCode::Io, "Exists", format!("{} is not empty: choose another", self.output.display())));
-        }
+        with_work_files(&self.output, |files| self.build_successor(chain, replicas, files))
+    }
+
+    fn build_successor(&self, chain: Chain, replicas: Vec<ReplicaEntry>, files: Option<&ChunkFiles>) -> Result<Output, Failure> {
         let genesis = chain.head().genesis().clone();
         match genesis.service.name.as_str() {
             "kv" => {
-                let (mut salvaged, sources) = self.salvage(chain, KeyValueStore::new(&genesis.service))?;
+                let (mut salvaged, sources) = self.salvage(chain, KeyValueStore::new(&genesis.service), files)?;
                 let lost = LostStore { revision: salvaged.service.revision(), time: salvaged.time };
                 let Start { revision, warning } = revision::choose(lost, self.revision_margin, revision::now())?;
                 salvaged.service.skip_revisions(revision.saturating_sub(lost.revision));
                 let output = self.write((salvaged, sources), replicas)?;
                 Ok(Output { revisions: Some([lost.revision, revision]), revision_warning: warning, ..output })
             }
-            "null" => self.write(self.salvage(chain, NullService)?, replicas),
+            "null" => self.write(self.salvage(chain, NullService, files)?, replicas),
             other => {
                 Err(Failure::configuration(format!("only kv and null are built in: recover {other:?} with pbft_replica::Salvage")))
             }
@@ -114,11 +116,17 @@ impl Recover {
     }
 
     /// Reads all sources. A bad one gives a warning and what is valid in it, so that a faulty replica cannot block the recovery.
-    fn salvage<S: Service>(&self, chain: Chain, mut service: S) -> Result<(Salvaged<S>, Vec<Source>), Failure> {
+    fn salvage<S: Service>(
+        &self,
+        chain: Chain,
+        mut service: S,
+        files: Option<&ChunkFiles>,
+    ) -> Result<(Salvaged<S>, Vec<Source>), Failure> {
         let genesis = chain.head().genesis().clone();
-        let (mut salvage, mut sources, mut directories) = (Salvage::new(chain), Vec::new(), Vec::new());
+        let (mut salvage, mut sources, mut directories) = (Salvage::new(chain).unpacking_into(files), Vec::new(), Vec::new());
         for path in &self.sources {
-            let added = if path.is_dir() {
+            let is_replica = path.is_dir() && !snapshot::is_backup_directory(path);
+            let added = if is_replica {
                 match open_to_read(path) {
                     // A running replica's data is good, and would be missed.
                     Err(failure) if failure.code == "Locked" => return Err(failure),
@@ -131,15 +139,19 @@ impl Recover {
                 path.metadata().map_err(|error| Failure::io(format!("cannot read {}: {error}", path.display())))?;
                 snapshot::open(path).and_then(|file| salvage.add_backup(file).map_err(snapshot::invalid))
             };
+            // A source that could not be unpacked is good, and would be missed.
+            files
+                .map_or(Ok(()), ChunkFiles::check_writes)
+                .map_err(|error| Failure::io(format!("{}: {error}", self.output.display())))?;
             let damage = added.err().map(|failure| failure.to_string());
             if let Some(damage) = &damage {
-                let extent = if path.is_dir() { "is used only as far as it is valid" } else { "is not used" };
+                let extent = if is_replica { "is used only as far as it is valid" } else { "is not used" };
                 print_warning(&format!("{} {extent}: {damage}", path.display()));
             }
             sources.push(Source { path: path.clone(), counted: false, reason: None, damage });
         }
         if !salvage.has_state() {
-            self.load_initial(&genesis, &mut service)?;
+            self.load_initial(&genesis, &mut service, files)?;
         }
         let salvaged = salvage.finish(service).map_err(snapshot::failure)?;
         if salvaged.loss.recovered.0 == 0 && sources.iter().all(|source| source.damage.is_some()) {
@@ -152,9 +164,9 @@ impl Recover {
     }
 
     /// Loads the initial state if the lost cluster was itself a successor.
-    fn load_initial(&self, genesis: &Genesis, service: &mut impl Service) -> Result<(), Failure> {
+    fn load_initial(&self, genesis: &Genesis, service: &mut impl Service, files: Option<&ChunkFiles>) -> Result<(), Failure> {
         let home = self.sources.iter().find(|source| source.join(INITIAL_STATE_FILE).exists()).unwrap_or(&self.home);
-        load_initial_state(FileDisk::open_unlocked_to_read(home).map_err(Failure::io)?, genesis, service)
+        unpack_initial_state(FileDisk::open_unlocked_to_read(home).map_err(Failure::io)?, genesis, service, files)
             .map_err(Failure::configuration)
     }
 
@@ -174,7 +186,6 @@ impl Recover {
         for hazard in succession.successor.hazards() {
             print_warning(&format!("{hazard}, with pbft change parameters once the successor runs"));
         }
-        make_folder(&self.output)?;
         let mut folder = FileDisk::open_unlocked(&self.output).map_err(Failure::io)?;
         write_initial_state(&mut folder, &succession.successor, &salvaged.service).map_err(Failure::io)?;
         let cluster_id = succession.successor.cluster_id();

@@ -1,8 +1,8 @@
-//! Opens a backup file, and describes its contents and errors.
+//! Opens a backup, and describes its contents and errors.
 
 use pbft_crypto::Digest;
 use pbft_node::ExitCode;
-use pbft_replica::{BackupContents, BackupError, InvalidBackup};
+use pbft_replica::{BACKUP_FILE, BackupContents, BackupError, InvalidBackup};
 use pbft_storage::{FileDisk, SnapshotReader};
 use pbft_toolkit::failure::Failure;
 use serde::Serialize;
@@ -41,8 +41,16 @@ impl std::fmt::Display for Extent {
     }
 }
 
-/// Splits a snapshot's path into its directory and file name.
+/// Whether `path` is a directory that `pbft snapshot save` has written.
+pub fn is_backup_directory(path: &Path) -> bool {
+    path.join(BACKUP_FILE).is_file()
+}
+
+/// Splits a backup's path into its directory and file name.
 fn folder_and_name(path: &Path) -> Result<(&Path, &str), Failure> {
+    if path.is_dir() {
+        return Ok((path, BACKUP_FILE));
+    }
     let name = path.file_name().and_then(|name| name.to_str());
     let name = name.ok_or_else(|| Failure::io(format!("{} is not a valid file name", path.display())))?;
     Ok((pbft_files::parent_directory(path), name))

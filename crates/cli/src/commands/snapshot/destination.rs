@@ -1,9 +1,13 @@
-//! The file that `pbft snapshot save` writes.
+//! The file or directory that `pbft snapshot save` writes.
 
+use super::backup_file::failure;
+use crate::commands::data::lock_failure;
 use pbft_files::{Kind, Output, is_stream, parent_directory};
-use pbft_storage::{Disk, DiskError, is_segment};
+use pbft_replica::{BACKUP_FILE, Backup};
+use pbft_storage::{CHUNK_DIRECTORY, Disk, DiskError, FileDisk, is_segment};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::write_failure;
+use pbft_toolkit::testnet::make_folder;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
@@ -12,14 +16,16 @@ use std::path::{Path, PathBuf};
 /// A backup holds client data, so it is private.
 const BACKUP: Kind = Kind { name: "a backup", private: true, replaces: Some(|start| start.starts_with(b"PBFTSNAP")) };
 
-/// A write-only [`Disk`] on which every name is the same pending file. Nothing is visible before [`commit`](Self::commit).
-pub struct Destination {
-    path: PathBuf,
-    output: Output,
+/// The place for a backup.
+pub enum Destination {
+    File(PendingFile),
+    /// The lock keeps two saves from removing each other's files.
+    Directory(FileDisk),
 }
 
 impl Destination {
-    /// Fails if `path` holds anything but an earlier backup.
+    /// Opens a directory if `path` is one or ends with a slash, and otherwise a file. Fails if `path` holds anything but an earlier
+    /// backup.
     pub fn open(path: &Path) -> Result<Self, Failure> {
         let refused = |cause| Err(write_failure(path, &io::Error::new(ErrorKind::AlreadyExists, cause)));
         // A backup is not written sequentially.
@@ -27,15 +33,49 @@ impl Destination {
             return refused("a backup must be a regular file, not a pipe, a device or standard output");
         }
         let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-        if is_data_directory(parent_directory(path)) || is_data_directory(parent_directory(&target)) {
+        let folders = [parent_directory(path), parent_directory(&target), &target];
+        let owner = |folder| if Path::ends_with(folder, CHUNK_DIRECTORY) { parent_directory(folder) } else { folder };
+        if folders.into_iter().map(owner).any(is_data_directory) {
             return refused("it is in a replica's data directory; choose another directory");
         }
-        let output = BACKUP.create(path).map_err(|error| write_failure(path, &error))?;
-        Ok(Self { path: path.to_owned(), output })
+        if !path.is_dir() && !path.as_os_str().as_encoded_bytes().ends_with(b"/") {
+            let output = BACKUP.create(path).map_err(|error| write_failure(path, &error))?;
+            return Ok(Self::File(PendingFile { path: path.to_owned(), output }));
+        }
+        if has_other_files(path) {
+            return refused("it is a directory that holds other files than a backup; choose an empty or a new one");
+        }
+        make_folder(path)?;
+        FileDisk::open(path).map(Self::Directory).map_err(lock_failure)
     }
 
+    /// Writes the backup durably.
+    pub fn write(self, backup: &Backup) -> Result<(), Failure> {
+        match self {
+            Self::File(mut file) => backup.write(&mut file, "backup").map_err(failure).and_then(|()| file.commit()),
+            Self::Directory(mut directory) => backup.write_directory(&mut directory).map_err(failure),
+        }
+    }
+}
+
+/// Whether a directory holds anything but a backup, complete or not.
+fn has_other_files(directory: &Path) -> bool {
+    let own = [BACKUP_FILE, &format!("{BACKUP_FILE}.tmp"), CHUNK_DIRECTORY, "LOCK", "lost+found"];
+    let is_foreign_backup =
+        BACKUP.create(&directory.join(BACKUP_FILE)).is_err_and(|error| error.kind() == ErrorKind::AlreadyExists);
+    is_foreign_backup
+        || fs::read_dir(directory).into_iter().flatten().flatten().any(|entry| own.iter().all(|own| entry.file_name() != *own))
+}
+
+/// A write-only [`Disk`] on which every name is the same pending file. Nothing is visible before [`commit`](Self::commit).
+pub struct PendingFile {
+    path: PathBuf,
+    output: Output,
+}
+
+impl PendingFile {
     /// Makes the backup durable under its name.
-    pub fn commit(self) -> Result<(), Failure> {
+    fn commit(self) -> Result<(), Failure> {
         self.output.commit().map_err(|error| write_failure(&self.path, &error))
     }
 
@@ -54,7 +94,7 @@ fn is_data_directory(directory: &Path) -> bool {
     is_in_home || entries.any(|entry| is_segment(&entry.file_name().to_string_lossy()))
 }
 
-impl Disk for Destination {
+impl Disk for PendingFile {
     fn write_at(&mut self, _: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
         self.output.file().write_all_at(bytes, offset).map_err(|source| self.error("write", source))
     }

@@ -1,6 +1,7 @@
 //! `pbft snapshot load`: copies the keys and values in a lost cluster's snapshot into another cluster.
 
 use super::backup_file::{invalid, open};
+use crate::commands::data::chunk_files;
 use crate::commands::kv::BUSY_PAUSE;
 use pbft_message::{Authenticator, Blob, Genesis, ServiceParameters};
 use pbft_node::ExitCode;
@@ -10,6 +11,7 @@ use pbft_services::kv::{
     Action, ActionResult, Command, Compare, Condition, Entry, KeyRange, KeyValueStore, KvError, KvResult, Operand, Operation, Put,
     RangeEnd, Relation, Response, ResponseBody, Step, StepResult, StoreError, Target, Transaction,
 };
+use pbft_storage::ChunkFiles;
 use pbft_toolkit::client_home::{ClientOptions, Cluster, read_genesis};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_stderr, print_text};
@@ -24,7 +26,7 @@ const REQUEST_OVERHEAD: usize = 1024;
 
 #[derive(clap::Args)]
 pub struct Load {
-    /// A file written by `pbft snapshot save` from any replica of the lost cluster.
+    /// A file or directory written by `pbft snapshot save` from any replica of the lost cluster.
     file: PathBuf,
     /// The genesis of the lost cluster.
     #[arg(long, value_name = "FILE")]
@@ -55,22 +57,24 @@ impl Load {
 
     fn load(&self) -> Result<Output, Failure> {
         let lost = Arc::new(read_genesis(&self.genesis)?);
-        let store = self.store(&lost)?;
+        let scratch = tempfile::tempdir().map_err(|error| Failure::io(format!("cannot create a directory in TMPDIR: {error}")))?;
+        let store = self.store(&lost, chunk_files(scratch.path())?.as_ref())?;
         self.client.run(|cluster| put_all(cluster, store, &lost.service))
     }
 
-    /// Verifies the backup, and returns the store as it was after the backup's last batch.
-    fn store(&self, lost: &Arc<Genesis>) -> Result<KeyValueStore, Failure> {
+    /// Verifies the backup, and returns the store as it was after the backup's last batch. Its large chunks go to `files`.
+    fn store(&self, lost: &Arc<Genesis>, files: Option<&ChunkFiles>) -> Result<KeyValueStore, Failure> {
         if lost.service.name != "kv" {
             return Err(wrong_service(&lost.service.name));
         }
         // The batches must run under the lost cluster's exact limits, or operations that it refused would succeed.
-        let replayed = replay_backup(open(&self.file)?, KeyValueStore::new(&lost.service), &Authenticator::new(lost.clone()));
+        let file = open(&self.file)?.unpacking_into(files);
+        let replayed = replay_backup(file, KeyValueStore::new(&lost.service), &Authenticator::new(lost.clone()));
         let state = replayed.map_err(invalid)?.snapshot();
-        let chunks = (0..state.chunk_count()).map(|index| state.chunk(index)).collect();
+        let chunks = (0..state.chunk_count()).map(|index| state.handle(index)).collect();
         drop(state);
         let mut store = paging_store(&lost.service);
-        store.restore(chunks).map_err(|error| Failure::new(ExitCode::No, "Invalid", error))?;
+        store.restore_stored(chunks).map_err(|error| Failure::new(ExitCode::No, "Invalid", error))?;
         Ok(store)
     }
 }
@@ -84,7 +88,9 @@ fn paging_store(lost: &ServiceParameters) -> KeyValueStore {
 fn page(store: &mut KeyValueStore, start: &[u8], lost: &ServiceParameters) -> Result<(Vec<Entry>, Option<Vec<u8>>), Failure> {
     // The lost cluster's limits guarantee that at least one entry fits.
     let range = Operation::range(start, RangeEnd::Last, lost.max_range_entries as u64);
-    let KvResult::Step(StepResult::Range { entries, more, .. }) = store.apply(&range, lost.max_result_bytes) else {
+    let (KvResult::Step(StepResult::Range { entries, more, .. }), None) =
+        (store.apply(&range, lost.max_result_bytes), store.storage_failure())
+    else {
         return Err(Failure::new(ExitCode::No, "Invalid", "the snapshot's state cannot be read completely"));
     };
     let next = entries.last().filter(|_| more).map(|last| [&last.key[..], &[0]].concat());

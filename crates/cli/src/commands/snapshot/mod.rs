@@ -8,7 +8,7 @@ mod restore;
 mod save;
 mod verify;
 
-pub use backup_file::{failure, invalid, open};
+pub use backup_file::{failure, invalid, is_backup_directory, open};
 
 use pbft_node::ExitCode;
 
@@ -21,11 +21,14 @@ pub struct SnapshotCommand {
 
 #[derive(clap::Subcommand)]
 enum SnapshotSubcommand {
-    /// Write a replica's newest stable state and all later batches, with their certificates, to one file.
+    /// Write a replica's newest stable state and all later batches, with their certificates, to a file or a directory.
     ///
     /// This only reads the replica's data, so the replica can keep running. It prints the backup's last sequence number, and
-    /// warns if it cannot confirm that the cluster had acknowledged nothing later.
-    #[command(after_help = "Example:\n  pbft snapshot save net/replica-0 backup.snapshot")]
+    /// warns if it cannot confirm that the cluster had acknowledged nothing later. Prefer a directory for a large store:
+    /// saving to it again copies only what is new, and an interrupted save resumes.
+    #[command(
+        after_help = "Examples:\n  pbft snapshot save net/replica-0 backup.snapshot\n  pbft snapshot save net/replica-0 backup/"
+    )]
     Save(save::Save),
     /// Verify a snapshot offline, using only the genesis.
     ///

@@ -15,7 +15,7 @@ use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Restore {
-    /// A file written by `pbft snapshot save` from any replica of the cluster.
+    /// A file or directory written by `pbft snapshot save` from any replica of the cluster.
     file: PathBuf,
     /// The replica's home.
     #[arg(long, env = "PBFT_HOME", value_name = "DIR")]

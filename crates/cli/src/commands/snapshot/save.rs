@@ -1,4 +1,4 @@
-//! `pbft snapshot save`: writes a replica's newest stable state and later batches, with their certificates, to a file.
+//! `pbft snapshot save`: writes a replica's newest stable state and later batches, with their certificates, to a file or a directory.
 
 use super::backup_file::{Extent, failure};
 use super::destination::Destination;
@@ -8,10 +8,10 @@ use pbft_crypto::Digest;
 use pbft_message::{Authenticator, Genesis, SequenceNumber};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
-use pbft_replica::{Backup, BackupError, INITIAL_STATE_FILE, load_initial_state};
+use pbft_replica::{Backup, BackupError, INITIAL_STATE_FILE, unpack_initial_state};
 use pbft_services::kv::KeyValueStore;
 use pbft_services::null::NullService;
-use pbft_storage::{Disk, FileDisk, Journal, LockError, is_snapshot};
+use pbft_storage::{ChunkFiles, FileDisk, Identity, Journal, LockError, Snapshots};
 use pbft_toolkit::client_home::read_genesis;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{FormatOption, escape_path, print_text, print_warning};
@@ -31,7 +31,7 @@ pub struct Save {
     /// The replica's home.
     #[arg(value_name = "DIR")]
     home: PathBuf,
-    /// The file to write. An earlier backup is replaced; any other file is not.
+    /// The file to write, or a directory if it is one or ends with a slash. An earlier backup is replaced; any other file is not.
     file: PathBuf,
     /// The replica's HTTP address, if it differs from the one in config.toml.
     #[arg(long, env = "PBFT_HTTP", value_name = "ADDRESS")]
@@ -62,16 +62,16 @@ impl Save {
 
     fn save(&self) -> Result<Output, Failure> {
         let genesis = Arc::new(read_genesis(&self.home.join("genesis.toml"))?);
-        let mut destination = Destination::open(&self.file)?;
+        let destination = Destination::open(&self.file)?;
         let data = data_directory(&self.home);
         let acknowledged = acknowledged_sequence(&self.home, self.http, &genesis);
+        let _kept = FileDisk::open_unlocked_to_read(&data).and_then(|disk| disk.keep_chunk_files()).map_err(Failure::io)?;
         let mut backup = read(&self.home, &data, &genesis)?;
         if acknowledged.as_ref().is_ok_and(|acknowledged| backup.contents().last_sequence() < *acknowledged) {
             std::thread::sleep(JOURNAL_DELAY);
             backup = read(&self.home, &data, &genesis)?;
         }
-        backup.write(&mut destination, "backup").map_err(failure)?;
-        destination.commit()?;
+        destination.write(&backup)?;
         let warning = warning(backup.contents().last_sequence(), backup.newest_commit(), acknowledged);
         if let Some(warning) = &warning {
             print_warning(warning);
@@ -119,18 +119,26 @@ fn newest(home: &Path, disk: FileDisk, genesis: &Arc<Genesis>) -> Result<Backup,
         return Err(Failure::configuration(format!("the journal belongs to {identity}, which does not match this genesis")));
     }
     match genesis.service.name.as_str() {
-        "kv" => extract(home, disk, genesis, KeyValueStore::new(&genesis.service)),
-        "null" => extract(home, disk, genesis, NullService),
+        "kv" => extract(home, (disk, &identity), genesis, KeyValueStore::new(&genesis.service)),
+        "null" => extract(home, (disk, &identity), genesis, NullService),
         other => Err(Failure::configuration(format!("the genesis names the service {other}, but only kv and null are built in"))),
     }
 }
 
-fn extract(home: &Path, mut disk: FileDisk, genesis: &Arc<Genesis>, mut service: impl Service) -> Result<Backup, Failure> {
-    // Without a snapshot, a successor's batches are replayed on its initial state.
-    let has_snapshot = disk.list().map_err(Failure::io)?.iter().any(|file| is_snapshot(file));
-    if !has_snapshot || home.join(INITIAL_STATE_FILE).exists() {
+fn extract(
+    home: &Path,
+    (mut disk, identity): (FileDisk, &Identity),
+    genesis: &Arc<Genesis>,
+    mut service: impl Service,
+) -> Result<Backup, Failure> {
+    // Without a usable snapshot, a successor's batches are replayed on its initial state.
+    let mut snapshots = Snapshots::of(disk.share(), identity);
+    let sequences = snapshots.list().map_err(Failure::io)?;
+    let may_need_it = genesis.initial_state().is_some() && (sequences.is_empty() || home.join(INITIAL_STATE_FILE).exists());
+    if may_need_it && sequences.into_iter().rev().all(|sequence| snapshots.load_stored(sequence).is_err()) {
         let folder = FileDisk::open_unlocked_to_read(home).map_err(Failure::io)?;
-        load_initial_state(folder, genesis, &mut service).map_err(Failure::configuration)?;
+        let files = ChunkFiles::open_to_read(&mut disk).map_err(Failure::io)?;
+        unpack_initial_state(folder, genesis, &mut service, files.as_ref()).map_err(Failure::configuration)?;
     }
     let backup = Backup::extract((disk.share(), disk), service, &Authenticator::new(genesis.clone())).map_err(failure)?;
     // A successor's first batches are useless without its initial state.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 #[derive(clap::Args)]
 pub struct Verify {
-    /// A file written by `pbft snapshot save`.
+    /// A file or directory written by `pbft snapshot save`.
     file: PathBuf,
     /// The genesis of the cluster.
     #[arg(long, value_name = "FILE")]

@@ -15,6 +15,7 @@ pub fn write(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     process_metrics(inspector, writer)?;
     stages(inspector, writer)?;
     store(inspector, writer)?;
+    chunk_files(inspector, writer)?;
     disk(inspector, writer)?;
     log_lines(writer)
 }
@@ -62,6 +63,16 @@ fn store(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     writer.gauge("pbft_store_bytes", "Bytes of the state that count towards the quota.", usage.bytes)?;
     writer.gauge("pbft_store_quota_bytes", "The quota on the state; 0 if the service has none.", usage.quota)?;
     writer.gauge("pbft_store_history_bytes", "Bytes of history, which has a budget of its own.", usage.history_bytes)
+}
+
+fn chunk_files(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
+    let counts = *inspector.shared.chunk_counts();
+    writer.gauge("pbft_chunk_files", "Files that hold the state on disk.", counts.files)?;
+    writer.gauge("pbft_chunk_unwritten_bytes", "Bytes of new chunks that are only in memory.", counts.unwritten_bytes)?;
+    writer.counter("pbft_chunk_cache_misses", "Reads of the state that went to a chunk file.", counts.cache_misses)?;
+    writer.counter("pbft_chunks_scrubbed", "Chunk files that were checked in the background.", counts.scrubbed)?;
+    let damaged = inspector.shared.damaged_chunks.load(Ordering::Relaxed);
+    writer.counter("pbft_chunks_damaged", "Times that a chunk file was found damaged or missing.", damaged)
 }
 
 fn disk(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {

@@ -1,6 +1,7 @@
 //! Tests of the fetching side of state transfer (R14), with correct, slow and Byzantine peers.
 
 mod newer_target;
+mod paged_outline;
 
 use super::fixture::*;
 use crate::execution::*;

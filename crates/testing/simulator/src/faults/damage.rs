@@ -55,7 +55,7 @@ impl World {
     pub fn scrub_rotten_chunks(&self) {
         let running = self.plan.rotten_chunks.and_then(|process| self.processes[process as usize].running.as_ref());
         if let Some(files) = running.and_then(|running| running.snapshots.chunk_files()) {
-            (0..files.file_count()).fold(Digest::ZERO, |last, _| files.scrub(last));
+            (0..files.counts().files).fold(Digest::ZERO, |last, _| files.scrub(last));
         }
     }
 

@@ -8,7 +8,7 @@ use crate::world::process::Process;
 use pbft_message::SequenceNumber;
 use pbft_replica::{Backup, Salvage, replay_backup, restore_backup, verify_backup};
 use pbft_services::kv::{KeyRange, KvResult, Operation, RangeEnd, StepResult};
-use pbft_storage::{Journal, MemoryDisk, SnapshotReader};
+use pbft_storage::{ChunkFiles, Journal, MemoryDisk, SnapshotReader};
 use std::error::Error;
 
 /// The number of times that a run takes copies. Each costs the verification of whole journals.
@@ -51,7 +51,8 @@ impl World {
     }
 
     fn salvage(&self, sources: &[&Process]) -> Result<(), Box<dyn Error>> {
-        let mut salvage = Salvage::new(self.authenticator.chain().clone());
+        let files = ChunkFiles::open(&SharedDisk::default())?;
+        let mut salvage = Salvage::new(self.authenticator.chain().clone()).unpacking_into(files.as_ref());
         for process in sources {
             let disk = process.disk.after_power_failure();
             salvage.add_data((disk.clone(), disk))?;

@@ -144,7 +144,7 @@ impl World {
                     return;
                 }
                 let policy = SnapshotPolicy::new(self.plan.snapshot_bytes, seat.id, seat.authenticator.genesis().replica_count());
-                let due = installed || policy.is_due(running.writer.bytes(), running.last_snapshot_bytes);
+                let due = installed || policy.for_state(&state).is_due(running.writer.bytes(), running.last_snapshot_bytes);
                 if !due || (running.saving.is_some() && !installed) {
                     return;
                 }

@@ -18,6 +18,10 @@ fn behind(report: &ReplicaReport) -> Option<Finding> {
                 "Wait for the state transfer; its speed is capped by limits.transfer_bytes_per_second on the other replicas";
             Some(Finding::warning("Transferring", Some(id.0), format!("replica {id} is {}", unready_message(report)), action))
         }
+        "damaged" => {
+            let action = "Wait: it repairs itself from the other replicas and keeps its vote. Then check its disk";
+            Some(Finding::warning("StateDamaged", Some(id.0), format!("replica {id} is {}", unready_message(report)), action))
+        }
         "behind" => {
             let action = "Wait for it to catch up; if it does not, check its log, connections and load";
             Some(Finding::warning("Behind", Some(id.0), format!("replica {id} is {}", unready_message(report)), action))
@@ -82,6 +86,7 @@ mod tests {
         assert_eq!(find(&healthy()), []);
         assert_eq!(codes(&find(&unready(1, "behind"))), [("Behind", Some(1))]);
         assert_eq!(codes(&find(&unready(1, "transferring"))), [("Transferring", Some(1))]);
+        assert_eq!(codes(&find(&unready(1, "damaged"))), [("StateDamaged", Some(1))]);
         let mut full = healthy();
         full.reports.get_mut(&ReplicaId(2)).unwrap().condition.awaited = Some(Awaited::Checkpoints(SequenceNumber(64), 2));
         assert_eq!(codes(&find(&full)), [("NoStableCheckpoint", Some(2))]);

@@ -1,0 +1,193 @@
+//! Tests a store whose state is in chunk files: damage, catching up, backups, recovery and the migration to it.
+
+use crate::background::Background;
+use crate::harness::{Network, eventually};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::fs;
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+const VALUE_BYTES: usize = 400_000;
+
+/// The value of the key with this number. Each differs from all others, so no two chunks are equal.
+fn value(number: u8) -> Vec<u8> {
+    vec![b'0' + number; VALUE_BYTES]
+}
+
+fn write(network: &Network, numbers: Range<u8>) {
+    for number in numbers {
+        assert_eq!(network.json_with_input(&["put", &format!("large/{number}"), "-", "--timeout", "60s"], &value(number)).0, 0);
+    }
+}
+
+fn assert_values(network: &Network, numbers: Range<u8>) {
+    for number in numbers {
+        let read = network.line(&format!("get large/{number}"));
+        assert!(read.stdout.trim_ascii_end() == value(number), "key {number}: {}", read.stderr);
+    }
+}
+
+/// The chunk files of about a megabyte in a data or backup directory, each with its inode, which changes if it is written again.
+fn segments(directory: &Path) -> BTreeMap<PathBuf, u64> {
+    let files = fs::read_dir(directory.join("chunks")).into_iter().flatten().map(|entry| entry.unwrap().path());
+    let segment = |file: PathBuf| {
+        let metadata = file.metadata().ok().filter(|metadata| metadata.len() > 1 << 20)?;
+        (file.extension()? == "bin").then_some((file, metadata.ino()))
+    };
+    files.filter_map(segment).collect()
+}
+
+fn metric(network: &Network, replica: usize, name: &str) -> Option<u64> {
+    network.metrics(replica).lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
+}
+
+/// Waits until each running replica has saved the keys below `count`. Three values fill a segment.
+fn wait_until_saved(network: &Network, replicas: Range<usize>, count: u8) {
+    for replica in replicas {
+        let is_saved = || {
+            let is_compacted = metric(network, replica, "pbft_journal_bytes").is_some_and(|bytes| bytes < 2 * VALUE_BYTES as u64);
+            is_compacted && segments(&network.home(replica).join("data")).len() >= usize::from(count / 3)
+        };
+        eventually(&format!("replica {replica} to save its state"), || is_saved().then_some(()));
+    }
+}
+
+/// A cluster whose replicas have saved the keys below `count`, and have dropped their batches.
+fn filled(count: u8) -> Network {
+    let mut network = Network::start(None);
+    network.restart_with_short_journals();
+    write(&network, 0..count);
+    wait_until_saved(&network, 0..4, count);
+    network
+}
+
+fn flip_a_bit(file: &Path) {
+    let mut bytes = fs::read(file).unwrap();
+    bytes[500_000] ^= 1;
+    fs::write(file, bytes).unwrap();
+}
+
+#[test]
+fn r14_a_replica_finds_a_damaged_and_a_missing_file_by_itself_and_fetches_little_else() {
+    let mut network = filled(18);
+    let data = network.home(2).join("data");
+    let before = segments(&data);
+    let [flipped, removed] = [0, 1].map(|index| before.keys().nth(index).unwrap());
+    let intact = fs::read(flipped).unwrap();
+
+    flip_a_bit(flipped);
+    eventually("the damage to be found", || metric(&network, 2, "pbft_chunks_damaged_total").filter(|count| *count == 1));
+    eventually("the file to be repaired", || fs::read(flipped).is_ok_and(|bytes| bytes == intact).then_some(()));
+    fs::remove_file(removed).unwrap();
+    eventually("the loss to be found", || metric(&network, 2, "pbft_chunks_damaged_total").filter(|count| *count == 2));
+    eventually("the file to be fetched", || removed.exists().then_some(()));
+
+    // No write succeeds now without its vote.
+    network.kill(3);
+    network.succeed("put after 1");
+    assert_values(&network, 0..18);
+    let after = segments(&data);
+    assert!(before.iter().skip(2).all(|(file, inode)| after[file] == *inode), "{before:?} {after:?}");
+    assert!(metric(&network, 2, "pbft_state_fetched_bytes_total").unwrap() < 2 << 20);
+}
+
+#[test]
+fn a_second_backup_to_a_directory_copies_only_what_is_new_and_so_does_a_restore() {
+    let mut network = filled(9);
+    let (backup, data) = (network.folder().join("backup"), network.home(3).join("data"));
+    network.succeed("snapshot save net/replica-0 backup/");
+    let first = segments(&backup);
+    assert_eq!(first.len(), 3);
+
+    network.kill(3);
+    write(&network, 9..18);
+    wait_until_saved(&network, 0..3, 18);
+    let saved = network.succeed("snapshot save net/replica-1 backup");
+    let second = segments(&backup);
+    assert!(second.len() == 6 && first.iter().all(|(file, inode)| second[file] == *inode), "{first:?} {second:?}");
+    assert_eq!(network.succeed("snapshot verify backup --genesis net/genesis.toml")["state_root"], saved["state_root"]);
+
+    let kept = segments(&data);
+    let damaged = kept.keys().next().unwrap();
+    flip_a_bit(damaged);
+    network.succeed("snapshot restore backup --home net/replica-3");
+    let restored = segments(&data);
+    let rewritten: Vec<_> = kept.iter().filter(|(file, inode)| restored[*file] != **inode).map(|(file, _)| file).collect();
+    assert_eq!((restored.len(), rewritten), (6, vec![damaged]));
+    network.succeed("journal verify net/replica-3");
+    network.restart(3);
+    network.kill(2);
+    assert_values(&network, 0..18);
+
+    let rotten = second.keys().next().unwrap();
+    flip_a_bit(rotten);
+    let refused = network.line("snapshot verify backup --genesis net/genesis.toml");
+    assert!(refused.code == 1 && refused.stderr.contains(rotten.file_name().unwrap().to_str().unwrap()), "{refused:?}");
+    fs::remove_file(rotten).unwrap();
+    network.succeed("snapshot save net/replica-1 backup");
+    network.succeed("snapshot verify backup --genesis net/genesis.toml");
+
+    for taken in ["net", "net/replica-0/data", "net/replica-0/data/chunks", "net/replica-0/data/backup/"] {
+        assert_eq!(network.line(&format!("snapshot save net/replica-1 {taken}")).code, 6, "{taken}");
+    }
+}
+
+#[test]
+fn r22_a_successor_is_recovered_from_both_kinds_of_backup_and_a_damaged_home() {
+    let mut network = filled(9);
+    network.succeed("snapshot save net/replica-0 directory/");
+    network.succeed("snapshot save net/replica-0 file");
+    network.kill_all();
+    flip_a_bit(segments(&network.home(1).join("data")).keys().next().unwrap());
+
+    let replicas = network.successor_replicas();
+    let recovered =
+        network.succeed(&format!("recover net/replica-1 directory file {replicas} --output successor --home net/operator"));
+    let is_damaged: Vec<_> = recovered["sources"].as_array().unwrap().iter().map(|source| source["damage"].is_string()).collect();
+    assert_eq!(is_damaged, [true, false, false], "{recovered}");
+    assert!(!network.folder().join("successor/chunks").exists());
+    network.start_successor();
+    assert_values(&network, 0..9);
+
+    network.succeed("del large/4");
+    let loaded = network.succeed("snapshot load directory --genesis net/genesis.toml");
+    assert_eq!(loaded, json!({ "ok": true, "loaded": 1, "already_there": 8 }));
+
+    // Once it has a snapshot, a replica no longer reads the initial state.
+    eventually("a snapshot", || metric(&network, 7, "pbft_snapshot_bytes").filter(|bytes| *bytes > 0));
+    fs::remove_file(network.folder().join("new-3/initial-state")).unwrap();
+    network.restart(7);
+    network.kill(6);
+    assert_values(&network, 0..9);
+}
+
+#[test]
+fn r22_a_watch_and_a_lease_outlast_the_migration_and_crashes_in_the_middle_of_it() {
+    let mut network = Network::start_with(None, &["--service-version", "2"]);
+    network.restart_with_short_journals();
+    write(&network, 0..30);
+    let lease = network.succeed("lease grant 600")["lease"].as_str().unwrap().to_owned();
+    let mut revisions = vec![network.succeed(&format!("put w/held yes --lease {lease}"))["revision"].clone()];
+    let watch = Background::start(&network, "watch w/ --prefix --rev 1 -o json");
+
+    // Each batch moves about a megabyte, so the crashes come before the end.
+    network.succeed("change version --service 3 --home net/operator");
+    for round in 0..4 {
+        network.restart(round);
+        revisions.push(network.succeed(&format!("put w/{round} 1"))["revision"].clone());
+    }
+    network.kill_all();
+    (0..4).for_each(|replica| network.restart(replica));
+    revisions.push(network.succeed(&format!("lease revoke {lease}"))["revision"].clone());
+
+    assert_eq!(revisions, (32..38).map(|revision| json!(revision)).collect::<Vec<_>>());
+    let events = watch.documents(6);
+    assert_eq!(events.iter().map(|event| event["revision"].clone()).collect::<Vec<_>>(), revisions);
+    assert_eq!(events[5]["events"], json!([{ "type": "delete", "key": "w/held" }]));
+    assert_values(&network, 0..30);
+    assert_eq!(network.line("get large/0 --rev 2").stdout.trim_ascii_end(), value(0));
+    network.succeed("status --wait-stable");
+    eventually("the entries to be in chunk files", || (segments(&network.home(0).join("data")).len() >= 9).then_some(()));
+}
