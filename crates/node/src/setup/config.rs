@@ -111,7 +111,8 @@ pub struct LimitsConfig {
     #[serde(deserialize_with = "size::deserialize")]
     pub body_bytes: usize,
     /// Journal growth, in bytes, that triggers a snapshot and compaction. The first snapshot after a start comes earlier, so that
-    /// replicas take turns. A quarter of it is the margin below which the space of deleted data is not reclaimed.
+    /// replicas take turns. A quarter of it is the margin below which the space of deleted data is not reclaimed. A state
+    /// on disk is saved four times as often.
     #[serde(deserialize_with = "size::deserialize")]
     pub journal_bytes: u64,
     /// Total rate at which state is served to lagging replicas; at least 1 MiB. A lower rate disturbs the cluster less, a higher

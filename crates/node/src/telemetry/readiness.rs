@@ -277,6 +277,7 @@ mod tests {
             Unready::NoQuorum { present: 1, quorum: 3 },
             Unready::ViewChange { view: 1, primary: 1 },
             Unready::Transferring(4),
+            Unready::Damaged(0),
             Unready::Behind { executed: 1, elsewhere: 2 },
         ];
         assert_eq!(all.map(Unready::name), REASONS);
