@@ -5,6 +5,7 @@
 
 mod compaction;
 mod filter;
+mod last_lookup;
 mod merge;
 mod pointer;
 mod run;
@@ -16,6 +17,7 @@ pub(crate) use table::Table;
 use crate::log::{Position, Record};
 use crate::slots::{Pages, Slots};
 use crate::{ChunkStore, Error, Sizes};
+use last_lookup::LastLookup;
 use merge::{Merge, Source};
 use run::{Member, Run};
 use std::collections::BTreeSet;
@@ -37,6 +39,7 @@ pub(crate) struct Index {
     tables: Slots<Table>,
     /// From new to old. No run is empty.
     runs: Vec<Run>,
+    last_lookup: LastLookup,
 }
 
 impl Index {
@@ -45,7 +48,7 @@ impl Index {
         members.sort_by(|left, right| right.table.run.cmp(&left.table.run).then(left.table.first_key.cmp(&right.table.first_key)));
         let groups = members.chunk_by(|left, right| left.table.run == right.table.run);
         let runs = groups.filter_map(|group| Some(Run::new(group.first()?.table.run, group.to_vec()))).collect();
-        Self { recent: BTreeSet::new(), tail_weight: 0, tables, runs }
+        Self { recent: BTreeSet::new(), tail_weight: 0, tables, runs, last_lookup: LastLookup::default() }
     }
 
     pub const fn tables(&self) -> &Pages<Table> {
@@ -62,7 +65,8 @@ impl Index {
 
     /// The newest pointer for a key. It may mark a removal.
     pub fn get(&self, key: &[u8]) -> Result<Option<Pointer>, Error> {
-        self.recent.get(key).map_or_else(|| run::find(&self.runs, key), |pointer| Ok(Some(pointer.clone())))
+        let look_up = || self.recent.get(key).map_or_else(|| run::find(&self.runs, key), |pointer| Ok(Some(pointer.clone())));
+        self.last_lookup.get_or(key, look_up)
     }
 
     /// The newest pointer for each key from `start` on.
@@ -75,12 +79,14 @@ impl Index {
     /// The record that removes a key. It leaves a mark in the index only if a run holds a value for the key, so scans are not slowed
     /// down by keys that were short-lived.
     pub fn removal<'a>(&self, key: &'a [u8]) -> Result<Record<'a>, Error> {
-        let hides_value = run::find(&self.runs, key)?.is_some_and(|pointer| pointer.record().is_some());
+        let in_runs = if self.recent.contains(key) { run::find(&self.runs, key) } else { self.get(key) };
+        let hides_value = in_runs?.is_some_and(|pointer| pointer.record().is_some());
         Ok(Record { key, metadata: if hides_value { &[] } else { LEAVES_NO_MARK }, value: None })
     }
 
     /// Indexes a record of the tail.
     pub fn insert(&mut self, record: Record<'_>, position: Position) {
+        self.last_lookup.forget();
         let pointer = Pointer::to(record, position);
         self.tail_weight =
             self.tail_weight.saturating_add(pointer.encoding().len()).saturating_add(record.size() / RECORD_WEIGHT_DIVISOR);
@@ -109,6 +115,7 @@ impl Index {
     /// Does one step of compaction, if any is needed.
     pub fn compact(&mut self, sizes: &Sizes, store: &dyn ChunkStore) -> Result<(), Error> {
         if let Some(runs) = compaction::oversized(&self.runs).and_then(|first| self.runs.get_mut(first..)) {
+            self.last_lookup.forget();
             compaction::step(runs, &mut self.tables, sizes, store)?;
             self.runs.retain(|run| !run.members().is_empty());
         }
