@@ -41,3 +41,12 @@ impl<'a> Entry<'a> {
         self.log.value(self.record)
     }
 }
+
+/// A key that a scan has passed.
+#[derive(Clone, Debug)]
+pub struct Scanned<'a> {
+    /// The length of the key.
+    pub key_len: usize,
+    /// `None` if the key has been removed.
+    pub entry: Option<Entry<'a>>,
+}

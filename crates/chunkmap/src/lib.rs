@@ -29,6 +29,7 @@ mod entry;
 mod error;
 mod frozen;
 mod index;
+mod key_prefix;
 mod log;
 mod map;
 mod sizes;
@@ -39,8 +40,9 @@ mod tests;
 
 pub use bytes::Bytes;
 pub use chunk::{Chunk, ChunkStore, MemoryChunks, StoredChunk, chunk_digest};
-pub use entry::Entry;
+pub use entry::{Entry, Scanned};
 pub use error::Error;
 pub use frozen::FrozenMap;
+pub use key_prefix::key_prefix;
 pub use map::ChunkMap;
 pub use sizes::{MAX_KEY_BYTES, MAX_METADATA_BYTES, MAX_VALUE_BYTES, Sizes};

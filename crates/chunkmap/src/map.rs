@@ -4,7 +4,7 @@ use crate::frozen::{self, FrozenMap, HEADER_CHUNK, Header, segment_chunk, table_
 use crate::index::Index;
 use crate::log::{Extent, Log, LogHeader, Record};
 use crate::slots::Slots;
-use crate::{Chunk, ChunkStore, Entry, Error, Sizes};
+use crate::{Chunk, ChunkStore, Entry, Error, Scanned, Sizes};
 use std::sync::Arc;
 
 /// The bytes that the cleaner examines for each byte written. At least a third of them are garbage, so the log shrinks faster than
@@ -70,17 +70,18 @@ impl ChunkMap {
 
     /// The entries with keys from `start` to before `end`, in order. The iterator ends after an error.
     ///
-    /// It yields `None` for a removed key that the index still marks. All replicas have the same marks, so a caller can limit the
-    /// work of a scan by counting every item.
+    /// It also yields the removed keys that the index still marks. All replicas have the same marks, so a caller can limit the work of a
+    /// scan by counting every item.
     pub fn scan<'a>(
         &'a self,
         start: &[u8],
         end: Option<Vec<u8>>,
-    ) -> Result<impl Iterator<Item = Result<Option<Entry<'a>>, Error>> + use<'a>, Error> {
+    ) -> Result<impl Iterator<Item = Result<Scanned<'a>, Error>> + use<'a>, Error> {
         self.check()?;
         let pointers =
             self.index.scan(start).take_while(move |item| item.iter().zip(&end).all(|(pointer, end)| *pointer.key() < **end));
-        Ok(pointers.map(|pointer| Ok(Entry::new(&self.log, pointer?))))
+        Ok(pointers
+            .map(|pointer| pointer.map(|pointer| Scanned { key_len: pointer.key().len(), entry: Entry::new(&self.log, pointer) })))
     }
 
     /// Sets a key's metadata and value.
@@ -153,7 +154,7 @@ impl ChunkMap {
         self.is_header_changed = true;
         let steps_allowed = |index: &Index| index.tail_weight().saturating_mul(COMPACTION_RATE).checked_div(sizes.table_bytes);
         let steps_before = steps_allowed(index);
-        index.insert(record, log.append(record));
+        index.insert(record, log.append(record, sizes.segment_bytes));
         replaced.map_or(Ok(()), |replaced| log.release(replaced))?;
         if steps_allowed(index) > steps_before {
             index.compact(sizes, &**store)?;

@@ -32,7 +32,7 @@ impl Sizes {
         block_bytes: 4 << 10,
         table_bytes: 256 << 10,
         min_entries: 32,
-        tail_weight: 4 << 20,
+        tail_weight: 8 << 20,
         slack_bytes: 64 << 20,
     };
 

@@ -83,12 +83,13 @@ impl RunError {
         }
     }
 
-    /// Whether the cause is a lost chunk file, which the next start fetches from the peers.
+    /// Whether the cause is a lost file of the state, which the next start fetches from the peers.
     pub(crate) fn is_lost_chunk(&self) -> bool {
         match self {
             Self::Disk { source, .. }
             | Self::Execution(ExecutionError::Disk(source))
             | Self::SnapshotFailed(SnapshotError::Disk(source)) => source.is_lost_chunk(),
+            Self::SnapshotFailed(SnapshotError::Damaged { .. }) => true,
             _ => false,
         }
     }

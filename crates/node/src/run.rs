@@ -29,7 +29,7 @@ use pbft_network::{Channels, Class, Directory, Endpoint, LARGE_FRAMES, SMALL_FRA
 use pbft_protocol::service::Service;
 use pbft_protocol::{Bandwidth, Outbound};
 use pbft_replica::{GROUP_BYTES, MAX_WAITING_READS};
-use pbft_storage::{FileDisk, Identity, SnapshotError, is_chunk_file};
+use pbft_storage::{FileDisk, Identity, SnapshotError};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::{mpsc, oneshot};
@@ -79,7 +79,7 @@ pub async fn run_with_keys<S: Service>(
         () = stop.cancelled() => return Ok(Ended::Stopped),
         recovered = tokio::task::spawn_blocking(read) => recovered.unwrap_or(Err(RunError::Panicked("recovery")))?,
     };
-    if matches!(&recovered.damaged, Some(SnapshotError::Damaged { file, .. }) if is_chunk_file(file)) {
+    if recovered.damaged.as_ref().is_some_and(SnapshotError::is_damaged_chunk) {
         shared.damaged_chunks.fetch_max(1, Ordering::Relaxed);
         shared.is_damaged.store(true, Ordering::Relaxed);
     }

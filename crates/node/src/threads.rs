@@ -22,7 +22,7 @@ use crate::pipeline::reads::ReadServer;
 use crate::pipeline::ready::ReadySigner;
 use crate::pipeline::sender::MessageSender;
 use crate::pipeline::service_queries::QueryServer;
-use crate::pipeline::snapshot::SnapshotWriter;
+use crate::pipeline::snapshot::{Found, SnapshotWriter};
 use crate::setup::home::Home;
 use crate::shared::Shared;
 use crate::telemetry::inspector::Inspector;
@@ -137,7 +137,7 @@ pub fn start<S: Service>(
     (from_replicas, from_clients): (InboundReceiver, InboundReceiver),
     queues: &mut Vec<QueueGauge>,
 ) -> Result<Threads, RunError> {
-    let Recovered { mut journal, snapshots, fetched, executor, mut replica, .. } = recovered;
+    let Recovered { mut journal, mut snapshots, fetched, executor, mut replica, damaged, .. } = recovered;
     let Resources { authenticator, owner, pool, clock, shared, inspector, sender, bandwidth } = resources;
     replica.set_min_bandwidth(bandwidth);
     let forensics = journal.disk_mut().share();
@@ -159,9 +159,10 @@ pub fn start<S: Service>(
     let on_failure = move |error| drop(failure.try_send(error));
     // A successor that has no snapshot yet must unpack its initial state at each start, so it should save one soon.
     let is_initial = executor.executed().0 == 0 && home.genesis.initial_state().is_some();
-    let saved_leaves = if is_initial { Arc::default() } else { executor.local().service_leaves };
+    let leaves = if is_initial { Arc::default() } else { executor.local().service_leaves };
+    let newest = snapshots.list().map_err(RunError::SnapshotFailed)?.pop().filter(|_| damaged.is_none());
     let (snapshots, snapshot_thread) = SnapshotWriter::start(
-        (snapshots, saved_leaves),
+        Found { snapshots, newest, leaves },
         (policy, reclaim),
         shared.clone(),
         (for_core.clone(), for_queries.clone()),

@@ -2,7 +2,8 @@
 
 use pbft_message::StableCertificate;
 use pbft_protocol::execution::FrozenState;
-use pbft_storage::{Disk, Identity, SnapshotError, write_snapshot};
+use pbft_storage::{Disk, DiskError, Identity, SnapshotError, write_snapshot};
+use std::io;
 
 /// The file name prefix of a diverged state.
 const PREFIX: &str = "diverged-";
@@ -21,6 +22,10 @@ pub fn keep_for_forensics<D: Disk>(
     }
     let sequence = certificate.sequence.0;
     let file = format!("{PREFIX}{sequence:020}.bin");
-    write_snapshot(disk, &file, (owner, sequence), &state.header(certificate), state.chunks().map(Ok))?;
+    let parts = [&state.service, &state.clients].into_iter();
+    let handles = parts.flat_map(|part| (0..part.chunk_count()).map(|index| part.handle(index)));
+    let unreadable = |error| DiskError { operation: "read", file: "the state".to_owned(), source: io::Error::other(error) };
+    let chunks = handles.map(|chunk| Ok(chunk.read_all().map_err(unreadable)?.into()));
+    write_snapshot(disk, &file, (owner, sequence), &state.header(certificate), chunks)?;
     Ok(Some(file))
 }

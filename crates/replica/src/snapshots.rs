@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 /// A state that is kept on disk is saved this many times as often, because its snapshot costs only what has changed. A restart then
 /// has a shorter journal to replay.
-const ON_DISK_FREQUENCY: u64 = 4;
+const ON_DISK_FREQUENCY: u64 = 3;
 
 /// Decides when a snapshot is due.
 ///
@@ -115,9 +115,10 @@ pub fn save_snapshot_with<D: Disk>(
         snapshots.save(sequence, &state.header_with(certificate, hand_offs), chunks).map(|()| bytes)
     };
     let bytes = match save(snapshots) {
-        Err(SnapshotError::Full(_)) if snapshots.list()?.iter().filter(|older| **older < sequence).count() > 1 => {
-            snapshots.keep_newest(1, sequence.saturating_sub(1))?;
-            snapshots.remove_unused_chunks(sequence)?;
+        Err(full @ SnapshotError::Full(_)) => {
+            if !make_room(snapshots, sequence)? {
+                return Err(full);
+            }
             save(snapshots)?
         }
         saved => saved?,
@@ -125,6 +126,15 @@ pub fn save_snapshot_with<D: Disk>(
     snapshots.keep_newest(2, sequence)?;
     snapshots.remove_unused_chunks(sequence)?;
     Ok(bytes)
+}
+
+/// Removes all but one of the snapshots before `sequence`, and the unused chunk files. Returns whether a snapshot was removed.
+fn make_room<D: Disk>(snapshots: &mut Snapshots<D>, sequence: u64) -> Result<bool, SnapshotError> {
+    let older = snapshots.list()?.into_iter().filter(|older| *older < sequence).count();
+    snapshots.keep_newest(1, sequence.saturating_sub(1))?;
+    // A backup or a fetching replica may have kept files at the last attempt.
+    snapshots.remove_unused_chunks(sequence)?;
+    Ok(older > 1)
 }
 
 /// The digest of each chunk of a state, with a function that supplies the chunk.
@@ -137,9 +147,10 @@ pub(crate) fn lazy_chunks(state: &FrozenState) -> impl Iterator<Item = (Digest, 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pbft_chunkmap::ChunkStore;
     use pbft_crypto::PublicKey;
     use pbft_message::{CheckpointState, CommitCertificate, SequenceNumber, View};
-    use pbft_storage::{Identity, MemoryDisk};
+    use pbft_storage::{FileDisk, Identity, MemoryDisk};
     use std::sync::Arc;
 
     fn saved(sequences: &[u64]) -> MemoryDisk {
@@ -231,6 +242,18 @@ mod tests {
         assert_eq!(save(&mut only, 8).unwrap(), [8]);
         assert!(matches!(save(&mut only, 16), Err(SnapshotError::Full(_))), "the only snapshot is kept");
         assert_eq!(Snapshots::open(&mut only, &identity()).unwrap().list().unwrap(), [8]);
+    }
+
+    #[test]
+    fn a_snapshot_that_does_not_fit_frees_the_unused_chunk_files_for_the_next_attempt() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut snapshots = Snapshots::open(FileDisk::open(folder.path()).unwrap(), &identity()).unwrap();
+        let files = snapshots.chunk_files().unwrap().clone();
+        let chunk = files.store(vec![1; 9].into());
+        files.set_cache_bytes(0);
+        files.write_excess().unwrap();
+        drop(chunk);
+        assert_eq!((files.counts().files, make_room(&mut snapshots, 8).unwrap(), files.counts().files), (1, false, 0));
     }
 
     #[test]

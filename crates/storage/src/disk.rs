@@ -61,11 +61,20 @@ impl DiskError {
         Self { operation, file: file.to_owned(), source }
     }
 
+    /// Whether the file's contents are wrong or cannot be read, so that only another copy helps.
+    pub(crate) fn is_damage(&self) -> bool {
+        self.source.kind() == io::ErrorKind::InvalidData
+            || self.source.raw_os_error().is_some_and(|code| DAMAGE_CODES.contains(&code))
+    }
+
     /// Whether the disk is full or the user's quota is exceeded.
     pub fn is_full(&self) -> bool {
         matches!(self.source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
     }
 }
+
+/// Linux reports an unreadable sector as `EIO`, and corruption that a file system finds as `EBADMSG` or `EUCLEAN`.
+const DAMAGE_CODES: [i32; 3] = [5, 74, 117];
 
 /// The file name in errors that concern the directory itself.
 const DIRECTORY: &str = "the directory";

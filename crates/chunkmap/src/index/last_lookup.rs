@@ -1,5 +1,10 @@
 //! Remembers the index's last lookup, because a write usually follows one or two lookups of its key.
 
+#![allow(
+    clippy::disallowed_types,
+    reason = "nothing waits for this lock; a `RefCell` would keep the released store from being `Sync`"
+)]
+
 use super::Pointer;
 use crate::Error;
 use std::sync::{Mutex, PoisonError};

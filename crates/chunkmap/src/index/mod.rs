@@ -8,6 +8,7 @@ mod filter;
 mod last_lookup;
 mod merge;
 mod pointer;
+mod recent;
 mod run;
 mod table;
 
@@ -19,10 +20,9 @@ use crate::slots::{Pages, Slots};
 use crate::{ChunkStore, Error, Sizes};
 use last_lookup::LastLookup;
 use merge::{Merge, Source};
+use recent::Recent;
 use run::{Member, Run};
-use std::collections::BTreeSet;
 use std::iter::once;
-use std::ops::Bound;
 
 /// A record adds its pointer's size to the tail's weight, and its own size divided by this. The weight thus limits both the memory
 /// of the recent pointers and the bytes that opening a map reads.
@@ -33,8 +33,7 @@ const LEAVES_NO_MARK: &[u8] = &[0];
 
 #[derive(Debug)]
 pub(crate) struct Index {
-    /// The newest pointer for each key in the log's tail.
-    recent: BTreeSet<Pointer>,
+    recent: Recent,
     tail_weight: usize,
     tables: Slots<Table>,
     /// From new to old. No run is empty.
@@ -48,7 +47,7 @@ impl Index {
         members.sort_by(|left, right| right.table.run.cmp(&left.table.run).then(left.table.first_key.cmp(&right.table.first_key)));
         let groups = members.chunk_by(|left, right| left.table.run == right.table.run);
         let runs = groups.filter_map(|group| Some(Run::new(group.first()?.table.run, group.to_vec()))).collect();
-        Self { recent: BTreeSet::new(), tail_weight: 0, tables, runs, last_lookup: LastLookup::default() }
+        Self { recent: Recent::default(), tail_weight: 0, tables, runs, last_lookup: LastLookup::default() }
     }
 
     pub const fn tables(&self) -> &Pages<Table> {
@@ -71,15 +70,14 @@ impl Index {
 
     /// The newest pointer for each key from `start` on.
     pub fn scan(&self, start: &[u8]) -> Merge<'_> {
-        let recent = self.recent.range::<[u8], _>((Bound::Included(start), Bound::Unbounded));
-        let recent: Source<'_> = Box::new(recent.cloned().map(Ok));
+        let recent: Source<'_> = Box::new(self.recent.scan(start).map(Ok));
         Merge::new(once(recent).chain(self.runs.iter().map(|run| run.scan(start))))
     }
 
     /// The record that removes a key. It leaves a mark in the index only if a run holds a value for the key, so scans are not slowed
     /// down by keys that were short-lived.
     pub fn removal<'a>(&self, key: &'a [u8]) -> Result<Record<'a>, Error> {
-        let in_runs = if self.recent.contains(key) { run::find(&self.runs, key) } else { self.get(key) };
+        let in_runs = if self.recent.get(key).is_some() { run::find(&self.runs, key) } else { self.get(key) };
         let hides_value = in_runs?.is_some_and(|pointer| pointer.record().is_some());
         Ok(Record { key, metadata: if hides_value { &[] } else { LEAVES_NO_MARK }, value: None })
     }
@@ -93,13 +91,13 @@ impl Index {
         if record.value.is_none() && record.metadata == LEAVES_NO_MARK {
             self.recent.remove(record.key);
         } else {
-            self.recent.replace(pointer);
+            self.recent.insert(pointer);
         }
     }
 
     /// Writes the recent pointers to a new run.
     pub fn flush(&mut self, sizes: &Sizes, store: &dyn ChunkStore) {
-        let pointers = Vec::from_iter(std::mem::take(&mut self.recent));
+        let pointers = self.recent.take();
         self.tail_weight = 0;
         if !pointers.is_empty() {
             let number = self.runs.first().map_or(0, |newest| newest.number.saturating_add(1));

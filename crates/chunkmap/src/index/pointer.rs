@@ -4,7 +4,6 @@ use crate::Error;
 use crate::encoding::{Reader, put_length};
 use crate::log::{Extent, NO_VALUE, Position, Record};
 use bytes::Bytes;
-use std::borrow::Borrow;
 use std::cmp::Ordering;
 
 /// The size of the slot, the offset and the value's length, with which a pointer starts.
@@ -61,12 +60,6 @@ impl Pointer {
         let position = Position { slot: fields.u32().ok()?, offset: fields.length().ok()? };
         let value_bytes = fields.length().ok().filter(|length| *length != NO_VALUE)?;
         Some(Extent::new(position, self.key(), self.metadata(), value_bytes))
-    }
-}
-
-impl Borrow<[u8]> for Pointer {
-    fn borrow(&self) -> &[u8] {
-        self.key()
     }
 }
 

@@ -84,14 +84,20 @@ impl Log {
         self.header.head.len()
     }
 
-    pub fn append(&mut self, record: Record<'_>) -> Position {
+    /// Appends a record to the head, which is sealed at about `segment_bytes`.
+    pub fn append(&mut self, record: Record<'_>, segment_bytes: usize) -> Position {
         let slot = self.header.head_slot().unwrap_or_else(|| {
             let slot = self.segments.insert(Segment { chunk: computed(Vec::new()), size: 0, live: 0 });
             self.header.tail.push(slot);
             slot
         });
         let position = Position { slot, offset: self.head_bytes() };
-        record.encode(Arc::make_mut(&mut self.header.head));
+        let head = Arc::make_mut(&mut self.header.head);
+        // Growing in steps would copy the records again and again.
+        if head.capacity().saturating_sub(head.len()) < record.size() {
+            head.reserve_exact(segment_bytes.saturating_sub(head.len()).saturating_add(record.size()));
+        }
+        record.encode(head);
         let (size, live) = (record.size(), if record.value.is_some() { record.size() } else { 0 });
         if let Some(segment) = self.segments.description_mut(slot) {
             (segment.size, segment.live) = (segment.size.saturating_add(size), segment.live.saturating_add(live));

@@ -39,7 +39,8 @@ fn a_scan_yields_a_correct_prefix_and_ends_with_the_error() {
             break;
         }
         assert_eq!(items.pop().unwrap().unwrap_err(), injected());
-        let keys: Vec<Vec<u8>> = items.into_iter().filter_map(Result::unwrap).map(|entry| entry.key().to_vec()).collect();
+        let keys: Vec<Vec<u8>> =
+            items.into_iter().filter_map(|item| item.unwrap().entry).map(|entry| entry.key().to_vec()).collect();
         assert!(keys.iter().eq(model.keys().take(keys.len())));
     }
 }

@@ -70,7 +70,7 @@ pub fn fields(entry: &Entry<'_>) -> Result<Fields, Error> {
 
 /// The entries of a range, in the order in which a scan yields them.
 pub fn scan(map: &ChunkMap, start: &[u8], end: Option<&[u8]>) -> Result<Vec<(Vec<u8>, Fields)>, Error> {
-    let entries = map.scan(start, end.map(<[u8]>::to_vec))?.filter_map(Result::transpose);
+    let entries = map.scan(start, end.map(<[u8]>::to_vec))?.filter_map(|item| item.map(|item| item.entry).transpose());
     entries.map(|entry| entry.and_then(|entry| Ok((entry.key().to_vec(), fields(&entry)?)))).collect()
 }
 

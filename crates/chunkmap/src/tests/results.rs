@@ -59,6 +59,6 @@ fn a_scan_reports_a_mark_only_for_a_removed_key_that_a_table_holds() {
     let mut map = tiny();
     [b"a", b"b", b"c"].into_iter().for_each(|key| map.put(key, b"", b"").unwrap());
     map.remove(b"b").unwrap();
-    let items: Vec<_> = map.scan(b"", None).unwrap().map(|item| item.unwrap().map(|entry| entry.key()[0])).collect();
+    let items: Vec<_> = map.scan(b"", None).unwrap().map(|item| item.unwrap().entry.map(|entry| entry.key()[0])).collect();
     assert_eq!(items, [Some(b'a'), None, Some(b'c')]);
 }

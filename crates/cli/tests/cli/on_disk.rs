@@ -143,6 +143,9 @@ fn r22_a_successor_is_recovered_from_both_kinds_of_backup_and_a_damaged_home() {
     flip_a_bit(segments(&network.home(1).join("data")).keys().next().unwrap());
 
     let replicas = network.successor_replicas();
+    // An interrupted recovery leaves these.
+    fs::create_dir_all(network.folder().join("successor/chunks")).unwrap();
+    fs::write(network.folder().join("successor/initial-state.tmp"), "").unwrap();
     let recovered =
         network.succeed(&format!("recover net/replica-1 directory file {replicas} --output successor --home net/operator"));
     let is_damaged: Vec<_> = recovered["sources"].as_array().unwrap().iter().map(|source| source["damage"].is_string()).collect();

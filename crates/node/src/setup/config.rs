@@ -112,7 +112,7 @@ pub struct LimitsConfig {
     pub body_bytes: usize,
     /// Journal growth, in bytes, that triggers a snapshot and compaction. The first snapshot after a start comes earlier, so that
     /// replicas take turns. A quarter of it is the margin below which the space of deleted data is not reclaimed. A state
-    /// on disk is saved four times as often.
+    /// on disk is saved three times as often.
     #[serde(deserialize_with = "size::deserialize")]
     pub journal_bytes: u64,
     /// Total rate at which state is served to lagging replicas; at least 1 MiB. A lower rate disturbs the cluster less, a higher
@@ -131,8 +131,8 @@ pub struct LimitsConfig {
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct StorageConfig {
-    /// Memory for the store's entries and their index, from store version 3 on. Half of it caches reads, and half holds new data until
-    /// it is written. Any value works, but reads are slower if the index does not fit.
+    /// Memory for the store's entries and their index, from store version 3 on. Half of it caches reads, and half holds the newest
+    /// data. Any value works, but reads are slower if the index does not fit.
     #[serde(deserialize_with = "size::deserialize")]
     pub cache_bytes: u64,
 }

@@ -160,7 +160,9 @@ impl<'a> Draft<'a> {
     fn put(&mut self, key: &Blob, value: &Blob) -> Result<StepResult, KvError> {
         self.afford(Task::Put(key.len()))?;
         let revision = self.base_revision.saturating_add(1);
-        let (previous, create_revision, version) = match self.find(key).map(|entry| entry.metadata()) {
+        let old = self.find(key);
+        self.afford(Task::Replace(old.as_ref().map_or(0, EntryRef::value_len).saturating_sub(value.len())))?;
+        let (previous, create_revision, version) = match old.map(|entry| entry.metadata()) {
             Some(entry) => (Some(entry.mod_revision), entry.create_revision, entry.version.saturating_add(1)),
             None => (None, revision, 1),
         };
@@ -173,7 +175,9 @@ impl<'a> Draft<'a> {
     fn delete(&mut self, key: &Blob) -> Result<StepResult, KvError> {
         self.afford(Task::Find(key.len()))?;
         self.afford(Task::Delete(key.len()))?;
-        let found = self.find(key).map(|entry| entry.load_metadata());
+        let found = self.find(key);
+        self.afford(Task::Replace(found.as_ref().map_or(0, EntryRef::value_len)))?;
+        let found = found.map(|entry| entry.load_metadata());
         let deleted = u64::from(found.is_some());
         if let Some(entry) = found {
             self.changes.deleted.put(entry);

@@ -54,7 +54,14 @@ impl StoredEntry {
     /// Builds an entry from its key, its value and its [encoded metadata](Self::encoded_metadata).
     pub(super) fn from_parts(key: &[u8], value: &[u8], metadata: &[u8]) -> Self {
         let length = |field: &[u8]| (field.len() as u64).to_le_bytes();
-        Self([&length(key), key, &length(value), value, metadata].concat().into())
+        let fields = [&length(key), key, &length(value), value, metadata];
+        // Converting a vector would copy a large value a second time.
+        let mut encoding: Arc<[u8]> = std::iter::repeat_n(0, fields.iter().map(|field| field.len()).sum()).collect();
+        let mut rest = Arc::make_mut(&mut encoding);
+        for field in fields {
+            rest.split_off_mut(..field.len()).into_iter().for_each(|place| place.copy_from_slice(field));
+        }
+        Self(encoding)
     }
 
     pub(super) fn value(&self) -> &[u8] {

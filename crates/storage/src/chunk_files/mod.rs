@@ -5,6 +5,7 @@
 
 mod cache;
 mod format;
+mod fresh;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -46,6 +47,8 @@ pub struct ChunkCounts {
     pub files: u64,
     /// The size of the chunks that are only in memory.
     pub unwritten_bytes: u64,
+    /// The size of all chunks that the service has created since the files were opened.
+    pub stored_bytes: u64,
     /// The number of reads that the cache could not answer.
     pub cache_misses: u64,
     /// The number of files that [`ChunkFiles::scrub`] has checked.
@@ -78,6 +81,11 @@ impl ChunkFiles {
     /// Limits the memory for cached and unwritten chunks together.
     pub fn set_cache_bytes(&self, bytes: u64) {
         self.state().set_memory(bytes);
+    }
+
+    /// Sets a function that is called for each file that is written or considered for removal, to tell slow work from a stall.
+    pub fn on_progress(&self, report: impl Fn() + Send + 'static) {
+        self.state().on_progress = Box::new(report);
     }
 
     /// Fails once any read has failed. The replica must then stop, because it may have acted on the missing data.
@@ -152,7 +160,7 @@ impl ChunkFiles {
     /// Makes sure that a chunk has a file, if it is here. Returns whether it is.
     pub(crate) fn persist(&self, digest: Digest) -> Result<bool, DiskError> {
         let state = self.state();
-        let (is_here, unwritten) = (state.contains(&digest), state.unwritten(&digest));
+        let (is_here, unwritten) = (state.contains(&digest), state.fresh.unwritten(&digest).cloned());
         drop(state);
         unwritten.map_or(Ok(()), |bytes| self.write(digest, &bytes)).map(|()| is_here)
     }
@@ -191,6 +199,7 @@ impl ChunkFiles {
         let names = lock(&self.0.background).list()?;
         for (file, (digest, suffix)) in names.iter().filter_map(|file| Some((file, format::parse_name(file)?))) {
             let (mut disk, mut state) = (lock(&self.0.background), self.state());
+            (state.on_progress)();
             let is_needed = referenced.contains(&digest) || state.is_in_use(&digest);
             let is_unused = match suffix {
                 "" => !is_needed && state.written.remove(&digest),
@@ -211,7 +220,7 @@ impl ChunkFiles {
     }
 
     fn excess(&self) -> Option<(Digest, Bytes)> {
-        self.state().excess()
+        self.state().fresh.excess()
     }
 
     fn next_written(&self, previous: Digest) -> Option<Digest> {

@@ -1,6 +1,7 @@
 //! The bookkeeping of [`ChunkFiles`](super::ChunkFiles): where each chunk is, and which ones are in use.
 
 use super::cache::{self, PartCache};
+use super::fresh::FreshChunks;
 use super::{ChunkCounts, format};
 use crate::{Disk, DiskError};
 use pbft_chunkmap::{Bytes, Error, StoredChunk};
@@ -9,19 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::ops::Range;
 
-/// `EIO`, with which the operating system reports an unreadable sector.
-const IO_ERROR: i32 = 5;
-
 pub struct State {
     pub disk: Box<dyn Disk + Send>,
     cache: PartCache,
     /// The chunks that have a complete file.
     pub written: BTreeSet<Digest>,
-    /// The chunks that are only in memory, each with the number of its arrival.
-    unwritten: BTreeMap<Digest, (u64, Bytes)>,
-    arrivals: u64,
-    unwritten_bytes: u64,
-    max_unwritten_bytes: u64,
+    pub fresh: FreshChunks,
     /// The number of handles of each chunk that has any.
     handles: BTreeMap<Digest, usize>,
     /// The first failed read.
@@ -30,7 +24,9 @@ pub struct State {
     pub write_failure: Option<DiskError>,
     pub may_have_unused: bool,
     cache_misses: u64,
+    stored_bytes: u64,
     pub scrubbed: u64,
+    pub on_progress: Box<dyn Fn() + Send>,
 }
 
 impl State {
@@ -39,31 +35,36 @@ impl State {
             disk,
             cache: cache::with_capacity(0),
             written,
-            unwritten: BTreeMap::new(),
-            arrivals: 0,
-            unwritten_bytes: 0,
-            max_unwritten_bytes: 0,
+            fresh: FreshChunks::default(),
             handles: BTreeMap::new(),
             failure: None,
             write_failure: None,
             may_have_unused: false,
             cache_misses: 0,
+            stored_bytes: 0,
+            on_progress: Box::new(|| {}),
             scrubbed: 0,
         }
     }
 
     pub fn counts(&self) -> ChunkCounts {
-        let Self { unwritten_bytes, cache_misses, scrubbed, .. } = *self;
-        ChunkCounts { files: self.written.len() as u64, unwritten_bytes, cache_misses, scrubbed }
+        let Self { stored_bytes, cache_misses, scrubbed, .. } = *self;
+        ChunkCounts {
+            files: self.written.len() as u64,
+            unwritten_bytes: self.fresh.unwritten_bytes(),
+            stored_bytes,
+            cache_misses,
+            scrubbed,
+        }
     }
 
-    /// Divides the memory evenly between the cache and the unwritten chunks.
+    /// Divides the memory evenly between the cache and the fresh chunks.
     pub fn set_memory(&mut self, bytes: u64) {
-        (self.cache, self.max_unwritten_bytes) = (cache::with_capacity(bytes / 2), bytes / 2);
+        (self.cache, self.fresh.max_bytes) = (cache::with_capacity(bytes / 2), bytes / 2);
     }
 
     pub fn contains(&self, digest: &Digest) -> bool {
-        self.written.contains(digest) || self.unwritten.contains_key(digest)
+        self.written.contains(digest) || self.fresh.unwritten(digest).is_some()
     }
 
     pub fn is_in_use(&self, digest: &Digest) -> bool {
@@ -72,9 +73,8 @@ impl State {
 
     pub fn add(&mut self, digest: Digest, bytes: Bytes) {
         if !self.contains(&digest) {
-            self.arrivals = self.arrivals.saturating_add(1);
-            self.unwritten_bytes = self.unwritten_bytes.saturating_add(bytes.len() as u64);
-            self.unwritten.insert(digest, (self.arrivals, bytes));
+            self.stored_bytes = self.stored_bytes.saturating_add(bytes.len() as u64);
+            self.fresh.add(digest, bytes);
         }
     }
 
@@ -89,36 +89,20 @@ impl State {
             Some(count @ 2..) => *count = count.saturating_sub(1),
             _ => {
                 self.handles.remove(digest);
-                self.drop_unwritten(digest);
+                self.fresh.remove(digest);
                 self.may_have_unused |= self.written.contains(digest);
             }
         }
     }
 
-    pub fn unwritten(&self, digest: &Digest) -> Option<Bytes> {
-        self.unwritten.get(digest).map(|(_, bytes)| bytes.clone())
-    }
-
-    /// The oldest unwritten chunk, if they take more than their share of the memory.
-    pub fn excess(&self) -> Option<(Digest, Bytes)> {
-        if self.unwritten_bytes <= self.max_unwritten_bytes {
-            return None;
-        }
-        self.unwritten.iter().min_by_key(|(_, (arrival, _))| *arrival).map(|(digest, (_, bytes))| (*digest, bytes.clone()))
-    }
-
     pub fn mark_written(&mut self, digest: Digest) {
+        (self.on_progress)();
         self.written.insert(digest);
-        self.drop_unwritten(&digest);
-    }
-
-    fn drop_unwritten(&mut self, digest: &Digest) {
-        let freed = self.unwritten.remove(digest).map_or(0, |(_, bytes)| bytes.len());
-        self.unwritten_bytes = self.unwritten_bytes.saturating_sub(freed as u64);
+        self.fresh.mark_written(digest);
     }
 
     pub fn read(&mut self, digest: Digest, range: Range<usize>) -> Result<Bytes, Error> {
-        if let Some((_, bytes)) = self.unwritten.get(&digest) {
+        if let Some(bytes) = self.fresh.get(&digest) {
             return bytes.read(range);
         }
         let part = (digest, range);
@@ -133,7 +117,7 @@ impl State {
 
     pub fn read_all(&mut self, digest: &Digest) -> Result<Bytes, Error> {
         let read = |state: &mut Self| format::read_all(&mut *state.disk, digest).map_err(|error| state.fail(digest, error));
-        self.unwritten(digest).map_or_else(|| read(self).map(Bytes::from), Ok)
+        self.fresh.get(digest).cloned().map_or_else(|| read(self).map(Bytes::from), Ok)
     }
 
     /// Records a failed read. A file that is at fault is set aside, so that the next start fetches the chunk again. It is not removed,
@@ -141,9 +125,9 @@ impl State {
     pub fn fail(&mut self, digest: &Digest, error: DiskError) -> Error {
         let unreadable = Error::Unreadable(error.to_string());
         let is_missing = error.source.kind() == ErrorKind::NotFound;
-        let is_corrupt = error.source.kind() == ErrorKind::InvalidData || error.source.raw_os_error() == Some(IO_ERROR);
         let file = format::name(digest);
-        let is_gone = is_missing || (is_corrupt && self.disk.rename(&file, &format!("{file}{}", format::DAMAGED_SUFFIX)).is_ok());
+        let is_gone =
+            is_missing || (error.is_damage() && self.disk.rename(&file, &format!("{file}{}", format::DAMAGED_SUFFIX)).is_ok());
         if is_gone {
             self.written.remove(digest);
         }

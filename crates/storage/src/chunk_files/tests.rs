@@ -81,6 +81,7 @@ fn name(bytes: &[u8]) -> String {
 fn written(bytes: &Bytes) -> (TestDisk, ChunkFiles, Chunk) {
     let disk = TestDisk::default();
     let files = disk.files();
+    files.state().fresh.max_bytes = 0;
     let chunk = files.store(bytes.clone());
     assert!(files.persist(chunk.digest()).unwrap());
     (disk, files, chunk)
@@ -218,10 +219,13 @@ fn r09_a_snapshot_writes_only_its_small_and_its_new_chunks() {
 }
 
 #[test]
-fn r09_a_file_is_never_named_by_a_wrong_digest() {
-    let disk = TestDisk::default();
-    disk.snapshots().save_stored(1, b"", [(Digest::ZERO, || Arc::new(content(0, LARGE)) as Chunk)]).unwrap();
-    assert_eq!((disk.chunk_names().len(), load(&mut disk.snapshots(), 1)), (0, vec![content(0, LARGE)]));
+fn r09_a_chunk_that_does_not_match_its_digest_is_not_saved() {
+    for length in [9, LARGE] {
+        let disk = TestDisk::default();
+        let saved = disk.snapshots().save_stored(1, b"", [(Digest::ZERO, || Arc::new(content(0, length)) as Chunk)]);
+        assert!(matches!(saved, Err(SnapshotError::Damaged { .. })), "{saved:?}");
+        assert_eq!((disk.chunk_names().len(), disk.snapshots().list().unwrap()), (0, vec![]));
+    }
 }
 
 #[test]
@@ -365,4 +369,44 @@ fn files_that_are_opened_to_read_are_never_changed() {
     let files = ChunkFiles::open_to_read(&mut disk).unwrap().unwrap();
     assert!(files.get(chunk_digest(&bytes)).unwrap().read_all().is_err());
     assert_eq!(disk.chunk_names(), [name(&bytes)].into());
+}
+
+#[test]
+fn sources_with_different_damage_together_supply_all_chunks() {
+    let (files, chunks) = (TestDisk::default().files(), [content(1, LARGE), content(2, LARGE), content(3, LARGE)]);
+    let unpack_without = |lost: usize| {
+        let mut disk = TestDisk::default();
+        save(&mut disk.snapshots(), 1, &chunks).unwrap();
+        disk.remove(&name(&chunks[lost])).unwrap();
+        disk.snapshots().unpack(1, Some(&files))
+    };
+    assert!(unpack_without(0).unwrap_err().is_damaged_chunk());
+    assert_eq!(unpack_without(2).unwrap().chunks.iter().map(|chunk| chunk.read_all().unwrap()).collect::<Vec<_>>(), chunks);
+}
+
+#[test]
+fn scrubbing_finds_damage_in_the_file_of_a_snapshot() {
+    let disk = TestDisk::default();
+    let mut snapshots = disk.snapshots();
+    save(&mut snapshots, 1, &[content(1, LARGE)]).unwrap();
+    snapshots.scrub(1).unwrap();
+    disk.get().damage("snapshot-00000000000000000001.bin", |file| file[140] ^= 1);
+    assert!(matches!(snapshots.scrub(1), Err(SnapshotError::Damaged { .. })));
+}
+
+#[test]
+fn the_errors_with_which_file_systems_report_corruption_count_as_damage() {
+    let is_damage = |code| DiskError::new("read", "file", std::io::Error::from_raw_os_error(code)).is_damage();
+    // EIO, EBADMSG and EUCLEAN; then EACCES and EMFILE.
+    assert_eq!([5, 74, 117, 13, 24].map(is_damage), [true, true, true, false, false]);
+}
+
+#[test]
+fn written_chunks_stay_in_memory_until_newer_ones_need_it() {
+    let files = TestDisk::default().files();
+    files.set_cache_bytes(4 * LARGE as u64);
+    let chunks = [1, 2, 3].map(|seed| files.store(content(seed, LARGE)));
+    chunks.iter().for_each(|chunk| assert!(files.persist(chunk.digest()).unwrap()));
+    let misses_after = |chunk: &Chunk| chunk.read(0..9).map(|_| files.counts().cache_misses).unwrap();
+    assert_eq!(chunks.each_ref().map(misses_after), [1, 1, 1]);
 }

@@ -19,6 +19,9 @@ const MAX_LOCK_BYTES: u64 = 32;
 /// write, such as a journal frame, scans a whole unit, so large units are slow.
 const MAX_WRITE_BYTES: usize = 64 << 10;
 
+/// A read of up to this size is tried before the size of the file is known.
+const MAX_OPTIMISTIC_BYTES: u64 = 16 << 10;
+
 /// A real directory. If opened with a lock, it stays locked until this value and all handles from [`share`](Self::share) are
 /// dropped.
 #[derive(Debug)]
@@ -237,6 +240,13 @@ impl FileDisk {
 
     fn read_range(&mut self, file: &str, offset: u64, length: u64) -> io::Result<Vec<u8>> {
         let handle = &self.handle(file)?.file;
+        // Most reads are small and complete, and save a system call here.
+        if length <= MAX_OPTIMISTIC_BYTES {
+            let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
+            if handle.read_at(&mut bytes, offset).is_ok_and(|count| count == bytes.len()) {
+                return Ok(bytes);
+            }
+        }
         let available = handle.metadata()?.len().saturating_sub(offset);
         let mut bytes = vec![0; usize::try_from(length.min(available)).map_err(io::Error::other)?];
         handle.read_exact_at(&mut bytes, offset)?;

@@ -1,6 +1,6 @@
 //! The reasons why a snapshot cannot be saved or loaded.
 
-use crate::{Damage, DiskError, Identity};
+use crate::{Damage, DiskError, Identity, is_chunk_file};
 
 /// An error saving or loading a snapshot.
 #[derive(Debug, thiserror::Error)]
@@ -47,4 +47,11 @@ pub enum SnapshotError {
     /// The disk failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
+}
+
+impl SnapshotError {
+    /// Whether one of the snapshot's chunk files is damaged or missing.
+    pub fn is_damaged_chunk(&self) -> bool {
+        matches!(self, Self::Damaged { file, .. } if is_chunk_file(file))
+    }
 }

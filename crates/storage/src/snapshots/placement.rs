@@ -2,6 +2,7 @@
 
 use super::SnapshotError;
 use super::format::{self, Item};
+use super::reader::unusable_file;
 use super::writer::{with_attachments, write_file};
 use crate::chunk_files::chunk_file_name;
 use crate::{ChunkFiles, Disk, DiskError, Identity};
@@ -75,8 +76,11 @@ fn place(files: Option<&ChunkFiles>, digest: Digest, supply: impl FnOnce() -> Ch
         let own = files.and_then(|files| files.check().err());
         own.unwrap_or_else(|| DiskError::new("copy", &chunk_file_name(&digest), io::Error::other(error)))
     })?;
-    // A file's name is trusted when a snapshot is loaded, so it must be right even if the caller's digest is not.
-    match files.filter(|_| bytes.len() >= MIN_FILE_BYTES && chunk_digest(&bytes) == digest) {
+    // Checksums do not expose a forged source, and a file's name is trusted when a snapshot is loaded.
+    if chunk_digest(&bytes) != digest {
+        return Err(unusable_file(&digest));
+    }
+    match files.filter(|_| bytes.len() >= MIN_FILE_BYTES) {
         Some(files) => Ok(files.write(digest, &bytes).map(|()| Item::InFile(digest))?),
         None => Ok(Item::Inline(bytes.into())),
     }

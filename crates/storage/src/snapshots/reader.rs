@@ -140,9 +140,8 @@ impl<D: Disk> SnapshotReader<D> {
 
     fn read_file(&self, digest: &Digest) -> Result<Vec<u8>, SnapshotError> {
         let mut directory = self.disk.chunk_directory().ok_or_else(|| unusable_file(digest))?;
-        read_chunk_file(&mut *directory, digest).map_err(|error| match error.source.kind() {
-            ErrorKind::NotFound | ErrorKind::InvalidData => unusable_file(digest),
-            _ => error.into(),
+        read_chunk_file(&mut *directory, digest).map_err(|error| {
+            if error.is_damage() || error.source.kind() == ErrorKind::NotFound { unusable_file(digest) } else { error.into() }
         })
     }
 
@@ -155,7 +154,7 @@ impl<D: Disk> SnapshotReader<D> {
             return item.map(Some).ok_or_else(|| self.damaged(Damage::Chunk));
         }
         let Some(file_digest) = self.file_digest.take() else { return Ok(None) };
-        let rest = self.disk.read_at(&self.file, self.end, (format::DIGEST as u64).saturating_add(1))?;
+        let rest = read_at(&mut self.disk, &self.file, self.end, (format::DIGEST as u64).saturating_add(1))?;
         if rest != file_digest.finish(&self.fixed).as_bytes() {
             return Err(self.damaged(Damage::Digest));
         }
@@ -169,9 +168,9 @@ impl<D: Disk> SnapshotReader<D> {
 
     fn read_chunk(&mut self) -> Result<Vec<u8>, SnapshotError> {
         let header_length = format::CHUNK_HEADER as u64;
-        let header = self.disk.read_at(&self.file, self.end, header_length)?;
+        let header = read_at(&mut self.disk, &self.file, self.end, header_length)?;
         let length = format::chunk_length(&header).unwrap_or(0);
-        let chunk = self.disk.read_at(&self.file, self.end.saturating_add(header_length), length)?;
+        let chunk = read_at(&mut self.disk, &self.file, self.end.saturating_add(header_length), length)?;
         if format::chunk_header(&chunk).is_none_or(|expected| expected != *header) {
             return Err(self.damaged(Damage::Chunk));
         }
@@ -192,9 +191,20 @@ pub(super) fn unusable_file(digest: &Digest) -> SnapshotError {
     SnapshotError::Damaged { file: chunk_file_name(digest), offset: 0, damage: Damage::Chunk }
 }
 
+/// Reads a part of a snapshot. An unreadable sector is damage, from which a replica recovers, and not a failure of the whole disk.
+fn read_at(disk: &mut impl Disk, file: &str, offset: u64, length: u64) -> Result<Vec<u8>, SnapshotError> {
+    disk.read_at(file, offset, length).map_err(|error| {
+        if error.is_damage() {
+            SnapshotError::Damaged { file: file.to_owned(), offset, damage: Damage::Chunk }
+        } else {
+            error.into()
+        }
+    })
+}
+
 fn read_header<D: Disk>(disk: &mut D, file: &str) -> Result<Header, SnapshotError> {
     let newest_format = format::FORMAT_WITH_REFERENCES;
-    let bytes = disk.read_at(file, 0, format::HEADER as u64)?;
+    let bytes = read_at(disk, file, 0, format::HEADER as u64)?;
     let file = file.to_owned();
     Header::decode(&bytes, newest_format).map_err(|error| match error {
         HeaderError::Format(found) => SnapshotError::Format { file, found, supported: newest_format },

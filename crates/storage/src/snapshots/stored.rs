@@ -5,7 +5,7 @@ use super::placement::write_stored;
 use super::reader::unusable_file;
 use super::{SnapshotError, Snapshots};
 use crate::fetched::is_fetching_beyond;
-use crate::{ChunkFiles, Disk};
+use crate::{ChunkFiles, Damage, Disk};
 use pbft_chunkmap::{Bytes, Chunk};
 use pbft_crypto::Digest;
 use std::collections::BTreeSet;
@@ -45,10 +45,26 @@ impl<D: Disk> Snapshots<D> {
     }
 
     /// Like [`load`](Self::load), but trusts no chunk file, and copies the large chunks of a state that is kept on disk to `files`.
+    /// It copies the intact ones even if a chunk file is damaged, so that another source need only supply the rest.
     pub fn unpack(&mut self, sequence: u64, files: Option<&ChunkFiles>) -> Result<StoredSnapshot, SnapshotError> {
         let mut reader = self.reader(sequence)?.unpacking_into(files);
-        let chunks = from_fn(|| reader.next_stored().transpose()).collect::<Result<_, _>>()?;
-        Ok(StoredSnapshot { sequence, header: reader.into_header(), chunks })
+        let (mut chunks, mut damaged) = (Vec::new(), None);
+        for chunk in from_fn(|| reader.next_stored().transpose()) {
+            match chunk {
+                Ok(chunk) => chunks.push(chunk),
+                Err(error) if error.is_damaged_chunk() => damaged = damaged.or(Some(error)),
+                Err(error) => return Err(error),
+            }
+        }
+        damaged.map_or_else(|| Ok(StoredSnapshot { sequence, header: reader.into_header(), chunks }), Err)
+    }
+
+    /// Checks the snapshot's own file if it belongs to a state that is kept on disk. [`ChunkFiles::scrub`] checks the chunk files.
+    pub fn scrub(&mut self, sequence: u64) -> Result<(), SnapshotError> {
+        if !self.list()?.contains(&sequence) {
+            return Err(SnapshotError::Damaged { file: format::name(sequence), offset: 0, damage: Damage::Header });
+        }
+        self.read_references(sequence).map(drop)
     }
 
     /// Like [`load`](Self::load), but only checks that the chunk files exist.

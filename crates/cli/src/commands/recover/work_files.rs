@@ -4,6 +4,7 @@
 
 use crate::commands::data::chunk_files;
 use pbft_node::ExitCode;
+use pbft_replica::INITIAL_STATE_FILE;
 use pbft_storage::{CHUNK_DIRECTORY, ChunkFiles};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::testnet::make_folder;
@@ -12,7 +13,8 @@ use std::path::Path;
 
 /// Creates the `output` directory and calls `recover` with the files. Fails if the directory holds anything else.
 pub fn with_work_files<T>(output: &Path, recover: impl FnOnce(Option<&ChunkFiles>) -> Result<T, Failure>) -> Result<T, Failure> {
-    if output.read_dir().into_iter().flatten().flatten().any(|entry| entry.file_name() != CHUNK_DIRECTORY) {
+    let unfinished = [CHUNK_DIRECTORY, &format!("{INITIAL_STATE_FILE}.tmp")];
+    if output.read_dir().into_iter().flatten().flatten().any(|entry| unfinished.iter().all(|name| entry.file_name() != *name)) {
         return Err(Failure::new(ExitCode::Io, "Exists", format!("{} is not empty: choose another", output.display())));
     }
     let is_new = !output.exists();

@@ -162,6 +162,8 @@ impl<'a> Evaluation<'a> {
         let old = stored.as_ref().map(EntryRef::metadata);
         let lease = put.lease.or_else(|| Some(old?.lease)).ok_or(StoreError::KeyNotFound)?;
         let value = put.value.clone().or_else(|| Some(self.keep_value(stored.as_ref()?))).ok_or(StoreError::KeyNotFound)?;
+        // The request's own size pays for as much of the old value.
+        self.afford(Task::Replace(stored.as_ref().map_or(0, EntryRef::value_len).saturating_sub(value.len())))?;
         if lease != 0 && old.is_none_or(|old| old.lease != lease) {
             self.attach(lease, &put.key)?;
         }
@@ -190,6 +192,7 @@ impl<'a> Evaluation<'a> {
         let affordable = view.scan(keys, 0).take_while(|found| view.work.afford(Task::Delete(found.key_length())));
         let found: Vec<EntryRef<'_>> = affordable.filter_map(|found| view.entry(found)).collect();
         self.check_work()?;
+        self.afford(Task::Replace(found.iter().map(EntryRef::value_len).sum()))?;
         let (mut deleted, mut previous) = (Vec::with_capacity(found.len()), Vec::new());
         for entry in &found {
             if self.pending.contains_key(entry.key()) {

@@ -6,6 +6,7 @@ pub(super) use segment::{Record, Segment};
 
 use super::bounds::Bounds;
 use super::entries::StoredEntry;
+use pbft_chunkmap::key_prefix;
 use serde::{Deserialize, Serialize};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -75,11 +76,19 @@ impl Log {
 /// The revision and position of each of a key's records, oldest first.
 type Versions = VecDeque<(u64, u64)>;
 
+/// A key after its prefix, which makes the index quicker to search.
+type IndexKey = (u128, Arc<[u8]>);
+
+fn index_key(key: impl Into<Arc<[u8]>>) -> IndexKey {
+    let key = key.into();
+    (key_prefix(&key), key)
+}
+
 /// The log with its index.
 #[derive(Debug, Default)]
 pub(super) struct History {
     log: Log,
-    index: BTreeMap<Arc<[u8]>, Versions>,
+    index: BTreeMap<IndexKey, Versions>,
     bytes: u64,
     /// The slots that changed since the last call of `changed_slots`.
     changed: BTreeSet<u32>,
@@ -129,7 +138,7 @@ impl History {
     fn append(&mut self, record: Record) {
         self.changed.insert(self.log.slot(self.log.segments.len().saturating_sub(1)));
         let Some(segment) = self.log.segments.back_mut().map(Arc::make_mut) else { return };
-        self.index.entry(record.key.clone()).or_default().push_back((record.revision, segment.end()));
+        self.index.entry(index_key(record.key.clone())).or_default().push_back((record.revision, segment.end()));
         self.bytes = self.bytes.saturating_add(record.size());
         segment.bytes = segment.bytes.saturating_add(record.size());
         segment.records.push_back(record);
@@ -147,7 +156,7 @@ impl History {
 
     /// The key's entry at `revision`, if it has changed since. The inner `None` means that the key was absent.
     pub fn overwritten(&self, key: &[u8], revision: u64) -> Option<Option<&StoredEntry>> {
-        self.first_after(self.index.get(key)?, revision)
+        self.first_after(self.index.get(&index_key(key))?, revision)
     }
 
     /// [`overwritten`](Self::overwritten) for each key of a range that has records.
@@ -156,8 +165,9 @@ impl History {
         bounds: &Bounds<'_>,
         revision: u64,
     ) -> impl Iterator<Item = (&'a [u8], Option<Option<&'a StoredEntry>>)> + use<'a> {
-        let keys = self.index.range::<[u8], _>(bounds.as_range());
-        keys.map(move |(key, versions)| (&**key, self.first_after(versions, revision)))
+        let (start, end) = bounds.as_range();
+        let keys = self.index.range((start.map(index_key), end.map(index_key)));
+        keys.map(move |((_, key), versions)| (&**key, self.first_after(versions, revision)))
     }
 
     fn first_after(&self, versions: &Versions, revision: u64) -> Option<Option<&StoredEntry>> {
@@ -226,7 +236,7 @@ impl History {
         }
         while let Some(record) = self.pop_below(revision) {
             if !is_bulk
-                && let Entry::Occupied(mut versions) = self.index.entry(record.key)
+                && let Entry::Occupied(mut versions) = self.index.entry(index_key(record.key))
                 && versions.get_mut().pop_front().is_some()
                 && versions.get().is_empty()
             {

@@ -14,7 +14,7 @@ use crate::kv::LeaseId;
 use crate::kv::bounds::Bounds;
 use crate::kv::entries::StoredEntry;
 use crate::kv::work::{Task, Work};
-use pbft_chunkmap::{Bytes, Chunk, ChunkMap, ChunkStore, Entry, Error, FrozenMap, Sizes};
+use pbft_chunkmap::{Bytes, Chunk, ChunkMap, ChunkStore, Entry, Error, FrozenMap, Scanned, Sizes};
 use pbft_message::{ClientId, codec};
 use std::sync::{Arc, OnceLock};
 
@@ -164,10 +164,12 @@ impl MapTable {
         if size.keys == 0 { self.map.remove(&key) } else { self.map.put(&key, &codec::encode(&(size.keys, size.key_bytes)), &[]) }
     }
 
-    /// Scans the map, and charges `work` for each removed key that the index still marks.
+    /// Scans the map, and charges `work` for the length of each key, and for each removed key that the index still marks.
     fn scan<'a>(&'a self, start: &[u8], end: Option<Vec<u8>>, work: &'a Work) -> impl Iterator<Item = Entry<'a>> + use<'a> {
         let items = self.checked(self.map.scan(start, end)).into_iter().flatten().map_while(|item| self.checked(item));
-        items.take_while(|item| item.is_some() || work.afford(Task::Step)).flatten()
+        let is_affordable =
+            |item: &Scanned<'_>| work.afford(Task::ReadKey(item.key_len)) && (item.entry.is_some() || work.afford(Task::Step));
+        items.take_while(is_affordable).filter_map(|item| item.entry)
     }
 
     /// Records a failure.

@@ -90,6 +90,31 @@ fn r19_a_put_pays_for_the_value_that_it_keeps() {
 }
 
 #[test]
+fn r19_removing_a_large_value_is_not_a_cheap_command() {
+    let removals = [Command::Action(delete(KeyRange::key("large"))).encode(), Command::from(Put::new("large", "")).encode()];
+    for removal in removals.into_iter().chain([Operation::delete("large").encode(), Operation::put("large", "").encode()]) {
+        let mut fixture = with_large_value();
+        assert!(fixture.run(sorts(120)).is_ok());
+        fixture.store.execute(&fixture.context, &removal);
+        assert_eq!(fixture.store.revision(), 2, "a client in debt has to wait");
+        fixture.context.time += SECOND;
+        fixture.store.execute(&fixture.context, &removal);
+        assert_eq!(fixture.store.revision(), 3);
+    }
+}
+
+#[test]
+fn r19_counting_long_keys_costs_more_than_counting_short_ones() {
+    let outcome = |key: fn(u32) -> Vec<u8>| {
+        let mut fixture = Fixture::new();
+        fixture.actions(transaction((0..200).map(|number| Action::Put(Put::new(key(number), ""))).collect()));
+        fixture.run(transaction(vec![Action::Range(Range { count_only: true, ..Range::new(KeyRange::prefix("k")) }); 250]))
+    };
+    assert!(outcome(|number| format!("k{number}").into_bytes()).is_ok());
+    assert!(is_too_much_work(&outcome(long_key)));
+}
+
+#[test]
 fn r19_the_operations_of_version_1_are_priced_too() {
     let mut fixture = with_large_value();
     let mut run = |operation: Operation| KvResult::decode(&fixture.store.execute(&fixture.context, &operation.encode())).unwrap();

@@ -6,6 +6,9 @@
 /// The most work of one command.
 pub(in crate::kv) const MAX_WORK: u64 = 10_000_000;
 
+/// Replaced values are priced up to the default budget of the history. A large deletion thus keeps most of the limit for its keys.
+const MAX_REPLACED_BYTES: usize = 128 << 20;
+
 /// A piece of work. Lengths are in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::kv) enum Task {
@@ -13,6 +16,8 @@ pub(in crate::kv) enum Task {
     Find(usize),
     /// Passing one key in a scan.
     Step,
+    /// Reading a key of this length from the index in a scan.
+    ReadKey(usize),
     /// Resolving a key of the history at an earlier revision.
     Resolve,
     /// Reading the fields of an entry that a scan has found.
@@ -29,6 +34,8 @@ pub(in crate::kv) enum Task {
     Return(usize),
     /// Storing a value of this length again.
     Rewrite(usize),
+    /// Reading this many bytes of replaced values, which the history keeps.
+    Replace(usize),
     /// Writing a key of this length.
     Put(usize),
     /// Deleting a key of this length.
@@ -49,6 +56,7 @@ pub(in crate::kv) fn price(task: Task) -> u64 {
     let units = |fixed: u64, bytes: usize, bytes_per_unit: u64| fixed.saturating_add((bytes as u64).div_euclid(bytes_per_unit));
     match task {
         Task::Step => 4,
+        Task::ReadKey(bytes) => units(0, bytes, 16),
         Task::Resolve => 16,
         Task::Read => 8,
         Task::Find(bytes) => units(96, bytes, 8),
@@ -58,6 +66,7 @@ pub(in crate::kv) fn price(task: Task) -> u64 {
         Task::Sort(bytes) => units(24, bytes, 16),
         Task::Return(bytes) | Task::ReturnList(bytes) => units(0, bytes, 8),
         Task::Rewrite(bytes) => units(0, bytes, 4),
+        Task::Replace(bytes) => units(0, bytes.min(MAX_REPLACED_BYTES), 32),
         Task::Put(bytes) => units(640, bytes, 4),
         Task::Delete(bytes) => units(64, bytes, 8),
         Task::EndLease { keys, key_bytes } => units((keys as u64).saturating_add(1).saturating_mul(96), key_bytes, 4).min(MAX_WORK),

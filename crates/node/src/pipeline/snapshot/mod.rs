@@ -1,0 +1,165 @@
+//! [`SnapshotWriter`], which decides on the executor's thread when to save a stable state, and passes it to the snapshot thread.
+
+mod on_disk;
+mod thread;
+
+use crate::error::RunError;
+use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
+use crate::setup::home::random_secret;
+use crate::shared::Shared;
+use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
+use on_disk::LastSaved;
+use pbft_crypto::Digest;
+use pbft_message::{SequenceNumber, StableCertificate};
+use pbft_protocol::execution::FrozenState;
+use pbft_protocol::service::Usage;
+use pbft_replica::{ReclaimPolicy, SnapshotPolicy};
+use pbft_storage::{FileDisk, Snapshots};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::JoinHandle;
+use thread::{SnapshotThread, Ticks};
+
+type StableState = (FrozenState, StableCertificate);
+
+/// The executor's handle to the snapshot thread. It never blocks.
+pub struct SnapshotWriter {
+    /// A rendezvous channel: a state is accepted only while the thread is idle.
+    due: Sender<StableState>,
+    /// Holds the newest fetched state until the thread takes it.
+    installed: (Sender<StableState>, Receiver<StableState>),
+    last_size: Arc<AtomicU64>,
+    policy: SnapshotPolicy,
+    reclaim: ReclaimPolicy,
+    /// The newest stable state, unless the thread has taken it. The executor holds the same state, so it costs no memory.
+    unsaved: Option<StableState>,
+    last_saved: LastSaved,
+    shared: Arc<Shared>,
+}
+
+/// The snapshots that recovery has found.
+pub struct Found {
+    pub snapshots: Snapshots<FileDisk>,
+    /// The sequence number of the newest, unless one was damaged.
+    pub newest: Option<u64>,
+    /// The digests of the service's chunks that a start can load without further work.
+    pub leaves: Arc<Vec<Digest>>,
+}
+
+impl SnapshotWriter {
+    /// Starts the thread, which exits when the writer is dropped. A write error or a panic in the service is passed to `failed`.
+    /// On a full disk the thread retries, with a newer state if there is one.
+    pub fn start(
+        Found { snapshots, newest, leaves }: Found,
+        (policy, reclaim): (SnapshotPolicy, ReclaimPolicy),
+        shared: Arc<Shared>,
+        (core, executor): (Sender<ExecutorReport>, Sender<ExecutorMessage>),
+        failed: impl FnOnce(RunError) + Send + 'static,
+    ) -> std::io::Result<(Self, JoinHandle<()>)> {
+        let (due, due_inbox) = bounded(0);
+        let installed = bounded(1);
+        let last_size = Arc::new(AtomicU64::new(0));
+        let thread = SnapshotThread {
+            snapshots,
+            margin: reclaim.margin(),
+            // A replica that restarts often must not always check the same files.
+            scrubbed: Digest::from_bytes(random_secret()?),
+            ticks: Ticks::start(),
+            saved: newest,
+            due: due_inbox,
+            installed: installed.1.clone(),
+            last_size: last_size.clone(),
+            shared: shared.clone(),
+            core,
+            executor,
+        };
+        let run = move || match catch_unwind(AssertUnwindSafe(|| thread.run())) {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => failed(RunError::SnapshotFailed(error)),
+            Err(_) => failed(RunError::Panicked("snapshots")),
+        };
+        let thread = std::thread::Builder::new().name("snapshots".to_owned()).spawn(run)?;
+        let last_saved = LastSaved { leaves, ..LastSaved::default() };
+        Ok((Self { due, installed, last_size, policy, reclaim, unsaved: None, last_saved, shared }, thread))
+    }
+
+    /// Records the present size of the state.
+    pub fn record_usage(&mut self, usage: Option<Usage>) {
+        self.reclaim.record_usage(usage);
+    }
+
+    /// Records the size of the state at a checkpoint that was just executed or installed.
+    pub fn record_checkpoint(&mut self, sequence: SequenceNumber, usage: Option<Usage>) {
+        self.reclaim.record_checkpoint(sequence, usage);
+    }
+
+    /// Saves the state if a snapshot is due. A fetched (`installed`) state is always saved, because journal replay cannot reach
+    /// it.
+    pub fn consider(&mut self, stable: StableState, installed: bool) {
+        self.reclaim.record_stable(stable.1.sequence);
+        if installed {
+            self.unsaved = None;
+            self.record_snapshot(&stable.0);
+            return self.save_installed(stable);
+        }
+        self.unsaved = Some(stable);
+        if self.is_due() {
+            self.offer();
+        }
+    }
+
+    /// Reconsiders the newest stable state while no later checkpoint is coming. A snapshot now delays no request, so it is also
+    /// written just to shorten the journal.
+    pub fn consider_when_idle(&mut self, executed: SequenceNumber) {
+        // The batches after the state would only be copied within the journal. The primary is about to pad them to a checkpoint.
+        if self.unsaved.as_ref().is_none_or(|(_, certificate)| certificate.sequence < executed) {
+            return;
+        }
+        let has_changed = self.unsaved_on_disk().is_some_and(|state| self.last_saved.differs_from(&state.service_leaves));
+        if self.is_due() || has_changed || self.reclaim.is_excessive(self.shared.journal_bytes.load(Ordering::Relaxed)) {
+            self.offer();
+        }
+    }
+
+    fn is_due(&self) -> bool {
+        let (mut policy, mut growth) = (self.policy, self.shared.journal_bytes.load(Ordering::Relaxed));
+        let mut last_size = self.last_size.load(Ordering::Relaxed);
+        if let Some(state) = self.unsaved_on_disk() {
+            policy = policy.for_state(state);
+            growth = growth.max(self.last_saved.growth(self.shared.chunk_counts().stored_bytes));
+            last_size = if self.last_saved.was_in_memory { 0 } else { last_size };
+        }
+        let is_retry = self.shared.snapshots_full.load(Ordering::Relaxed);
+        is_retry || policy.is_due(growth, last_size) || self.reclaim.has_shrunk()
+    }
+
+    /// The newest stable state, if it is unsaved and kept on disk.
+    fn unsaved_on_disk(&self) -> Option<&FrozenState> {
+        self.unsaved.as_ref().map(|(state, _)| state).filter(|state| state.service.has_stored_chunks())
+    }
+
+    fn record_snapshot(&mut self, state: &FrozenState) {
+        self.reclaim.record_snapshot();
+        let (leaves, stored_bytes) = (state.service_leaves.clone(), self.shared.chunk_counts().stored_bytes);
+        self.last_saved = LastSaved { leaves, stored_bytes, was_in_memory: !state.service.has_stored_chunks() };
+    }
+
+    /// Passes the newest stable state to the thread, unless the thread is busy.
+    fn offer(&mut self) {
+        let Some(stable) = self.unsaved.take() else { return };
+        let state = stable.0.clone();
+        match self.due.try_send(stable) {
+            Ok(()) => self.record_snapshot(&state),
+            Err(refused) => self.unsaved = Some(refused.into_inner()),
+        }
+    }
+
+    fn save_installed(&self, mut stable: StableState) {
+        let (installed, waiting) = &self.installed;
+        while let Err(TrySendError::Full(newer)) = installed.try_send(stable) {
+            let _ = waiting.try_recv();
+            stable = newer;
+        }
+    }
+}

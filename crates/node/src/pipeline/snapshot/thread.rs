@@ -1,0 +1,203 @@
+//! The snapshot thread: writes stable states to disk so that the journal can be compacted. While it has none to write, it
+//! checks the state's files for damage and removes unused ones.
+
+use super::StableState;
+use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
+use crate::shared::Shared;
+use crate::shared::meters::Stage;
+use crate::shared::watchdog::Worker;
+use crate::telemetry::cpu::CpuClock;
+use crossbeam_channel::{Receiver, Sender, tick};
+use pbft_chunkmap::Chunk;
+use pbft_crypto::Digest;
+use pbft_protocol::execution::FrozenState;
+use pbft_protocol::service::Snapshot;
+use pbft_replica::{ExecutorCommand, FromExecutor, save_snapshot_with};
+use pbft_storage::{ChunkFiles, FileDisk, SnapshotError, Snapshots};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+/// Base of the delay before retrying a snapshot on a full disk; it doubles with each failure, up to the maximum. Retries are
+/// spaced out because a failing attempt uses space that the journal needs.
+const BASE_RETRY_DELAY: Duration = Duration::from_secs(5);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
+
+/// The pause between checking two chunk files. Most have 1 MiB, so a pass over 10 GB takes about three hours.
+const SCRUB_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause between two checks of the newest snapshot's own file.
+const SNAPSHOT_SCRUB_INTERVAL: Duration = Duration::from_secs(60);
+/// The pause between two removals of unused chunk files while no snapshot is being saved.
+const REMOVAL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The state that the snapshot thread owns.
+pub struct SnapshotThread {
+    pub snapshots: Snapshots<FileDisk>,
+    /// An older snapshot is removed if it exceeds the newest by this many bytes.
+    pub margin: u64,
+    /// The last chunk file that was checked.
+    pub scrubbed: Digest,
+    pub ticks: Ticks,
+    /// The sequence number of the newest snapshot. It is `None` if there is none, or if recovery found one damaged.
+    pub saved: Option<u64>,
+    pub due: Receiver<StableState>,
+    pub installed: Receiver<StableState>,
+    pub last_size: Arc<AtomicU64>,
+    pub shared: Arc<Shared>,
+    pub core: Sender<ExecutorReport>,
+    pub executor: Sender<ExecutorMessage>,
+}
+
+/// The times at which each kind of upkeep is due.
+pub struct Ticks {
+    scrub: Receiver<Instant>,
+    snapshot_scrub: Receiver<Instant>,
+    removal: Receiver<Instant>,
+}
+
+impl Ticks {
+    pub fn start() -> Self {
+        Self { scrub: tick(SCRUB_INTERVAL), snapshot_scrub: tick(SNAPSHOT_SCRUB_INTERVAL), removal: tick(REMOVAL_INTERVAL) }
+    }
+}
+
+impl SnapshotThread {
+    pub fn run(mut self) -> Result<(), SnapshotError> {
+        let shared = self.shared.clone();
+        if let Some(files) = self.snapshots.chunk_files() {
+            files.on_progress(move || shared.watchdog.progress(Worker::Snapshot));
+        }
+        // A crash may have prevented or undone this removal.
+        if let Some(newest) = self.snapshots.list()?.last() {
+            self.snapshots.remove_larger(*newest, self.margin)?;
+        }
+        let mut unsaved = None;
+        let mut delay = BASE_RETRY_DELAY;
+        while let Some(stable) = self.next(unsaved.take(), delay)? {
+            if self.save(&stable)? {
+                delay = BASE_RETRY_DELAY;
+            } else {
+                unsaved = Some(stable);
+                delay = delay.saturating_mul(2).min(MAX_RETRY_DELAY);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the next state to save, or `None` on shutdown.
+    fn next(&mut self, unsaved: Option<StableState>, delay: Duration) -> Result<Option<StableState>, SnapshotError> {
+        match unsaved {
+            Some(unsaved) => Ok(self.wait_to_retry(unsaved, delay)),
+            None => self.tend_until_next(),
+        }
+    }
+
+    /// Returns the `unsaved` state after `delay`, unless a newer one replaces it meanwhile, so only one state is held.
+    fn wait_to_retry(&self, mut unsaved: StableState, delay: Duration) -> Option<StableState> {
+        let retry = Instant::now().checked_add(delay).map_or_else(crossbeam_channel::never, crossbeam_channel::at);
+        loop {
+            let newer = crossbeam_channel::select! {
+                recv(retry) -> _ => return Some(unsaved),
+                recv(self.installed) -> stable => stable.ok()?,
+                recv(self.due) -> stable => stable.ok()?,
+            };
+            if newer.1.sequence > unsaved.1.sequence {
+                unsaved = newer;
+            }
+        }
+    }
+
+    /// Does the upkeep until there is a state to save. The executor notices a damaged chunk file, and a damaged snapshot is an error.
+    fn tend_until_next(&mut self) -> Result<Option<StableState>, SnapshotError> {
+        loop {
+            crossbeam_channel::select! {
+                recv(self.installed) -> stable => return Ok(stable.ok()),
+                recv(self.due) -> stable => return Ok(stable.ok()),
+                recv(self.ticks.scrub) -> _ => {
+                    self.scrubbed = self.snapshots.chunk_files().map_or(self.scrubbed, |files| files.scrub(self.scrubbed));
+                }
+                recv(self.ticks.snapshot_scrub) -> _ => self.scrub_snapshot()?,
+                recv(self.ticks.removal) -> _ => self.remove_unused_chunks(),
+            }
+        }
+    }
+
+    /// Fails if the newest snapshot of a state on disk is damaged or missing. Other errors may pass, and the next check tries again.
+    fn scrub_snapshot(&mut self) -> Result<(), SnapshotError> {
+        let Some(saved) = self.saved.filter(|_| self.shared.chunk_counts().files > 0) else { return Ok(()) };
+        match self.snapshots.scrub(saved) {
+            Err(damaged @ SnapshotError::Damaged { .. }) => Err(damaged),
+            _ => Ok(()),
+        }
+    }
+
+    /// Removes the files that an older state or a backup kept when the last snapshot was saved. Without an intact snapshot, the files
+    /// may be what is left of a damaged state, which a transfer will reuse.
+    fn remove_unused_chunks(&mut self) {
+        let Some(saved) = self.saved.filter(|_| self.snapshots.chunk_files().is_some_and(ChunkFiles::may_have_unused)) else {
+            return;
+        };
+        if let Err(error) = self.snapshots.remove_unused_chunks(saved) {
+            tracing::warn!(event = "removal_failed", %error, "cannot remove unused files of the state; the next snapshot tries again");
+        }
+    }
+
+    /// Writes a snapshot. Returns `false` if the disk is full.
+    fn save(&mut self, (state, certificate): &StableState) -> Result<bool, SnapshotError> {
+        let sequence = certificate.sequence;
+        // Sends to the core fail only during shutdown.
+        let _ = self.core.send(ExecutorReport::Execution(FromExecutor::SnapshotStarted(sequence)));
+        let (mut cpu, started) = (CpuClock::start(), Instant::now());
+        let service = Arc::new(WatchedChunks { chunks: state.service.clone(), shared: self.shared.clone() });
+        let watch = self.shared.watchdog.watch(Worker::Snapshot);
+        let (state, chain) = (FrozenState { service, ..state.clone() }, self.shared.roster().chain.after(sequence));
+        let result = save_snapshot_with(&mut self.snapshots, &state, certificate, chain.hand_offs());
+        let result = result.and_then(|bytes| self.snapshots.remove_larger(sequence.0, self.margin).map(|()| bytes));
+        drop(watch);
+        self.shared.meters.add_cpu_time(Stage::Snapshot, cpu.lap());
+        match result {
+            Ok(bytes) => {
+                tracing::info!(event = "snapshot", sequence = sequence.0, bytes, "saved a snapshot");
+                self.saved = Some(sequence.0);
+                self.shared.is_damaged.store(false, Ordering::Relaxed);
+                self.last_size.store(bytes, Ordering::Relaxed);
+                self.shared.meters.snapshots.observe(started.elapsed().as_secs_f64());
+                self.shared.meters.snapshot_bytes.store(bytes, Ordering::Relaxed);
+            }
+            Err(SnapshotError::Full(error)) => {
+                self.shared.snapshots_full.store(true, Ordering::Relaxed);
+                tracing::error!(event = "disk_full", %error, sequence = sequence.0, "no disk space for a snapshot; will retry");
+                return Ok(false);
+            }
+            Err(error) => return Err(error),
+        }
+        if self.shared.snapshots_full.swap(false, Ordering::Relaxed) {
+            tracing::info!(event = "disk_has_room", "the disk has free space again: snapshots resume");
+        }
+        let _ = self.core.send(ExecutorReport::Execution(FromExecutor::Snapshot(sequence)));
+        // Dropped if the executor's queue is full. That is harmless: the next transfer skips the leftover chunks.
+        let _ = self.executor.try_send(ExecutorMessage::Command(ExecutorCommand::Saved(sequence)));
+        Ok(true)
+    }
+}
+
+/// Reports each chunk that is read as progress, because a whole snapshot may take minutes.
+struct WatchedChunks {
+    chunks: Arc<dyn Snapshot>,
+    shared: Arc<Shared>,
+}
+
+impl Snapshot for WatchedChunks {
+    fn chunk_count(&self) -> u32 {
+        self.chunks.chunk_count()
+    }
+
+    fn chunk(&self, index: u32) -> Vec<u8> {
+        self.shared.watchdog.progress(Worker::Snapshot);
+        self.chunks.chunk(index)
+    }
+
+    fn stored_chunk(&self, index: u32) -> Option<Chunk> {
+        self.chunks.stored_chunk(index)
+    }
+}
