@@ -52,6 +52,11 @@ impl ChunkMap {
         &self.sizes
     }
 
+    /// The store for new chunks.
+    pub fn store(&self) -> &dyn ChunkStore {
+        &*self.store
+    }
+
     /// Sets the store for the chunks that are created from now on.
     pub fn set_store(&mut self, store: Arc<dyn ChunkStore>) {
         self.store = store;

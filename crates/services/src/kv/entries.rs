@@ -26,6 +26,8 @@ impl Metadata {
     }
 }
 
+/// The size of the encoded [`Metadata`].
+pub(super) const METADATA_BYTES: usize = 32;
 /// The size of an entry's encoding without its key and value: their lengths, and the metadata.
 pub(super) const ENTRY_FIXED_BYTES: usize = 48;
 
@@ -62,6 +64,11 @@ impl StoredEntry {
             rest.split_off_mut(..field.len()).into_iter().for_each(|place| place.copy_from_slice(field));
         }
         Self(encoding)
+    }
+
+    /// The same entry with another value.
+    pub(super) fn with_value(&self, value: &[u8]) -> Self {
+        Self::from_parts(self.key(), value, self.encoded_metadata())
     }
 
     pub(super) fn value(&self) -> &[u8] {

@@ -76,7 +76,11 @@ impl Snapshot for FrozenStore {
     }
 
     fn stored_chunk(&self, index: u32) -> Option<Chunk> {
-        Some(self.map.as_ref()?.chunk(index.checked_sub(first_map_chunk(self.buckets.count()))?))
+        let (map, (.., history)) = self.map.as_ref().zip(self.version_2.as_ref())?;
+        match index.checked_sub(first_map_chunk(self.buckets.count())) {
+            Some(in_map) => Some(map.chunk(in_map)),
+            None => history.stored_chunk(index.checked_sub(chunk_of(self.buckets.count()).saturating_add(LEASE_CHUNKS))?),
+        }
     }
 
     /// A stored chunk that cannot be read is returned empty, and so does not match its digest.
@@ -134,6 +138,7 @@ pub(super) fn restore(mut chunks: Vec<Chunk>, count: u32, storage: &Storage) -> 
         return Err(refuse(0, format!("there are {} chunks; this store has a header and {count} buckets", chunks.len())));
     }
     let map_chunks = chunks.split_off(chunks.len().min(first_of_map as usize));
+    let history_chunks = chunks.split_off(chunks.len().min(first_added.saturating_add(LEASE_CHUNKS) as usize));
     let mut chunks = (0..).zip(chunks).map(|(index, chunk)| read_chunk(index, chunk));
     let header = chunks.next().ok_or_else(|| refuse(0, "it is missing".to_owned()))??;
     let decoded = decode_header(&header, has_commands, !map_chunks.is_empty());
@@ -151,9 +156,9 @@ pub(super) fn restore(mut chunks: Vec<Chunk>, count: u32, storage: &Storage) -> 
     };
     let mut state = State::new(header.revision, entries);
     if let Some(Extension { open_bucket, history, clock }) = extension {
-        let leases = Leases::restore(chunks.by_ref().take(LEASE_CHUNKS as usize).collect::<Result<_, _>>()?);
+        let leases = Leases::restore(chunks.collect::<Result<_, _>>()?);
         state.leases = leases.map_err(|reason| refuse(first_added, reason))?;
-        let history = History::restore(history, chunks.collect::<Result<_, _>>()?);
+        let history = History::restore(history, history_chunks, version_3.is_some());
         state.history = history.map_err(|reason| refuse(first_added.saturating_add(LEASE_CHUNKS), reason))?;
         (state.entries.buckets.open, state.clock) = (Some(open_bucket), clock);
     }

@@ -2,9 +2,9 @@
 
 use super::changes::Change;
 use super::entries::StoredEntry;
-use super::history::{self, History, Record};
+use super::history::{self, History, Previous, Record};
 use super::leases::{ClockCorrection, LeaseClock, Leases};
-use super::table::{BucketTable, EntryRef, Table};
+use super::table::{BucketTable, EntryRef, MapTable, Table};
 use super::work::Debts;
 use super::{Cursor, Event, EventPage, StoreError};
 use pbft_message::{Blob, ClientId, DEFAULT_QUOTA_BYTES, codec};
@@ -110,12 +110,13 @@ impl State {
             let (old_lease, removed) = (old.as_ref().map(|old| old.metadata().lease), old.as_ref().map_or(0, quota_bytes));
             // A revision that exceeds the history's budget loses the entries that it replaced, so they need not be read.
             let is_kept = self.version_3.is_none() || self.history.bytes().saturating_sub(bytes_before) <= budget;
-            let previous = old.filter(|_| is_kept).map(|old| old.load());
+            let previous = old.filter(|_| is_kept).map(|old| Previous::InMemory(old.load()));
             self.entries.set(&key, entry.as_ref(), old_lease, writer);
             self.entry_bytes =
                 self.entry_bytes.saturating_add(entry.as_ref().map_or(0, stored_quota_bytes)).saturating_sub(removed);
             if self.has_commands() {
-                self.history.push(Record { revision: self.revision, key, previous });
+                self.history
+                    .push(Record { revision: self.revision, key, previous }, self.entries.map.as_ref().map(MapTable::store));
             }
         }
         self.history.shrink(budget, self.revision);
@@ -123,7 +124,7 @@ impl State {
 
     /// A key's entry at an earlier revision that is still in the history.
     pub fn entry_at(&self, key: &[u8], revision: u64) -> Option<EntryRef<'_>> {
-        self.history.overwritten(key, revision).map_or_else(|| self.entries.get(key), |entry| entry.map(EntryRef::InMemory))
+        self.history.overwritten(key, revision).unwrap_or_else(|| self.entries.get(key))
     }
 
     /// Checks that `revision` can be read; 0 stands for the current one.
@@ -160,7 +161,7 @@ impl State {
                 revision: *revision,
                 key: Blob::from(&**key),
                 entry: entry.map(|entry| entry.load().to_entry()),
-                previous: previous.as_ref().map(StoredEntry::to_entry),
+                previous: previous.as_ref().map(|previous| previous.as_entry().load().to_entry()),
                 ends_revision: records.peek().is_none_or(|next| next.revision > *revision),
             };
             bytes = bytes.saturating_add(codec::encoded_size(&event));

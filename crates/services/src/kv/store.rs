@@ -262,6 +262,6 @@ impl Service for KeyValueStore {
     }
 
     fn storage_failure(&self) -> Option<StorageError> {
-        self.state.entries.map.as_ref()?.failure().cloned()
+        self.state.entries.map.as_ref()?.failure().or_else(|| self.state.history.failure()).cloned()
     }
 }

@@ -39,7 +39,7 @@ pub(super) struct View<'a> {
     pub work: &'a Work,
 }
 
-type Overrides<'a> = Box<dyn Iterator<Item = (&'a [u8], Option<&'a StoredEntry>)> + 'a>;
+type Overrides<'a> = Box<dyn Iterator<Item = (&'a [u8], Option<EntryRef<'a>>)> + 'a>;
 
 impl<'a> View<'a> {
     pub fn entry(self, found: Found<'a>) -> Option<EntryRef<'a>> {
@@ -64,7 +64,11 @@ impl<'a> View<'a> {
         let bounds = Bounds::new(&keys.start, &keys.end);
         let overrides: Overrides<'a> = if revision == 0 {
             let changed = pending.range::<[u8], _>(bounds.as_range());
-            Box::new(changed.map(|(key, entry)| (&**key, entry.as_ref())).take_while(|_| work.afford(Task::Step)))
+            Box::new(
+                changed
+                    .map(|(key, entry)| (&**key, entry.as_ref().map(EntryRef::InMemory)))
+                    .take_while(|_| work.afford(Task::Step)),
+            )
         } else if revision < state.revision {
             let changed = state.history.range(&bounds, revision);
             let affordable = changed.take_while(|_| work.afford(Task::Step) && work.afford(Task::Resolve));
@@ -95,7 +99,7 @@ fn merge<'a>(
             return current.next().map(|entry| Some(Found { entry, is_paid: false }));
         }
         current.next_if(|_| order.is_eq());
-        overrides.next().map(|(_, entry)| entry.map(EntryRef::InMemory).map(Found::paid))
+        overrides.next().map(|(_, entry)| entry.map(Found::paid))
     };
     from_fn(next).flatten()
 }

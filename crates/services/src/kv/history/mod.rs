@@ -1,12 +1,15 @@
 //! The store's history: a log of changes by revision, with an index by key that each replica rebuilds for itself.
 
+mod previous;
 mod segment;
 
+pub(super) use previous::{ChunkEntry, Previous};
 pub(super) use segment::{Record, Segment};
 
 use super::bounds::Bounds;
-use super::entries::StoredEntry;
-use pbft_chunkmap::key_prefix;
+use super::table::EntryRef;
+use pbft_chunkmap::{Chunk, ChunkStore, Error, key_prefix};
+use previous::{Failure, Source};
 use serde::{Deserialize, Serialize};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -46,8 +49,21 @@ pub(super) struct Log {
 impl Log {
     /// The chunk in a slot; empty if the slot is unused.
     pub fn chunk(&self, slot: u32) -> Vec<u8> {
+        self.segment(slot).map(Segment::encode).unwrap_or_default()
+    }
+
+    /// The chunk in a slot, if it is stored.
+    pub fn stored_chunk(&self, slot: u32) -> Option<Chunk> {
+        Some(self.segment(slot)?.source.as_ref()?.chunk.clone())
+    }
+
+    fn segment(&self, slot: u32) -> Option<&Segment> {
         let index = slot.saturating_add(HISTORY_CHUNKS).saturating_sub(self.slot(0)) % HISTORY_CHUNKS;
-        self.segments.get(index as usize).map(|segment| segment.encode()).unwrap_or_default()
+        self.segments.get(index as usize).map(Arc::as_ref)
+    }
+
+    fn newest(&mut self) -> Option<&mut Segment> {
+        self.segments.back_mut().map(Arc::make_mut)
     }
 
     fn slot(&self, index: usize) -> u32 {
@@ -92,20 +108,34 @@ pub(super) struct History {
     bytes: u64,
     /// The slots that changed since the last call of `changed_slots`.
     changed: BTreeSet<u32>,
+    failure: Failure,
 }
 
 impl History {
-    /// Rebuilds a history from the chunks of its slots.
-    pub fn restore(extent: Extent, mut chunks: Vec<Vec<u8>>) -> Result<Self, String> {
+    /// Rebuilds a history from the chunks of its slots. If `keeps_chunks`, the large values of full segments stay in them.
+    pub fn restore(extent: Extent, mut chunks: Vec<Chunk>, keeps_chunks: bool) -> Result<Self, String> {
         let mut history = Self { log: Log { extent, segments: VecDeque::new() }, ..Self::default() };
         let first = (history.log.slot(0) as usize).min(chunks.len());
         chunks.rotate_left(first);
-        for chunk in chunks.into_iter().take_while(|chunk| !chunk.is_empty()) {
+        for chunk in chunks {
+            let bytes = chunk.read_all().map_err(|error| error.to_string())?;
+            if bytes.is_empty() {
+                break;
+            }
+            let source = keeps_chunks.then(|| Source { chunk, failure: history.failure.clone() });
+            let records = Segment::decode_records(&bytes, source.as_ref()).ok_or("a history segment is malformed")?;
             history.start_segment();
-            Segment::decode_records(&chunk)?.into_iter().for_each(|record| history.append(record));
+            records.into_iter().for_each(|record| history.append(record));
+            history.log.newest().into_iter().for_each(|segment| segment.source.clone_from(&source));
         }
+        history.log.newest().into_iter().for_each(Segment::unseal);
         history.changed.clear();
-        Ok(history)
+        history.failure().map_or(Ok(()), |error| Err(error.to_string())).map(|()| history)
+    }
+
+    /// The first failure to read a stored chunk.
+    pub fn failure(&self) -> Option<&Error> {
+        self.failure.get()
     }
 
     pub const fn log(&self) -> &Log {
@@ -124,8 +154,12 @@ impl History {
         std::mem::take(&mut self.changed)
     }
 
-    pub fn push(&mut self, record: Record) {
+    /// Adds a record. A segment that is full goes to `store`, if there is one.
+    pub fn push(&mut self, record: Record, store: Option<&dyn ChunkStore>) {
         if self.log.segments.back().is_none_or(|segment| segment.bytes >= SEGMENT_BYTES) {
+            if let Some((store, full)) = store.and_then(|store| Some((store, self.log.newest()?))) {
+                full.seal(Source { chunk: store.store(full.encode().into()), failure: self.failure.clone() });
+            }
             self.start_segment();
         }
         self.append(record);
@@ -137,8 +171,12 @@ impl History {
 
     fn append(&mut self, record: Record) {
         self.changed.insert(self.log.slot(self.log.segments.len().saturating_sub(1)));
-        let Some(segment) = self.log.segments.back_mut().map(Arc::make_mut) else { return };
-        self.index.entry(index_key(record.key.clone())).or_default().push_back((record.revision, segment.end()));
+        let Some(segment) = self.log.newest() else { return };
+        // Most keys have one record, and a list would otherwise start with space for four.
+        self.index
+            .entry(index_key(record.key.clone()))
+            .or_insert_with(|| Versions::with_capacity(1))
+            .push_back((record.revision, segment.end()));
         self.bytes = self.bytes.saturating_add(record.size());
         segment.bytes = segment.bytes.saturating_add(record.size());
         segment.records.push_back(record);
@@ -155,7 +193,7 @@ impl History {
     }
 
     /// The key's entry at `revision`, if it has changed since. The inner `None` means that the key was absent.
-    pub fn overwritten(&self, key: &[u8], revision: u64) -> Option<Option<&StoredEntry>> {
+    pub fn overwritten(&self, key: &[u8], revision: u64) -> Option<Option<EntryRef<'_>>> {
         self.first_after(self.index.get(&index_key(key))?, revision)
     }
 
@@ -164,15 +202,15 @@ impl History {
         &'a self,
         bounds: &Bounds<'_>,
         revision: u64,
-    ) -> impl Iterator<Item = (&'a [u8], Option<Option<&'a StoredEntry>>)> + use<'a> {
+    ) -> impl Iterator<Item = (&'a [u8], Option<Option<EntryRef<'a>>>)> + use<'a> {
         let (start, end) = bounds.as_range();
         let keys = self.index.range((start.map(index_key), end.map(index_key)));
         keys.map(move |((_, key), versions)| (&**key, self.first_after(versions, revision)))
     }
 
-    fn first_after(&self, versions: &Versions, revision: u64) -> Option<Option<&StoredEntry>> {
+    fn first_after(&self, versions: &Versions, revision: u64) -> Option<Option<EntryRef<'_>>> {
         let (_, position) = versions.get(versions.partition_point(|(changed, _)| *changed <= revision))?;
-        Some(self.log.record(*position)?.previous.as_ref())
+        Some(self.log.record(*position)?.previous.as_ref().map(Previous::as_entry))
     }
 
     /// Makes `revision` the oldest readable one. Its events stay, without the entries that they replaced.
@@ -184,7 +222,8 @@ impl History {
             let is_affected = |segment: &&mut Arc<Segment>| segment.records.front().is_some_and(|first| first.revision == revision);
             let Some(segment) = self.log.segments.get_mut(index).filter(is_affected).map(Arc::make_mut) else { break };
             let records = segment.records.iter_mut().take_while(|record| record.revision == revision);
-            let freed: u64 = records.filter_map(|record| record.previous.take()).map(|entry| entry.encoding().len() as u64).sum();
+            let freed: u64 = records.filter_map(|record| record.previous.take()).map(|entry| entry.encoded_len() as u64).sum();
+            segment.unseal();
             segment.bytes = segment.bytes.saturating_sub(freed);
             self.bytes = self.bytes.saturating_sub(freed);
             self.changed.insert(slot);
@@ -250,6 +289,10 @@ impl History {
         let slot = self.log.slot(0);
         let is_below = |segment: &&mut Arc<Segment>| segment.records.front().is_some_and(|first| first.revision < revision);
         let segment = self.log.segments.front_mut().filter(is_below).map(Arc::make_mut)?;
+        // A segment that is dropped whole need not be read.
+        if segment.records.back().is_some_and(|last| last.revision >= revision) {
+            segment.unseal();
+        }
         let record = segment.records.pop_front()?;
         segment.first = segment.first.saturating_add(1);
         segment.bytes = segment.bytes.saturating_sub(record.size());

@@ -1,37 +1,38 @@
 //! A run of consecutive history records, which is one chunk of the state.
+//!
+//! The chunk is the number of records, and for each its revision, its key and the encoding of the entry that it replaced, which is empty
+//! if there was none. Numbers have 8 bytes, and a length precedes each byte string.
 
-use crate::kv::entries::StoredEntry;
-use pbft_message::{Blob, codec};
-use serde::{Deserialize, Serialize};
+use super::previous::{Previous, Source};
+use crate::kv::entries::{METADATA_BYTES, StoredEntry};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// The memory of a record and its index entry, beyond the key and the replaced entry.
 const RECORD_OVERHEAD: u64 = 192;
+const NUMBER_BYTES: usize = 8;
 
-/// One change of one key. It holds the entry that was replaced; the new one is in the key's next record or in the table, so each
-/// version is stored and hashed once.
+/// One change of one key. It holds the entry that was replaced; the new one is in the key's next record or in the table, so the
+/// history holds each version once.
 #[derive(Clone, Debug)]
 pub(in crate::kv) struct Record {
     pub revision: u64,
     pub key: Arc<[u8]>,
-    pub previous: Option<StoredEntry>,
-}
-
-/// The encoding of a [`Record`].
-#[derive(Serialize, Deserialize)]
-struct Layout {
-    revision: u64,
-    key: Blob,
-    /// An encoded entry, or empty.
-    previous: Blob,
+    pub previous: Option<Previous>,
 }
 
 impl Record {
     /// The bytes charged to the history's budget.
     pub fn size(&self) -> u64 {
-        let previous = self.previous.as_ref().map_or(0, |entry| entry.encoding().len());
-        (self.key.len().saturating_add(previous) as u64).saturating_add(RECORD_OVERHEAD)
+        (self.contents_len() as u64).saturating_add(RECORD_OVERHEAD)
+    }
+
+    fn encoded_len(&self) -> usize {
+        self.contents_len().saturating_add(3 * NUMBER_BYTES)
+    }
+
+    fn contents_len(&self) -> usize {
+        self.key.len().saturating_add(self.previous.as_ref().map_or(0, Previous::encoded_len))
     }
 }
 
@@ -43,6 +44,8 @@ pub(in crate::kv) struct Segment {
     pub records: VecDeque<Record>,
     /// The sum of the records' sizes.
     pub bytes: u64,
+    /// The stored chunk, from the time at which the segment is full until its records change. Only then do records refer to a chunk.
+    pub(super) source: Option<Source>,
 }
 
 impl Segment {
@@ -52,20 +55,69 @@ impl Segment {
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        let layout = |record: &Record| Layout {
-            revision: record.revision,
-            key: Blob::from(&*record.key),
-            previous: record.previous.as_ref().map(StoredEntry::encoding).unwrap_or_default().into(),
-        };
-        codec::encode(&self.records.iter().map(layout).collect::<Vec<_>>())
+        let mut output = Vec::with_capacity(self.records.iter().map(Record::encoded_len).fold(NUMBER_BYTES, usize::saturating_add));
+        output.extend_from_slice(&(self.records.len() as u64).to_le_bytes());
+        for Record { revision, key, previous } in &self.records {
+            let previous = previous.as_ref().map(|previous| previous.as_entry().load());
+            output.extend_from_slice(&revision.to_le_bytes());
+            for string in [key, previous.as_ref().map(StoredEntry::encoding).unwrap_or_default()] {
+                output.extend_from_slice(&(string.len() as u64).to_le_bytes());
+                output.extend_from_slice(string);
+            }
+        }
+        output
     }
 
-    pub fn decode_records(bytes: &[u8]) -> Result<Vec<Record>, String> {
-        let record = |Layout { revision, key, previous }| {
-            let previous = (!previous.is_empty()).then(|| codec::decode(&previous).map(|entry| StoredEntry::new(&entry)));
-            previous.transpose().map(|previous| Record { revision, key: Arc::from(&*key), previous })
-        };
-        let layouts = codec::decode::<Vec<Layout>>(bytes);
-        layouts.and_then(|all| all.into_iter().map(record).collect()).map_err(|error| format!("a history segment has a {error}"))
+    /// Frees the memory of the large values, which `source` holds: it must be the segment's encoding.
+    pub(super) fn seal(&mut self, source: Source) {
+        let mut end = NUMBER_BYTES;
+        for record in &mut self.records {
+            end = end.saturating_add(record.encoded_len());
+            if let Some(Previous::InMemory(entry)) = &record.previous
+                && let Some(stored) = Previous::in_chunk([entry.key(), entry.value(), entry.encoded_metadata()], end, &source)
+            {
+                record.previous = Some(stored);
+            }
+        }
+        self.source = Some(source);
     }
+
+    /// Reads the values back into memory, because the segment is changing and its chunk is out of date.
+    pub(super) fn unseal(&mut self) {
+        let Some(source) = self.source.take() else { return };
+        let mut chunk = None;
+        for previous in self.records.iter_mut().filter_map(|record| record.previous.as_mut()) {
+            if let Previous::InChunk(entry) = previous {
+                *previous = Previous::InMemory(entry.load_from(chunk.get_or_insert_with(|| source.read_all())));
+            }
+        }
+    }
+
+    /// Decodes a chunk, or returns `None` if it is malformed. With a `source` for it, the large values are not copied.
+    pub(super) fn decode_records(chunk: &[u8], source: Option<&Source>) -> Option<Vec<Record>> {
+        let (mut rest, mut records) = (chunk, Vec::new());
+        for _ in 0..take_number(&mut rest)? {
+            let (revision, key, mut entry) = (take_number(&mut rest)?, take_string(&mut rest)?, take_string(&mut rest)?);
+            let previous = if entry.is_empty() {
+                None
+            } else {
+                let parts =
+                    [take_string(&mut entry)?, take_string(&mut entry)?, Some(entry).filter(|rest| rest.len() == METADATA_BYTES)?];
+                let stored = source.and_then(|source| Previous::in_chunk(parts, chunk.len().saturating_sub(rest.len()), source));
+                let [key, value, metadata] = parts;
+                Some(stored.unwrap_or_else(|| Previous::InMemory(StoredEntry::from_parts(key, value, metadata))))
+            };
+            records.push(Record { revision, key: key.into(), previous });
+        }
+        rest.is_empty().then_some(records)
+    }
+}
+
+fn take_number(bytes: &mut &[u8]) -> Option<u64> {
+    bytes.split_off(..NUMBER_BYTES)?.try_into().ok().map(u64::from_le_bytes)
+}
+
+fn take_string<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = usize::try_from(take_number(bytes)?).ok()?;
+    bytes.split_off(..length)
 }

@@ -2,14 +2,17 @@
 
 use super::map_table::MapEntry;
 use crate::kv::entries::{ENTRY_FIXED_BYTES, Metadata, StoredEntry};
+use crate::kv::history::ChunkEntry;
 use crate::kv::work::Task;
 use std::borrow::Cow;
 
 /// An entry that was found. Only [`value`](Self::value) and [`load`](Self::load) may read from the disk.
 #[derive(Clone, Debug)]
+#[allow(clippy::enum_variant_names, reason = "each variant names a place")]
 pub(in crate::kv) enum EntryRef<'a> {
     InMemory(&'a StoredEntry),
     InMap(MapEntry<'a>),
+    InHistory(&'a ChunkEntry),
 }
 
 impl<'a> EntryRef<'a> {
@@ -17,6 +20,7 @@ impl<'a> EntryRef<'a> {
         match self {
             Self::InMemory(entry) => entry.key(),
             Self::InMap(entry) => entry.key(),
+            Self::InHistory(entry) => entry.without_value.key(),
         }
     }
 
@@ -24,6 +28,7 @@ impl<'a> EntryRef<'a> {
         match self {
             Self::InMemory(entry) => entry.metadata(),
             Self::InMap(entry) => Metadata::decode(entry.encoded_metadata()),
+            Self::InHistory(entry) => entry.without_value.metadata(),
         }
     }
 
@@ -31,6 +36,7 @@ impl<'a> EntryRef<'a> {
         match self {
             Self::InMemory(entry) => entry.value().len(),
             Self::InMap(entry) => entry.value_len(),
+            Self::InHistory(entry) => entry.value_len(),
         }
     }
 
@@ -48,6 +54,7 @@ impl<'a> EntryRef<'a> {
         match self {
             Self::InMemory(entry) => entry.value().into(),
             Self::InMap(entry) => Vec::from(entry.value()).into(),
+            Self::InHistory(entry) => Vec::from(entry.value()).into(),
         }
     }
 
@@ -56,6 +63,7 @@ impl<'a> EntryRef<'a> {
         match self {
             Self::InMemory(entry) => (*entry).clone(),
             Self::InMap(entry) => StoredEntry::from_parts(entry.key(), &entry.value(), entry.encoded_metadata()),
+            Self::InHistory(entry) => entry.without_value.with_value(&entry.value()),
         }
     }
 
@@ -64,6 +72,7 @@ impl<'a> EntryRef<'a> {
         match self {
             Self::InMemory(entry) => (*entry).clone(),
             Self::InMap(entry) => StoredEntry::from_parts(entry.key(), &[], entry.encoded_metadata()),
+            Self::InHistory(entry) => entry.without_value.clone(),
         }
     }
 }

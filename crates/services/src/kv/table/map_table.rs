@@ -72,6 +72,11 @@ impl MapTable {
         Ok(Self { map: ChunkMap::open(storage.sizes, storage.chunks.clone(), chunks)?, entries, failure: OnceLock::new() })
     }
 
+    /// The place where new chunks are kept.
+    pub fn store(&self) -> &dyn ChunkStore {
+        self.map.store()
+    }
+
     pub fn set_store(&mut self, store: Arc<dyn ChunkStore>) {
         self.map.set_store(store);
     }

@@ -159,6 +159,59 @@ impl StoredChunk for Countdown {
     }
 }
 
+/// Overwrites three keys until the history has several full segments. Every other value is short.
+fn overwrite_with_large_values(fixture: &mut Fixture) {
+    for number in 0..90_u8 {
+        let value = vec![number; if number % 2 == 0 { 50_000 } else { 9 }];
+        run_batch(fixture, &Put::new([b'a' + number % 3], value).into()).unwrap();
+    }
+}
+
+fn range_at(revision: u64) -> Command {
+    Command::Action(Action::Range(Range { revision, ..Range::new(KeyRange::prefix("")) }))
+}
+
+#[test]
+fn a_history_in_stored_chunks_gives_the_results_and_chunks_of_one_in_memory() {
+    let (mut old, mut new) = (tiny(2), tiny(3));
+    overwrite_with_large_values(&mut old);
+    overwrite_with_large_values(&mut new);
+    let history = |fixture: &Fixture| {
+        let snapshot = fixture.store.snapshot();
+        let slots = (1 + parameters().buckets + 128..).take(768);
+        let stored = slots.clone().filter(|index| snapshot.stored_chunk(*index).is_some()).count();
+        (slots.map(|index| snapshot.chunk(index)).collect::<Vec<_>>(), stored)
+    };
+    assert_eq!((history(&old).1, history(&new).1, history(&reopened(&new)).1), (0, 5, 5));
+    for compacted in [1, 7, 40, 41, 88] {
+        for fixture in [&mut old, &mut new] {
+            run_batch(fixture, &Command::Compact { revision: compacted }).unwrap();
+        }
+        let mut copy = reopened(&new);
+        assert!(history(&old).0 == history(&new).0 && history(&old).0 == history(&copy).0, "compacted at {compacted}");
+        for revision in compacted..=91 {
+            let events = pbft_message::codec::encode(&Query::Events(Cursor { revision, index: 0 }));
+            let [expected, found @ ..] = [&mut old, &mut new, &mut copy]
+                .map(|fixture| (fixture.run(range_at(revision)).unwrap(), fixture.store.query(&events)));
+            assert!(found.iter().all(|found| *found == expected), "revision {revision}, compacted at {compacted}");
+        }
+    }
+}
+
+#[test]
+fn a_failed_read_of_the_history_is_reported_and_whole_segments_are_dropped_unread() {
+    let fails = |command: Command| {
+        let (mut fixture, countdown) = (tiny(3), Countdown::default());
+        fixture.store.attach_storage(Arc::new(countdown.clone()));
+        overwrite_with_large_values(&mut fixture);
+        countdown.0.store(1, Relaxed);
+        let _ = fixture.run(command);
+        fixture.store.storage_failure().is_some()
+    };
+    let read = Command::Action(Action::Range(Range { revision: 2, ..Range::new(KeyRange::key("a")) }));
+    assert_eq!([read, Command::Compact { revision: 7 }, Command::Compact { revision: 91 }].map(fails), [true, true, false]);
+}
+
 #[test]
 fn every_failed_read_of_a_command_is_reported() {
     let (mut rng, mut fixture, countdown) = (Rng::new(4), tiny(3), Countdown::default());

@@ -56,7 +56,7 @@ pub(in crate::kv) fn price(task: Task) -> u64 {
     let units = |fixed: u64, bytes: usize, bytes_per_unit: u64| fixed.saturating_add((bytes as u64).div_euclid(bytes_per_unit));
     match task {
         Task::Step => 4,
-        Task::ReadKey(bytes) => units(0, bytes, 16),
+        Task::ReadKey(bytes) => units(4, bytes, 16),
         Task::Resolve => 16,
         Task::Read => 8,
         Task::Find(bytes) => units(96, bytes, 8),
@@ -68,8 +68,10 @@ pub(in crate::kv) fn price(task: Task) -> u64 {
         Task::Rewrite(bytes) => units(0, bytes, 4),
         Task::Replace(bytes) => units(0, bytes.min(MAX_REPLACED_BYTES), 32),
         Task::Put(bytes) => units(640, bytes, 4),
-        Task::Delete(bytes) => units(64, bytes, 8),
-        Task::EndLease { keys, key_bytes } => units((keys as u64).saturating_add(1).saturating_mul(96), key_bytes, 4).min(MAX_WORK),
+        Task::Delete(bytes) => units(160, bytes, 8),
+        Task::EndLease { keys, key_bytes } => {
+            units((keys as u64).saturating_mul(256).saturating_add(96), key_bytes, 4).min(MAX_WORK)
+        }
         Task::List(count) => (count as u64).saturating_mul(8),
         Task::Compact(records) => records.saturating_mul(16).min(MAX_WORK),
     }
