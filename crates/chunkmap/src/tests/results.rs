@@ -47,10 +47,6 @@ fn removing_an_absent_key_changes_no_chunk() {
     map.remove(b"a").unwrap();
     map.changed_chunks();
     map.remove(b"a").unwrap();
-    // This fills the tail, so the keys move into a table.
-    map.put(b"c", b"", &[0; 8192]).unwrap();
-    map.put(b"d", b"", b"").unwrap();
-    [b"b", b"d"].into_iter().for_each(|key| map.remove(key).unwrap());
     assert_eq!((map.changed_chunks(), map.key_count()), (vec![], Ok(0)));
 }
 
@@ -58,7 +54,10 @@ fn removing_an_absent_key_changes_no_chunk() {
 fn a_scan_reports_a_mark_only_for_a_removed_key_that_a_table_holds() {
     let mut map = tiny();
     [b"a", b"b", b"c"].into_iter().for_each(|key| map.put(key, b"", b"").unwrap());
-    map.remove(b"b").unwrap();
+    // This fills the tail, so the keys move into a table.
+    map.put(b"c", b"", &[0; 8192]).unwrap();
+    map.put(b"d", b"", b"").unwrap();
+    [b"b", b"d"].into_iter().for_each(|key| map.remove(key).unwrap());
     let items: Vec<_> = map.scan(b"", None).unwrap().map(|item| item.unwrap().entry.map(|entry| entry.key()[0])).collect();
     assert_eq!(items, [Some(b'a'), None, Some(b'c')]);
 }

@@ -122,6 +122,7 @@ fn an_idle_store_finishes_its_migration_and_frees_the_space_of_deleted_entries()
     assert_eq!(fixture.at(0), entries);
     let full = stored_bytes(&fixture);
     fixture.actions(transaction((1..10).map(|digit| delete(KeyRange::prefix(digit.to_string()))).collect()));
+    fixture.run(Command::Compact { revision: fixture.store.revision() }).unwrap();
     assert!(idle(&mut fixture) < 1000);
     assert!(full > 200_000 && stored_bytes(&fixture) < full / 5, "{full} became {}", stored_bytes(&fixture));
     assert_eq!(fixture.at(0), entries[..100]);

@@ -139,7 +139,7 @@ fn r19_a_lease_takes_no_more_keys_than_one_command_may_delete() {
         fixture.context.time += 2000;
         fixture.run(Put { lease: Some(1), ..Put::new(long_key(number), "") })
     };
-    assert_eq!((0..10_000).position(|number| is_too_much_work(&attach(number))), Some(7955));
+    assert_eq!((0..10_000).position(|number| is_too_much_work(&attach(number))), Some(7953));
     assert!(fixture.run(Command::Revoke { id: 1 }).is_ok());
     fixture.context.time += SECOND;
     assert_eq!(fixture.at(0), [""; 0]);

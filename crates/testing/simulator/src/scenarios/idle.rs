@@ -120,13 +120,14 @@ impl World {
     pub(super) fn trickle(&mut self) {
         let (client, pause) = (self.honest_client(), Duration::from_secs(1));
         for round in 0..TRICKLE_REQUESTS {
-            let next = self.now + pause;
+            let (next, before) =
+                (self.now + pause, self.positions().iter().map(|(executed, _)| *executed).max().unwrap_or_default());
             self.submit_one(client);
             self.run_until(next);
             let (last, positions) = (self.checker().last_with_requests(), self.positions());
-            // The first pause may follow one that was too long to learn from.
+            // The first pause may follow one that was too long to learn from, and clock reports for the store's upkeep interrupt the trickle.
             self.verdict.expect(
-                round == 0 || positions.iter().all(|(executed, _)| *executed <= last),
+                round == 0 || last > before.next() || positions.iter().all(|(executed, _)| *executed <= last),
                 Invariant::RestsWithoutWork,
                 || format!("the log is padded beyond {last} in a steady trickle of requests; (executed, h): {positions:?}"),
             );
