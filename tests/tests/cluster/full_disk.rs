@@ -138,7 +138,8 @@ async fn r14_a_state_transfer_waits_for_free_space_and_resumes() {
 /// An idle cluster reaches no new checkpoint, so the retry must not depend on one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_that_did_not_fit_is_retried_in_an_idle_cluster() {
-    let mut network = Network::new(&Plan::of(4).with_short_log()).await;
+    // Only the snapshot of a state in memory needs much more space than the journal's next segment.
+    let mut network = Network::new(&Plan { store_version: 2, ..Plan::of(4).with_short_log() }).await;
     let full = replica(2);
     let Some(disk) = SmallDisk::mount(&network, full, 384 * MIB) else { return };
     network.start_all();
