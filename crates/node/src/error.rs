@@ -83,14 +83,14 @@ impl RunError {
         }
     }
 
-    /// Whether the cause is a lost file of the state, which the next start fetches from the peers.
-    pub(crate) fn is_lost_chunk(&self) -> bool {
+    /// The cause, if it is a lost file of the state, which the next start fetches from the peers.
+    pub(crate) fn lost_file(&self) -> Option<String> {
         match self {
             Self::Disk { source, .. }
             | Self::Execution(ExecutionError::Disk(source))
-            | Self::SnapshotFailed(SnapshotError::Disk(source)) => source.is_lost_chunk(),
-            Self::SnapshotFailed(SnapshotError::Damaged { .. }) => true,
-            _ => false,
+            | Self::SnapshotFailed(SnapshotError::Disk(source)) => source.is_lost_chunk().then(|| source.to_string()),
+            Self::SnapshotFailed(damaged @ SnapshotError::Damaged { .. }) => Some(damaged.to_string()),
+            _ => None,
         }
     }
 

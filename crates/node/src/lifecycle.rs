@@ -117,8 +117,12 @@ async fn run_all_keys<S: Service>(
                 };
                 (home, chain, restarted_at) = (Arc::new(promote(&home, keys)?), newest, Some(Instant::now()));
             }
-            Err(error) if error.is_lost_chunk() => {
-                tracing::error!(event = "damaged_chunk", %error, "a file of the state is damaged or missing, check the disk: recovering to fetch it from the other replicas");
+            Err(error) if let Some(cause) = error.lost_file() => {
+                tracing::error!(
+                    event = "damaged_chunk",
+                    error = cause,
+                    "a file of the state is damaged or missing, check the disk: recovering to fetch it from the other replicas"
+                );
                 (damage, restarted_at, damaged_chunks) = (Some(error), Some(Instant::now()), damaged_chunks.saturating_add(1));
             }
             Err(error) if is_still_held(&error) && restarted_at.is_some_and(|at| at.elapsed() < RELEASE_TIMEOUT) => {

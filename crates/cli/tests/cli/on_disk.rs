@@ -129,6 +129,10 @@ fn a_second_backup_to_a_directory_copies_only_what_is_new_and_so_does_a_restore(
     network.succeed("snapshot save net/replica-1 backup");
     network.succeed("snapshot verify backup --genesis net/genesis.toml");
 
+    network.succeed("testnet --replicas 4 --output other");
+    let foreign = network.line("snapshot save other/replica-0 backup");
+    assert!(foreign.code == 6 && foreign.stderr.contains("the backup of another cluster"), "{foreign:?}");
+    assert!(network.line("snapshot verify other --genesis net/genesis.toml").stderr.contains("other is not a backup"));
     for taken in ["net", "net/replica-0/data", "net/replica-0/data/chunks", "net/replica-0/data/backup/"] {
         assert_eq!(network.line(&format!("snapshot save net/replica-1 {taken}")).code, 6, "{taken}");
     }

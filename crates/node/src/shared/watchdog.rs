@@ -66,13 +66,15 @@ impl Default for Watchdog {
 impl Watchdog {
     /// Watches `worker` until the returned guard is dropped.
     pub fn watch(&self, worker: Worker) -> Watch<'_> {
-        self.progress(worker);
+        self.set(worker, self.now());
         Watch { watchdog: self, worker }
     }
 
-    /// Begins the next step of a watched worker, so that long work does not look like a stall.
+    /// Begins the next step of a watched worker, so that long work does not look like a stall. An idle worker stays idle.
     pub fn progress(&self, worker: Worker) {
-        self.set(worker, millis(self.origin.elapsed()).saturating_add(1));
+        if let Some(step) = self.steps.get(worker as usize) {
+            let _ = step.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |began| (began != 0).then(|| self.now()));
+        }
     }
 
     /// The most important stall at the time `now`.
@@ -82,6 +84,10 @@ impl Watchdog {
             let duration = now.saturating_duration_since(self.origin).saturating_sub(began);
             (duration > STALL_TIMEOUT).then_some(Stall { worker, duration })
         })
+    }
+
+    fn now(&self) -> u64 {
+        millis(self.origin.elapsed()).saturating_add(1)
     }
 
     fn set(&self, worker: Worker, value: u64) {
@@ -113,6 +119,7 @@ mod tests {
         let watchdog = Watchdog::default();
         let stalled = |now| watchdog.stall(now).map(|stall| stall.worker);
         let later = || Instant::now() + STALL_TIMEOUT * 2;
+        watchdog.progress(Worker::Snapshot);
         assert_eq!(stalled(later()), None, "idle workers do not stall");
         let mut watches = Vec::new();
         for worker in Worker::ALL.into_iter().rev() {

@@ -48,6 +48,10 @@ pub fn is_backup_directory(path: &Path) -> bool {
 
 /// Splits a backup's path into its directory and file name.
 fn folder_and_name(path: &Path) -> Result<(&Path, &str), Failure> {
+    if path.is_dir() && !is_backup_directory(path) {
+        let cause = format!("it has no {BACKUP_FILE}, so it is another directory, or its first save did not finish");
+        return Err(Failure::io(format!("{} is not a backup: {cause}", path.display())));
+    }
     if path.is_dir() {
         return Ok((path, BACKUP_FILE));
     }
@@ -79,6 +83,11 @@ pub fn failure(error: BackupError) -> Failure {
         BackupError::Snapshot(SnapshotError::Foreign { file, found }) => {
             let message = format!("{file} belongs to {found}, which does not match this genesis or this replica's data directory");
             return Failure::new(ExitCode::Configuration, "Foreign", message);
+        }
+        BackupError::Snapshot(damaged) if damaged.is_damaged_chunk() => {
+            let action =
+                "If it belongs to a backup directory, delete it from chunks/ and save again; otherwise use another replica";
+            return Failure::new(ExitCode::No, "Invalid", format!("{damaged}. {action}"));
         }
         BackupError::Journal(OpenError::Foreign { .. }) => (ExitCode::Configuration, "Foreign"),
         BackupError::Journal(OpenError::Empty) => (ExitCode::Configuration, "Empty"),

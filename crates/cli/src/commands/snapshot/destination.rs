@@ -1,7 +1,8 @@
 //! The file or directory that `pbft snapshot save` writes.
 
-use super::backup_file::failure;
+use super::backup_file::{failure, open};
 use crate::commands::data::lock_failure;
+use pbft_crypto::Digest;
 use pbft_files::{Kind, Output, is_stream, parent_directory};
 use pbft_replica::{BACKUP_FILE, Backup};
 use pbft_storage::{CHUNK_DIRECTORY, Disk, DiskError, FileDisk, is_segment};
@@ -25,8 +26,8 @@ pub enum Destination {
 
 impl Destination {
     /// Opens a directory if `path` is one or ends with a slash, and otherwise a file. Fails if `path` holds anything but an earlier
-    /// backup.
-    pub fn open(path: &Path) -> Result<Self, Failure> {
+    /// backup, which for a directory must be of the same `cluster`.
+    pub fn open(path: &Path, cluster: Digest) -> Result<Self, Failure> {
         let refused = |cause| Err(write_failure(path, &io::Error::new(ErrorKind::AlreadyExists, cause)));
         // A backup is not written sequentially.
         if is_stream(path) {
@@ -44,6 +45,9 @@ impl Destination {
         }
         if has_other_files(path) {
             return refused("it is a directory that holds other files than a backup; choose an empty or a new one");
+        }
+        if open(path).is_ok_and(|earlier| earlier.identity().cluster != cluster) {
+            return refused("it holds the backup of another cluster; choose another directory");
         }
         make_folder(path)?;
         FileDisk::open(path).map(Self::Directory).map_err(lock_failure)

@@ -62,7 +62,7 @@ impl Save {
 
     fn save(&self) -> Result<Output, Failure> {
         let genesis = Arc::new(read_genesis(&self.home.join("genesis.toml"))?);
-        let destination = Destination::open(&self.file)?;
+        let destination = Destination::open(&self.file, genesis.cluster_id())?;
         let data = data_directory(&self.home);
         let acknowledged = acknowledged_sequence(&self.home, self.http, &genesis);
         let _kept = FileDisk::open_unlocked_to_read(&data).and_then(|disk| disk.keep_chunk_files()).map_err(Failure::io)?;
