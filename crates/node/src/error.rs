@@ -83,7 +83,7 @@ impl RunError {
         }
     }
 
-    /// The cause, if it is a lost file of the state, which the next start fetches from the peers.
+    /// Describes the damaged or missing file of the state that caused this error, if one did. Recovering again repairs such a file.
     pub(crate) fn lost_file(&self) -> Option<String> {
         match self {
             Self::Disk { source, .. }

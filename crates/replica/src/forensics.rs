@@ -1,5 +1,6 @@
 //! Saves a diverged state for later investigation (R9).
 
+use crate::snapshots::lazy_chunks;
 use pbft_message::StableCertificate;
 use pbft_protocol::execution::FrozenState;
 use pbft_storage::{Disk, DiskError, Identity, SnapshotError, write_snapshot};
@@ -22,10 +23,8 @@ pub fn keep_for_forensics<D: Disk>(
     }
     let sequence = certificate.sequence.0;
     let file = format!("{PREFIX}{sequence:020}.bin");
-    let parts = [&state.service, &state.clients].into_iter();
-    let handles = parts.flat_map(|part| (0..part.chunk_count()).map(|index| part.handle(index)));
     let unreadable = |error| DiskError { operation: "read", file: "the state".to_owned(), source: io::Error::other(error) };
-    let chunks = handles.map(|chunk| Ok(chunk.read_all().map_err(unreadable)?.into()));
+    let chunks = lazy_chunks(state).map(|(_, supply)| Ok(supply().read_all().map_err(unreadable)?.into()));
     write_snapshot(disk, &file, (owner, sequence), &state.header(certificate), chunks)?;
     Ok(Some(file))
 }

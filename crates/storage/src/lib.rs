@@ -5,7 +5,7 @@
 //! [`MemoryDisk`] tracks which writes were synced, so that the simulator can crash it at any operation and tear the rest.
 //!
 //! Records and chunks are opaque bytes to this crate. Integers on disk are little-endian and of fixed width. No file content can
-//! cause a panic or an allocation larger than the file.
+//! cause a panic or an allocation larger than the file, apart from a read buffer of at most 16 KiB.
 
 mod chunk_files;
 mod compat;

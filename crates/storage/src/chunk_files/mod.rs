@@ -1,6 +1,6 @@
 //! The chunks of a state that is kept on disk, one file for each, named by its digest.
 //!
-//! A new chunk stays in memory until a snapshot refers to it or the memory is needed, so a short-lived one is never written. A file is
+//! A new chunk is written only when a snapshot refers to it or its memory is needed, so a short-lived one never gets a file. A file is
 //! removed once neither a snapshot nor a handle refers to it.
 
 mod cache;
@@ -21,7 +21,7 @@ use std::fmt;
 use std::ops::{Bound, Range};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The memory for cached and unwritten chunks, unless [`ChunkFiles::set_cache_bytes`] changes it.
+/// The memory for the read cache and the newest chunks, unless [`ChunkFiles::set_cache_bytes`] changes it.
 pub const DEFAULT_CACHE_BYTES: u64 = 128 << 20;
 
 /// Whether `file` is the name of a complete chunk file.
@@ -78,7 +78,7 @@ impl ChunkFiles {
         Self::open(&Overlay::new(directory))
     }
 
-    /// Limits the memory for cached and unwritten chunks together.
+    /// Limits the memory for the read cache and the newest chunks together.
     pub fn set_cache_bytes(&self, bytes: u64) {
         self.state().set_memory(bytes);
     }

@@ -19,7 +19,7 @@ const MAX_LOCK_BYTES: u64 = 32;
 /// write, such as a journal frame, scans a whole unit, so large units are slow.
 const MAX_WRITE_BYTES: usize = 64 << 10;
 
-/// A read of up to this size is tried before the size of the file is known.
+/// A read of up to this size first skips the query for the size of the file, which saves a system call.
 const MAX_OPTIMISTIC_BYTES: u64 = 16 << 10;
 
 /// A real directory. If opened with a lock, it stays locked until this value and all handles from [`share`](Self::share) are
@@ -240,7 +240,6 @@ impl FileDisk {
 
     fn read_range(&mut self, file: &str, offset: u64, length: u64) -> io::Result<Vec<u8>> {
         let handle = &self.handle(file)?.file;
-        // Most reads are small and complete, and save a system call here.
         if length <= MAX_OPTIMISTIC_BYTES {
             let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
             if handle.read_at(&mut bytes, offset).is_ok_and(|count| count == bytes.len()) {

@@ -49,7 +49,7 @@ pub fn is_backup_directory(path: &Path) -> bool {
 /// Splits a backup's path into its directory and file name.
 fn folder_and_name(path: &Path) -> Result<(&Path, &str), Failure> {
     if path.is_dir() && !is_backup_directory(path) {
-        let cause = format!("it has no {BACKUP_FILE}, so it is another directory, or its first save did not finish");
+        let cause = format!("it has no {BACKUP_FILE}, so check the path, or repeat a first save that was interrupted");
         return Err(Failure::io(format!("{} is not a backup: {cause}", path.display())));
     }
     if path.is_dir() {

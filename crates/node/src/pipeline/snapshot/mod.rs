@@ -43,7 +43,7 @@ pub struct Found {
     pub snapshots: Snapshots<FileDisk>,
     /// The sequence number of the newest, unless one was damaged.
     pub newest: Option<u64>,
-    /// The digests of the service's chunks that a start can load without further work.
+    /// The digests of the recovered state's chunks. It is empty for a successor's initial state, which should be saved soon.
     pub leaves: Arc<Vec<Digest>>,
 }
 
