@@ -99,6 +99,11 @@ pub trait Service: Send + 'static {
         None
     }
 
+    /// The number of entries that are still to be moved to the format of the current version. It is used for monitoring.
+    fn unmigrated_entries(&self) -> u64 {
+        0
+    }
+
     /// Whether the service has deadlines. Replicas may then order clock reports (R25). The answer may change only in
     /// [`set_version`](Self::set_version) and [`restore`](Self::restore).
     fn uses_clock(&self) -> bool {

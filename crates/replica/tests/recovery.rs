@@ -2,14 +2,16 @@
 
 #![allow(clippy::unwrap_used, clippy::arithmetic_side_effects)]
 
+use pbft_chunkmap::{Bytes, Chunk, Error, StoredChunk};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use pbft_protocol::Now;
 use pbft_protocol::agreement::*;
-use pbft_protocol::execution::{BatchExecutor, Ordered};
+use pbft_protocol::execution::{BatchExecutor, FrozenState, Ordered};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use pbft_replica::*;
-use pbft_storage::{FetchedChunks, Identity, Journal, MemoryDisk, SnapshotReader};
+use pbft_storage::{Disk, FetchedChunks, Identity, Journal, MemoryDisk, SnapshotReader};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -123,6 +125,50 @@ fn r09_a_state_that_differs_from_the_certified_one_is_kept_once() {
     let chunks: Vec<_> = std::iter::from_fn(|| kept.next_chunk().unwrap()).collect();
     assert!(chunks.into_iter().eq(state.chunks()), "all chunks are saved");
     assert_eq!(keep_for_forensics(&mut disk, &owner, &state, &certificate).unwrap(), None);
+}
+
+/// A state whose only chunk cannot be read.
+#[derive(Debug)]
+struct Unreadable;
+
+impl StoredChunk for Unreadable {
+    fn read(&self, _: Range<usize>) -> Result<Bytes, Error> {
+        self.read_all()
+    }
+
+    fn read_all(&self) -> Result<Bytes, Error> {
+        Err(Error::Unreadable("bad sector".to_owned()))
+    }
+
+    fn digest(&self) -> Digest {
+        Digest::ZERO
+    }
+}
+
+impl Snapshot for Unreadable {
+    fn chunk_count(&self) -> u32 {
+        1
+    }
+
+    fn chunk(&self, _: u32) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn stored_chunk(&self, _: u32) -> Option<Chunk> {
+        Some(Arc::new(Self))
+    }
+}
+
+#[test]
+fn r09_a_diverged_state_that_cannot_be_read_is_not_kept_with_empty_chunks() {
+    let Some(ExecutionEffect::Diverged { state, certificate }) = diverged(effects_with_early_certificate(8, executed(7).1)) else {
+        panic!("the divergence was not reported")
+    };
+    let (mut disk, state) = (MemoryDisk::default(), FrozenState { service: Arc::new(Unreadable), ..state });
+    let owner = Identity { cluster: Digest::ZERO, owner: pbft_crypto::PublicKey::from_bytes([1; 32]) };
+    let error = keep_for_forensics(&mut disk, &owner, &state, &certificate).unwrap_err();
+    assert!(error.to_string().contains("bad sector"), "{error}");
+    assert!(!disk.list().unwrap().iter().any(|file| file.ends_with(".bin")));
 }
 
 #[test]

@@ -94,6 +94,30 @@ fn r14_a_replica_finds_a_damaged_and_a_missing_file_by_itself_and_fetches_little
 }
 
 #[test]
+fn r14_a_running_replica_replaces_its_damaged_snapshots_and_keeps_its_chunk_files() {
+    let mut network = filled(9);
+    let data = network.home(2).join("data");
+    let before = segments(&data);
+    // Repeated, because the replica may still save a newer snapshot.
+    eventually("the damage to be found", || {
+        if metric(&network, 2, "pbft_chunks_damaged_total")? > 0 {
+            return Some(());
+        }
+        let files = fs::read_dir(&data).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        for name in files.filter(|name| name.starts_with("snapshot-") && name.ends_with(".bin")) {
+            let _ = fs::File::options().write(true).open(data.join(name)).and_then(|file| file.set_len(1000));
+        }
+        None
+    });
+    eventually("a new snapshot", || metric(&network, 2, "pbft_snapshot_bytes").filter(|bytes| *bytes > 0));
+
+    network.kill(3);
+    network.succeed("put after 1");
+    assert_values(&network, 0..9);
+    assert_eq!(segments(&data), before);
+}
+
+#[test]
 fn a_second_backup_to_a_directory_copies_only_what_is_new_and_so_does_a_restore() {
     let mut network = filled(9);
     let (backup, data) = (network.folder().join("backup"), network.home(3).join("data"));
@@ -106,6 +130,7 @@ fn a_second_backup_to_a_directory_copies_only_what_is_new_and_so_does_a_restore(
     wait_until_saved(&network, 0..3, 18);
     let saved = network.succeed("snapshot save net/replica-1 backup");
     let second = segments(&backup);
+    assert_eq!(saved["copied_bytes"].as_u64().unwrap() / VALUE_BYTES as u64, 9);
     assert!(second.len() == 6 && first.iter().all(|(file, inode)| second[file] == *inode), "{first:?} {second:?}");
     assert_eq!(network.succeed("snapshot verify backup --genesis net/genesis.toml")["state_root"], saved["state_root"]);
 
@@ -197,4 +222,5 @@ fn r22_a_watch_and_a_lease_outlast_the_migration_and_crashes_in_the_middle_of_it
     assert_eq!(network.line("get large/0 --rev 2").stdout.trim_ascii_end(), value(0));
     network.succeed("status --wait-stable");
     eventually("the entries to be in chunk files", || (segments(&network.home(0).join("data")).len() >= 9).then_some(()));
+    eventually("the migration to end", || metric(&network, 0, "pbft_unmigrated_entries").filter(|entries| *entries == 0));
 }

@@ -121,6 +121,10 @@ impl<S: Service> ExecutionThread<S> {
         self.snapshots.record_usage(usage);
         let counts = self.execution.chunk_counts();
         *self.shared.chunk_counts() = counts;
+        let unmigrated = self.execution.unmigrated_entries();
+        if self.shared.meters.unmigrated_entries.swap(unmigrated, Ordering::Relaxed) > 0 && unmigrated == 0 {
+            tracing::info!(event = "migrated", "all entries have moved to the format of the new store version");
+        }
     }
 
     /// Publishes whether state transfer is waiting for free space, and logs when that changes.

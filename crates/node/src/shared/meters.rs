@@ -134,6 +134,7 @@ pub struct Meters {
     pub snapshots: Histogram,
     /// Size of the last snapshot.
     pub snapshot_bytes: AtomicU64,
+    pub unmigrated_entries: AtomicU64,
 }
 
 /// The service's last reported [`Usage`].
@@ -201,6 +202,7 @@ impl Default for Meters {
             usage: UsageGauges::default(),
             snapshots: durations(),
             snapshot_bytes: AtomicU64::new(0),
+            unmigrated_entries: AtomicU64::new(0),
         }
     }
 }

@@ -67,6 +67,10 @@ impl<S: Service> Service for Metered<S> {
         self.service.usage()
     }
 
+    fn unmigrated_entries(&self) -> u64 {
+        self.service.unmigrated_entries()
+    }
+
     fn uses_clock(&self) -> bool {
         self.service.uses_clock()
     }

@@ -403,6 +403,11 @@ impl<S: Service> BatchExecutor<S> {
         self.service.usage()
     }
 
+    /// The number of entries that the service has [yet to migrate](Service::unmigrated_entries).
+    pub fn unmigrated_entries(&self) -> u64 {
+        self.service.unmigrated_entries()
+    }
+
     /// The cached reply to an executed request (R2).
     pub fn answer(&self, client: ClientId, timestamp: Timestamp, view: View) -> Option<Reply> {
         let remembered = self.clients.remembered(client, timestamp)?;

@@ -91,11 +91,13 @@ impl Backup {
     }
 
     /// Writes the backup durably as a directory, with [`BACKUP_FILE`] and a file for each large chunk. Only the chunks that the directory
-    /// lacks are copied. An earlier backup in it stays valid until it is replaced atomically.
-    pub fn write_directory<D: Disk>(&self, directory: &mut D) -> Result<(), BackupError> {
+    /// lacks are copied. An earlier backup in it stays valid until it is replaced atomically. Returns the number of bytes copied.
+    pub fn write_directory<D: Disk>(&self, directory: &mut D) -> Result<u64, BackupError> {
         let files = ChunkFiles::open(directory).map_err(SnapshotError::Disk)?;
         let placement = self.write_stored((directory, files.as_ref()), BACKUP_FILE)?;
-        Ok(files.map_or(Ok(()), |files| placement.remove_others(&files)).map_err(SnapshotError::Disk)?)
+        files.iter().try_for_each(|files| placement.remove_others(files)).map_err(SnapshotError::Disk)?;
+        let in_chunks = files.map_or(0, |files| files.counts().written_bytes);
+        Ok(directory.size(BACKUP_FILE).map_err(SnapshotError::Disk)?.saturating_add(in_chunks))
     }
 
     fn write_stored<D: Disk>(&self, place: (&mut D, Option<&ChunkFiles>), file: &str) -> Result<Placement, SnapshotError> {

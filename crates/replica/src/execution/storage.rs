@@ -17,6 +17,11 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         self.fetched.chunk_files().map(ChunkFiles::counts).unwrap_or_default()
     }
 
+    /// The number of entries that the service has [yet to migrate](Service::unmigrated_entries).
+    pub fn unmigrated_entries(&self) -> u64 {
+        self.executor.unmigrated_entries()
+    }
+
     /// Fails if a chunk could not be read. No result that was computed since may leave the replica.
     pub(super) fn check_storage(&self) -> Result<(), ExecutionError> {
         self.fetched.chunk_files().map_or(Ok(()), ChunkFiles::check)?;

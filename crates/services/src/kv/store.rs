@@ -201,6 +201,10 @@ impl Service for KeyValueStore {
         self.state.has_commands().then(|| self.state.usage())
     }
 
+    fn unmigrated_entries(&self) -> u64 {
+        self.state.entries.unmigrated()
+    }
+
     fn uses_clock(&self) -> bool {
         self.state.has_commands()
     }

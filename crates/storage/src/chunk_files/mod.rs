@@ -49,6 +49,8 @@ pub struct ChunkCounts {
     pub unwritten_bytes: u64,
     /// The size of all chunks that the service has created since the files were opened.
     pub stored_bytes: u64,
+    /// The size of the chunks that were written since then.
+    pub written_bytes: u64,
     /// The number of reads that the cache could not answer.
     pub cache_misses: u64,
     /// The number of files that [`ChunkFiles::scrub`] has checked.
@@ -173,7 +175,7 @@ impl ChunkFiles {
             let mut state = self.state();
             state.write_failure = written.as_ref().err().map(state::copy);
             written?;
-            state.mark_written(digest);
+            state.mark_written(digest, chunk.len());
         }
         Ok(())
     }

@@ -25,6 +25,7 @@ pub struct State {
     pub may_have_unused: bool,
     cache_misses: u64,
     stored_bytes: u64,
+    written_bytes: u64,
     pub scrubbed: u64,
     pub on_progress: Box<dyn Fn() + Send>,
 }
@@ -42,17 +43,19 @@ impl State {
             may_have_unused: false,
             cache_misses: 0,
             stored_bytes: 0,
+            written_bytes: 0,
             on_progress: Box::new(|| {}),
             scrubbed: 0,
         }
     }
 
     pub fn counts(&self) -> ChunkCounts {
-        let Self { stored_bytes, cache_misses, scrubbed, .. } = *self;
+        let Self { stored_bytes, written_bytes, cache_misses, scrubbed, .. } = *self;
         ChunkCounts {
             files: self.written.len() as u64,
             unwritten_bytes: self.fresh.unwritten_bytes(),
             stored_bytes,
+            written_bytes,
             cache_misses,
             scrubbed,
         }
@@ -95,8 +98,9 @@ impl State {
         }
     }
 
-    pub fn mark_written(&mut self, digest: Digest) {
+    pub fn mark_written(&mut self, digest: Digest, bytes: usize) {
         (self.on_progress)();
+        self.written_bytes = self.written_bytes.saturating_add(bytes as u64);
         self.written.insert(digest);
         self.fresh.mark_written(digest);
     }

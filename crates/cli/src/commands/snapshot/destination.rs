@@ -53,8 +53,8 @@ impl Destination {
         FileDisk::open(path).map(Self::Directory).map_err(lock_failure)
     }
 
-    /// Writes the backup durably.
-    pub fn write(self, backup: &Backup) -> Result<(), Failure> {
+    /// Writes the backup durably, and returns the number of bytes copied.
+    pub fn write(self, backup: &Backup) -> Result<u64, Failure> {
         match self {
             Self::File(mut file) => backup.write(&mut file, "backup").map_err(failure).and_then(|()| file.commit()),
             Self::Directory(mut directory) => backup.write_directory(&mut directory).map_err(failure),
@@ -78,9 +78,10 @@ pub struct PendingFile {
 }
 
 impl PendingFile {
-    /// Makes the backup durable under its name.
-    fn commit(self) -> Result<(), Failure> {
-        self.output.commit().map_err(|error| write_failure(&self.path, &error))
+    /// Makes the backup durable under its name, and returns its size.
+    fn commit(self) -> Result<u64, Failure> {
+        let size = self.output.file().metadata().map(|metadata| metadata.len());
+        self.output.commit().and(size).map_err(|error| write_failure(&self.path, &error))
     }
 
     fn error(&self, operation: &'static str, source: io::Error) -> DiskError {

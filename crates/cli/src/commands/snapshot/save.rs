@@ -4,6 +4,7 @@ use super::backup_file::{Extent, failure};
 use super::destination::Destination;
 use super::freshness::acknowledged_sequence;
 use crate::commands::data::data_directory;
+use indicatif::HumanBytes;
 use pbft_crypto::Digest;
 use pbft_message::{Authenticator, Genesis, SequenceNumber};
 use pbft_node::ExitCode;
@@ -47,6 +48,8 @@ struct Output {
     #[serde(flatten)]
     extent: Extent,
     file: PathBuf,
+    /// The bytes written. A directory gets only the chunks that it lacks.
+    copied_bytes: u64,
     /// Whether the backup is confirmed to hold all that was acknowledged before the command started.
     current: bool,
     /// The reason why it is not.
@@ -56,7 +59,12 @@ struct Output {
 impl Save {
     pub fn run(self) -> ExitCode {
         self.output.format.end(self.save().map(|output| (output, ExitCode::Yes)), |output| {
-            print_text(&format!("{}: saved {}", escape_path(&output.file), output.extent));
+            print_text(&format!(
+                "{}: saved {}; copied {}",
+                escape_path(&output.file),
+                output.extent,
+                HumanBytes(output.copied_bytes)
+            ));
         })
     }
 
@@ -71,13 +79,13 @@ impl Save {
             std::thread::sleep(JOURNAL_DELAY);
             backup = read(&self.home, &data, &genesis)?;
         }
-        destination.write(&backup)?;
+        let copied_bytes = destination.write(&backup)?;
         let warning = warning(backup.contents().last_sequence(), backup.newest_commit(), acknowledged);
         if let Some(warning) = &warning {
             print_warning(warning);
         }
         let (cluster_id, extent) = (genesis.cluster_id(), Extent::of(backup.contents()));
-        Ok(Output { ok: true, cluster_id, extent, file: self.file.clone(), current: warning.is_none(), warning })
+        Ok(Output { ok: true, cluster_id, extent, file: self.file.clone(), copied_bytes, current: warning.is_none(), warning })
     }
 }
 

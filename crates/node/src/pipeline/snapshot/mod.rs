@@ -123,15 +123,16 @@ impl SnapshotWriter {
     }
 
     fn is_due(&self) -> bool {
-        let (mut policy, mut growth) = (self.policy, self.shared.journal_bytes.load(Ordering::Relaxed));
-        let mut last_size = self.last_size.load(Ordering::Relaxed);
-        if let Some(state) = self.unsaved_on_disk() {
-            policy = policy.for_state(state);
-            growth = growth.max(self.last_saved.growth(self.shared.chunk_counts().stored_bytes));
-            last_size = if self.last_saved.was_in_memory { 0 } else { last_size };
-        }
+        let (growth, last_size) = (self.shared.journal_bytes.load(Ordering::Relaxed), self.last_size.load(Ordering::Relaxed));
+        let has_grown = match self.unsaved_on_disk() {
+            Some(state) => {
+                let growth = growth.max(self.last_saved.growth(self.shared.chunk_counts().stored_bytes));
+                self.last_saved.is_outgrown(self.policy.for_state(state), growth, last_size)
+            }
+            None => self.policy.is_due(growth, last_size),
+        };
         let is_retry = self.shared.snapshots_full.load(Ordering::Relaxed);
-        is_retry || policy.is_due(growth, last_size) || self.reclaim.has_shrunk()
+        is_retry || has_grown || self.reclaim.has_shrunk()
     }
 
     /// The newest stable state, if it is unsaved and kept on disk.

@@ -1,6 +1,7 @@
 //! Decides when a state that is kept on disk needs a snapshot although its journal is short.
 
 use pbft_crypto::Digest;
+use pbft_replica::SnapshotPolicy;
 use std::sync::Arc;
 
 /// An idle replica saves its state once this many chunks have changed. That frees the files of the replaced ones, which cleaning
@@ -27,6 +28,11 @@ impl LastSaved {
         stored_bytes.saturating_sub(self.stored_bytes) / STORED_BYTES_DIVISOR
     }
 
+    /// Whether `growth` calls for the next snapshot, if the file of the last one has `size` bytes.
+    pub fn is_outgrown(&self, policy: SnapshotPolicy, growth: u64, size: u64) -> bool {
+        policy.is_due(growth, if self.was_in_memory { 0 } else { size })
+    }
+
     /// Whether a state with these chunks differs enough for an idle replica to save it.
     pub fn differs_from(&self, leaves: &[Digest]) -> bool {
         leaves.iter().enumerate().filter(|(index, leaf)| self.leaves.get(*index) != Some(leaf)).count() >= IDLE_CHANGED_CHUNKS
@@ -43,6 +49,13 @@ mod tests {
         let with = |unchanged, other| [vec![Digest::ZERO; unchanged], vec![Digest::from_bytes([1; 32]); other]].concat();
         let states = [with(69, 31), with(68, 32), with(100, 31), with(100, 32)];
         assert_eq!(states.map(|leaves| last.differs_from(&leaves)), [false, true, false, true]);
+    }
+
+    #[test]
+    fn the_whole_snapshot_before_a_migration_does_not_delay_the_next_one() {
+        let policy = SnapshotPolicy::new(100, pbft_message::ReplicaId(0), 4);
+        let is_due = |was_in_memory, growth| LastSaved { was_in_memory, ..LastSaved::default() }.is_outgrown(policy, growth, 5000);
+        assert_eq!([is_due(true, 99), is_due(true, 100), is_due(false, 4999), is_due(false, 5000)], [false, true, false, true]);
     }
 
     #[test]

@@ -26,7 +26,7 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// The pause between checking two chunk files. Most have 1 MiB, so a pass over 10 GB takes about three hours.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause between two checks of the newest snapshot's own file.
-const SNAPSHOT_SCRUB_INTERVAL: Duration = Duration::from_secs(60);
+const SNAPSHOT_SCRUB_INTERVAL: Duration = Duration::from_secs(15);
 /// The pause between two removals of unused chunk files while no snapshot is being saved.
 const REMOVAL_INTERVAL: Duration = Duration::from_secs(5);
 

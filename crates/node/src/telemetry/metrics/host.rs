@@ -71,6 +71,8 @@ fn chunk_files(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     writer.gauge("pbft_chunk_unwritten_bytes", "Bytes of new chunks that are only in memory.", counts.unwritten_bytes)?;
     writer.counter("pbft_chunk_cache_misses", "Reads of the state that went to a chunk file.", counts.cache_misses)?;
     writer.counter("pbft_chunks_scrubbed", "Chunk files that were checked in the background.", counts.scrubbed)?;
+    let unmigrated = inspector.shared.meters.unmigrated_entries.load(Ordering::Relaxed);
+    writer.gauge("pbft_unmigrated_entries", "Entries that are still to move to disk after a change of version.", unmigrated)?;
     let damaged = inspector.shared.damaged_chunks.load(Ordering::Relaxed);
     writer.counter("pbft_chunks_damaged", "Times that a chunk file was found damaged or missing.", damaged)
 }

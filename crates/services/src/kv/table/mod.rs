@@ -71,9 +71,9 @@ impl Table {
         }
     }
 
-    /// Whether entries are still to be moved out of the buckets.
-    pub fn is_migrating(&self) -> bool {
-        self.map.is_some() && self.buckets.len() > 0
+    /// The number of entries that are still to be moved out of the buckets.
+    pub fn unmigrated(&self) -> u64 {
+        if self.map.is_some() { self.buckets.len() as u64 } else { 0 }
     }
 
     /// Moves the next entries from the buckets to the map, if any are left. Their writers are not known.
@@ -86,7 +86,7 @@ impl Table {
 
     /// Whether [`maintain`](Self::maintain) has work to do.
     pub fn needs_maintenance(&self) -> bool {
-        self.is_migrating() || self.map.as_ref().is_some_and(MapTable::needs_maintenance)
+        self.unmigrated() > 0 || self.map.as_ref().is_some_and(MapTable::needs_maintenance)
     }
 
     /// Does a bounded step of the upkeep that writes have left, such as freeing the space of deleted entries.

@@ -117,8 +117,11 @@ fn an_idle_store_finishes_its_migration_and_frees_the_space_of_deleted_entries()
     let mut fixture = tiny(2);
     (0..1000).for_each(|number| _ = fixture.put(&format!("{}{number}", number % 10), &"x".repeat(100)));
     let entries = fixture.at(0);
+    assert_eq!(fixture.store.unmigrated_entries(), 0);
     fixture.store.set_version(3);
+    assert_eq!(fixture.store.unmigrated_entries(), 1000);
     assert!((200..1000).contains(&idle(&mut fixture)));
+    assert_eq!(fixture.store.unmigrated_entries(), 0);
     assert_eq!(fixture.at(0), entries);
     let full = stored_bytes(&fixture);
     fixture.actions(transaction((1..10).map(|digit| delete(KeyRange::prefix(digit.to_string()))).collect()));
