@@ -21,7 +21,10 @@ pub const TEMPORARY_SUFFIX: &str = ".tmp";
 pub const DAMAGED_SUFFIX: &str = ".damaged";
 
 pub fn name(digest: &Digest) -> String {
-    format!("{PREFIX}{digest}{SUFFIX}")
+    // Every read needs the name, and this is much quicker than formatting it.
+    let mut digits = [0; 64];
+    let _ = hex::encode_to_slice(digest.as_bytes(), &mut digits);
+    [PREFIX, str::from_utf8(&digits).unwrap_or_default(), SUFFIX].concat()
 }
 
 /// The digest in the name of a chunk file, and the suffix that was added to the name. `None` for other files.

@@ -126,7 +126,7 @@ impl SnapshotWriter {
         let (growth, last_size) = (self.shared.journal_bytes.load(Ordering::Relaxed), self.last_size.load(Ordering::Relaxed));
         let has_grown = match self.unsaved_on_disk() {
             Some(state) => {
-                let growth = growth.max(self.last_saved.growth(self.shared.chunk_counts().stored_bytes));
+                let growth = growth.max(self.last_saved.growth(&self.shared.chunk_counts()));
                 self.last_saved.is_outgrown(self.policy.for_state(state), growth, last_size)
             }
             None => self.policy.is_due(growth, last_size),
@@ -142,8 +142,8 @@ impl SnapshotWriter {
 
     fn record_snapshot(&mut self, state: &FrozenState) {
         self.reclaim.record_snapshot();
-        let (leaves, stored_bytes) = (state.service_leaves.clone(), self.shared.chunk_counts().stored_bytes);
-        self.last_saved = LastSaved { leaves, stored_bytes, was_in_memory: !state.service.has_stored_chunks() };
+        let (leaves, counts) = (state.service_leaves.clone(), *self.shared.chunk_counts());
+        self.last_saved = LastSaved { leaves, counts, was_in_memory: !state.service.has_stored_chunks() };
     }
 
     /// Passes the newest stable state to the thread, unless the thread is busy.

@@ -2,6 +2,7 @@
 
 use pbft_crypto::Digest;
 use pbft_replica::SnapshotPolicy;
+use pbft_storage::ChunkCounts;
 use std::sync::Arc;
 
 /// An idle replica saves its state once this many chunks have changed. That frees the files of the replaced ones, which cleaning
@@ -10,22 +11,25 @@ const IDLE_CHANGED_CHUNKS: usize = 32;
 /// This many bytes of new chunks count as one byte of journal. A small request can rewrite a large value, and a restart would have to
 /// repeat that work.
 const STORED_BYTES_DIVISOR: u64 = 8;
+/// A read from a file counts as this many bytes of journal. Such reads take most of the time of replaying small, scattered writes.
+const BYTES_PER_READ: u64 = 1024;
 
 /// The state at the last snapshot.
 #[derive(Debug, Default)]
 pub struct LastSaved {
     /// The digests of the service's chunks.
     pub leaves: Arc<Vec<Digest>>,
-    /// The size of the chunks that the service had created.
-    pub stored_bytes: u64,
+    /// The chunk files' figures at that time.
+    pub counts: ChunkCounts,
     /// Whether the state was in memory. Its size then says nothing about the cost of a snapshot on disk.
     pub was_in_memory: bool,
 }
 
 impl LastSaved {
-    /// The growth of the journal that is worth as much as the chunks that were created since.
-    pub const fn growth(&self, stored_bytes: u64) -> u64 {
-        stored_bytes.saturating_sub(self.stored_bytes) / STORED_BYTES_DIVISOR
+    /// The growth of the journal that is worth as much as the chunks that were created or read since.
+    pub fn growth(&self, now: &ChunkCounts) -> u64 {
+        let created = now.stored_bytes.saturating_sub(self.counts.stored_bytes) / STORED_BYTES_DIVISOR;
+        created.max(now.cache_misses.saturating_sub(self.counts.cache_misses).saturating_mul(BYTES_PER_READ))
     }
 
     /// Whether `growth` calls for the next snapshot, if the file of the last one has `size` bytes.
@@ -59,7 +63,13 @@ mod tests {
     }
 
     #[test]
-    fn only_the_chunks_since_the_last_snapshot_count_as_growth() {
-        assert_eq!(LastSaved { stored_bytes: 800, ..LastSaved::default() }.growth(1600), 100);
+    fn only_the_chunks_and_reads_since_the_last_snapshot_count_as_growth() {
+        let counts = |stored_bytes, cache_misses| {
+            let mut counts = ChunkCounts::default();
+            (counts.stored_bytes, counts.cache_misses) = (stored_bytes, cache_misses);
+            counts
+        };
+        let last = LastSaved { counts: counts(800, 5), ..LastSaved::default() };
+        assert_eq!([last.growth(&counts(1600, 5)), last.growth(&counts(1600, 7))], [100, 2048]);
     }
 }

@@ -84,6 +84,19 @@ impl Log {
         self.segments.get(index).map_or_else(|| self.end(), position)
     }
 
+    /// Builds the index. One sort is much quicker than a search for each record.
+    fn index(&self) -> BTreeMap<IndexKey, Versions> {
+        let records = self.segments.iter().flat_map(|segment| segment.records.iter().zip(segment.first..));
+        let mut sorted: Vec<(u128, &Record, u64)> =
+            records.map(|(record, position)| (key_prefix(&record.key), record, position)).collect();
+        sorted.sort_by_key(|&(prefix, record, _)| (prefix, &record.key));
+        let by_key = sorted.chunk_by(|(_, one, _), (_, other, _)| one.key == other.key).filter_map(|group| {
+            let (prefix, first, _) = group.first()?;
+            Some(((*prefix, first.key.clone()), group.iter().map(|(_, record, position)| (record.revision, *position)).collect()))
+        });
+        by_key.collect()
+    }
+
     fn end(&self) -> u64 {
         self.segments.back().map_or(0, |segment| segment.end())
     }
@@ -129,6 +142,7 @@ impl History {
             history.log.newest().into_iter().for_each(|segment| segment.source.clone_from(&source));
         }
         history.log.newest().into_iter().for_each(Segment::unseal);
+        history.index = history.log.index();
         history.changed.clear();
         history.failure().map_or(Ok(()), |error| Err(error.to_string())).map(|()| history)
     }
@@ -162,6 +176,9 @@ impl History {
             }
             self.start_segment();
         }
+        // Most keys have one record, and a list would otherwise start with space for four.
+        let versions = self.index.entry(index_key(record.key.clone())).or_insert_with(|| Versions::with_capacity(1));
+        versions.push_back((record.revision, self.log.end()));
         self.append(record);
     }
 
@@ -169,14 +186,10 @@ impl History {
         self.log.segments.push_back(Arc::new(Segment { first: self.log.end(), ..Segment::default() }));
     }
 
+    /// Adds a record to the log, but not to the index.
     fn append(&mut self, record: Record) {
         self.changed.insert(self.log.slot(self.log.segments.len().saturating_sub(1)));
         let Some(segment) = self.log.newest() else { return };
-        // Most keys have one record, and a list would otherwise start with space for four.
-        self.index
-            .entry(index_key(record.key.clone()))
-            .or_insert_with(|| Versions::with_capacity(1))
-            .push_back((record.revision, segment.end()));
         self.bytes = self.bytes.saturating_add(record.size());
         segment.bytes = segment.bytes.saturating_add(record.size());
         segment.records.push_back(record);
