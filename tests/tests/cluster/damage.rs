@@ -134,8 +134,11 @@ async fn r14_a_damaged_partial_state_transfer_is_fetched_again_and_blames_no_pee
     network.start(lagging);
     let names = |id| files(&network, id, "chunk-").into_iter().map(|file| (name(&file).to_owned(), fs::read(&file).ok()));
     let reference: BTreeMap<_, _> = names(network.others(lagging)[0]).collect();
-    let is_intact = |(name, bytes)| reference.get(&name).is_none_or(|expected| *expected == bytes);
-    eventually("the damaged files are fetched again", async || names(lagging).all(is_intact).then_some(())).await;
+    let damaged = || names(lagging).filter(|(name, bytes)| reference.get(name).is_some_and(|expected| expected != bytes)).count();
+    // Each file can take a whole pass of the scrubber, so each gets a wait of its own.
+    for left in (0..damaged()).rev() {
+        eventually("a damaged file is fetched again", async || (damaged() <= left).then_some(())).await;
+    }
     network.wait_for_agreement(&observer, &network.ids()).await;
     logs += &network.log(lagging);
     assert!(logs.contains("state_installed"), "{logs}");
