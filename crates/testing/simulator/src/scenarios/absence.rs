@@ -28,7 +28,7 @@ impl World {
             self.expect_answer(client, self.now + AGREEMENT_TIME, "after one replica was cut off");
         }
         // Peers discard large batches earlier, and then the replica must fetch a state.
-        let tight = self.plan.value_bytes > 0 || has_missed_more;
+        let tight = self.plan.value_bytes > 0 || has_missed_more || self.history.reference.through().above(first) >= window;
         let time_limit = if tight { SETTLING_TIME * 2 } else { RETRANSMIT_TIME };
         if !self.wait_for(self.now + time_limit, Self::have_converged) {
             self.fail_stuck(Invariant::LaggardsCatchUp);
