@@ -1,8 +1,10 @@
 //! A key-value store that a test can make hang or diverge.
 
 use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError};
-use pbft_message::{Blobs, ServiceParameters};
-use pbft_protocol::service::{ClockReading, Context, Readout, RestoreError, Service, Snapshot, Usage};
+use pbft_message::{Blobs, ClientId, PolicyRefusal, ServiceParameters};
+use pbft_protocol::service::{
+    ClockReading, Context, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
+};
 use pbft_services::kv::KeyValueStore;
 use std::sync::Arc;
 
@@ -88,6 +90,26 @@ impl<F: FnMut(&mut KeyValueStore, &Context, u32) + Send + 'static> Service for H
 
     fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout {
         self.store.read(operations, max_result_bytes)
+    }
+
+    fn query_as(&self, client: ClientId, question: &[u8]) -> Option<Vec<u8>> {
+        self.store.query_as(client, question)
+    }
+
+    fn read_as(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout {
+        self.store.read_as(client, operations, max_result_bytes)
+    }
+
+    fn policy(&self) -> Option<PolicySummary> {
+        self.store.policy()
+    }
+
+    fn close_policy(&mut self) {
+        self.store.close_policy();
+    }
+
+    fn change_policy(&mut self, context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
+        self.store.change_policy(context, edits, update)
     }
 
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {

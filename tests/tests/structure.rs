@@ -67,7 +67,7 @@ fn the_pure_crates_reach_no_runtime_and_no_sockets() {
 fn every_rule_has_a_test_that_is_named_after_it() {
     let tests: String = sources(&["crates", "tests"]).into_values().collect();
     let untested: Vec<String> =
-        (1..=27).map(|rule| format!("r{rule:02}_")).filter(|prefix| !tests.contains(&format!("fn {prefix}"))).collect();
+        (1..=29).map(|rule| format!("r{rule:02}_")).filter(|prefix| !tests.contains(&format!("fn {prefix}"))).collect();
     assert!(untested.is_empty(), "rules without a test: {untested:?}");
 }
 

@@ -3,7 +3,7 @@
 use pbft_client::ClientError;
 use pbft_kv::Error;
 use pbft_message::RequestRefusal;
-use pbft_services::kv::StoreError;
+use pbft_services::kv::{AuthError, Denial, StoreError};
 use tonic::{Code, Status};
 
 /// An error that etcd defines.
@@ -26,6 +26,10 @@ pub enum EtcdError {
     TtlTooLarge,
     PermissionDenied,
     AuthNotEnabled,
+    AuthFailed,
+    EmptyUser,
+    InvalidToken,
+    PermissionNotGiven,
     NoLeader,
     Stopped,
     /// The outcome is unknown. etcd's clients do not resend a write after this error.
@@ -52,12 +56,30 @@ impl From<EtcdError> for Status {
             EtcdError::TtlTooLarge => (Code::OutOfRange, "too large lease TTL"),
             EtcdError::PermissionDenied => (Code::PermissionDenied, "permission denied"),
             EtcdError::AuthNotEnabled => (Code::FailedPrecondition, "authentication is not enabled"),
+            EtcdError::AuthFailed => (Code::InvalidArgument, "authentication failed, invalid user ID or password"),
+            EtcdError::EmptyUser => (Code::InvalidArgument, "user name is empty"),
+            EtcdError::InvalidToken => (Code::Unauthenticated, "invalid auth token"),
+            EtcdError::PermissionNotGiven => (Code::InvalidArgument, "permission not given"),
             EtcdError::NoLeader => (Code::Unavailable, "no leader"),
             EtcdError::Stopped => (Code::Unavailable, "server stopped"),
             EtcdError::TimedOut => (Code::Unavailable, "request timed out"),
         };
-        Self::new(code, format!("etcdserver: {text}"))
+        etcd_status(code, text)
     }
+}
+
+impl From<Denial> for EtcdError {
+    fn from(denial: Denial) -> Self {
+        match denial {
+            Denial::NoLogin => Self::EmptyUser,
+            Denial::StaleLogin => Self::InvalidToken,
+            _ => Self::PermissionDenied,
+        }
+    }
+}
+
+fn etcd_status(code: Code, text: &str) -> Status {
+    Status::new(code, format!("etcdserver: {text}"))
 }
 
 /// An error that etcd does not have.
@@ -91,12 +113,32 @@ fn store_status(error: &StoreError) -> Status {
         StoreError::FutureRevision { .. } => EtcdError::FutureRevision,
         StoreError::NoSpace { .. } => EtcdError::NoSpace,
         StoreError::Busy => EtcdError::TooManyRequests,
+        StoreError::Denied(denial) => (*denial).into(),
+        StoreError::Auth(error) => return auth_status(*error),
         // Kubernetes recognises an oversized object by this error.
         StoreError::TooLarge { limit, .. } if limit.contains("value") => EtcdError::RequestTooLarge,
         StoreError::TooLarge { .. } => return gateway_error(Code::InvalidArgument, error),
         StoreError::ResultTooLarge => return gateway_error(Code::ResourceExhausted, error),
         _ => return gateway_error(Code::FailedPrecondition, error),
     })
+}
+
+fn auth_status(error: AuthError) -> Status {
+    let unmet = |text: &str| etcd_status(Code::FailedPrecondition, text);
+    match error {
+        AuthError::NotEnabled => EtcdError::AuthNotEnabled.into(),
+        AuthError::EmptyUser => EtcdError::EmptyUser.into(),
+        AuthError::EmptyRole => etcd_status(Code::InvalidArgument, "role name is empty"),
+        AuthError::NoRootUser => unmet("root user does not exist"),
+        AuthError::NoRootRole => unmet("root user does not have root role"),
+        AuthError::UserExists => unmet("user name already exists"),
+        AuthError::UserNotFound => unmet("user name not found"),
+        AuthError::RoleExists => unmet("role name already exists"),
+        AuthError::RoleNotFound => unmet("role name not found"),
+        AuthError::RoleNotGranted => unmet("role is not granted to the user"),
+        AuthError::PermissionNotGranted => unmet("permission is not granted to the role"),
+        _ => etcd_status(Code::InvalidArgument, "invalid auth management"),
+    }
 }
 
 fn client_status(error: &ClientError) -> Status {

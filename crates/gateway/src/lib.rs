@@ -14,7 +14,8 @@
 //! ```
 //!
 //! A call passes through `server` (connections and routes), `transport` (gRPC and JSON framing within memory budgets), and then
-//! `api` or `watch`, which translate it for the store. [`import`] works the other way round, as a client of etcd.
+//! `api` or `watch`, which translate it for the store. `login` finds the call's user, whose rights the replicas then check. [`import`]
+//! works the other way round, as a client of etcd.
 
 mod api;
 mod errors;
@@ -22,6 +23,7 @@ mod etcd_address;
 mod etcd_client;
 pub mod import;
 mod limits;
+mod login;
 mod metrics;
 mod pem;
 mod proto;
@@ -30,6 +32,7 @@ mod transport;
 mod watch;
 
 pub use etcd_client::EtcdClient;
+pub use login::{SecretError, hash_password};
 pub use pem::PemError;
 pub use server::{BindError, Gateway, GatewayConfig, TlsFiles};
 

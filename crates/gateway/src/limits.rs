@@ -16,6 +16,12 @@ pub const MAX_WATCHERS: usize = 65_536;
 pub const MAX_PIPELINED_RENEWALS: usize = 128;
 /// The requests that one stream buffers while it is busy with earlier ones. Beyond them, flow control makes the client wait.
 pub const MAX_BACKLOG_BYTES: usize = 1 << 20;
+/// Passwords that wait to be hashed. One is hashed at a time, so wrong passwords in bulk take at most one core.
+pub const MAX_WAITING_PASSWORDS: usize = 128;
+/// Tokens whose last use is remembered. A further one is valid for [`TOKEN_LIFETIME`] from its issue.
+pub const MAX_ACTIVE_TOKENS: usize = 65_536;
+/// The time for which a token is valid after its issue, or after its last use at this gateway.
+pub const TOKEN_LIFETIME: Duration = Duration::from_secs(300);
 
 /// The size of a request as protobuf. This is etcd's default.
 pub const MAX_REQUEST_BYTES: usize = 1536 << 10;

@@ -1,6 +1,7 @@
 //! The error type of the store's client, and the reasons for which a lease is lost.
 
 use pbft_client::{ClientError, ReceiptError};
+use pbft_message::PolicyRefusal;
 use pbft_services::kv::StoreError;
 
 /// A failed call.
@@ -22,6 +23,9 @@ pub enum Error {
     /// The command took effect, but its receipt is missing.
     #[error(transparent)]
     Receipt(ReceiptError),
+    /// The cluster refused a change of the policy.
+    #[error(transparent)]
+    Policy(#[from] PolicyRefusal),
 }
 
 impl From<ReceiptError> for Error {

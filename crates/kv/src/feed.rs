@@ -1,9 +1,14 @@
 //! [`Feed`], the verified stream of all events (R26).
 
 use crate::Error;
-use pbft_client::{Client, ClientError};
+use crate::retry::execute_until_answered;
+use crate::store::Store;
+use pbft_client::ClientError;
 use pbft_message::{RequestRefusal, codec};
-use pbft_services::kv::{EventPage, Query, Revision, RevisionAssembler, StoreError, agreed_page};
+use pbft_services::kv::{
+    ACCESS_STORE_VERSION, Command, Event, EventPage, Query, ResponseBody, Revision, RevisionAssembler, Rights, RightsVersion,
+    StoreError, agreed_page,
+};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -15,18 +20,43 @@ const LONGEST_REPEAT: Duration = Duration::from_secs(16);
 /// answers first with one event would slow the feed to one event per round trip.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(20);
 
-/// All events of the store, in order and without gaps. It holds at most one page per replica, and fetches only when asked, so a
-/// slow reader costs nothing until its position is compacted.
+/// All events that the client may read, in order and without gaps. It holds at most one page per replica, and fetches only when
+/// asked, so a slow reader costs nothing until its position is compacted.
 pub struct Feed {
-    client: Client,
+    store: Store,
     assembler: RevisionAssembler,
+    /// The rights under which the replicas select the events (R28).
+    rights: RightsVersion,
+}
+
+/// One step of a [`Feed`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Update {
+    /// The next revisions, with the events that the client may read. That may be none.
+    Revisions(Vec<Revision>),
+    /// The rights that apply to all further revisions.
+    Rights(Rights),
+}
+
+/// The answer on which enough replicas agree.
+enum Agreed {
+    Page(EventPage),
+    RightsChanged,
+}
+
+impl Store {
+    /// The events of all keys that the client may read, from `revision` on. It may be a future revision.
+    pub fn feed(&self, revision: u64) -> Feed {
+        self.feed_under(revision, RightsVersion::default())
+    }
+
+    /// Like [`feed`](Self::feed), for a caller that already knows this version of its [rights](Self::rights).
+    pub fn feed_under(&self, revision: u64, rights: RightsVersion) -> Feed {
+        Feed { store: self.without_receipts(), assembler: RevisionAssembler::new(revision), rights }
+    }
 }
 
 impl Feed {
-    pub(crate) const fn new(client: Client, revision: u64) -> Self {
-        Self { client, assembler: RevisionAssembler::new(revision) }
-    }
-
     /// The first revision that has not been returned yet.
     pub const fn position(&self) -> u64 {
         self.assembler.cursor().revision
@@ -36,14 +66,36 @@ impl Feed {
     ///
     /// Fails with [`StoreError::Compacted`] if the history does not reach back to the position.
     pub async fn next(&mut self) -> Result<Vec<Revision>, Error> {
+        loop {
+            if let Update::Revisions(mut revisions) = self.advance().await? {
+                revisions.retain(|revision| !revision.events.is_empty());
+                if !revisions.is_empty() {
+                    return Ok(revisions);
+                }
+            }
+        }
+    }
+
+    /// Like [`next`](Self::next), but also reports the revisions that the client may not read, and each change of its rights.
+    pub async fn advance(&mut self) -> Result<Update, Error> {
         let mut repeat = FIRST_REPEAT;
         loop {
             match self.poll_replicas(&mut repeat).await? {
-                Some(EventPage::Events(events)) => match self.assembler.extend(events) {
+                Some(Agreed::Page(EventPage::Events(events))) => match self.assembler.extend(events) {
                     revisions if revisions.is_empty() => repeat = FIRST_REPEAT,
-                    revisions => return Ok(revisions),
+                    mut revisions => {
+                        revisions.iter_mut().for_each(|revision| revision.retain(|event| !event.is_placeholder()));
+                        return Ok(Update::Revisions(revisions));
+                    }
                 },
-                Some(EventPage::Compacted { oldest }) => return Err(StoreError::Compacted { oldest }.into()),
+                Some(Agreed::Page(EventPage::Compacted { oldest })) => return Err(StoreError::Compacted { oldest }.into()),
+                Some(Agreed::RightsChanged) => {
+                    let response = execute_until_answered(&self.store, &Command::Rights).await?;
+                    let ResponseBody::Rights(rights) = response.body else { return Err(Error::UnexpectedResult) };
+                    // The start of an unfinished revision was selected under the old rights.
+                    (self.rights, self.assembler) = (rights.version, RevisionAssembler::new(self.position()));
+                    return Ok(Update::Rights(rights));
+                }
                 None => sleep(STRAGGLER_WAIT).await,
             }
         }
@@ -51,21 +103,24 @@ impl Feed {
 
     /// Asks all replicas once. Returns `None` if no agreement is in sight, as when a compaction has reached only some of them.
     /// `repeat` is the time to wait for an answer, and grows whenever none comes.
-    async fn poll_replicas(&self, repeat: &mut Duration) -> Result<Option<EventPage>, Error> {
-        let (configuration, cursor) = (self.client.chain().head().clone(), self.assembler.cursor());
+    async fn poll_replicas(&self, repeat: &mut Duration) -> Result<Option<Agreed>, Error> {
+        let client = self.store.client();
+        let (configuration, cursor) = (client.chain().head().clone(), self.assembler.cursor());
         // Replicas give an operator no events, which would look like an outage.
-        if configuration.is_operator(self.client.id()) {
+        if configuration.is_operator(client.id()) {
             return Err(ClientError::Refused(RequestRefusal::UnknownClient).into());
         }
         let members = configuration.amended();
-        let mut answers = self.client.query_service(Query::Events(cursor).encode()).await?;
+        let has_rights = configuration.service_version() >= ACCESS_STORE_VERSION || self.rights > RightsVersion::default();
+        let query = if has_rights { Query::EventsUnder(cursor, self.rights) } else { Query::Events(cursor) };
+        let (mut answers, mut outdated) = (client.query_service(query.encode()).await?, 0_usize);
         let (mut pages, mut agreed, mut answered, mut empty) = (Vec::new(), None, 0_usize, 0_usize);
         // A replica without events answers with no bytes. Just after the switch, lagging replicas still do.
         let has_no_events = |empty| empty >= members.weak_quorum() && configuration.service_version() < 2;
         loop {
             let answer = match timeout(if agreed.is_some() { STRAGGLER_WAIT } else { *repeat }, answers.next()).await {
                 // The thresholds belong to the epoch in which the query began.
-                Ok(Some((_, answer))) if self.client.chain().epoch() == configuration.epoch() => answer,
+                Ok(Some((_, answer))) if client.chain().epoch() == configuration.epoch() => answer,
                 Err(_) if agreed.is_none() => {
                     *repeat = repeat.saturating_mul(2).min(LONGEST_REPEAT);
                     if answered >= members.quorum() {
@@ -78,6 +133,10 @@ impl Feed {
                 _ => break,
             };
             (answered, empty) = (answered.saturating_add(1), empty.saturating_add(answer.is_empty().into()));
+            outdated = outdated.saturating_add((*answer == *Query::RIGHTS_CHANGED).into());
+            if outdated >= members.weak_quorum() {
+                return Ok(Some(Agreed::RightsChanged));
+            }
             pages.extend(codec::decode::<EventPage>(&answer).ok().filter(|page| page.can_answer(cursor)));
             agreed = agreed_page(&pages, members.weak_quorum());
             let is_settled = match &agreed {
@@ -89,6 +148,13 @@ impl Feed {
                 break;
             }
         }
-        if agreed.is_none() && has_no_events(empty) { Err(StoreError::Unsupported.into()) } else { Ok(agreed) }
+        match agreed {
+            None if has_no_events(empty) => Err(StoreError::Unsupported.into()),
+            // The client has yet to learn of the switch to a version with accounts.
+            Some(EventPage::Events(events)) if !has_rights && events.iter().any(Event::is_placeholder) => {
+                Ok(Some(Agreed::RightsChanged))
+            }
+            agreed => Ok(agreed.map(Agreed::Page)),
+        }
     }
 }

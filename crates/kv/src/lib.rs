@@ -10,6 +10,7 @@
 #![doc = include_str!("../doc/store.rs")]
 //! ```
 
+mod access;
 mod election;
 mod error;
 mod feed;
@@ -23,7 +24,7 @@ mod watch;
 
 pub use election::{Election, Leadership, Observer};
 pub use error::{Error, Loss};
-pub use feed::Feed;
+pub use feed::{Feed, Update};
 pub use lease::Lease;
 pub use lock::Lock;
 pub use store::{Pages, Store};

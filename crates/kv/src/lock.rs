@@ -6,7 +6,7 @@
 use crate::lease::revoke;
 use crate::retry::read_until_answered;
 use crate::store::RETRY_PAUSE;
-use crate::{Error, Lease, Loss, Store, Watch};
+use crate::{Error, Lease, Loss, Store, Update, Watch};
 use pbft_services::kv::{
     Action, ActionResult, Command, Condition, KeyRange, Operand, Put, Range, Relation, Response, ResponseBody, Sort, SortField,
     StoreError, Transaction,
@@ -146,8 +146,11 @@ impl Lock {
     async fn may_have_existed(&self, before: u64, last: u64) -> Result<bool, Error> {
         let mut feed = self.store().feed(before.saturating_add(1));
         while feed.position() <= last {
-            match feed.next().await {
-                Ok(next) if next.iter().flat_map(|next| &next.events).any(|event| *event.key == *self.key) => return Ok(true),
+            match feed.advance().await {
+                Ok(Update::Rights(rights)) => rights.check_read(&KeyRange::key(&self.key)).map_err(StoreError::Denied)?,
+                Ok(Update::Revisions(next)) if next.iter().flat_map(|next| &next.events).any(|event| *event.key == *self.key) => {
+                    return Ok(true);
+                }
                 Ok(_) => {}
                 Err(Error::Store(StoreError::Compacted { .. })) => return Ok(true),
                 Err(error) => return Err(error),

@@ -9,13 +9,19 @@ use tokio::time::sleep;
 
 /// Runs an action or transaction that only reads, through outages too, and returns the store's revision and the results.
 pub(crate) async fn read_until_answered(store: &Store, command: &Command) -> Result<(u64, Vec<ActionResult>), Error> {
+    match execute_until_answered(store, command).await? {
+        Response { revision, body: ResponseBody::Actions(results) } => Ok((revision, results)),
+        _ => Err(Error::UnexpectedResult),
+    }
+}
+
+/// Runs any command that only reads, through outages too.
+pub(crate) async fn execute_until_answered(store: &Store, command: &Command) -> Result<Response, Error> {
     debug_assert!(command.is_read(), "each attempt is a new request, so a write could take effect twice");
     loop {
         match store.execute(command).await {
-            Ok(Response { revision, body: ResponseBody::Actions(results) }) => return Ok((revision, results)),
-            Ok(_) => return Err(Error::UnexpectedResult),
             Err(error) if is_transient(&error) => sleep(RETRY_PAUSE).await,
-            Err(error) => return Err(error),
+            result => return result,
         }
     }
 }

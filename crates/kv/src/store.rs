@@ -2,10 +2,11 @@
 
 mod resend;
 
-use crate::{Error, Feed};
+use crate::Error;
 use pbft_client::{Client, ClientError, Receipt};
 use pbft_services::kv::{
-    Action, ActionResult, Command, LeaseId, LeaseInfo, Range, RangeEnd, RangeResult, Response, ResponseBody, StoreError,
+    ACCESS_STORE_VERSION, Action, ActionResult, Command, LeaseId, LeaseInfo, Login, Range, RangeEnd, RangeResult, Response,
+    ResponseBody, StoreError,
 };
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -23,19 +24,39 @@ const MAX_BUSY_TIME: Duration = Duration::from_secs(5);
 pub struct Store {
     client: Client,
     receipts: Option<Arc<dyn Fn(Receipt) + Send + Sync>>,
+    login: Option<Arc<Login>>,
 }
 
 impl Store {
     /// Uses a connected client.
     pub const fn new(client: Client) -> Self {
-        Self { client, receipts: None }
+        Self { client, receipts: None, login: None }
     }
 
     /// A store on the same connections that passes a [`Receipt`] of every executed command to `keep`. Each command then has a
     /// request of its own.
     #[must_use]
     pub fn with_receipts(&self, keep: impl Fn(Receipt) + Send + Sync + 'static) -> Self {
-        Self { client: self.client.clone(), receipts: Some(Arc::new(keep)) }
+        Self { receipts: Some(Arc::new(keep)), ..self.clone() }
+    }
+
+    pub(crate) fn without_receipts(&self) -> Self {
+        Self { receipts: None, ..self.clone() }
+    }
+
+    /// A store on the same connections that acts for one of the account's users. The caller vouches for the login, as a gateway does.
+    #[must_use]
+    pub fn with_login(&self, login: Login) -> Self {
+        Self { login: Some(Arc::new(login)), ..self.clone() }
+    }
+
+    /// Whether the store's version has accounts and users, as far as the client knows.
+    pub fn has_access_control(&self) -> bool {
+        self.client.chain().head().service_version() >= ACCESS_STORE_VERSION
+    }
+
+    fn encode(&self, command: &Command) -> Vec<u8> {
+        command.encode_as(self.login.as_deref().filter(|_| self.has_access_control()))
     }
 
     /// The underlying client.
@@ -50,7 +71,7 @@ impl Store {
         if self.receipts.is_none()
             && command.is_read()
             && matches!(command, Command::Action(_) | Command::Transaction(_))
-            && let Some((result, revision)) = self.client.try_read_with_revision(command.encode()).await
+            && let Some((result, revision)) = self.client.try_read_with_revision(self.encode(command)).await
         {
             return Ok(Response::decode(&result)?.at_revision(revision));
         }
@@ -75,14 +96,14 @@ impl Store {
 
     async fn send(&self, command: &Command, alone: bool) -> Result<Response, Error> {
         let result = if let Some(keep) = &self.receipts {
-            let receipt = self.client.request_with_receipt(vec![command.encode()]).await?;
+            let receipt = self.client.request_with_receipt(vec![self.encode(command)]).await?;
             let result = receipt.results.parts().into_iter().next().unwrap_or_default();
             keep(receipt);
             result
         } else if alone {
-            self.client.request(vec![command.encode()]).await?.results.into_iter().next().unwrap_or_default()
+            self.client.request(vec![self.encode(command)]).await?.results.into_iter().next().unwrap_or_default()
         } else {
-            self.client.operation(command.encode()).await?.result
+            self.client.operation(self.encode(command)).await?.result
         };
         Ok(Response::decode(&result)?)
     }
@@ -128,11 +149,6 @@ impl Store {
             _ => Err(Error::UnexpectedResult),
         }
     }
-
-    /// All events of all keys, from `revision` on. It may be a future revision.
-    pub fn feed(&self, revision: u64) -> Feed {
-        Feed::new(self.client.clone(), revision)
-    }
 }
 
 /// Whether the command reads a range that may fill a result. It gets a request of its own, so that it displaces no other result.
@@ -140,7 +156,7 @@ fn is_range_read(command: &Command) -> bool {
     matches!(command, Command::Action(Action::Range(range)) if range.keys.end != RangeEnd::Start && !range.count_only)
 }
 
-fn wall_clock() -> u64 {
+pub(crate) fn wall_clock() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| u64::try_from(time.as_micros()).unwrap_or(u64::MAX))
 }
 

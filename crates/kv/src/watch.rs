@@ -1,7 +1,7 @@
 //! [`Watch`], the events of a range of keys.
 
-use crate::{Error, Feed, Store};
-use pbft_services::kv::{KeyRange, Revision};
+use crate::{Error, Feed, Store, Update};
+use pbft_services::kv::{Denial, KeyRange, Revision, StoreError};
 use std::collections::VecDeque;
 
 /// The changes of a range of keys, each once and in order. It filters a [`Feed`], so it receives the events of all keys: to watch
@@ -10,12 +10,14 @@ pub struct Watch {
     feed: Feed,
     keys: KeyRange,
     ready: VecDeque<Revision>,
+    /// Once set, the watch has ended: it could otherwise miss events without noticing.
+    denial: Option<Denial>,
 }
 
 impl Watch {
     /// Watches `keys` from `revision` on. To continue a read without a gap, pass the read's revision plus one.
     pub fn new(store: &Store, keys: KeyRange, revision: u64) -> Self {
-        Self { feed: store.feed(revision), keys, ready: VecDeque::new() }
+        Self { feed: store.feed(revision), keys, ready: VecDeque::new(), denial: None }
     }
 
     /// The revision at which a new watch would continue this one.
@@ -26,17 +28,21 @@ impl Watch {
     /// Waits, through outages too, for the next revision that changes the range, and returns its events in the range. Cancelling
     /// the call loses nothing.
     ///
-    /// Fails with [`Compacted`](pbft_services::kv::StoreError::Compacted) if the history does not reach back to the position.
+    /// Fails with [`Compacted`](StoreError::Compacted) if the history does not reach back to the position, and with
+    /// [`Denied`](StoreError::Denied) if the client may not read the whole range, or loses that right.
     pub async fn next(&mut self) -> Result<Revision, Error> {
         loop {
             if let Some(revision) = self.ready.pop_front() {
                 return Ok(revision);
             }
-            for mut revision in self.feed.next().await? {
-                revision.events.retain(|event| self.keys.contains(&event.key));
-                if let Some(last) = revision.events.last_mut() {
-                    last.ends_revision = true;
-                    self.ready.push_back(revision);
+            if let Some(denial) = self.denial {
+                return Err(StoreError::Denied(denial).into());
+            }
+            match self.feed.advance().await? {
+                Update::Rights(rights) => self.denial = rights.check_read(&self.keys).err(),
+                Update::Revisions(mut revisions) => {
+                    revisions.iter_mut().for_each(|revision| revision.retain(|event| self.keys.contains(&event.key)));
+                    self.ready.extend(revisions.into_iter().filter(|revision| !revision.events.is_empty()));
                 }
             }
         }

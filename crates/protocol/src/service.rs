@@ -1,8 +1,9 @@
 //! The [`Service`] trait, which applications implement to be replicated.
 
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError};
-use pbft_message::{Blobs, ClientId, Epoch, SequenceNumber};
+use pbft_message::{Blobs, ClientId, Epoch, MembershipError, MembershipOperation, PolicyRefusal, SequenceNumber};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A deterministic state machine to replicate.
@@ -134,7 +135,13 @@ pub trait Service: Send + 'static {
         Some(Vec::new())
     }
 
-    /// Whether the answer to a question reveals none of the service's data. Operators may ask only these questions.
+    /// Like [`query`](Self::query), for a service whose answer depends on who asks.
+    fn query_as(&self, _client: ClientId, question: &[u8]) -> Option<Vec<u8>> {
+        self.query(question)
+    }
+
+    /// Whether the answer to a question reveals none of the service's data. Operators may ask only these questions. If the service
+    /// has a [policy](Self::policy), they may also order them as operations.
     fn is_status_query(&self, _question: &[u8]) -> bool {
         false
     }
@@ -145,6 +152,28 @@ pub trait Service: Send + 'static {
     /// Clients order the rest, which by default is all. A result must depend only on the state and the operation.
     fn read(&self, _operations: &Blobs, _max_result_bytes: usize) -> Readout {
         Readout::default()
+    }
+
+    /// Like [`read`](Self::read), for a service whose results depend on who asks.
+    fn read_as(&self, _client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout {
+        self.read(operations, max_result_bytes)
+    }
+
+    /// The access policy, if this version of the service has one (R28). It should be cheap.
+    ///
+    /// Such a service also implements [`close_policy`](Self::close_policy), [`change_policy`](Self::change_policy),
+    /// [`read_as`](Self::read_as) and [`query_as`](Self::query_as).
+    fn policy(&self) -> Option<PolicySummary> {
+        None
+    }
+
+    /// Replaces revision 0 of the policy by one that allows nothing, because the genesis asks for accounts.
+    fn close_policy(&mut self) {}
+
+    /// Applies edits that enough operators have signed, and raises the policy's revision. The service passes the clients that the edits
+    /// add or revoke to `update`, as the last step that can fail. After an error, the policy must be unchanged.
+    fn change_policy(&mut self, _context: &Context, _edits: &[u8], _update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
+        Err(PolicyRefusal::Edits)
     }
 
     /// Replaces the whole state. The chunks are authentic: a quorum signed their root.
@@ -206,6 +235,18 @@ pub enum ClockReading {
         max_faulty: usize,
     },
 }
+
+/// The part of a service's policy that concerns the replica.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PolicySummary {
+    /// The number of changes so far. Above 0, the replica keeps the clients from each other's results.
+    pub revision: u64,
+    /// The number of each client's account. Clients that are not listed share account 0.
+    pub accounts: Arc<BTreeMap<ClientId, u8>>,
+}
+
+/// Adds and revokes clients, all or none. Adding a known client replaces its transport key and role.
+pub type UpdateClients<'a> = &'a mut dyn FnMut(Vec<MembershipOperation>) -> Result<(), MembershipError>;
 
 /// The answer of [`Service::read`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

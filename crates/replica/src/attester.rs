@@ -64,7 +64,7 @@ impl<A: Copy + PartialEq> Attester<A> {
     ) -> Option<ReplicaMessage> {
         let (client, timestamp) = query.request;
         let Some(reply) = execution.executor().answer(client, timestamp, View(0)) else {
-            self.waiting.push(now, query.asker, query);
+            self.waiting.push(now, query.asker, execution.executor().account_of(client), query);
             return None;
         };
         let bytes = codec::encoded_size(&reply).saturating_add(SIGNATURE_BYTES) as u64;

@@ -186,6 +186,21 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         self.executor.may_query(peer, question)
     }
 
+    /// Like [`query`](Self::query), for the holder of the transport key `peer` (R28).
+    pub fn query_from(&self, peer: PublicKey, question: &[u8]) -> Option<Vec<u8>> {
+        self.executor.query_from(peer, question)
+    }
+
+    /// Whether the holder of the transport key `peer` may learn about a client's requests (R28).
+    pub fn may_inspect(&self, peer: PublicKey, client: ClientId) -> bool {
+        self.executor.may_inspect(peer, client)
+    }
+
+    /// The account of the holder of the transport key `peer`, or `None` if there is no policy.
+    pub fn account_of_peer(&self, peer: PublicKey) -> Option<u8> {
+        self.executor.account_of_peer(peer)
+    }
+
     /// The size of the service's state, if the service accounts for it.
     pub fn usage(&self) -> Option<Usage> {
         self.executor.usage()

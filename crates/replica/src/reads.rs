@@ -39,7 +39,7 @@ impl<A> Default for Reads<A> {
 impl<A: Copy + PartialEq> Reads<A> {
     /// Adds a read at monotonic time `now`.
     pub fn push(&mut self, now: Duration, asker: A, read: ArrivedRead) {
-        self.0.push(now, asker, read);
+        self.0.push(now, asker, None, read);
     }
 
     /// Answers the oldest read whose barrier is passed.

@@ -25,9 +25,17 @@ pub struct ServiceQuery<A> {
     pub question: Blob,
 }
 
+/// A party that gets one answer in each round.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Party<A> {
+    Asker(A),
+    Account(u8),
+}
+
 #[derive(Debug)]
 struct Waiting<A> {
     query: ServiceQuery<A>,
+    party: Party<A>,
     /// The last executed sequence number when the service last had no answer.
     asked_at: Option<SequenceNumber>,
 }
@@ -36,8 +44,8 @@ struct Waiting<A> {
 #[derive(Debug)]
 pub struct ServiceQueries<A> {
     waiting: WaitingList<A, Waiting<A>>,
-    /// The askers that have had their answer in the current round.
-    served: Vec<A>,
+    /// The parties that have had their answer in the current round.
+    served: Vec<Party<A>>,
 }
 
 impl<A> Default for ServiceQueries<A> {
@@ -49,8 +57,14 @@ impl<A> Default for ServiceQueries<A> {
 impl<A: Copy + PartialEq> ServiceQueries<A> {
     /// Adds a question at monotonic time `now`. A repetition replaces the original.
     pub fn push(&mut self, now: Duration, query: ServiceQuery<A>) {
+        self.push_for(now, None, query);
+    }
+
+    /// Like [`push`](Self::push). All askers of an `account` share one turn, and cannot displace those of a smaller one (R28).
+    pub fn push_for(&mut self, now: Duration, account: Option<u8>, query: ServiceQuery<A>) {
+        let party = account.map_or(Party::Asker(query.asker), Party::Account);
         self.waiting.retain(now, |asker, waiting| asker != query.asker || waiting.query.query != query.query);
-        self.waiting.push(now, query.asker, Waiting { query, asked_at: None });
+        self.waiting.push(now, query.asker, account, Waiting { query, party, asked_at: None });
     }
 
     /// Whether [`poll`](Self::poll) has questions left to ask in the state after `executed`.
@@ -65,7 +79,7 @@ impl<A: Copy + PartialEq> ServiceQueries<A> {
         executed: SequenceNumber,
         ask: impl Fn(&[u8]) -> Option<Vec<u8>>,
     ) -> Vec<(A, ReplicaMessage)> {
-        self.poll_while(now, executed, ask, || true)
+        self.poll_while(now, executed, |_, question| ask(question), || true)
     }
 
     /// Like [`poll`](Self::poll), but stops once `has_time` returns `false` after an answer. Askers take turns, also from one call
@@ -74,18 +88,18 @@ impl<A: Copy + PartialEq> ServiceQueries<A> {
         &mut self,
         now: Duration,
         executed: SequenceNumber,
-        ask: impl Fn(&[u8]) -> Option<Vec<u8>>,
+        ask: impl Fn(A, &[u8]) -> Option<Vec<u8>>,
         has_time: impl Fn() -> bool,
     ) -> Vec<(A, ReplicaMessage)> {
         let (mut answers, mut bytes, mut may_continue) = (Vec::new(), 0_usize, true);
         while may_continue {
-            self.waiting.retain(now, |asker, Waiting { query: ServiceQuery { query, question, .. }, asked_at }| {
-                if !may_continue || *asked_at == Some(executed) || self.served.contains(&asker) {
+            self.waiting.retain(now, |asker, Waiting { query: ServiceQuery { query, question, .. }, party, asked_at }| {
+                if !may_continue || *asked_at == Some(executed) || self.served.contains(party) {
                     return true;
                 }
                 *asked_at = Some(executed);
-                let Some(answer) = ask(question) else { return true };
-                self.served.push(asker);
+                let Some(answer) = ask(asker, question) else { return true };
+                self.served.push(*party);
                 bytes = bytes.saturating_add(answer.len());
                 may_continue = bytes < MAX_BYTES_PER_POLL && has_time();
                 answers.push((asker, ReplicaMessage::ServiceAnswer { query: *query, answer: answer.into() }));
@@ -130,9 +144,19 @@ mod tests {
     #[test]
     fn r26_a_poll_ends_with_its_time_slice_and_the_askers_take_turns() {
         let mut waiting = queries([1, 1, 1, 2, 2, 3]);
-        let mut poll = || waiting.poll_while(Duration::ZERO, SequenceNumber(1), |_| Some(Vec::new()), || false);
+        let mut poll = || waiting.poll_while(Duration::ZERO, SequenceNumber(1), |_, _| Some(Vec::new()), || false);
         let askers = [(); 7].map(|()| poll().into_iter().map(|(asker, _)| asker).collect::<Vec<_>>());
         assert_eq!(askers, [vec![1], vec![2], vec![3], vec![1], vec![2], vec![1], vec![]]);
+    }
+
+    #[test]
+    fn r28_an_account_with_many_connections_neither_displaces_nor_outruns_another() {
+        let mut waiting = ServiceQueries::default();
+        for query in 0..=4200 {
+            let account = u8::from(query == 0 || query == 4200);
+            waiting.push_for(Duration::ZERO, Some(account), ServiceQuery { asker: query, query, question: Blob::default() });
+        }
+        assert_eq!(answered(&mut waiting, 0, 1, Some(1 << 19)), [0, 106, 107, 4200]);
     }
 
     #[test]

@@ -1,13 +1,20 @@
 //! A bounded list of clients' queries that cannot be answered yet (R19).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// Items with their askers, oldest first. At a limit, a new item displaces the oldest.
+#[derive(Debug)]
+struct Entry<A, T> {
+    arrival: Duration,
+    asker: A,
+    account: Option<u8>,
+    item: T,
+}
+
+/// Items with their askers, oldest first. In a full list, a new item displaces the oldest of the account that has the most (R28).
 #[derive(Debug)]
 pub(crate) struct WaitingList<A, T> {
-    /// Each item with its time of arrival.
-    items: VecDeque<(Duration, A, T)>,
+    entries: VecDeque<Entry<A, T>>,
     max_items: usize,
     max_per_asker: usize,
     max_wait: Duration,
@@ -15,34 +22,46 @@ pub(crate) struct WaitingList<A, T> {
 
 impl<A, T> WaitingList<A, T> {
     pub const fn new(max_items: usize, max_per_asker: usize, max_wait: Duration) -> Self {
-        Self { items: VecDeque::new(), max_items, max_per_asker, max_wait }
+        Self { entries: VecDeque::new(), max_items, max_per_asker, max_wait }
     }
 }
 
 impl<A: Copy + PartialEq, T> WaitingList<A, T> {
-    pub fn push(&mut self, now: Duration, asker: A, item: T) {
-        let is_own = |(_, other, _): &(Duration, A, T)| *other == asker;
-        if self.items.iter().filter(|item| is_own(item)).count() >= self.max_per_asker {
-            self.items.iter().position(is_own).and_then(|oldest| self.items.remove(oldest));
-        } else if self.items.len() >= self.max_items {
-            self.items.pop_front();
+    pub fn push(&mut self, now: Duration, asker: A, account: Option<u8>, item: T) {
+        if self.entries.iter().filter(|entry| entry.asker == asker).count() >= self.max_per_asker {
+            self.remove_oldest(|entry| entry.asker == asker);
+        } else if self.entries.len() >= self.max_items {
+            let largest = self.largest_account();
+            self.remove_oldest(|entry| entry.account == largest);
         }
-        self.items.push_back((now, asker, item));
+        self.entries.push_back(Entry { arrival: now, asker, account, item });
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &T> {
-        self.items.iter().map(|(.., item)| item)
+        self.entries.iter().map(|entry| &entry.item)
     }
 
     /// Drops the expired items, and those for which `keep` returns `false`.
     pub fn retain(&mut self, now: Duration, mut keep: impl FnMut(A, &mut T) -> bool) {
-        self.items.retain_mut(|(since, asker, item)| keep(*asker, item) && now.saturating_sub(*since) < self.max_wait);
+        self.entries.retain_mut(|entry| keep(entry.asker, &mut entry.item) && now.saturating_sub(entry.arrival) < self.max_wait);
     }
 
     /// Drops the expired items, and takes the oldest that is ready.
     pub fn take_first(&mut self, now: Duration, is_ready: impl Fn(&T) -> bool) -> Option<(A, T)> {
-        while self.items.pop_front_if(|(since, ..)| now.saturating_sub(*since) >= self.max_wait).is_some() {}
-        let (_, asker, item) = self.items.remove(self.items.iter().position(|(.., item)| is_ready(item))?)?;
-        Some((asker, item))
+        while self.entries.pop_front_if(|entry| now.saturating_sub(entry.arrival) >= self.max_wait).is_some() {}
+        self.remove_oldest(|entry| is_ready(&entry.item)).map(|entry| (entry.asker, entry.item))
+    }
+
+    fn remove_oldest(&mut self, is_wanted: impl Fn(&Entry<A, T>) -> bool) -> Option<Entry<A, T>> {
+        self.entries.remove(self.entries.iter().position(is_wanted)?)
+    }
+
+    fn largest_account(&self) -> Option<u8> {
+        let mut counts: BTreeMap<Option<u8>, usize> = BTreeMap::new();
+        for entry in &self.entries {
+            let count = counts.entry(entry.account).or_default();
+            *count = count.saturating_add(1);
+        }
+        counts.into_iter().max_by_key(|(_, count)| *count)?.0
     }
 }

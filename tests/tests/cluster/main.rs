@@ -6,6 +6,7 @@
 // A panic fails the test.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
+mod access;
 mod amnesia;
 mod bad_input;
 mod byzantine;

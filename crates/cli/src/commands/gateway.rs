@@ -9,7 +9,7 @@ use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{Format, print_json, print_text};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::runtime::Runtime;
 
@@ -23,7 +23,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// Serve the etcd v3 API, for etcdctl, Kubernetes and other etcd clients.
 ///
 /// The gateway speaks gRPC and JSON on one port, and passes on only results and events that f + 1 replicas agree on. Everyone who
-/// can use it acts as the client in --home. Give each gateway a client of its own. SIGTERM or Ctrl-C stops it.
+/// can use it acts as the client in --home, until `etcdctl auth enable` makes its account require users.
+/// Give each gateway a client of its own. SIGTERM or Ctrl-C stops it.
 ///
 /// The gateway saves the cluster's changes of membership in its home. If that is read-only, set state_directory in its config.toml.
 #[derive(clap::Args)]
@@ -50,14 +51,32 @@ pub struct Gateway {
     #[arg(long, requires_if("true", "trusted_ca_file"), value_name = "BOOL", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true")]
     client_cert_auth: Option<bool>,
-    /// Listen on an address other than loopback without client certificates. Anyone who reaches it can use the store.
+    /// Listen on an address other than loopback without client certificates. Anyone who reaches it can use the store, unless
+    /// the account has enabled authentication.
     #[arg(long)]
     allow_unauthenticated: bool,
+    #[command(flatten)]
+    secret: SecretOption,
     /// Format of the log on standard error: text or json.
     #[arg(long, env = "PBFT_LOG_FORMAT", default_value = "text")]
     log_format: LogFormat,
     #[command(flatten)]
     client: ClientOptions,
+}
+
+/// The option that names the file with which passwords are hashed.
+#[derive(clap::Args)]
+pub struct SecretOption {
+    /// The secret for passwords and tokens, which all gateways of an account must share. It is created when the first password is
+    /// set. The default is keys/gateway.secret in the home.
+    #[arg(long, env = "PBFT_SECRET_FILE", value_name = "FILE")]
+    secret_file: Option<PathBuf>,
+}
+
+impl SecretOption {
+    pub fn path(&self, home: &Path) -> PathBuf {
+        self.secret_file.clone().unwrap_or_else(|| home.join("keys/gateway.secret"))
+    }
 }
 
 impl Gateway {
@@ -110,6 +129,7 @@ impl Gateway {
         config.tls = self.cert_file.clone().zip(self.key_file.clone()).map(files);
         config.advertise_client_urls.clone_from(&self.advertise_client_urls);
         config.allow_unauthenticated = self.allow_unauthenticated;
+        config.secret_file = Some(self.secret.path(&self.client.home));
         config
     }
 }

@@ -17,6 +17,8 @@ use std::path::PathBuf;
 ///
 /// All keys are read at one etcd revision, so stop etcd's writers first: later changes are not copied. The keys get new revisions
 /// and versions, and no history. Their leases are recreated with the same ids and the time that they have left.
+///
+/// Roles, permissions and users are copied to the client's account, if etcd lets the given user list them. Passwords are not.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft import --home net/client-0 --endpoints 127.0.0.1:2379\n  \
                         pbft import --endpoints https://etcd-1:2379 --cacert ca.crt --cert client.crt --key client.key \\\n    \
@@ -105,8 +107,17 @@ fn failure(store: &Store, error: ImportError) -> Failure {
 
 fn show(Output { summary, .. }: &Output) {
     let Summary { keys, leases, source_revision, revision, .. } = summary;
+    if summary.skipped_users {
+        print_text("roles and users were not copied: that needs etcd's role root, and store version 3");
+    }
+    if summary.roles > 0 || summary.users > 0 {
+        let Summary { roles, users, .. } = summary;
+        print_text(&format!(
+            "copied roles {roles}, users {users}; set their passwords with etcdctl user passwd, then run etcdctl auth enable"
+        ));
+    }
     if summary.source_keys == 0 {
-        return print_text("nothing was copied: etcd has no keys under the prefix");
+        return print_text("no key was copied: etcd has no keys under the prefix");
     }
     let bytes = size::display(summary.bytes);
     print_text(&format!("copied from etcd's revision {source_revision}: keys {keys} ({bytes}), leases {leases}"));

@@ -1,5 +1,6 @@
 //! The subcommands of `pbft`, with one module per command or group of commands.
 
+pub mod account;
 pub mod audit;
 pub mod change;
 pub mod client;

@@ -1,5 +1,6 @@
 //! `pbft proposal`: shows, signs and submits a proposed change (R22).
 
+use super::account::submit_policy;
 use super::recover::write_successor;
 use crate::membership::describe::Description;
 use crate::membership::proposal::{Proposal, Subject};
@@ -140,6 +141,9 @@ impl Submit {
                     print_text(&format!("Wrote {}, the genesis of cluster {}.", escape_path(&done.genesis), done.cluster_id));
                 })
             }
+            Ok(ref proposal @ Proposal { subject: Subject::Policy(ref change), .. }) => {
+                submit_policy(proposal, change, &self.client)
+            }
             Ok(proposal) => Outcome::report(self.change(proposal), &self.client),
         }
     }
@@ -212,6 +216,9 @@ impl Shown {
             self.signatures_required
         ));
         self.signed_by.iter().for_each(|operator| print_text(&format!("  {operator}")));
-        print_text(&format!("Checked offline: the proposal is stale if the cluster has left epoch {}.", self.epoch));
+        print_text(&format!(
+            "Checked offline: the proposal is stale if the cluster has left epoch {}, or a revision named above.",
+            self.epoch
+        ));
     }
 }

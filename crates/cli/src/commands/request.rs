@@ -117,7 +117,11 @@ fn output(client: ClientId, timestamp: u64, state: &RequestState, failure_reason
         RequestState::TooOld => {
             no("too_old", "TooOld", "the request is older than those the replicas remember, so its outcome is unknown")
         }
-        RequestState::UnknownClient => no("unknown_client", "UnknownClient", "the client is not authorised in this cluster"),
+        RequestState::UnknownClient => no(
+            "unknown_client",
+            "UnknownClient",
+            "the client is not authorised, or the cluster has accounts and it is not this home's",
+        ),
         RequestState::Executed { sequence, request, outcome } => {
             let (state, results, error) = match outcome {
                 Outcome::Executed(results) => {

@@ -1,5 +1,6 @@
 //! Says in plain words what a proposal does.
 
+use super::policy_text::{edit_text, edits_of};
 use super::proposal::Subject;
 use pbft_crypto::PublicKey;
 use pbft_files::size;
@@ -27,6 +28,12 @@ impl Description {
                 Ok(of_change(&change.amendment, chain.head(), &next))
             }
             Subject::Succession(succession) => of_succession(succession, chain.head()),
+            Subject::Policy(change) => {
+                let heading = format!("Change revision {} of the policy:", change.revision);
+                let effects =
+                    std::iter::once(heading).chain(edits_of(change)?.iter().map(|edit| format!("- {}", edit_text(edit)))).collect();
+                Ok(Self { effects, warnings: Vec::new() })
+            }
         }
     }
 

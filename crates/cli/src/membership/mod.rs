@@ -1,6 +1,7 @@
 //! Changes of membership, as the commands share them: proposing, describing and storing one (R22).
 
 pub mod describe;
+pub mod policy_text;
 pub mod proposal;
 pub mod propose;
 pub mod repeat;

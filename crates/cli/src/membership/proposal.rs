@@ -1,4 +1,4 @@
-//! The proposal file: a change or a succession, its signatures, and the hand-offs that let an offline machine check it.
+//! The proposal file: a change, a succession or a policy, its signatures, and the hand-offs that let an offline machine check it.
 
 mod format;
 

@@ -10,7 +10,7 @@ use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{Format, escape_path, is_output_lost, print_stderr, print_text, print_warning};
 use pbft_toolkit::submit_change::{MadeBy, refusal, submit_change};
 use serde::Serialize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The options of every command that proposes a change.
 #[derive(clap::Args)]
@@ -92,15 +92,20 @@ impl Outcome {
         if self.already_done {
             return print_text(&format!("Already done: this change started epoch {}. Nothing more was changed.", self.epoch));
         }
-        let Some(file) = self.proposal.as_deref().map(escape_path) else {
-            return print_text(&format!("Done: the cluster is in epoch {}.", self.epoch));
-        };
-        print_text(&format!(
-            "Wrote {file}; nothing has changed yet. It needs {} of the operators to run\n  pbft proposal sign {file} --home \
-             OPERATOR\nand then anyone to run\n  pbft proposal submit {file} --home CLIENT",
-            self.signatures_required
-        ));
+        match &self.proposal {
+            Some(file) => print_next_steps(file, self.signatures_required),
+            None => print_text(&format!("Done: the cluster is in epoch {}.", self.epoch)),
+        }
     }
+}
+
+/// Says how a proposal that was just written takes effect.
+pub fn print_next_steps(file: &Path, signatures_required: u32) {
+    let file = escape_path(file);
+    print_text(&format!(
+        "Wrote {file}; nothing has changed yet. It needs {signatures_required} of the operators to run\n  pbft proposal sign {file} \
+         --home OPERATOR\nand then anyone to run\n  pbft proposal submit {file} --home CLIENT"
+    ));
 }
 
 impl ProposeOptions {

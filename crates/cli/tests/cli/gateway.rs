@@ -11,9 +11,9 @@ use pbft_localnet::{Process, Signal};
 use serde_json::{Value, json};
 use std::fs;
 
-const CA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/gateway/tls/ca.crt");
-const CERTIFICATE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/gateway/tls/loopback.crt");
-const KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/gateway/tls/loopback.key");
+pub const CA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/gateway/tls/ca.crt");
+pub const CERTIFICATE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/gateway/tls/loopback.crt");
+pub const KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/gateway/tls/loopback.key");
 
 fn entry(key: &str, value: &str, created: u64, changed: u64, version: u64) -> Value {
     let [created, changed, version] = [created, changed, version].map(|number| number.to_string());

@@ -3,6 +3,7 @@
 // A panic fails the test.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
+mod access;
 mod background;
 mod backup;
 mod bench;

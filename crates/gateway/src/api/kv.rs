@@ -19,19 +19,19 @@ impl Api {
     pub async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Status> {
         let range = requests::range(&request)?;
         let may_fill_a_page = range.keys.end != RangeEnd::Start && !range.count_only;
-        let permit = if may_fill_a_page { Some(turn(&self.ranges).await?) } else { None };
+        let permit = if may_fill_a_page { Some(turn(&self.common.ranges).await?) } else { None };
         let mut pages = self.store.pages(range.clone());
         let first = pages.next().await.map_err(to_status)?;
         drop(permit);
         if first.as_ref().is_none_or(|page| !page.is_partial) {
             return self.collect(first, pages).await;
         }
-        if let Ok(_permit) = self.large_ranges.try_acquire() {
+        if let Ok(_permit) = self.common.large_ranges.try_acquire() {
             return self.collect(first, pages).await;
         }
         // Wait without holding a page, then start again.
         drop(first);
-        let _permit = turn(&self.large_ranges).await?;
+        let _permit = turn(&self.common.large_ranges).await?;
         let mut pages = self.store.pages(range);
         self.collect(pages.next().await.map_err(to_status)?, pages).await
     }

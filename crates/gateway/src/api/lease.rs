@@ -49,7 +49,7 @@ impl Api {
                 let (answer, answered) = oneshot::channel();
                 let turn = async {
                     queue.send(answered).await.map_err(|_| EtcdError::Stopped)?;
-                    Ok(self.renewals.clone().acquire_owned().await)
+                    Ok(self.common.renewals.clone().acquire_owned().await)
                 };
                 let (api, permit) = (self.clone(), inbound.buffer_during(turn).await?);
                 tokio::spawn(async move {

@@ -1,12 +1,10 @@
-//! Status, alarms, the member list and authentication. The gateway presents itself as an etcd cluster of one member.
+//! Status, alarms and the member list. The gateway presents itself as an etcd cluster of one member.
 
 use super::responses::signed;
 use super::{Api, RAFT_TERM, StoreStatus};
-use crate::errors::{EtcdError, gateway_error};
+use crate::errors::gateway_error;
 use crate::proto::alarm_request::AlarmAction;
-use crate::proto::{
-    AlarmMember, AlarmRequest, AlarmResponse, AlarmType, EmptyRequest, EmptyResponse, Member, MemberListResponse, StatusResponse,
-};
+use crate::proto::{AlarmMember, AlarmRequest, AlarmResponse, AlarmType, EmptyRequest, Member, MemberListResponse, StatusResponse};
 use crate::{ETCD_VERSION, lock};
 use tonic::{Code, Status};
 
@@ -19,11 +17,15 @@ impl Api {
             version: ETCD_VERSION.to_owned(),
             db_size: size,
             db_size_in_use: size,
-            leader: self.member_id,
+            leader: self.common.member_id,
             raft_index: status.revision,
             raft_applied_index: status.revision,
             raft_term: RAFT_TERM,
-            errors: self.is_full(&status).then(|| format!("memberID:{} alarm:NOSPACE ", self.member_id)).into_iter().collect(),
+            errors: self
+                .is_full(&status)
+                .then(|| format!("memberID:{} alarm:NOSPACE ", self.common.member_id))
+                .into_iter()
+                .collect(),
         })
     }
 
@@ -34,32 +36,22 @@ impl Api {
         let status = self.store_status().await?;
         let is_listed = self.is_full(&status) && request.alarm() != AlarmType::Corrupt;
         if is_listed && request.action() == AlarmAction::Deactivate {
-            *lock(&self.last_refusal) = None;
+            *lock(&self.common.last_refusal) = None;
         }
-        let alarm = AlarmMember { member_id: self.member_id, alarm: AlarmType::Nospace.into() };
+        let alarm = AlarmMember { member_id: self.common.member_id, alarm: AlarmType::Nospace.into() };
         Ok(AlarmResponse { header: self.header(status.revision), alarms: is_listed.then_some(alarm).into_iter().collect() })
     }
 
     /// Whether the NOSPACE alarm is active: the store has no more free space than at the last refusal. Clears it otherwise.
     pub fn is_full(&self, status: &StoreStatus) -> bool {
-        let mut refusal = lock(&self.last_refusal);
+        let mut refusal = lock(&self.common.last_refusal);
         refusal.take_if(|then| status.bytes < then.bytes || status.quota > then.quota);
         refusal.is_some()
     }
 
     /// Lists the gateway. It needs no quorum, because clients call it to find their endpoints.
     pub fn member_list(&self, client_urls: Vec<String>) -> MemberListResponse {
-        let member = Member { id: self.member_id, name: "pbft-gateway".to_owned(), client_ur_ls: client_urls };
+        let member = Member { id: self.common.member_id, name: "pbft-gateway".to_owned(), client_ur_ls: client_urls };
         MemberListResponse { header: self.header(0), members: vec![member] }
-    }
-
-    /// Reports that authentication is disabled, which is the default of the response's other fields.
-    pub async fn auth_status(&self, _: EmptyRequest) -> Result<EmptyResponse, Status> {
-        Ok(EmptyResponse { header: self.header(self.store_status().await?.revision) })
-    }
-
-    /// Clients that have a password carry on without one after this error.
-    pub async fn authenticate(&self, _: EmptyRequest) -> Result<EmptyResponse, Status> {
-        Err(EtcdError::AuthNotEnabled.into())
     }
 }

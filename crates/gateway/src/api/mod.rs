@@ -1,5 +1,6 @@
 //! etcd's calls, other than watches, in terms of the store's commands.
 
+mod auth;
 mod duplicates;
 mod kv;
 mod lease;
@@ -7,27 +8,37 @@ mod maintenance;
 mod requests;
 mod responses;
 
+pub use auth::permission;
 pub use requests::key_range;
 pub use responses::{key_value, signed};
 
-use crate::errors::{to_status, unexpected_result};
+use crate::errors::{EtcdError, to_status, unexpected_result};
 use crate::limits::{MAX_CALLS, MAX_CONCURRENT_LARGE_RANGES, MAX_CONCURRENT_RANGES};
 use crate::lock;
+use crate::login::Logins;
 use crate::proto::ResponseHeader;
+use hyper::HeaderMap;
 use pbft_client::Client;
 use pbft_kv::{Error, Store};
 use pbft_services::kv::{Command, Response, ResponseBody, StoreError};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::Status;
 
 /// The Raft term in every response. Clients take a falling term for a stale member, so all gateways report the same one.
 const RAFT_TERM: u64 = 1;
 
-/// The state that all calls share.
+/// The calls of one user, or of callers without a login.
 pub struct Api {
     store: Store,
+    common: Arc<Common>,
+}
+
+/// The state that all calls share.
+struct Common {
+    logins: Logins,
     cluster_id: u64,
     member_id: u64,
     /// The highest revision that any response has reported.
@@ -35,7 +46,7 @@ pub struct Api {
     /// The store's status after it last refused a command for lack of space.
     last_refusal: Mutex<Option<StoreStatus>>,
     /// A permit for each unary call in progress.
-    pub calls: Semaphore,
+    calls: Semaphore,
     renewals: Arc<Semaphore>,
     ranges: Semaphore,
     large_ranges: Semaphore,
@@ -53,18 +64,31 @@ pub struct StoreStatus {
 }
 
 impl Api {
-    pub fn new(client: Client) -> Self {
-        Self {
-            cluster_id: short_id(client.chain().head().genesis().cluster_id().as_bytes()),
+    pub fn new(client: Client, secret_file: Option<PathBuf>) -> Self {
+        let cluster = *client.chain().cluster_id().as_bytes();
+        let common = Common {
+            logins: Logins::new(secret_file, cluster),
+            cluster_id: short_id(&cluster),
             member_id: short_id(client.id().0.as_bytes()),
-            store: Store::new(client),
             latest_revision: AtomicU64::new(0),
             last_refusal: Mutex::new(None),
             calls: Semaphore::new(MAX_CALLS),
             renewals: Arc::new(Semaphore::new(MAX_CALLS)),
             ranges: Semaphore::new(MAX_CONCURRENT_RANGES),
             large_ranges: Semaphore::new(MAX_CONCURRENT_LARGE_RANGES),
-        }
+        };
+        Self { store: Store::new(client), common: Arc::new(common) }
+    }
+
+    /// The calls of the user that a request's headers or its connection's certificate name.
+    pub fn for_caller(self: &Arc<Self>, headers: &HeaderMap, common_name: Option<&String>) -> Arc<Self> {
+        let Some(login) = self.common.logins.identify(headers, common_name) else { return self.clone() };
+        Arc::new(Self { store: self.store.with_login(login), common: self.common.clone() })
+    }
+
+    /// The permit for a unary call.
+    pub fn admit(&self) -> Result<SemaphorePermit<'_>, EtcdError> {
+        self.common.calls.try_acquire().map_err(|_| EtcdError::TooManyRequests)
     }
 
     pub const fn store(&self) -> &Store {
@@ -73,14 +97,14 @@ impl Api {
 
     /// The header of a response at `revision`.
     pub fn header(&self, revision: u64) -> Option<ResponseHeader> {
-        self.latest_revision.fetch_max(revision, Ordering::Relaxed);
-        let (cluster_id, member_id) = (self.cluster_id, self.member_id);
+        self.common.latest_revision.fetch_max(revision, Ordering::Relaxed);
+        let (cluster_id, member_id) = (self.common.cluster_id, self.common.member_id);
         Some(ResponseHeader { cluster_id, member_id, revision: signed(revision), raft_term: RAFT_TERM })
     }
 
     /// The highest revision that any response has reported.
     pub fn latest_revision(&self) -> u64 {
-        self.latest_revision.load(Ordering::Relaxed)
+        self.common.latest_revision.load(Ordering::Relaxed)
     }
 
     /// Whether a quorum of replicas is connected.
@@ -107,7 +131,7 @@ impl Api {
         if matches!(result, Err(Error::Store(StoreError::NoSpace { .. })))
             && let Ok(status) = self.store_status().await
         {
-            *lock(&self.last_refusal) = Some(status);
+            *lock(&self.common.last_refusal) = Some(status);
         }
         result.map_err(to_status)
     }

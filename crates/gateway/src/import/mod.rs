@@ -2,6 +2,7 @@
 
 mod outcome;
 mod source;
+mod users;
 mod writer;
 
 pub use outcome::{ImportError, Summary};
@@ -14,6 +15,7 @@ use source::Source;
 use writer::Writer;
 
 /// Copies the keys under `prefix`, all as of one etcd revision, and recreates their leases with the remaining time to live.
+/// Then copies the roles and the users, without their passwords.
 ///
 /// The keys get new revisions and versions. Unless `overwrite` is set, the store must have no key under the prefix. `progress` is
 /// called after every page.
@@ -37,5 +39,6 @@ pub async fn import(
         progress(&writer.summary);
         written?;
     }
+    users::copy(&source, store, overwrite, &mut writer.summary).await?;
     Ok(writer.summary)
 }

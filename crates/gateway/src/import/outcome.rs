@@ -22,6 +22,12 @@ pub struct Summary {
     pub existing_keys: u64,
     /// The store's revision after the last write.
     pub revision: u64,
+    /// The number of roles copied, with their permissions.
+    pub roles: u64,
+    /// The number of users copied, with their roles.
+    pub users: u64,
+    /// Whether both were left out, because the source does not list them for this user or the store's version has none.
+    pub skipped_users: bool,
 }
 
 /// A failed import. The keys copied before the failure stay.

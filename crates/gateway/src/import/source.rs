@@ -7,7 +7,10 @@ use crate::pem::{read_certificates, read_key};
 use crate::proto::auth_client::AuthClient;
 use crate::proto::kv_client::KvClient;
 use crate::proto::lease_client::LeaseClient;
-use crate::proto::{AuthenticateRequest, KeyValue, LeaseTimeToLiveRequest, RangeRequest, RangeResponse};
+use crate::proto::{
+    AuthenticateRequest, EmptyRequest, KeyValue, LeaseTimeToLiveRequest, Permission, RangeRequest, RangeResponse, RoleRequest,
+    UserRequest,
+};
 use prost::Message;
 use std::error::Error;
 use std::path::PathBuf;
@@ -86,8 +89,7 @@ impl Source {
         let mut source =
             Self { channel: config.connect().await?, timeout: config.timeout, token: None, next: Some(first), snapshot: None };
         if let Some((name, password)) = config.user.clone() {
-            let mut auth = AuthClient::new(source.channel.clone());
-            match source.call(auth.authenticate(AuthenticateRequest { name, password })).await {
+            match source.call(source.auth().authenticate(AuthenticateRequest { name, password })).await {
                 Ok(response) => source.token = response.token.parse().ok(),
                 Err(status) if is(&status, EtcdError::AuthNotEnabled) => {}
                 Err(status) => return Err(failure(&status)),
@@ -135,6 +137,32 @@ impl Source {
         let mut leases = LeaseClient::new(self.channel.clone());
         let response = self.call(leases.lease_time_to_live(self.authorised(LeaseTimeToLiveRequest { id, keys: false }))).await;
         Ok(response.map_err(|status| failure(&status))?.ttl.try_into().ok())
+    }
+
+    /// The names of the roles and of the users, or `None` if the source does not list them for this user.
+    pub async fn roles_and_users(&self) -> Result<Option<[Vec<String>; 2]>, ImportError> {
+        let roles = match self.call(self.auth().role_list(self.authorised(EmptyRequest {}))).await {
+            Err(status) if matches!(status.code(), Code::PermissionDenied | Code::Unimplemented | Code::FailedPrecondition) => {
+                return Ok(None);
+            }
+            listed => listed.map_err(|status| failure(&status))?.roles,
+        };
+        let listed = self.call(self.auth().user_list(self.authorised(EmptyRequest {}))).await;
+        Ok(Some([roles, listed.map_err(|status| failure(&status))?.users]))
+    }
+
+    pub async fn permissions_of(&self, role: &str) -> Result<Vec<Permission>, ImportError> {
+        let response = self.call(self.auth().role_get(self.authorised(RoleRequest { role: role.to_owned() }))).await;
+        Ok(response.map_err(|status| failure(&status))?.perm)
+    }
+
+    pub async fn roles_of(&self, user: &str) -> Result<Vec<String>, ImportError> {
+        let response = self.call(self.auth().user_get(self.authorised(UserRequest { name: user.to_owned() }))).await;
+        Ok(response.map_err(|status| failure(&status))?.roles)
+    }
+
+    fn auth(&self) -> AuthClient<Channel> {
+        AuthClient::new(self.channel.clone())
     }
 
     fn authorised<T>(&self, message: T) -> Request<T> {

@@ -11,7 +11,7 @@ use crate::transport::{
 use crate::watch::Hub;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -43,6 +43,8 @@ pub struct Shared {
 pub struct Connection {
     /// Closes the connection when cancelled.
     pub close: CancellationToken,
+    /// The common name of the client's certificate.
+    pub common_name: OnceLock<String>,
 }
 
 /// A call whose headers have arrived.
@@ -73,7 +75,7 @@ impl Call {
     {
         let started = Instant::now();
         let result = async {
-            let _permit = self.shared.api.calls.try_acquire().map_err(|_| EtcdError::TooManyRequests)?;
+            let _permit = self.shared.api.admit()?;
             let request = self.inbound.only().await?;
             self.encoding.encode(&self.inbound.discard_during(handler(request)).await?)
         };

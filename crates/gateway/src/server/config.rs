@@ -1,5 +1,6 @@
 //! The gateway's address and TLS settings.
 
+use crate::login::{SecretError, check_secret_file};
 use crate::pem::{PemError, read_certificates, read_key};
 use hyper::Uri;
 use rustls::server::WebPkiClientVerifier;
@@ -23,6 +24,8 @@ pub struct GatewayConfig {
     pub tls: Option<TlsFiles>,
     /// Whether an address other than loopback may be served without client certificates.
     pub allow_unauthenticated: bool,
+    /// The file with the secret that the account's gateways share. It is created for the first password. Without it, none can be used.
+    pub secret_file: Option<PathBuf>,
 }
 
 /// The PEM files of a TLS listener.
@@ -57,12 +60,15 @@ pub enum BindError {
         /// The cause.
         source: io::Error,
     },
+    /// The secret file cannot be used.
+    #[error(transparent)]
+    Secret(#[from] SecretError),
 }
 
 impl GatewayConfig {
     /// Plain HTTP on `listen`.
     pub const fn new(listen: SocketAddr) -> Self {
-        Self { listen, advertise_client_urls: Vec::new(), tls: None, allow_unauthenticated: false }
+        Self { listen, advertise_client_urls: Vec::new(), tls: None, allow_unauthenticated: false, secret_file: None }
     }
 
     pub(super) fn check(&self) -> Result<(), BindError> {
@@ -70,6 +76,7 @@ impl GatewayConfig {
         if !(self.is_loopback() || authenticates || self.allow_unauthenticated) {
             return Err(BindError::Unauthenticated(self.listen));
         }
+        self.secret_file.as_deref().map_or(Ok(()), check_secret_file)?;
         let is_valid = |url: &str| url.parse::<Uri>().is_ok_and(|url| matches!(url.scheme_str(), Some("http" | "https")));
         self.advertise_client_urls.iter().find(|url| !is_valid(url)).map_or(Ok(()), |url| Err(BindError::InvalidUrl(url.clone())))
     }

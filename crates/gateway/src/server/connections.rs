@@ -4,6 +4,7 @@ use super::call::{Connection, Shared};
 use super::routes;
 use super::socket::configure;
 use crate::limits::{HANDSHAKE_TIMEOUT, MAX_CALLS_PER_CONNECTION, MAX_CONNECTIONS, MAX_HEADER_BYTES};
+use crate::login::common_name;
 use crate::metrics::GaugeGuard;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -94,7 +95,13 @@ async fn serve_socket(socket: TcpStream, tls: Option<TlsAcceptor>, connection: A
         let Some(tls) = tls else { return serve_http(socket, &connection, &shared).await };
         let peer = socket.peer_addr().map(|peer| peer.to_string()).unwrap_or_default();
         match timeout(HANDSHAKE_TIMEOUT, tls.accept(socket)).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-            Ok(stream) => serve_http(stream, &connection, &shared).await,
+            Ok(stream) => {
+                let (_, session) = stream.get_ref();
+                if let Some(name) = session.peer_certificates().and_then(|chain| common_name(chain.first()?)) {
+                    connection.common_name.get_or_init(|| name);
+                }
+                serve_http(stream, &connection, &shared).await;
+            }
             Err(error) => tracing::warn!(event = "tls_failed", peer, %error, "a client's TLS handshake failed"),
         }
     };

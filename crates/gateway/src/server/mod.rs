@@ -59,7 +59,7 @@ impl Gateway {
     /// The box has the server compiled here, with this crate's optimisations, and not in the program that awaits it.
     #[inline(never)]
     fn serve_until(self, client: Client, stop: CancellationToken) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        let (api, metrics) = (Arc::new(Api::new(client)), Arc::new(Metrics::new()));
+        let (api, metrics) = (Arc::new(Api::new(client, self.config.secret_file.clone())), Arc::new(Metrics::new()));
         let shared = Arc::new(Shared {
             hub: Hub::new(api.store().clone(), metrics.clone()),
             watch_streams: Arc::new(Semaphore::new(MAX_STREAMS)),

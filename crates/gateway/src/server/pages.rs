@@ -3,7 +3,6 @@
 use super::call::Shared;
 use crate::ETCD_VERSION;
 use crate::api::{Api, signed};
-use crate::errors::EtcdError;
 use crate::transport::{Body, page_response};
 use hyper::header::{ALLOW, HeaderValue};
 use hyper::{Method, Response, StatusCode, Uri};
@@ -61,6 +60,6 @@ pub fn method_not_allowed(allowed: &'static str) -> Response<Body> {
 
 /// Whether the NOSPACE alarm is active. Fails unless the cluster orders a read.
 async fn is_full(api: &Api) -> Result<bool, Status> {
-    let _permit = api.calls.try_acquire().map_err(|_| EtcdError::TooManyRequests)?;
+    let _permit = api.admit()?;
     Ok(api.is_full(&api.store_status().await?))
 }

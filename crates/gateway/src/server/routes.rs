@@ -2,6 +2,7 @@
 
 use super::call::{Call, Connection, Shared};
 use super::{browser, pages};
+use crate::api::Api;
 use crate::errors::gateway_error;
 use crate::proto::EmptyRequest;
 use crate::transport::{Body, Encoding};
@@ -36,7 +37,7 @@ pub async fn respond(request: Request<Incoming>, connection: Arc<Connection>, sh
     if request.method() != Method::POST {
         return pages::method_not_allowed("POST");
     }
-    let (api, authority) = (&shared.api, browser::authority(&request));
+    let (api, authority) = (&shared.api.for_caller(request.headers(), connection.common_name.get()), browser::authority(&request));
     let call = Call::new(request, connection, shared.clone());
     match route {
         "KV/Range" | "kv/range" => call.unary("Range", |request| api.range(request)).await,
@@ -64,8 +65,36 @@ pub async fn respond(request: Request<Incoming>, connection: Arc<Connection>, sh
             let members = api.member_list(shared.config.client_urls(authority));
             call.unary("MemberList", |_: EmptyRequest| async { Ok(members) }).await
         }
+        // The box keeps these rare calls from enlarging the future of every other.
+        _ => Box::pin(respond_to_auth(route, call, api)).await,
+    }
+}
+
+async fn respond_to_auth(route: &str, call: Call, api: &Api) -> Response<Body> {
+    match route {
         "Auth/AuthStatus" | "auth/status" => call.unary("AuthStatus", |request| api.auth_status(request)).await,
         "Auth/Authenticate" | "auth/authenticate" => call.unary("Authenticate", |request| api.authenticate(request)).await,
+        "Auth/AuthEnable" | "auth/enable" => call.unary("AuthEnable", |request| api.auth_enable(request)).await,
+        "Auth/AuthDisable" | "auth/disable" => call.unary("AuthDisable", |request| api.auth_disable(request)).await,
+        "Auth/UserAdd" | "auth/user/add" => call.unary("UserAdd", |request| api.user_add(request)).await,
+        "Auth/UserGet" | "auth/user/get" => call.unary("UserGet", |request| api.user_get(request)).await,
+        "Auth/UserList" | "auth/user/list" => call.unary("UserList", |request| api.user_list(request)).await,
+        "Auth/UserDelete" | "auth/user/delete" => call.unary("UserDelete", |request| api.user_delete(request)).await,
+        "Auth/UserChangePassword" | "auth/user/changepw" => {
+            call.unary("UserChangePassword", |request| api.user_change_password(request)).await
+        }
+        "Auth/UserGrantRole" | "auth/user/grant" => call.unary("UserGrantRole", |request| api.user_grant_role(request)).await,
+        "Auth/UserRevokeRole" | "auth/user/revoke" => call.unary("UserRevokeRole", |request| api.user_revoke_role(request)).await,
+        "Auth/RoleAdd" | "auth/role/add" => call.unary("RoleAdd", |request| api.role_add(request)).await,
+        "Auth/RoleGet" | "auth/role/get" => call.unary("RoleGet", |request| api.role_get(request)).await,
+        "Auth/RoleList" | "auth/role/list" => call.unary("RoleList", |request| api.role_list(request)).await,
+        "Auth/RoleDelete" | "auth/role/delete" => call.unary("RoleDelete", |request| api.role_delete(request)).await,
+        "Auth/RoleGrantPermission" | "auth/role/grant" => {
+            call.unary("RoleGrantPermission", |request| api.role_grant_permission(request)).await
+        }
+        "Auth/RoleRevokePermission" | "auth/role/revoke" => {
+            call.unary("RoleRevokePermission", |request| api.role_revoke_permission(request)).await
+        }
         _ => {
             call.fail(OTHER, &gateway_error(Code::Unimplemented, "the gateway does not implement this call: see docs/use/etcd.md"))
                 .await

@@ -1,12 +1,15 @@
 //! The events that all watch streams share, and the feeds that supply them.
+//!
+//! A stream gets only events that were fetched under the version of the rights for which it has checked its watchers. So no
+//! event passes a revocation, and none is missing after a grant (R28).
 
 use super::positions::{Changes, Positions};
 use super::segment::{Batch, Segment};
 use crate::limits::{EVENT_CACHE_BYTES, EVENT_RING_BYTES, MAX_CONCURRENT_CATCH_UPS, MAX_WATCHERS};
 use crate::lock;
 use crate::metrics::Metrics;
-use pbft_kv::{Error, Store};
-use pbft_services::kv::{KeyRange, Revision, StoreError};
+use pbft_kv::{Error, Store, Update};
+use pbft_services::kv::{KeyRange, Revision, RightsVersion, StoreError};
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -43,6 +46,7 @@ struct State {
 #[derive(Default)]
 struct StreamState {
     positions: Positions,
+    rights: RightsVersion,
     wake: Arc<Notify>,
     /// Whether to wake the stream for every revision, because it owes its client a progress response.
     awaits_progress: bool,
@@ -57,36 +61,42 @@ impl Hub {
     pub(super) fn subscribe(self: &Arc<Self>) -> Subscription {
         let mut state = lock(&self.state);
         state.next_stream = state.next_stream.wrapping_add(1);
-        Subscription { hub: self.clone(), stream: state.next_stream, wake: Arc::default() }
+        Subscription { hub: self.clone(), stream: state.next_stream, wake: Arc::default(), rights: RightsVersion::default() }
     }
 
-    /// The first revisions of `wanted`, which must exist. Fetches them if they are not in memory.
-    pub(super) async fn read(&self, wanted: Range<u64>) -> Result<Batch, Error> {
-        if let Some(batch) = lock(&self.state).read(&wanted) {
-            return Ok(batch);
+    /// The first revisions of `wanted`, which must exist. Fetches them if they are not in memory. Returns `None` if the
+    /// `rights` have changed.
+    pub(super) async fn read(&self, wanted: Range<u64>, rights: RightsVersion) -> Result<Option<Batch>, Error> {
+        if let Some(batch) = lock(&self.state).read(&wanted, rights) {
+            return Ok(Some(batch));
         }
         let _permit = self.catch_ups.acquire().await;
         // Another stream may have fetched them in the meantime.
-        if let Some(batch) = lock(&self.state).read(&wanted) {
-            return Ok(batch);
+        if let Some(batch) = lock(&self.state).read(&wanted, rights) {
+            return Ok(Some(batch));
         }
-        let mut page = Segment::new(wanted.start);
-        page.extend(self.store.feed(wanted.start).next().await?);
+        let Update::Revisions(revisions) = self.store.feed_under(wanted.start, rights).advance().await? else { return Ok(None) };
+        let mut page = Segment::new(wanted.start, rights);
+        page.extend(revisions);
         self.metrics.catch_up_pages.inc();
         let batch = page.read(&wanted).ok_or(Error::UnexpectedResult)?;
         lock(&self.state).cache_page(page);
-        Ok(batch)
+        Ok(Some(batch))
     }
 
     /// Fills the ring from `start` on.
-    async fn follow(self: Arc<Self>, start: u64) {
-        let mut feed = self.store.feed(start);
+    async fn follow(self: Arc<Self>, start: u64, mut rights: RightsVersion) {
+        let mut feed = self.store.feed_under(start, rights);
         loop {
-            match feed.next().await {
-                Ok(revisions) => self.update(|state| state.append(revisions)),
+            match feed.advance().await {
+                Ok(Update::Revisions(revisions)) => self.update(|state| state.append(revisions)),
+                Ok(Update::Rights(changed)) => {
+                    rights = changed.version;
+                    self.update(|state| state.restart(feed.position(), rights));
+                }
                 Err(Error::Store(StoreError::Compacted { oldest })) if oldest > feed.position() => {
-                    feed = self.store.feed(oldest);
-                    self.update(|state| state.skip_to(oldest));
+                    feed = self.store.feed_under(oldest, rights);
+                    self.update(|state| state.restart(oldest, rights));
                 }
                 Err(error) => {
                     tracing::warn!(event = "feed_failed", %error, "cannot follow the cluster's events; retrying");
@@ -106,14 +116,17 @@ impl Hub {
 }
 
 impl State {
-    fn read(&self, wanted: &Range<u64>) -> Option<Batch> {
-        self.ring.read(wanted).or_else(|| self.cache.iter().find_map(|page| page.read(wanted)))
+    fn read(&self, wanted: &Range<u64>, rights: RightsVersion) -> Option<Batch> {
+        std::iter::once(&self.ring)
+            .chain(&self.cache)
+            .filter(|segment| segment.rights == rights)
+            .find_map(|segment| segment.read(wanted))
     }
 
     fn append(&mut self, revisions: Vec<Revision>) {
         let changes = Changes::new(self.ring.end(), &revisions);
         for stream in self.streams.values_mut() {
-            if stream.positions.skip_unrelated(&changes) || stream.awaits_progress {
+            if stream.rights != self.ring.rights || stream.positions.skip_unrelated(&changes) || stream.awaits_progress {
                 stream.wake.notify_one();
             }
         }
@@ -121,9 +134,9 @@ impl State {
         self.ring.trim(EVENT_RING_BYTES);
     }
 
-    /// Continues after a gap. Watchers before it learn of the compaction when they try to catch up.
-    fn skip_to(&mut self, revision: u64) {
-        self.ring = Segment::new(revision);
+    /// Continues after a gap, or under new rights. Watchers before a gap learn of the compaction when they try to catch up.
+    fn restart(&mut self, revision: u64, rights: RightsVersion) {
+        self.ring = Segment::new(revision, rights);
         self.streams.values().for_each(|stream| stream.wake.notify_one());
     }
 
@@ -149,18 +162,35 @@ pub(super) struct Subscription {
     hub: Arc<Hub>,
     stream: u64,
     wake: Arc<Notify>,
+    /// The version for which the stream has checked its watchers.
+    rights: RightsVersion,
 }
 
 impl Subscription {
+    pub const fn rights(&self) -> RightsVersion {
+        self.rights
+    }
+
+    pub fn set_rights(&mut self, rights: RightsVersion) {
+        self.rights = rights;
+        lock(&self.hub.state).streams.entry(self.stream).and_modify(|stream| stream.rights = rights);
+    }
+
+    /// Whether the stream has watchers, and the shared feed has seen newer rights.
+    pub fn has_outdated_rights(&self) -> bool {
+        let state = lock(&self.hub.state);
+        state.ring.rights > self.rights && state.streams.contains_key(&self.stream)
+    }
+
     /// Adds a watcher at `position`. `current` is a revision that the store has reached.
     pub fn add(&self, id: i64, keys: KeyRange, position: u64, current: u64) {
         let mut state = lock(&self.hub.state);
         if state.follower.is_none() {
             let start = current.saturating_add(1);
-            state.ring = Segment::new(start);
-            state.follower = Some(tokio::spawn(self.hub.clone().follow(start)).abort_handle());
+            state.ring = Segment::new(start, self.rights);
+            state.follower = Some(tokio::spawn(self.hub.clone().follow(start, self.rights)).abort_handle());
         }
-        let new_stream = || StreamState { wake: self.wake.clone(), ..StreamState::default() };
+        let new_stream = || StreamState { wake: self.wake.clone(), rights: self.rights, ..StreamState::default() };
         state.streams.entry(self.stream).or_insert_with(new_stream).positions.insert(id, keys, position);
     }
 

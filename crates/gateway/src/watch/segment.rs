@@ -1,15 +1,20 @@
 //! A run of consecutive revisions in memory.
 
 use crate::limits::{ENTRY_OVERHEAD_BYTES, WATCH_RESPONSE_BYTES};
-use pbft_services::kv::{Event, Revision};
+use pbft_services::kv::{Event, Revision, RightsVersion};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
+
+/// Bounds the number of cached segments, which are searched one by one.
+const SEGMENT_OVERHEAD_BYTES: usize = 4 << 10;
 
 /// All events of a span of revisions.
 #[derive(Default)]
 pub struct Segment {
     span: Range<u64>,
+    /// The rights under which the replicas selected the events.
+    pub rights: RightsVersion,
     /// The revisions with their sizes.
     revisions: VecDeque<(Arc<Revision>, usize)>,
     bytes: usize,
@@ -24,8 +29,8 @@ pub struct Batch {
 
 impl Segment {
     /// An empty segment that continues at `start`.
-    pub fn new(start: u64) -> Self {
-        Self { span: start..start, ..Self::default() }
+    pub fn new(start: u64, rights: RightsVersion) -> Self {
+        Self { span: start..start, rights, ..Self::default() }
     }
 
     /// The first revision after the segment.
@@ -33,8 +38,9 @@ impl Segment {
         self.span.end
     }
 
+    /// The memory that it takes, even without any event.
     pub const fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes.saturating_add(SEGMENT_OVERHEAD_BYTES)
     }
 
     pub fn extend(&mut self, revisions: Vec<Revision>) {
@@ -42,7 +48,9 @@ impl Segment {
             let bytes = revision.events.iter().map(event_bytes).sum();
             self.bytes = self.bytes.saturating_add(bytes);
             self.span.end = revision.revision.saturating_add(1);
-            self.revisions.push_back((Arc::new(revision), bytes));
+            if !revision.events.is_empty() {
+                self.revisions.push_back((Arc::new(revision), bytes));
+            }
         }
     }
 
@@ -97,7 +105,7 @@ pub mod tests {
 
     #[test]
     fn a_batch_has_whole_revisions_within_the_size_limit() {
-        let mut segment = Segment::new(5);
+        let mut segment = Segment::new(5, RightsVersion::default());
         segment.extend(vec![deletion(5, b"a"), deletion(6, b"b"), deletion(7, &vec![0; 2 << 20]), deletion(8, b"c")]);
         assert_eq!(read(&segment, 5..6), Some((vec![5], 6)));
         assert_eq!(read(&segment, 5..20), Some((vec![5, 6], 7)));

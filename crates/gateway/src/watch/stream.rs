@@ -4,14 +4,14 @@ use super::hub::{Hub, Subscription};
 use super::segment::Batch;
 use super::watcher::Watcher;
 use crate::api::{Api, StoreStatus, key_range, signed};
-use crate::errors::to_status;
+use crate::errors::{EtcdError, to_status};
 use crate::limits::MAX_WATCHERS;
 use crate::metrics::GaugeGuard;
 use crate::proto::watch_request::RequestUnion;
 use crate::proto::{WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::transport::{Encoding, Inbound, Outbound};
 use pbft_kv::Error;
-use pbft_services::kv::{RangeEnd, StoreError};
+use pbft_services::kv::{Denial, RangeEnd, Rights, StoreError};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -106,7 +106,11 @@ impl WatchStream {
         let Ok(permit) = self.hub.capacity.clone().try_acquire_many_owned(weight as u32) else {
             return self.refuse(format!("pbft: a gateway serves at most {MAX_WATCHERS} watchers")).await;
         };
-        let status = self.store_status().await?;
+        let (status, rights) = self.status_and_rights().await?;
+        self.enforce(&rights).await?;
+        if let Err(denial) = rights.check_read(&keys) {
+            return self.refuse(denial_reason(denial)).await;
+        }
         let id = if request.watch_id == 0 { self.unused_id() } else { request.watch_id };
         self.outbound.send(&WatchResponse { created: true, ..self.response(id, status.revision) }).await?;
         let start = match u64::try_from(request.start_revision) {
@@ -121,13 +125,35 @@ impl WatchStream {
         Ok(())
     }
 
-    /// Reads the store's status, through outages too. As in etcd, an outage ends a stream only if its client requires a leader:
+    /// Cancels the watchers that `rights` do not allow, if those are new.
+    async fn enforce(&mut self, rights: &Rights) -> Result<(), Status> {
+        if rights.version == self.subscription.rights() {
+            return Ok(());
+        }
+        let denials =
+            self.watchers.iter().filter_map(|(id, registered)| Some((*id, rights.check_read(&registered.watcher.keys).err()?)));
+        for (id, denial) in denials.collect::<Vec<(i64, Denial)>>() {
+            let response = WatchResponse { cancel_reason: denial_reason(denial), ..self.remove(id) };
+            self.outbound.send(&response).await?;
+        }
+        self.subscription.set_rights(rights.version);
+        Ok(())
+    }
+
+    async fn check_rights_again(&mut self) -> Result<(), Status> {
+        let (_, rights) = self.status_and_rights().await?;
+        self.enforce(&rights).await
+    }
+
+    /// Reads the store's status and the caller's rights, through outages too.
+    ///
+    /// As in etcd, an outage ends a stream only if its client requires a leader:
     /// clients give up all their watchers after "no leader". A JSON stream without watchers fails instead, because its client may
     /// still be waiting for the HTTP status.
-    async fn store_status(&self) -> Result<StoreStatus, Status> {
+    async fn status_and_rights(&self) -> Result<(StoreStatus, Rights), Status> {
         let waits = self.outbound.encoding() == Encoding::Grpc || !self.watchers.is_empty();
         loop {
-            match self.api.store_status().await {
+            match tokio::try_join!(self.api.store_status(), async { self.api.store().rights().await.map_err(to_status) }) {
                 Err(status) if waits && matches!(status.code(), Code::Unavailable | Code::ResourceExhausted) => {
                     sleep(RETRY_PAUSE).await;
                 }
@@ -149,10 +175,15 @@ impl WatchStream {
 
     /// Ends a watcher. `compacted` is 0 unless a compaction is the reason.
     async fn cancel(&mut self, id: i64, compacted: u64) -> Result<(), Status> {
+        let response = WatchResponse { compact_revision: signed(compacted), ..self.remove(id) };
+        self.outbound.send(&response).await
+    }
+
+    /// Removes a watcher, and returns the response that says so.
+    fn remove(&mut self, id: i64) -> WatchResponse {
         self.watchers.remove(&id);
         self.subscription.remove(id);
-        let response = self.response(id, self.api.latest_revision());
-        self.outbound.send(&WatchResponse { canceled: true, compact_revision: signed(compacted), ..response }).await
+        WatchResponse { canceled: true, ..self.response(id, self.api.latest_revision()) }
     }
 
     /// Sends one batch to each watcher that is behind, then any progress that is due. Returns whether all have caught up.
@@ -160,6 +191,9 @@ impl WatchStream {
     /// No watcher passes the round's `end`. Progress to the revision before it therefore neither overtakes an event nor falls
     /// behind one.
     async fn send_round(&mut self) -> Result<bool, Status> {
+        if self.subscription.has_outdated_rights() {
+            self.check_rights_again().await?;
+        }
         let (end, backlog) = self.subscription.backlog(self.requested_progress.is_some());
         let mut is_current = true;
         for (id, position) in backlog {
@@ -173,9 +207,14 @@ impl WatchStream {
 
     /// Sends a watcher the first of the `missing` revisions. Returns whether none remain.
     async fn send_events(&mut self, id: i64, missing: Range<u64>) -> Result<bool, Status> {
+        // A change of rights may have cancelled it during this round.
+        if !self.watchers.contains_key(&id) {
+            return Ok(true);
+        }
         self.outbound.ready().await?;
-        let batch = match self.hub.read(missing.clone()).await {
-            Ok(batch) => batch,
+        let batch = match self.hub.read(missing.clone(), self.subscription.rights()).await {
+            Ok(Some(batch)) => batch,
+            Ok(None) => return self.check_rights_again().await.map(|()| false),
             Err(Error::Store(StoreError::Compacted { oldest })) => return self.cancel(id, oldest).await.map(|()| true),
             Err(error) => return Err(to_status(error)),
         };
@@ -226,4 +265,10 @@ impl WatchStream {
     fn response(&self, watch_id: i64, revision: u64) -> WatchResponse {
         WatchResponse { header: self.api.header(revision), watch_id, ..WatchResponse::default() }
     }
+}
+
+/// The text with which etcd refuses a watch. Its clients compare all of it.
+fn denial_reason(denial: Denial) -> String {
+    let status = Status::from(EtcdError::from(denial));
+    format!("rpc error: code = {:?} desc = {}", status.code(), status.message())
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// The options of a watcher.
 pub struct Watcher {
-    keys: KeyRange,
+    pub keys: KeyRange,
     wants_puts: bool,
     wants_deletes: bool,
     /// The revision after which events carry the previous entry. `None` if the client did not ask for it.

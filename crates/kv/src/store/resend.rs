@@ -39,12 +39,12 @@ impl Store {
     async fn resend(&self, command: &Command, timestamp: Timestamp) -> Result<Response, Error> {
         let results = match &self.receipts {
             Some(keep) => {
-                let receipt = self.client.retry_with_receipt(timestamp, vec![command.encode()]).await?;
+                let receipt = self.client.retry_with_receipt(timestamp, vec![self.encode(command)]).await?;
                 let results = receipt.results.parts();
                 keep(receipt);
                 results
             }
-            None => self.client.retry(timestamp, vec![command.encode()]).await?.results,
+            None => self.client.retry(timestamp, vec![self.encode(command)]).await?.results,
         };
         Ok(Response::decode(&results.into_iter().next().unwrap_or_default())?)
     }

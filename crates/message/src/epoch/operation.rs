@@ -1,10 +1,10 @@
 //! The ordered operations that change a cluster, and the READY signatures that switch them on.
 
-use super::change::SignedChange;
+use super::change::{Approval, SignedChange};
 use super::configuration::Configuration;
 use super::error::ChangeError;
 use super::limits::MAX_NAME_BYTES;
-use crate::{Body, ClientId, Party, ReplicaId, SignatureList, codec};
+use crate::{Body, ClientId, Party, PolicyChange, ReplicaId, SignatureList, codec};
 use pbft_crypto::{Digest, Signature, SignedDigest, verify};
 use serde::{Deserialize, Serialize};
 
@@ -89,6 +89,14 @@ pub enum ClusterOperation {
     /// Looks up the names of clients, for an operator. The result is an encoded `Vec<Option<String>>`. It is refused if no client
     /// has a name.
     Names(Vec<ClientId>),
+    /// Changes the service's policy. Any client that may write can submit it. The result is an encoded
+    /// `Result<(), PolicyRefusal>`, unless the service has no policy.
+    ChangePolicy {
+        /// The change.
+        change: PolicyChange,
+        /// The operators' signatures on its digest.
+        approvals: Vec<Approval>,
+    },
 }
 
 impl ClusterOperation {

@@ -45,7 +45,7 @@ impl Genesis {
         self.name = format!("{}{STATE_MARKER}{root}", self.name_without_state());
     }
 
-    pub(super) fn name_without_state(&self) -> &str {
+    pub(crate) fn name_without_state(&self) -> &str {
         self.name.rsplit_once(STATE_MARKER).filter(|_| self.initial_state().is_some()).map_or(&self.name, |parts| parts.0)
     }
 }

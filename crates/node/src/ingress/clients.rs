@@ -29,7 +29,7 @@ pub struct ClientIngress {
     pub core_clients: Sender<CoreMessage>,
     pub service_queries: Sender<ArrivedQuery>,
     pub reads: Sender<(ConnectionId, ArrivedRead)>,
-    pub attestation_queries: Sender<AttestationQuery<ConnectionId>>,
+    pub attestation_queries: Sender<AttestationQuery<(ConnectionId, PublicKey)>>,
     pub request_limiter: ClientRateLimiter,
     /// Rate limit for client queries, in addition to the limit on all client messages.
     pub query_limiter: ClientRateLimiter,
@@ -72,7 +72,7 @@ impl ClientIngress {
                 // A watcher asks after every batch, so only the limit on all messages applies.
                 Ok(ClientMessage::ServiceQuery { query, question }) if question.len() <= MAX_QUESTION_BYTES => {
                     if admitted.is_ok()
-                        && self.service_queries.try_send((peer, ServiceQuery { asker: connection, query, question })).is_ok()
+                        && self.service_queries.try_send(ServiceQuery { asker: (connection, peer), query, question }).is_ok()
                     {
                         wake_executor(context);
                     }
@@ -87,7 +87,7 @@ impl ClientIngress {
                 }
                 // A client may ask for an attestation with every request, so only the limit on all messages applies.
                 Ok(ClientMessage::Attest { query, client, timestamp }) => {
-                    let query = AttestationQuery { asker: connection, query, request: (client, timestamp) };
+                    let query = AttestationQuery { asker: (connection, peer), query, request: (client, timestamp) };
                     if admitted.is_ok() && self.attestation_queries.try_send(query).is_ok() {
                         wake_executor(context);
                     }
@@ -125,11 +125,12 @@ impl ClientIngress {
                 Ok(ClientMessage::RequestStatus { query, client, timestamp }) => {
                     let _ = send_client_query(
                         &context.executor,
-                        ExecutorMessage::RequestStatus { connection, query, client, timestamp },
+                        ExecutorMessage::RequestStatus { connection, peer, query, client, timestamp },
                     );
                 }
                 Ok(ClientMessage::TimestampFloor { query, client }) => {
-                    let _ = send_client_query(&context.executor, ExecutorMessage::TimestampFloor { connection, query, client });
+                    let _ =
+                        send_client_query(&context.executor, ExecutorMessage::TimestampFloor { connection, peer, query, client });
                 }
             }
         }

@@ -3,7 +3,7 @@
 use crate::pipeline::sender::MessageSender;
 use crate::shared::Shared;
 use crossbeam_channel::{Receiver, Sender, bounded};
-use pbft_crypto::SecretKey;
+use pbft_crypto::{PublicKey, SecretKey};
 use pbft_message::{ReplicaMessage, Reply};
 use pbft_network::ConnectionId;
 use pbft_protocol::service::Service;
@@ -14,13 +14,13 @@ use std::time::Duration;
 
 /// The executor thread's end. The queries have a queue of their own, so that each is known before its request is executed.
 pub struct AttestationServer {
-    arrivals: Receiver<AttestationQuery<ConnectionId>>,
-    attester: Attester<ConnectionId>,
+    arrivals: Receiver<AttestationQuery<(ConnectionId, PublicKey)>>,
+    attester: Attester<(ConnectionId, PublicKey)>,
     shared: Arc<Shared>,
 }
 
 impl AttestationServer {
-    pub fn new(key: SecretKey, shared: Arc<Shared>) -> (Sender<AttestationQuery<ConnectionId>>, Self) {
+    pub fn new(key: SecretKey, shared: Arc<Shared>) -> (Sender<AttestationQuery<(ConnectionId, PublicKey)>>, Self) {
         let (sender, arrivals) = bounded(MAX_WAITING_ATTESTATIONS);
         (sender, Self { arrivals, attester: Attester::new(key), shared })
     }
@@ -28,8 +28,11 @@ impl AttestationServer {
     /// Takes the new queries, and answers those whose requests have run.
     pub fn receive<S: Service>(&mut self, now: Duration, execution: &ExecutionStage<S, FileDisk>, sender: &MessageSender) {
         for query in self.arrivals.try_iter().take(self.arrivals.len()) {
-            if let Some(answer) = self.attester.handle_query(now, query, execution) {
-                self.send(query.asker, &answer, sender);
+            let ((connection, peer), (client, _)) = (query.asker, query.request);
+            if execution.may_inspect(peer, client)
+                && let Some(answer) = self.attester.handle_query(now, query, execution)
+            {
+                self.send(connection, &answer, sender);
             }
         }
     }
@@ -42,8 +45,12 @@ impl AttestationServer {
         execution: &ExecutionStage<S, FileDisk>,
         sender: &MessageSender,
     ) {
-        for (connection, answer) in self.attester.handle_replies(now, replies, execution.configuration()) {
-            self.send(connection, &answer, sender);
+        for ((connection, peer), answer) in self.attester.handle_replies(now, replies, execution.configuration()) {
+            // The first policy may have come while the query waited.
+            if matches!(&answer, ReplicaMessage::Attestation { attestation, .. } if execution.may_inspect(peer, attestation.client))
+            {
+                self.send(connection, &answer, sender);
+            }
         }
     }
 

@@ -36,9 +36,9 @@ pub enum ExecutorMessage {
     /// A client's query for a READY signature.
     Ready { connection: ConnectionId, query: u64, action: ClusterAction },
     /// A client's query for the status of a request.
-    RequestStatus { connection: ConnectionId, query: u64, client: ClientId, timestamp: Timestamp },
+    RequestStatus { connection: ConnectionId, peer: PublicKey, query: u64, client: ClientId, timestamp: Timestamp },
     /// A client's query for its timestamp floor.
-    TimestampFloor { connection: ConnectionId, query: u64, client: ClientId },
+    TimestampFloor { connection: ConnectionId, peer: PublicKey, query: u64, client: ClientId },
     /// A client's read or query has been put into its own queue.
     Wake,
     /// Stops the thread, even if queries are still queued.

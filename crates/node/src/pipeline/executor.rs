@@ -17,7 +17,7 @@ use crate::shared::watchdog::Worker;
 use crate::telemetry::cpu::CpuClock;
 use crate::telemetry::metered_service::HashingStart;
 use crossbeam_channel::{RecvTimeoutError, Sender};
-use pbft_message::{Authenticator, ReplicaMessage, StableCertificate};
+use pbft_message::{Authenticator, ReplicaMessage, RequestState, StableCertificate};
 use pbft_protocol::execution::{FrozenState, Ordered};
 use pbft_protocol::service::Service;
 use pbft_replica::{ExecutionEffect, ExecutionError, ExecutionStage, ExecutorCommand, FromExecutor, keep_for_forensics};
@@ -77,11 +77,13 @@ impl<S: Service> ExecutionThread<S> {
                     let answer = self.ready.answer(&action, &self.execution, self.sender.roster());
                     self.sender.answer(connection, &ReplicaMessage::Ready { query, answer });
                 }
-                Ok(ExecutorMessage::RequestStatus { connection, query, client, timestamp }) => {
-                    let state = self.execution.request_state(client, timestamp);
+                Ok(ExecutorMessage::RequestStatus { connection, peer, query, client, timestamp }) => {
+                    let state = self.execution.may_inspect(peer, client).then(|| self.execution.request_state(client, timestamp));
+                    let state = state.unwrap_or(RequestState::UnknownClient);
                     self.sender.answer(connection, &ReplicaMessage::RequestStatus { query, state });
                 }
-                Ok(ExecutorMessage::TimestampFloor { connection, query, client }) => {
+                Ok(ExecutorMessage::TimestampFloor { peer, client, .. }) if !self.execution.may_inspect(peer, client) => {}
+                Ok(ExecutorMessage::TimestampFloor { connection, query, client, .. }) => {
                     let floor = self.execution.timestamp_floor(client);
                     self.sender.answer(connection, &ReplicaMessage::TimestampFloor { query, floor });
                 }

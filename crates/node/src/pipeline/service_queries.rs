@@ -10,13 +10,13 @@ use pbft_protocol::service::Service;
 use pbft_replica::{ExecutionStage, MAX_WAITING_QUERIES, ServiceQueries, ServiceQuery};
 use pbft_storage::FileDisk;
 
-/// A query, and the transport key of its connection.
-pub type ArrivedQuery = (PublicKey, ServiceQuery<ConnectionId>);
+/// A query whose asker is a connection and its transport key.
+pub type ArrivedQuery = ServiceQuery<(ConnectionId, PublicKey)>;
 
 /// The executor thread's end. The queries have a queue of their own, because all watchers ask again at once after each batch.
 pub struct QueryServer {
     arrivals: Receiver<ArrivedQuery>,
-    waiting: ServiceQueries<ConnectionId>,
+    waiting: ServiceQueries<(ConnectionId, PublicKey)>,
 }
 
 impl QueryServer {
@@ -27,15 +27,16 @@ impl QueryServer {
 
     /// Sends the answers that the service has. Returns whether some may be left for another call.
     pub fn serve<S: Service>(&mut self, slice: TimeSlice, execution: &ExecutionStage<S, FileDisk>, sender: &MessageSender) -> bool {
-        for (peer, query) in self.arrivals.try_iter().take(self.arrivals.len()) {
+        for query in self.arrivals.try_iter().take(self.arrivals.len()) {
+            let (connection, peer) = query.asker;
             if execution.may_query(peer, &query.question) {
-                self.waiting.push(slice.began, query);
+                self.waiting.push_for(slice.began, execution.account_of_peer(peer), query);
             } else {
-                sender.answer(query.asker, &ReplicaMessage::ServiceAnswer { query: query.query, answer: Blob::default() });
+                sender.answer(connection, &ReplicaMessage::ServiceAnswer { query: query.query, answer: Blob::default() });
             }
         }
-        let ask = |question: &[u8]| execution.query(question);
-        for (connection, answer) in self.waiting.poll_while(slice.began, execution.executed(), ask, || !slice.has_ended()) {
+        let ask = |(_, peer): (ConnectionId, PublicKey), question: &[u8]| execution.query_from(peer, question);
+        for ((connection, _), answer) in self.waiting.poll_while(slice.began, execution.executed(), ask, || !slice.has_ended()) {
             sender.answer(connection, &answer);
         }
         self.waiting.has_unasked(execution.executed())

@@ -2,8 +2,10 @@
 
 use crate::telemetry::cpu::thread_cpu;
 use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError};
-use pbft_message::Blobs;
-use pbft_protocol::service::{ClockReading, Context, Readout, RestoreError, Service, Snapshot, Usage};
+use pbft_message::{Blobs, ClientId, PolicyRefusal};
+use pbft_protocol::service::{
+    ClockReading, Context, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
+};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -101,6 +103,26 @@ impl<S: Service> Service for Metered<S> {
 
     fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
         self.service.query(question)
+    }
+
+    fn query_as(&self, client: ClientId, question: &[u8]) -> Option<Vec<u8>> {
+        self.service.query_as(client, question)
+    }
+
+    fn read_as(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout {
+        self.service.read_as(client, operations, max_result_bytes)
+    }
+
+    fn policy(&self) -> Option<PolicySummary> {
+        self.service.policy()
+    }
+
+    fn close_policy(&mut self) {
+        self.service.close_policy();
+    }
+
+    fn change_policy(&mut self, context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
+        self.service.change_policy(context, edits, update)
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {

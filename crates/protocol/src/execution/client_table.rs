@@ -3,12 +3,11 @@
 use super::MAX_CHUNK_BYTES;
 use super::client_chunk::{ClientTableError, decode_bucket, encode_bucket};
 use super::client_entry::{Bucket, CLIENT_CHUNKS, Entry, Remembered, Requests, bucket_of};
+use super::result_cache::{Cached, ResultCache};
 use super::window::{RequestWindow, is_too_old};
-use crate::service::Snapshot;
+use crate::service::{PolicySummary, Snapshot};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_message::{
-    ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, Parameters, RequestRefusal, RequestState, SequenceNumber, Timestamp,
-};
+use pbft_message::{ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, Parameters, RequestRefusal, RequestState, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -27,9 +26,9 @@ pub struct ClientTable {
     requests_in_flight: usize,
     max_cached_bytes: usize,
     buckets: Buckets,
-    /// The requests whose results are cached, oldest first: the order of eviction.
-    cached: BTreeMap<(SequenceNumber, u32), Cached>,
-    cached_bytes: usize,
+    cached: ResultCache,
+    /// The owner of each transport key.
+    by_transport_key: BTreeMap<PublicKey, ClientId>,
     /// The buckets changed since the last call of [`changed_chunks`](Self::changed_chunks).
     changed: BTreeSet<u32>,
 }
@@ -43,13 +42,6 @@ pub enum Decision<'a> {
     Remembered(&'a Remembered),
     /// The request has no effect and is not recorded.
     Refused(RequestRefusal),
-}
-
-#[derive(Clone, Debug)]
-struct Cached {
-    client: ClientId,
-    timestamp: Timestamp,
-    bytes: usize,
 }
 
 impl ClientTable {
@@ -77,27 +69,29 @@ impl ClientTable {
     }
 
     fn from_buckets(genesis: &Genesis, buckets: Vec<Bucket>) -> Self {
-        let mut cached = BTreeMap::new();
-        let mut cached_bytes: usize = 0;
+        let mut cached = ResultCache::default();
         let clients = buckets.iter().flatten();
         for (client, timestamp, remembered) in
             clients.flat_map(|(client, entry)| entry.requests.iter().map(move |(timestamp, entry)| (*client, *timestamp, entry)))
         {
             if let Some(bytes) = remembered.cached_bytes() {
-                cached_bytes = cached_bytes.saturating_add(bytes);
                 cached.insert(remembered.position(), Cached { client, timestamp, bytes });
             }
         }
         Self {
             requests_in_flight: genesis.parameters.requests_in_flight,
             max_cached_bytes: max_cached_bytes(&genesis.parameters),
+            by_transport_key: buckets
+                .iter()
+                .flatten()
+                .filter_map(|(client, entry)| Some((entry.status.transport_key()?, *client)))
+                .collect(),
             buckets: (0..)
                 .zip(buckets)
                 .filter(|(_, bucket)| !bucket.is_empty())
                 .map(|(number, bucket)| (number, Arc::new(bucket)))
                 .collect(),
             cached,
-            cached_bytes,
             changed: BTreeSet::new(),
         }
     }
@@ -105,6 +99,16 @@ impl ClientTable {
     /// Sets the size of the result cache. It shrinks when the next request is recorded.
     pub(super) fn set_limits(&mut self, parameters: &Parameters) {
         self.max_cached_bytes = max_cached_bytes(parameters);
+    }
+
+    /// Divides the result cache among the policy's accounts.
+    pub(super) fn follow_policy(&mut self, policy: Option<PolicySummary>) {
+        self.cached.regroup(policy.unwrap_or_default().accounts);
+    }
+
+    /// The authorised client or operator that has this transport key.
+    pub(super) fn with_transport_key(&self, key: PublicKey) -> Option<ClientId> {
+        self.by_transport_key.get(&key).copied()
     }
 
     /// Decides whether a request is new, a duplicate, or refused.
@@ -127,22 +131,17 @@ impl ClientTable {
         requests.insert(timestamp, executed);
         let dropped = if requests.len() > limit { requests.pop_first() } else { None };
         if let Some(bytes) = bytes {
-            self.cached_bytes = self.cached_bytes.saturating_add(bytes);
             self.cached.insert(position, Cached { client, timestamp, bytes });
         }
-        if let Some((_, dropped)) = dropped
-            && let Some(cached) = self.cached.remove(&dropped.position())
-        {
-            self.cached_bytes = self.cached_bytes.saturating_sub(cached.bytes);
+        if let Some((_, dropped)) = dropped {
+            self.cached.remove(client, dropped.position());
         }
-        while self.cached_bytes > self.max_cached_bytes {
-            let Some((_, oldest)) = self.cached.pop_first() else { break };
+        while let Some(oldest) = self.cached.pop_excess(self.max_cached_bytes) {
             self.evict(&oldest);
         }
     }
 
     fn evict(&mut self, oldest: &Cached) {
-        self.cached_bytes = self.cached_bytes.saturating_sub(oldest.bytes);
         if let Some(remembered) = self.requests_mut(oldest.client).and_then(|requests| requests.get_mut(&oldest.timestamp)) {
             remembered.results = None;
         }
@@ -232,6 +231,7 @@ impl ClientTable {
 
     /// Inserts or replaces a client's entry, with no executed requests.
     pub(super) fn put(&mut self, client: ClientId, status: ClientStatus) {
+        self.index_transport_key(client, status);
         let bucket = self.buckets.entry(bucket_of(client)).or_default();
         Arc::make_mut(bucket).insert(client, Entry { status, requests: Arc::default() });
         self.changed.insert(bucket_of(client));
@@ -239,6 +239,7 @@ impl ClientTable {
 
     /// Changes the status of an existing client and keeps its requests.
     pub(super) fn set_status(&mut self, client: ClientId, status: ClientStatus) {
+        self.index_transport_key(client, status);
         let bucket = self.buckets.get_mut(&bucket_of(client));
         if let Some(entry) = bucket.and_then(|bucket| Arc::make_mut(bucket).get_mut(&client)) {
             entry.status = status;
@@ -249,10 +250,15 @@ impl ClientTable {
     /// Revokes a client and drops its requests, which is safe because none of them can ever run again.
     pub(super) fn revoke(&mut self, client: ClientId) {
         let positions: Vec<_> = self.requests(client).into_iter().flatten().map(|(_, remembered)| remembered.position()).collect();
-        for cached in positions.into_iter().filter_map(|position| self.cached.remove(&position)).collect::<Vec<_>>() {
-            self.cached_bytes = self.cached_bytes.saturating_sub(cached.bytes);
-        }
+        positions.into_iter().for_each(|position| _ = self.cached.remove(client, position));
         self.put(client, ClientStatus::Revoked);
+    }
+
+    fn index_transport_key(&mut self, client: ClientId, next: ClientStatus) {
+        if let Some(old) = self.status(client).and_then(|status| status.transport_key()) {
+            self.by_transport_key.remove(&old);
+        }
+        self.by_transport_key.extend(next.transport_key().map(|key| (key, client)));
     }
 
     fn entry(&self, client: ClientId) -> Option<&Entry> {

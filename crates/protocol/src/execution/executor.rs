@@ -1,5 +1,6 @@
 //! The executor: runs ordered batches on the service, takes checkpoints, and serves and installs states.
 
+mod access;
 mod clock;
 mod epochs;
 mod reads;
@@ -20,8 +21,8 @@ use pbft_chunkmap::Error as StorageError;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
     Batch, Blobs, Chain, CheckpointState, ClientEntry, ClientId, ClientRole, ClientStatus, Domain, Epoch, FetchState, Genesis,
-    MembershipResult, Outcome, Reply, Request, RequestState, SequenceNumber, Signed, StableCertificate, StateReply, Timestamp,
-    Verified, View,
+    MembershipError, MembershipResult, Outcome, Reply, Request, RequestState, SequenceNumber, Signed, StableCertificate,
+    StateReply, Timestamp, Verified, View,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -137,8 +138,12 @@ impl<S: Service> BatchExecutor<S> {
     pub fn new(genesis: Arc<Genesis>, mut service: S) -> Self {
         let cluster = ClusterState::new(&Chain::new(genesis.clone()));
         let domain = *cluster.configuration().domain();
-        let clients = ClientTable::new(&genesis);
+        let mut clients = ClientTable::new(&genesis);
         configure(&mut service, cluster.configuration());
+        if genesis.has_accounts() && service.policy().is_some_and(|policy| policy.revision == 0) {
+            service.close_policy();
+        }
+        clients.follow_policy(service.policy());
         let (service_snapshot, clients_snapshot) = (service.snapshot(), clients.snapshot());
         // Discard earlier changes: the trees are built from all chunks.
         service.changed_chunks();
@@ -247,8 +252,8 @@ impl<S: Service> BatchExecutor<S> {
         !reads || request.operations.each().all(|operation| self.service.is_read(operation))
     }
 
-    /// Runs a request's operations, whose results share the service's size limit. An operator's operations manage clients and do
-    /// not reach the service.
+    /// Runs a request's operations, whose results share the service's size limit. An operator's operations manage clients or read
+    /// the policy.
     fn run(&mut self, sequence: SequenceNumber, request: &Request) -> Blobs {
         let is_operator = matches!(self.clients.status(request.client), Some(ClientStatus::Operator { .. }));
         if let Some(result) = self.run_cluster_operation(sequence, request, is_operator) {
@@ -257,7 +262,10 @@ impl<S: Service> BatchExecutor<S> {
         let mut budget = self.genesis.service.max_result_bytes;
         let mut results = Vec::with_capacity(request.operations.len());
         for operation in request.operations.each() {
-            let mut result = if is_operator {
+            let mut result = if is_operator && self.needs_more_operators(operation) {
+                // Programs match on this released type, so it cannot gain a variant.
+                MembershipResult::Refused(MembershipError::Malformed).encode()
+            } else if is_operator && !self.is_for_service(operation) {
                 let result = membership::run(&mut self.clients, &self.cluster, operation, budget);
                 self.clients_changed |= result == MembershipResult::Done;
                 result.encode()
@@ -344,6 +352,7 @@ impl<S: Service> BatchExecutor<S> {
         self.checkpoints.insert(self.local.clone());
         self.stable(certificate);
         self.adopt_configuration();
+        self.clients.follow_policy(self.service.policy());
         self.enter_epoch(self.configuration().epoch());
         Ok(())
     }

@@ -29,6 +29,34 @@ pub fn run(table: &mut ClientTable, cluster: &ClusterState, operation: &[u8], bu
     done.map_or_else(MembershipResult::Refused, |()| MembershipResult::Done)
 }
 
+/// The table after the operations of a policy change. Each client ends up as they say, whatever one operator has done before (R28).
+pub fn updated(
+    table: &ClientTable,
+    cluster: &ClusterState,
+    operations: Vec<MembershipOperation>,
+) -> Result<ClientTable, MembershipError> {
+    let mut table = table.clone();
+    for operation in operations {
+        match operation {
+            MembershipOperation::Add { client, role } => match client_status(&table, client.signing_key) {
+                Some(ClientStatus::Client { transport_key, .. }) => {
+                    if transport_key != client.transport_key {
+                        rotate(&mut table, cluster, &client)?;
+                    }
+                    table.set_status(client.signing_key, ClientStatus::Client { transport_key: client.transport_key, role });
+                }
+                _ => add(&mut table, cluster, &client, role)?,
+            },
+            MembershipOperation::Revoke { client } => match revoke(&mut table, client) {
+                Ok(()) | Err(MembershipError::Revoked(_)) => {}
+                Err(error) => return Err(error),
+            },
+            MembershipOperation::List { .. } | MembershipOperation::Rotate { .. } => return Err(MembershipError::Malformed),
+        }
+    }
+    Ok(table)
+}
+
 fn add(table: &mut ClientTable, cluster: &ClusterState, client: &ClientEntry, role: ClientRole) -> Result<(), MembershipError> {
     let ClientEntry { signing_key, transport_key } = *client;
     match client_status(table, signing_key) {

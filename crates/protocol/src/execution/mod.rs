@@ -22,6 +22,7 @@ mod membership;
 mod merkle;
 mod outline;
 mod poison;
+mod result_cache;
 mod server;
 mod source;
 mod state_transfer;

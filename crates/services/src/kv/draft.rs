@@ -110,11 +110,7 @@ impl<'a> Draft<'a> {
     }
 
     fn afford(&self, task: Task) -> Result<(), KvError> {
-        if self.work.afford(task) {
-            return Ok(());
-        }
-        let too_large = |(limit, maximum): (&str, u64)| KvError::TooLarge { limit: limit.to_owned(), maximum };
-        Err(self.work.whole_limit().map_or_else(KvError::busy, too_large))
+        if self.work.afford(task) { Ok(()) } else { Err(KvError::out_of(self.work)) }
     }
 
     /// Reserves `bytes` of the result size limit.

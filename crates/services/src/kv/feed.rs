@@ -7,8 +7,16 @@ use super::{Cursor, Event, EventPage};
 pub struct Revision {
     /// The revision's number.
     pub revision: u64,
-    /// Its events; at least one.
+    /// Its events; at least one, unless they have been filtered.
     pub events: Vec<Event>,
+}
+
+impl Revision {
+    /// Keeps only some events, and marks the last of them as the end of the revision.
+    pub fn retain(&mut self, keep: impl Fn(&Event) -> bool) {
+        self.events.retain(keep);
+        self.events.last_mut().into_iter().for_each(|last| last.ends_revision = true);
+    }
 }
 
 /// The page that at least `weak_quorum` of `pages` support, if there is one. The pages must be different replicas' [possible

@@ -20,7 +20,7 @@ pub(super) struct Limits {
     /// The limit on values in commands.
     pub(super) command_value_bytes: usize,
     range_entries: usize,
-    result_bytes: usize,
+    pub(super) result_bytes: usize,
 }
 
 pub(super) fn too_large(limit: &str, maximum: usize) -> KvError {

@@ -13,10 +13,11 @@
 //! without modifying the store, and `state` applies the changes. A refused operation therefore has no effect.
 //!
 //! Version 3 has the commands of version 2. Its `table` of entries can be on disk, it limits the rate of each client's `work`, and
-//! its leases recover from wrong clocks.
+//! its leases recover from wrong clocks. It adds `access` control: a [`Policy`] of accounts, users within them, and joint writes.
 //!
 //! The `legacy` modules hold the rules that only versions 1 and 2 use, apart from version 1's hashed placement in `table`.
 
+mod access;
 mod bounds;
 mod changes;
 mod command;
@@ -30,6 +31,7 @@ mod legacy;
 mod limits;
 mod model;
 mod operation;
+mod quotas;
 mod result;
 mod snapshot;
 mod state;
@@ -40,13 +42,19 @@ mod table;
 mod tests;
 mod work;
 
+pub use access::{
+    Account, AccountEdit, AccountId, AccountKey, DEFAULT_ACCOUNT, Guard, Interval, KeySet, MAX_USER_NAME_BYTES, Policy, PolicyEdit,
+    PolicyError, Right,
+};
 pub use command::{
-    Action, ActionResult, Command, Condition, Cursor, Event, EventPage, KeyRange, LeaseId, LeaseInfo, Operand, Put, Query, Range,
-    RangeResult, Response, ResponseBody, Sort, SortField, StoreError, Transaction,
+    AccountUsage, Action, ActionResult, AuthCommand, AuthError, AuthResult, Author, Command, Condition, Cursor, Denial, Event,
+    EventPage, JointError, JointState, JointWrite, KeyHistory, KeyRange, KeyVersion, LeaseId, LeaseInfo, Login, Operand,
+    Permission, PolicyReport, Put, Query, ROOT, Range, RangeResult, Response, ResponseBody, Rights, RightsVersion, RoleCommand,
+    Sort, SortField, StoreError, Transaction, UserCommand,
 };
 pub use feed::{Revision, RevisionAssembler, agreed_page};
 pub use limits::MAX_TRANSACTION_STEPS;
 pub use model::Model;
 pub use operation::{Compare, Expected, Operation, RangeEnd, Relation, Step, Target};
 pub use result::{Entry, KvError, KvResult, StepResult};
-pub use store::{KeyValueStore, NEWEST_STORE_VERSION};
+pub use store::{ACCESS_STORE_VERSION, KeyValueStore, NEWEST_STORE_VERSION};

@@ -1,6 +1,7 @@
 //! The results and errors that the key-value store returns, and their encoded sizes.
 
-use super::work::ALLOWANCE;
+use super::Denial;
+use super::work::{ALLOWANCE, Work};
 use pbft_message::Blob;
 use pbft_message::codec::{self, DecodeError};
 use serde::{Deserialize, Serialize};
@@ -114,6 +115,20 @@ impl KvError {
     /// The equivalent of [`StoreError::Busy`](super::StoreError::Busy), for which this released type has no variant.
     pub(super) fn busy() -> Self {
         Self::TooLarge { limit: BUSY_LIMIT.to_owned(), maximum: ALLOWANCE }
+    }
+
+    /// The error of an operation that has exceeded its work.
+    pub(super) fn out_of(work: &Work) -> Self {
+        work.whole_limit().map_or_else(Self::busy, |(limit, maximum)| Self::TooLarge { limit: limit.to_owned(), maximum })
+    }
+
+    pub(super) fn denied(denial: Denial) -> Self {
+        Self::TooLarge { limit: denial.as_limit(), maximum: 0 }
+    }
+
+    /// The reason, if the client lacks a right for the operation. This released type has no variant for that.
+    pub fn denial(&self) -> Option<Denial> {
+        if let Self::TooLarge { limit, .. } = self { Denial::from_limit(limit) } else { None }
     }
 
     /// Whether the operation was refused only because other costly ones have just run. It may then be sent again.

@@ -1,5 +1,6 @@
 //! The store's contents, and the one place that changes its entries.
 
+use super::access::{Access, AccountId, DEFAULT_ID, Writer};
 use super::changes::Change;
 use super::entries::StoredEntry;
 use super::history::{self, History, Previous, Record};
@@ -7,9 +8,11 @@ use super::leases::{ClockCorrection, LeaseClock, Leases};
 use super::table::{BucketTable, EntryRef, MapTable, Table};
 use super::work::Debts;
 use super::{Cursor, Event, EventPage, StoreError};
-use pbft_message::{Blob, ClientId, DEFAULT_QUOTA_BYTES, codec};
+use pbft_message::{Blob, DEFAULT_QUOTA_BYTES, codec};
 use pbft_protocol::service::Usage;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The revision of a new store, as in etcd. In comparisons, 0 means "absent".
 pub(super) const FIRST_REVISION: u64 = 1;
@@ -20,6 +23,8 @@ const ENTRY_OVERHEAD: u64 = 128;
 pub(super) const LEASE_BYTES: u64 = 128;
 /// A page of events ends once it has this size.
 const EVENT_PAGE_BYTES: usize = 256 << 10;
+/// The size that a placeholder counts for, which also pays for the check of its key.
+const PLACEHOLDER_BYTES: usize = 64;
 
 /// The entries, and in version 2 also the history and the leases.
 #[derive(Debug)]
@@ -31,6 +36,8 @@ pub(super) struct State {
     pub clock: LeaseClock,
     /// `None` before version 3.
     pub version_3: Option<Version3>,
+    /// Before version 3, it restricts nobody and has no chunks.
+    pub access: Access,
     /// The epoch's quota, which the chunks do not hold.
     pub quota: u64,
     /// The bytes that the entries count towards the quota.
@@ -44,14 +51,16 @@ pub(super) struct State {
 pub(super) struct Version3 {
     pub debts: Debts,
     pub correction: ClockCorrection,
+    /// The bytes that the entries of each account count towards its quota. The rest are the default account's.
+    pub account_bytes: BTreeMap<AccountId, u64>,
 }
 
 /// The bytes that an entry counts towards the quota.
-fn quota_bytes(entry: &EntryRef<'_>) -> u64 {
+pub(super) fn quota_bytes(entry: &EntryRef<'_>) -> u64 {
     (entry.key().len().saturating_mul(2).saturating_add(entry.value_len()) as u64).saturating_add(ENTRY_OVERHEAD)
 }
 
-fn stored_quota_bytes(entry: &StoredEntry) -> u64 {
+pub(super) fn stored_quota_bytes(entry: &StoredEntry) -> u64 {
     quota_bytes(&EntryRef::InMemory(entry))
 }
 
@@ -66,6 +75,7 @@ impl State {
             leases: Leases::default(),
             clock: LeaseClock::default(),
             version_3: None,
+            access: Access::default(),
             quota: DEFAULT_QUOTA_BYTES,
             is_revised: false,
         }
@@ -98,28 +108,43 @@ impl State {
     }
 
     /// Applies the changes as the next revision. Without changes, the revision stays.
-    pub fn commit(&mut self, changes: Vec<Change>, writer: Option<ClientId>) {
+    pub fn commit(&mut self, changes: Vec<Change>, writer: Option<&Writer>) {
         if changes.is_empty() {
             return;
         }
         self.revision = self.revision.saturating_add(1);
         self.is_revised = true;
         let (budget, bytes_before) = (history::budget(self.quota), self.history.bytes());
+        let has_deleter = self.version_3.is_some() && changes.iter().any(|change| change.entry.is_none());
+        let deleter = writer.filter(|_| has_deleter).cloned().map(Arc::new);
         for Change { key, entry } in changes {
             let old = self.entries.get(&key);
             let (old_lease, removed) = (old.as_ref().map(|old| old.metadata().lease), old.as_ref().map_or(0, quota_bytes));
             // A revision that exceeds the history's budget loses the entries that it replaced, so they need not be read.
             let is_kept = self.version_3.is_none() || self.history.bytes().saturating_sub(bytes_before) <= budget;
-            let previous = old.filter(|_| is_kept).map(|old| Previous::InMemory(old.load()));
+            let old_account = old.as_ref().map_or(DEFAULT_ID, EntryRef::account);
+            let (previous, previous_writer) = old.filter(|_| is_kept).map(|old| old.load_with_writer()).unzip();
             self.entries.set(&key, entry.as_ref(), old_lease, writer);
-            self.entry_bytes =
-                self.entry_bytes.saturating_add(entry.as_ref().map_or(0, stored_quota_bytes)).saturating_sub(removed);
+            let added = entry.as_ref().map_or(0, stored_quota_bytes);
+            self.count_bytes(old_account, |bytes| bytes.saturating_sub(removed));
+            self.count_bytes(writer.map_or(DEFAULT_ID, |writer| writer.account), |bytes| bytes.saturating_add(added));
             if self.has_commands() {
-                self.history
-                    .push(Record { revision: self.revision, key, previous }, self.entries.map.as_ref().map(MapTable::store));
+                let (previous, previous_writer) = (previous.map(Previous::InMemory), previous_writer.flatten().map(Arc::new));
+                let deleter = deleter.clone().filter(|_| entry.is_none());
+                let record = Record { revision: self.revision, key, previous, previous_writer, deleter };
+                self.history.push(record, self.entries.map.as_ref().map(MapTable::store));
             }
         }
         self.history.shrink(budget, self.revision);
+    }
+
+    /// Changes the count of the entries' bytes, for the store and for an account.
+    fn count_bytes(&mut self, account: AccountId, change: impl Fn(u64) -> u64) {
+        self.entry_bytes = change(self.entry_bytes);
+        if let Some(version_3) = self.version_3.as_mut().filter(|_| account != DEFAULT_ID) {
+            let bytes = version_3.account_bytes.entry(account).or_default();
+            *bytes = change(*bytes);
+        }
     }
 
     /// A key's entry at an earlier revision that is still in the history.
@@ -145,8 +170,8 @@ impl State {
         self.check_readable(revision)
     }
 
-    /// The events from `cursor` on, or `None` if there are none yet.
-    pub fn events(&self, cursor: Cursor) -> Option<EventPage> {
+    /// The events from `cursor` on, or `None` if there are none yet. Those that fail `may_read` become placeholders.
+    pub fn events(&self, cursor: Cursor, may_read: impl Fn(&[u8]) -> bool, may_continue: impl Fn() -> bool) -> Option<EventPage> {
         let oldest = self.history.extent().oldest_event;
         if cursor.revision < oldest {
             return Some(EventPage::Compacted { oldest });
@@ -154,15 +179,22 @@ impl State {
         let mut records = self.history.records_from(cursor.revision, cursor.index).peekable();
         let (mut events, mut bytes) = (Vec::new(), 0_usize);
         while bytes < EVENT_PAGE_BYTES
-            && let Some(Record { revision, key, previous }) = records.next()
+            && may_continue()
+            && let Some(Record { revision, key, previous, .. }) = records.next()
         {
+            let ends_revision = records.peek().is_none_or(|next| next.revision > *revision);
+            if !may_read(key) {
+                bytes = bytes.saturating_add(PLACEHOLDER_BYTES);
+                events.push(Event { revision: *revision, key: Blob::default(), entry: None, previous: None, ends_revision });
+                continue;
+            }
             let entry = self.entry_at(key, *revision);
             let event = Event {
                 revision: *revision,
                 key: Blob::from(&**key),
                 entry: entry.map(|entry| entry.load().to_entry()),
                 previous: previous.as_ref().map(|previous| previous.as_entry().load().to_entry()),
-                ends_revision: records.peek().is_none_or(|next| next.revision > *revision),
+                ends_revision,
             };
             bytes = bytes.saturating_add(codec::encoded_size(&event));
             events.push(event);

@@ -1,25 +1,35 @@
 //! [`KeyValueStore`] and its implementation of the [`Service`] trait.
 
+mod accounts;
+mod authorise;
+mod call;
 mod commands;
+mod joint;
 mod legacy;
 mod metering;
+mod operations;
+mod provenance;
+mod queries;
 mod reads;
 
 use super::changes::Change;
-use super::draft::Draft;
 use super::limits::Limits;
 use super::snapshot::{self, FrozenStore};
 use super::state::{FIRST_REVISION, State, Version3};
 use super::table::{BucketTable, CowBuckets, MAX_FILL_BYTES, MapTable, Storage, framed_size};
 use super::work::{BatchBudget, Work};
-use super::{Command, KvError, KvResult, Operation, Query};
+use super::{Command, KvResult, Login, Operation, Policy, Query, StoreError};
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, MemoryChunks, Sizes};
-use pbft_message::{Blobs, ClientId, SequenceNumber, ServiceParameters, codec};
-use pbft_protocol::service::{ClockReading, Context, Readout, RestoreError, Service, Snapshot, Usage};
+use pbft_message::{Blobs, ClientId, PolicyRefusal, SequenceNumber, ServiceParameters, codec};
+use pbft_protocol::service::{
+    ClockReading, Context, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
+};
 use std::sync::Arc;
 
 /// The store's newest version, which new clusters get.
 pub const NEWEST_STORE_VERSION: u32 = 3;
+/// The version that adds accounts, users, authors and joint writes.
+pub const ACCESS_STORE_VERSION: u32 = 3;
 
 /// The replicated key-value store.
 ///
@@ -68,38 +78,10 @@ impl KeyValueStore {
         self.state.is_revised = true;
     }
 
-    /// Runs one operation. Its encoded result has at most `max_result_bytes` bytes, except for
+    /// Runs one operation, without checking any right. Its encoded result has at most `max_result_bytes` bytes, except for
     /// [`KvResult::Error`], which may have a few more. It is meaningless if there is a [storage failure](Service::storage_failure).
     pub fn apply(&mut self, operation: &Operation, max_result_bytes: usize) -> KvResult {
         self.try_apply(operation, None, &Work::new(u64::MAX), max_result_bytes).unwrap_or_else(KvResult::Error)
-    }
-
-    fn try_apply(
-        &mut self,
-        operation: &Operation,
-        writer: Option<ClientId>,
-        work: &Work,
-        max_result_bytes: usize,
-    ) -> Result<KvResult, KvError> {
-        self.limits.check(operation)?;
-        let mut draft = Draft::new(&self.state.entries, &self.limits, work, self.state.revision, max_result_bytes);
-        let result = draft.run(operation);
-        let wasted = self.wasted;
-        self.wasted = wasted.saturating_add(draft.used());
-        let changes = draft.finish();
-        let result = result?;
-        if self.state.check_quota(self.state.growth(&changes)).is_err() {
-            let limit = "the store is full; delete keys, or have the operators run `pbft change quota`. The store's size in bytes"
-                .to_owned();
-            return Err(KvError::TooLarge { limit, maximum: self.state.quota });
-        }
-        if let Some((limit, maximum)) = self.exceeded_bucket_limit(&changes) {
-            return Err(KvError::TooLarge { limit: limit.to_owned(), maximum });
-        }
-        self.state.commit(changes, writer);
-        // The operation succeeded, so its work was not wasted.
-        self.wasted = wasted;
-        Ok(result)
     }
 
     /// The description and value of the limit on buckets, if the puts could exceed it.
@@ -113,33 +95,12 @@ impl KeyValueStore {
         (!fits).then_some(("the average size in bytes of a bucket", MAX_FILL_BYTES))
     }
 
-    /// Decodes a command, if the store's version has commands.
-    fn command(&self, bytes: &[u8]) -> Option<Command> {
-        self.state.has_commands().then(|| Command::decode(bytes)).flatten()
-    }
-
-    fn run_operation(&mut self, context: &Context, operation: &[u8]) -> KvResult {
-        // Without this limit, each of a request's many operations could cost the work of a full result and then be refused.
-        // Operations with small results, such as writes, still succeed.
-        let result_limit = if self.limits.is_within_waste_budget(self.wasted) {
-            context.max_result_bytes
-        } else {
-            context.max_result_bytes.min(SMALL_RESULT_BYTES)
-        };
-        let Ok(operation) = Operation::decode(operation) else { return KvResult::Error(KvError::Malformed) };
-        // Earlier versions do not meter operations.
-        if self.state.version_3.is_none() {
-            return self.apply(&operation, result_limit);
-        }
-        let work = self.admit(context);
-        let result = self.try_apply(&operation, Some(context.client), &work, result_limit);
-        self.charge(context.client, &work);
-        result.unwrap_or_else(KvResult::Error)
+    /// Decodes a command, if the store's version has it.
+    fn command(&self, bytes: &[u8]) -> Option<(Option<Login>, Command)> {
+        let (login, command) = self.state.has_commands().then(|| Command::decode_as(bytes))??;
+        (self.state.version_3.is_some() || (login.is_none() && command.is_in_version_2())).then_some((login, command))
     }
 }
-
-/// The result size limit, in bytes, for a client that has used up its waste budget.
-const SMALL_RESULT_BYTES: usize = 256;
 
 impl Service for KeyValueStore {
     fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
@@ -148,7 +109,9 @@ impl Service for KeyValueStore {
             (self.running, self.wasted) = (running, 0);
         }
         let bytes = match self.command(operation) {
-            Some(command) => codec::encode(&self.run_command(context, &command)),
+            Some((login, command)) => {
+                codec::encode(&self.run_command(context, login.as_ref(), &command).map_err(StoreError::into_sent))
+            }
             None => self.run_operation(context, operation).encode(),
         };
         // Only an error can exceed the remaining limit. An empty result also means that the operation had no effect.
@@ -157,7 +120,7 @@ impl Service for KeyValueStore {
 
     fn is_read(&self, operation: &[u8]) -> bool {
         match self.command(operation) {
-            Some(command) => command.is_read(),
+            Some((_, command)) => command.is_read(),
             None => Operation::decode(operation).is_ok_and(|operation| operation.is_read()),
         }
     }
@@ -232,20 +195,36 @@ impl Service for KeyValueStore {
     }
 
     fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
-        match codec::decode(question) {
-            Ok(Query::Events(cursor)) if self.state.has_commands() => self.state.events(cursor).map(|page| codec::encode(&page)),
-            Ok(Query::Usage) => Some(codec::encode(&self.usage())),
-            Ok(Query::AgreedTime) => Some(codec::encode(&self.agreed_time)),
-            _ => Some(Vec::new()),
-        }
+        self.answer(None, question)
+    }
+
+    fn query_as(&self, client: ClientId, question: &[u8]) -> Option<Vec<u8>> {
+        self.answer(Some(client), question)
     }
 
     fn is_status_query(&self, question: &[u8]) -> bool {
-        matches!(codec::decode(question), Ok(Query::Usage | Query::AgreedTime))
+        matches!(codec::decode(question), Ok(Query::Usage | Query::AgreedTime | Query::UnrestrictedAccounts))
+            || question == Command::Policy.encode()
     }
 
     fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout {
-        self.read_all(operations, max_result_bytes)
+        if self.state.access.is_open() { self.read_all(None, operations, max_result_bytes) } else { Readout::default() }
+    }
+
+    fn read_as(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout {
+        self.read_all(Some(client), operations, max_result_bytes)
+    }
+
+    fn policy(&self) -> Option<PolicySummary> {
+        self.state.version_3.is_some().then(|| self.state.access.summary())
+    }
+
+    fn close_policy(&mut self) {
+        self.state.access.set_policy(Policy::closed());
+    }
+
+    fn change_policy(&mut self, context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
+        self.edit_policy(context, edits, update)
     }
 
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {

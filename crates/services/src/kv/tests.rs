@@ -1,5 +1,6 @@
 //! Helpers shared by the key-value store's tests.
 
+mod access;
 mod behaviour;
 mod chunks;
 mod clock_steps;

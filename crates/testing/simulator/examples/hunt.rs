@@ -1,10 +1,10 @@
-//! `hunt FIRST COUNT [twins]`: runs up to COUNT seeds or Twins scenarios from FIRST, on all cores, until one fails.
+//! `hunt FIRST COUNT [twins|accounts]`: runs up to COUNT seeds or Twins scenarios from FIRST, on all cores, until one fails.
 //!
 //! Prints the number of seeds that it took and the violated invariant. Exits with 1 if none failed. The mutation tests use it: see
 //! mutants/README.md.
 
 #![allow(clippy::unwrap_used, reason = "a tool for tests")]
-use pbft_simulator::{Options, Violation, run, run_twins};
+use pbft_simulator::{Options, Violation, run, run_accounts, run_twins};
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -14,7 +14,6 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let number = |index, default| arguments.get(index).map_or(default, |text: &String| text.parse().unwrap());
     let (first, max): (u64, u64) = (number(0, 0), number(1, 100));
-    let is_twins = arguments.get(2).is_some_and(|kind| kind == "twins");
     // A panic is reported as a violation, so the default message is not needed.
     std::panic::set_hook(Box::new(|_| {}));
     let options = Options::default();
@@ -28,7 +27,11 @@ fn main() -> ExitCode {
                 return;
             }
             let seed = first.saturating_add(index);
-            let outcome = if is_twins { run_twins(seed, false) } else { run(seed, &options, false) };
+            let outcome = match arguments.get(2).map(String::as_str) {
+                Some("twins") => run_twins(seed, false),
+                Some("accounts") => run_accounts(seed, false),
+                _ => run(seed, &options, false),
+            };
             if let Some(violation) = outcome.violation {
                 end.fetch_min(index, Ordering::Relaxed);
                 failed.lock().unwrap().insert(index, violation);

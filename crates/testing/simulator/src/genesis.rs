@@ -10,6 +10,8 @@ use std::sync::Arc;
 /// The first ID and the number of the clients that operators add and revoke.
 pub const FIRST_DYNAMIC_CLIENT: u32 = 1000;
 pub const DYNAMIC_CLIENTS: u64 = 8;
+/// The client in whose name the oracle reads events and compacts. Every policy lets it do so.
+pub const AUDITOR: u32 = 999;
 
 /// The clients that are not in the genesis, and that operators add and revoke during a run.
 pub fn dynamic_clients() -> impl Iterator<Item = ClientId> {
@@ -45,7 +47,7 @@ fn key(kind: u8, id: u32) -> SecretKey {
 }
 
 pub fn genesis(plan: &Plan) -> Arc<Genesis> {
-    let approvers = APPROVERS.filter(|_| plan.activities.changes > 0);
+    let approvers = APPROVERS.filter(|_| plan.activities.changes > 0 || plan.activities.has_accounts);
     let mut genesis = Genesis {
         name: "simulation".to_owned(),
         test_network: true,

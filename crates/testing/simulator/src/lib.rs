@@ -32,5 +32,5 @@ mod world;
 pub use campaign::{Extent, Summary, run_all};
 pub use checks::{Invariant, Situation, Violation};
 pub use options::{Fault, Options, UnknownFault};
-pub use run::{Outcome, run, run_membership, run_store, run_with_situations};
+pub use run::{Outcome, run, run_accounts, run_membership, run_store, run_with_situations};
 pub use twins::{Round, TwinsScenario, run_twins, scenario_count};

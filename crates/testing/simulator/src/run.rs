@@ -41,6 +41,11 @@ pub fn run_store(seed: u64, verbose: bool) -> Outcome {
     run_catching_panics(seed, &mut draw_world(Workload::Store, seed, &Options::default(), verbose), run_phases)
 }
 
+/// Like [`run()`] with the default options, but hostile accounts send anything while the policy changes (R28, R29).
+pub fn run_accounts(seed: u64, verbose: bool) -> Outcome {
+    run_catching_panics(seed, &mut draw_world(Workload::Accounts, seed, &Options::default(), verbose), run_phases)
+}
+
 /// Like [`run()`], but also returns the rare situations that the run reached.
 pub fn run_with_situations(seed: u64, options: &Options) -> (Outcome, BTreeSet<Situation>) {
     let mut world = draw_world(Workload::Any, seed, options, false);
@@ -162,8 +167,12 @@ mod tests {
 
     #[test]
     fn r25_r26_watches_leases_locks_and_salvage_are_safe_in_every_risky_situation() {
-        let (_, store_and_salvage) = Situation::ALL.split_at(Situation::FalseEvents as usize);
-        expect_reached(Workload::Store, store_and_salvage);
+        expect_reached(Workload::Store, &Situation::ALL[Situation::FalseEvents as usize..Situation::WriteByRole as usize]);
+    }
+
+    #[test]
+    fn r28_r29_hostile_accounts_stay_within_their_rights_in_every_risky_situation() {
+        expect_reached(Workload::Accounts, &Situation::ALL[Situation::WriteByRole as usize..]);
     }
 
     #[test]

@@ -1,8 +1,10 @@
 //! The replicated service that simulated replicas run.
 
 use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError, Sizes};
-use pbft_message::{Blobs, SequenceNumber, ServiceParameters};
-use pbft_protocol::service::{ClockReading, Context, Readout, RestoreError, Service, Snapshot, Usage};
+use pbft_message::{Blobs, ClientId, PolicyRefusal, SequenceNumber, ServiceParameters};
+use pbft_protocol::service::{
+    ClockReading, Context, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
+};
 use pbft_services::kv::{KeyValueStore, Operation};
 use std::sync::Arc;
 
@@ -57,6 +59,9 @@ impl Service for TestService {
         fn query(&self, question: &[u8]) -> Option<Vec<u8>>;
         fn is_status_query(&self, question: &[u8]) -> bool;
         fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout;
+        fn query_as(&self, client: ClientId, question: &[u8]) -> Option<Vec<u8>>;
+        fn read_as(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout;
+        fn policy(&self) -> Option<PolicySummary>;
         fn storage_failure(&self) -> Option<StorageError>;
     }
 
@@ -66,6 +71,8 @@ impl Service for TestService {
         fn set_quota(&mut self, bytes: u64);
         fn advance_clock(&mut self, clock: u64, time: u64);
         fn observe_clock(&mut self, reading: ClockReading);
+        fn close_policy(&mut self);
+        fn change_policy(&mut self, context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal>;
         fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError>;
         fn attach_storage(&mut self, store: Arc<dyn ChunkStore>) -> bool;
         fn restore_stored(&mut self, chunks: Vec<Chunk>) -> Result<(), RestoreError>;

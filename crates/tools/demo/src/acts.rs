@@ -3,7 +3,7 @@
 use crate::checks::Report;
 use crate::context::Context;
 use crate::narrator::Narrator;
-use crate::{agreement, dead_primary, eviction, lying_primary, normal, refusals};
+use crate::{accounts, agreement, dead_primary, eviction, lying_primary, normal, refusals};
 use pbft_toolkit::failure::Failure;
 use std::path::Path;
 use std::time::Duration;
@@ -32,5 +32,6 @@ pub(crate) async fn acts(context: &mut Context) -> Result<(), Failure> {
     lying_primary::act(context).await?;
     refusals::act(context).await?;
     eviction::act(context).await?;
-    agreement::act(context).await
+    agreement::act(context).await?;
+    accounts::act(context).await
 }

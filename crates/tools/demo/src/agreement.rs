@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub async fn act(context: &mut Context) -> Result<(), Failure> {
-    context.narrator.heading("Act 6: final checks");
+    context.narrator.heading("Act 6: the replicas agree, and every answer was right");
     // Read all keys, so that the model also checks the final state.
     context.writer(0)?.send(vec![Operation::range("", RangeEnd::Last, 0)]).await?;
     check_state_roots(context).await;

@@ -4,7 +4,7 @@ use serde::Serialize;
 use std::time::Duration;
 
 /// The names of all checks, in the order of the acts. Programs rely on these names.
-pub const NAMES: [&str; 13] = [
+pub const NAMES: [&str; 15] = [
     "normal",
     "primary_killed",
     "restarted_replica_caught_up",
@@ -18,6 +18,8 @@ pub const NAMES: [&str; 13] = [
     "survives_after_eviction",
     "state_roots_equal",
     "answers_match_model",
+    "foreign_delete_refused",
+    "joint_write_needs_approval",
 ];
 
 /// The result of one check.

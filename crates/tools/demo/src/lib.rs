@@ -1,4 +1,4 @@
-//! The six acts of `pbft demo`. They run against real replica processes, with QUIC and journals on disk.
+//! The seven acts of `pbft demo`. They run against real replica processes, with QUIC and journals on disk.
 //!
 //! - `normal`: four honest replicas answer 1,000 signed requests.
 //! - `dead_primary`: the primary is killed, the view changes, and the replica restarts and catches up.
@@ -6,9 +6,11 @@
 //! - `refusals`: forged, unauthorised, replayed and outdated requests have no effect.
 //! - `eviction`: the liar is replaced, another replica is killed, and service goes on.
 //! - `agreement`: the state roots are equal, and all answers match a reference model.
+//! - `accounts`: a client cannot delete another organisation's data, and a joint write needs its second signature.
 //!
 //! This library is internal to `pbft`, and its API may change in any release.
 
+mod accounts;
 mod acts;
 mod agreement;
 mod checks;

@@ -142,7 +142,7 @@ async fn replay(context: &mut Context) -> Result<(), Failure> {
 }
 
 impl Context {
-    fn client(&self, number: usize) -> Result<&Client, Failure> {
+    pub fn client(&self, number: usize) -> Result<&Client, Failure> {
         Ok(&self.writer(number)?.client)
     }
 

@@ -315,6 +315,12 @@ fn submit(options: &ClientOptions, operation: &MembershipOperation) -> Result<Me
         let accepted = cluster.client.request(operations).await.map_err(|error| cluster.failure(&error))?;
         let result = accepted.results.first().ok_or_else(unexpected)?;
         match MembershipResult::decode(result).map_err(|_| unexpected())? {
+            // The operation is well formed, and the cluster has no other error with which to say this.
+            MembershipResult::Refused(MembershipError::Malformed) => {
+                let message = "this cluster has accounts, so one operator cannot add, revoke or rotate a client: propose it with \
+                               pbft account grant NAME --key FILE, or pbft account revoke NAME --key KEY";
+                Err(Failure::new(ExitCode::Refused, "PermissionDenied", message))
+            }
             MembershipResult::Refused(error) => Err(Failure::new(ExitCode::Refused, error_name(&error), error)),
             result => Ok(result),
         }

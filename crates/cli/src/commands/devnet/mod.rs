@@ -83,7 +83,11 @@ impl Devnet {
         let runtime = tokio::runtime::Runtime::new().map_err(Failure::io)?;
         runtime.block_on(async {
             let signalled = exit_signal()?;
-            let bind = |address| gateway::bind(GatewayConfig::new(address), "--etcd", "run `pbft gateway` for such an address");
+            let bind = |address| {
+                let mut config = GatewayConfig::new(address);
+                config.secret_file = Some(home.join("gateway.secret"));
+                gateway::bind(config, "--etcd", "run `pbft gateway` for such an address")
+            };
             let gateway = self.etcd.map(bind).transpose()?;
             let server = if self.web { Some(Server::bind(self.web_listen, "--web-listen").await?) } else { None };
             let mut cluster = existing.map_or_else(|| self.create(home, replicas), Ok)?;

@@ -9,7 +9,7 @@ use pbft_crypto::PublicKey;
 use pbft_files::{Kind, Limit, parent_directory, parse_toml, read_text};
 use pbft_message::Genesis;
 use pbft_node::{BUILT_IN_SERVICES, ExitCode, genesis_warnings};
-use pbft_services::kv::NEWEST_STORE_VERSION;
+use pbft_services::kv::{ACCESS_STORE_VERSION, NEWEST_STORE_VERSION};
 use pbft_toolkit::client_home::read_genesis;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::{input_name, write_failure};
@@ -56,6 +56,9 @@ pub struct Finalise {
     draft: PathBuf,
     /// The genesis file to create. It must not exist.
     genesis: PathBuf,
+    /// Give clients no rights until the operators have signed accounts for them; see `pbft account`.
+    #[arg(long)]
+    accounts: bool,
     #[command(flatten)]
     service_options: ServiceOptions,
     #[command(flatten)]
@@ -157,6 +160,12 @@ impl Finalise {
             return Err(self.failure(hazard));
         }
         self.set_service_settings(&mut genesis, may_be_in_use)?;
+        if self.accounts {
+            genesis.require_accounts();
+        }
+        if genesis.has_accounts() && (genesis.operators.is_empty() || genesis.service_settings().version < ACCESS_STORE_VERSION) {
+            return Err(self.failure("accounts need at least one operator to sign them, and the key-value store in version 3"));
+        }
         write_finalised(&self.genesis, &genesis)?;
         for warning in warnings(&genesis) {
             print_warning(&format!("{}: {warning}", self.draft.display()));

@@ -5,6 +5,7 @@ use super::errors::{check_service, unexpected};
 use super::receipt_file::{ReceiptOption, receipt_failure};
 use pbft_client::ReceiptError;
 use pbft_kv::{Error, Loss, Store};
+use pbft_message::PolicyRefusal;
 use pbft_node::ExitCode;
 use pbft_services::kv::StoreError;
 use pbft_toolkit::client_home::{ClientOptions, client_failure, connect, load_client_home};
@@ -112,6 +113,15 @@ pub fn failure(store: &Store, error: Error) -> Failure {
                 results.iter().for_each(|result| failure.message.push_str(&format!("; its result is {}", summary(result))));
             }
             failure
+        }
+        Error::Policy(refusal) => {
+            let code = match &refusal {
+                PolicyRefusal::Change(error) => error.name(),
+                PolicyRefusal::Stale { .. } => "StaleProposal",
+                PolicyRefusal::Busy => "Busy",
+                _ => "InvalidChange",
+            };
+            Failure::new(ExitCode::Refused, code, format!("{refusal}. Nothing was changed"))
         }
         _ => unexpected(),
     }

@@ -33,8 +33,14 @@ pub(super) fn error_name(error: &KvError) -> &'static str {
         KvError::EmptyKey => "EmptyKey",
         KvError::DuplicateKey => "DuplicateKey",
         KvError::TooLarge { .. } if error.is_busy() => "Busy",
+        KvError::TooLarge { .. } if error.denial().is_some() => "PermissionDenied",
         KvError::TooLarge { .. } => "TooLarge",
     }
+}
+
+/// The error's text. A denial is sent as an exceeded limit, but should not read like one.
+pub(super) fn error_message(error: &KvError) -> String {
+    error.denial().map_or_else(|| error.to_string(), |denial| denial.to_string())
 }
 
 /// The failure when the replicas agree on a result of the wrong type for the operation.

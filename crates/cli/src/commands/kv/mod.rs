@@ -2,16 +2,20 @@
 //!
 //! A form that store version 1 can serve is sent as an [`Operation`](pbft_services::kv::Operation), so it works on every cluster. All others are a [`Command`](pbft_services::kv::Command).
 
+mod access_json;
 mod cas;
 mod child;
 mod compact;
 mod connection;
 mod contender;
 mod delete;
+mod describe;
 mod elect;
 mod errors;
 mod get;
+mod history;
 mod input;
+mod joint;
 mod keys;
 mod lease;
 mod list;
@@ -26,12 +30,16 @@ mod text;
 mod txn;
 mod watch;
 
+pub use access_json::{guard_json, interval_json};
 pub use cas::Cas;
 pub use compact::Compact;
 pub use connection::failure as store_failure;
 pub use delete::Delete;
+pub use describe::describe;
 pub use elect::Elect;
 pub use get::Get;
+pub use history::History;
+pub use joint::JointCommand;
 pub use lease::LeaseCommand;
 pub use lock::Lock;
 pub use put::Put;
@@ -39,6 +47,5 @@ pub use range::Range;
 pub use receipt_file::RECEIPT_LIMIT;
 pub use request::BUSY_PAUSE;
 pub use response::{command_result_json, failure_reason, result_json};
-pub use text::lease_hex;
 pub use txn::Txn;
 pub use watch::Watch;

@@ -1,7 +1,7 @@
 //! Sends one operation as a request, or retries an earlier request.
 
 use super::connection;
-use super::errors::{check_service, error_name, unexpected};
+use super::errors::{check_service, error_message, error_name, unexpected};
 use super::receipt_file::{ReceiptFile, ReceiptOption, receipt_failure};
 use pbft_client::{Accepted, ClientError, ReceiptError};
 use pbft_message::{Blob, RequestRefusal, Timestamp};
@@ -83,7 +83,7 @@ impl RequestOptions {
                 KvResult::Error(error) if error.is_busy() && timestamp.is_none() && began.elapsed() < cluster.timeout => {
                     sleep(BUSY_PAUSE).await
                 }
-                KvResult::Error(error) => return Err(Failure::new(ExitCode::Refused, error_name(&error), error)),
+                KvResult::Error(error) => return Err(Failure::new(ExitCode::Refused, error_name(&error), error_message(&error))),
                 result => return Ok((result, position)),
             }
         }

@@ -1,6 +1,7 @@
 //! Formats the results of store version 2 commands for `pbft request status`.
 
-use super::errors::{COMPARE_FAILED, MISMATCH, error_name};
+use super::access_json::{joint_json, version_json};
+use super::errors::{COMPARE_FAILED, MISMATCH, error_message, error_name};
 use super::response;
 use super::text::{EntryJson, StepJson, lease_hex};
 use base64::Engine;
@@ -35,6 +36,11 @@ pub fn response_json(Response { revision, body }: &Response) -> Value {
             json!({ "op": "leases", "revision": revision, "leases": ids.iter().copied().map(lease_hex).collect::<Vec<_>>() })
         }
         ResponseBody::Status { .. } => json!({ "op": "status", "revision": revision }),
+        ResponseBody::History(page) => {
+            let versions: Vec<Value> = page.versions.iter().map(version_json).collect();
+            json!({ "op": "history", "revision": revision, "versions": versions, "more": page.more, "compacted": page.compacted })
+        }
+        ResponseBody::JointWrite(write) => json!({ "op": "joint_write", "revision": revision, "joint_write": joint_json(write) }),
         _ => json!({ "op": "done", "revision": revision }),
     }
 }
@@ -64,7 +70,7 @@ pub fn result_json(bytes: &[u8]) -> Value {
             let results: Vec<StepJson> = results.iter().map(StepJson::from).collect();
             json!({ "op": "txn", "revision": revision, "succeeded": succeeded, "results": results })
         }
-        Ok(KvResult::Error(error)) => json!({ "error": { "code": error_name(&error), "message": error.to_string() } }),
+        Ok(KvResult::Error(error)) => json!({ "error": { "code": error_name(&error), "message": error_message(&error) } }),
         Err(_) => command_result_json(bytes),
     }
 }
@@ -81,7 +87,7 @@ pub fn command_result_json(bytes: &[u8]) -> Value {
 /// The error code and message, if the encoded result is an error or a failed comparison.
 pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
     let no = match KvResult::decode(result) {
-        Ok(KvResult::Error(error)) => return Some((error_name(&error), error.to_string())),
+        Ok(KvResult::Error(error)) => return Some((error_name(&error), error_message(&error))),
         Ok(KvResult::CompareAndSwap { swapped: false, .. }) => MISMATCH,
         Ok(KvResult::Transaction { succeeded: false, .. }) => COMPARE_FAILED,
         Ok(_) => return None,

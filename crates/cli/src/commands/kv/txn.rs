@@ -182,7 +182,7 @@ fn show(output: &Output) {
     }
 }
 
-fn parse(text: &str) -> Result<Operation, Failure> {
+pub(super) fn parse(text: &str) -> Result<Operation, Failure> {
     let input: TxnInput = parse_json(text)
         .map_err(|error| usage(format!("the transaction is not valid: {error}; see pbft txn --help for the format")))?;
     Ok(Operation::Transaction {

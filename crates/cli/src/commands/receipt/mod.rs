@@ -1,6 +1,5 @@
 //! `pbft receipt`: verifies the receipts that the key-value commands write.
 
-mod describe;
 mod verify;
 
 use pbft_node::ExitCode;

@@ -1,8 +1,7 @@
 //! `pbft receipt verify`: checks a receipt file offline against a genesis.
 
-use super::describe::describe;
 use crate::commands::kv::RECEIPT_LIMIT;
-use crate::commands::kv::{command_result_json, result_json};
+use crate::commands::kv::{command_result_json, describe, result_json};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_crypto::Digest;
@@ -107,7 +106,7 @@ impl Proven {
     fn new(receipt: &Verified<Receipt>, is_store: bool) -> Self {
         let operation = |(operation, result): (&[u8], &[u8])| {
             let (request, outcome) = describe(operation, result, is_store);
-            let result = match Command::decode(operation) {
+            let result = match Command::decode_as(operation) {
                 _ if !is_store => json!({ "base64": BASE64.encode(result) }),
                 Some(_) => command_result_json(result),
                 None => result_json(result),

@@ -11,7 +11,9 @@ use interrupt::Interrupt;
 use panic_hook::PanicCapture;
 use pbft_byzantine::{Lie, UnknownStrategy};
 use pbft_node::ExitCode;
-use pbft_simulator::{Extent, Fault, Options, Outcome, Summary, UnknownFault, run, run_all, run_membership, run_store, run_twins};
+use pbft_simulator::{
+    Extent, Fault, Options, Outcome, Summary, UnknownFault, run, run_accounts, run_all, run_membership, run_store, run_twins,
+};
 use pbft_toolkit::client_home::parse_time;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{Format, FormatOption, print_text};
@@ -67,6 +69,11 @@ pub struct Sim {
     #[arg(conflicts_with_all = ["replicas", "byzantine", "faults", "requests"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
     store: Option<u64>,
+    /// Run this many seeds in which hostile accounts send anything while the operators change the policy, starting at --seed-start.
+    #[arg(long, value_name = "COUNT", conflicts_with_all = ["seed", "seeds", "twins", "membership", "store"])]
+    #[arg(conflicts_with_all = ["replicas", "byzantine", "faults", "requests"])]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
+    accounts: Option<u64>,
     /// Number of replicas. By default the seed picks 4 to 10.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(4..=100))]
     replicas: Option<u64>,
@@ -153,7 +160,7 @@ impl Sim {
 
     /// Runs all seeds. Returns the summary and the trace hash of the last seed to finish.
     fn run_seeds(&self, interrupt: &Interrupt) -> (Summary, u64) {
-        let count = self.seed.and(Some(1)).or(self.twins).or(self.membership).or(self.store).or(self.seeds);
+        let count = self.seed.and(Some(1)).or(self.twins).or(self.membership).or(self.store).or(self.accounts).or(self.seeds);
         let extent = Extent {
             count: count.unwrap_or(if self.time.is_some() { u64::MAX } else { DEFAULT_SEEDS }),
             time: self.time.unwrap_or(Duration::MAX),
@@ -184,6 +191,7 @@ impl Sim {
             Some(_) => run_twins(seed, keep_trace),
             None if self.membership.is_some() => run_membership(seed, keep_trace),
             None if self.store.is_some() => run_store(seed, keep_trace),
+            None if self.accounts.is_some() => run_accounts(seed, keep_trace),
             None => run(seed, &self.options(), keep_trace),
         }
     }
@@ -199,14 +207,9 @@ impl Sim {
 
     /// The command that replays this seed, including every option that affects the run.
     fn replay(&self, seed: u64) -> String {
-        if self.twins.is_some() {
-            return format!("pbft sim --twins 1 --seed-start {seed}");
-        }
-        if self.membership.is_some() {
-            return format!("pbft sim --membership 1 --seed-start {seed}");
-        }
-        if self.store.is_some() {
-            return format!("pbft sim --store 1 --seed-start {seed}");
+        let kinds = [("twins", self.twins), ("membership", self.membership), ("store", self.store), ("accounts", self.accounts)];
+        if let Some((kind, _)) = kinds.into_iter().find(|(_, count)| count.is_some()) {
+            return format!("pbft sim --{kind} 1 --seed-start {seed}");
         }
         let mut command = format!("pbft sim --seed {seed}");
         if let Some(replicas) = self.replicas {

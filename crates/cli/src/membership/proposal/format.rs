@@ -6,11 +6,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use pbft_crypto::Digest;
 use pbft_files::parse_toml;
-use pbft_message::{Approval, Chain, Change, Epoch, HandOff, Succession, codec};
+use pbft_message::{Approval, Chain, Change, Epoch, HandOff, PolicyChange, Succession, codec};
 use serde::{Deserialize, Serialize};
 
 const HEADER: &str = "# pbft proposal. Read it with pbft proposal show; an edit voids its signatures.";
-const FORMAT: u32 = 1;
+const FIRST_FORMAT: u32 = 1;
+/// Adds changes of the policy. Other subjects keep the first format, so that operators with an earlier release can sign them.
+const POLICY_FORMAT: u32 = 2;
 /// Base64 digits in a line, few enough to survive mail.
 const LINE_DIGITS: usize = 72;
 
@@ -20,6 +22,7 @@ const LINE_DIGITS: usize = 72;
 pub enum Subject {
     Change(Change),
     Succession(Box<Succession>),
+    Policy(PolicyChange),
 }
 
 impl Subject {
@@ -27,6 +30,7 @@ impl Subject {
         match self {
             Self::Change(change) => change.digest(),
             Self::Succession(succession) => succession.digest(),
+            Self::Policy(change) => change.digest(),
         }
     }
 
@@ -35,6 +39,7 @@ impl Subject {
         match self {
             Self::Change(change) => (change.cluster, change.epoch, change.configuration),
             Self::Succession(succession) => (succession.cluster, succession.epoch, succession.configuration),
+            Self::Policy(change) => (change.cluster, change.epoch, change.configuration),
         }
     }
 }
@@ -76,8 +81,8 @@ impl Proposal {
             return Err("it holds a secret key, not a proposal".to_owned());
         }
         match parse_toml::<Version>(text).map_err(|error| error.to_string())?.format {
-            None => return Err("it is not a proposal: pbft member, operator, change and recover write those".to_owned()),
-            Some(format) if format != i64::from(FORMAT) => {
+            None => return Err("it is not a proposal: pbft member, operator, change, account and recover write those".to_owned()),
+            Some(format) if !(FIRST_FORMAT.into()..=POLICY_FORMAT.into()).contains(&format) => {
                 return Err(format!("it has format {format}: use the pbft that wrote it"));
             }
             Some(_) => {}
@@ -92,7 +97,8 @@ impl Proposal {
         let digits = STANDARD.encode(codec::encode(&self.hand_offs));
         let lines: Vec<_> = digits.as_bytes().chunks(LINE_DIGITS).map(String::from_utf8_lossy).collect();
         let (subject, signatures) = (self.subject.clone(), self.approvals.clone());
-        let document = Document { format: FORMAT, hand_offs: lines.join("\n"), subject, signatures };
+        let format = if matches!(subject, Subject::Policy(_)) { POLICY_FORMAT } else { FIRST_FORMAT };
+        let document = Document { format, hand_offs: lines.join("\n"), subject, signatures };
         Ok(format!("{HEADER}\n{}", toml::to_string_pretty(&document)?))
     }
 }

@@ -13,6 +13,8 @@ use std::time::Duration;
 pub struct Gateway {
     pub process: Process,
     pub url: String,
+    /// The token that calls and streams carry.
+    pub token: Option<String>,
 }
 
 /// A streaming call.
@@ -37,7 +39,7 @@ impl Gateway {
             assert_eq!(process.exit_status(), None, "{}", process.log());
             Some(process.log().split_once(announcement)?.1.split_once('\n')?.0.trim_end_matches(':').to_owned())
         });
-        Self { process, url }
+        Self { process, url, token: None }
     }
 
     pub fn connect(&self) -> TcpStream {
@@ -57,6 +59,17 @@ impl Gateway {
         (response[9..12].parse().unwrap(), response.split_once("\r\n\r\n").unwrap().1.to_owned())
     }
 
+    fn head(&self, route: &str) -> String {
+        let header = self.token.as_ref().map(|token| format!("\r\nAuthorization: {token}"));
+        format!("POST /v3/{route} HTTP/1.1{}", header.unwrap_or_default())
+    }
+
+    #[track_caller]
+    pub fn log_in(&mut self, name: &str, password: &str) {
+        self.token =
+            self.call("auth/authenticate", json!({ "name": name, "password": password }))["token"].as_str().map(str::to_owned);
+    }
+
     pub fn get(&self, path: &str) -> (u16, String) {
         self.request(&format!("GET {path} HTTP/1.1"), "")
     }
@@ -64,7 +77,7 @@ impl Gateway {
     /// Makes a call that must succeed. Of the response's header, only the revision is kept.
     #[track_caller]
     pub fn call(&self, route: &str, request: Value) -> Value {
-        let (status, body) = self.request(&format!("POST /v3/{route} HTTP/1.1"), &request.to_string());
+        let (status, body) = self.request(&self.head(route), &request.to_string());
         assert_eq!(status, 200, "{body}");
         shorten_header(serde_json::from_str(&body).unwrap())
     }
@@ -72,7 +85,7 @@ impl Gateway {
     /// Makes a call that must fail, and returns the HTTP status, the gRPC code and the message.
     #[track_caller]
     pub fn error(&self, route: &str, request: impl ToString) -> String {
-        let (status, body) = self.request(&format!("POST /v3/{route} HTTP/1.1"), &request.to_string());
+        let (status, body) = self.request(&self.head(route), &request.to_string());
         let body: Value = serde_json::from_str(&body).unwrap();
         format!("{status} {} {}", body["code"], body["message"].as_str().unwrap())
     }
@@ -92,7 +105,7 @@ impl Gateway {
         let chunks: String = requests.iter().map(chunk).collect();
         socket
             .get_mut()
-            .write_all(format!("POST /v3/{route} HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n{chunks}").as_bytes())
+            .write_all(format!("{}\r\nTransfer-Encoding: chunked\r\n\r\n{chunks}", self.head(route)).as_bytes())
             .unwrap();
         Stream(socket)
     }

@@ -2,7 +2,7 @@
 
 use super::BatchExecutor;
 use crate::execution::cluster_state::{check_versions, configure};
-use crate::service::Service;
+use crate::service::{Context, Service};
 use pbft_message::{
     Amendment, ChangeError, ClientStatus, ClusterAction, ClusterOperation, Configuration, Epoch, HandOff, Ready, Request,
     SequenceNumber, SignatureList, codec,
@@ -70,6 +70,11 @@ impl<S: Service> BatchExecutor<S> {
             ClusterOperation::Names(clients) if is_operator && self.cluster.has_names() => {
                 let names: Vec<_> = clients.into_iter().take(MAX_LOOKUP).map(|client| self.cluster.name(client)).collect();
                 Some(codec::encode(&names))
+            }
+            ClusterOperation::ChangePolicy { change, approvals } if self.service.policy().is_some() => {
+                let max_result_bytes = self.genesis.service.max_result_bytes;
+                let context = Context { client: request.client, time: self.time, sequence, max_result_bytes };
+                Some(codec::encode(&self.change_policy(&context, &change, &approvals)))
             }
             _ => None,
         }

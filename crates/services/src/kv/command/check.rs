@@ -12,7 +12,9 @@ impl Command {
     pub(in crate::kv) fn check(&self, limits: &Limits) -> Result<(), StoreError> {
         match self {
             Self::Action(action) => check_action(action, limits),
-            Self::Transaction(all) => check_transactions(all, limits),
+            Self::Transaction(all) | Self::Propose { transaction: all, .. } => check_transactions(all, limits),
+            Self::History { key, .. } if key.is_empty() => Err(StoreError::EmptyKey),
+            Self::History { key, .. } => check_key_size(key.len(), limits),
             _ => Ok(()),
         }
     }

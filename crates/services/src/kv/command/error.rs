@@ -1,13 +1,14 @@
 //! The reasons for refusing a command.
 
+use super::{AuthError, Denial};
 use serde::{Deserialize, Serialize};
 
 /// The reason that a command was refused. A refused command changes no key and no lease.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// The cluster runs version 1 of the store.
-    #[error("this cluster's store has no history, leases or watches yet: its operators can run `pbft change version --service 3`")]
+    /// The cluster runs a version of the store that lacks the command.
+    #[error("this cluster's store version is too old for this command: its operators can run `pbft change version --service 3`")]
     Unsupported,
     /// The nested transactions do not form a tree.
     #[error("each nested transaction must be used once, by an earlier one")]
@@ -45,8 +46,11 @@ pub enum StoreError {
         /// The store's revision.
         current: u64,
     },
-    /// The command would take the store over its quota.
-    #[error("the store is full: its quota is {quota} bytes; delete keys, or have the operators run `pbft change quota`")]
+    /// The command would take the store, or the sender's account, over its quota.
+    #[error(
+        "the store is full for this client: its quota is {quota} bytes; delete keys, or have the operators run `pbft change quota` \
+         or, for an account, `pbft account quota`"
+    )]
     NoSpace {
         /// The quota in bytes.
         quota: u64,
@@ -65,6 +69,34 @@ pub enum StoreError {
         /// The limit's value.
         maximum: u64,
     },
+    /// The sender lacks a right.
+    #[error(transparent)]
+    Denied(#[from] Denial),
+    /// A command on users or roles does not fit their state.
+    #[error(transparent)]
+    Auth(#[from] AuthError),
+    /// A command on a joint write does not fit its state.
+    #[error(transparent)]
+    Joint(#[from] JointError),
+}
+
+/// The reason why a proposal or an approval was refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "each message describes its variant")]
+pub enum JointError {
+    #[error("there is no such joint write: it has run, expired or been withdrawn; `pbft history KEY` shows whether it ran")]
+    NotFound,
+    #[error("the joint write has another digest: read it again with `pbft joint show`")]
+    OtherDigest,
+    #[error("this account has approved the joint write already: it needs the approval of another")]
+    AlreadyApproved,
+    #[error("the transaction changes no guarded key, so it needs no approval: run it directly")]
+    NotGuarded,
+    #[error("a joint write may only compare, put values and delete: it cannot return entries or use leases")]
+    NotOnlyWrites,
+    #[error("the proposer no longer has the rights for this joint write: restore them, or have another client propose it")]
+    ProposerDenied,
 }
 
 impl StoreError {
@@ -83,7 +115,23 @@ impl StoreError {
             Self::FutureRevision { .. } => "FutureRevision",
             Self::NoSpace { .. } => "NoSpace",
             Self::Busy => "Busy",
+            Self::Denied(_) => "PermissionDenied",
+            Self::Auth(_) => "AuthRefused",
+            Self::Joint(JointError::NotFound) => "NoSuchJointWrite",
+            Self::Joint(_) => "JointWriteRefused",
             Self::TtlTooLarge | Self::ResultTooLarge | Self::TooLarge { .. } => "TooLarge",
+        }
+    }
+
+    /// The form in which the error is sent, which for a [`Denial`] is one that released programs can decode.
+    pub(in crate::kv) fn into_sent(self) -> Self {
+        if let Self::Denied(denial) = self { Self::too_large(&denial.as_limit(), 0) } else { self }
+    }
+
+    pub(super) fn into_received(self) -> Self {
+        match &self {
+            Self::TooLarge { limit, .. } if let Some(denial) = Denial::from_limit(limit) => denial.into(),
+            _ => self,
         }
     }
 

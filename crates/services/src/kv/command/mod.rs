@@ -1,12 +1,19 @@
 //! The interface of store version 2: history, range deletes, nested transactions, leases and events, with etcd's semantics.
+//! Version 3 adds users, authors and joint writes.
 
+mod auth;
 mod check;
+mod denial;
 mod error;
 mod query;
+mod reports;
 mod request;
 mod response;
 
-pub use error::StoreError;
-pub use query::{Cursor, Event, EventPage, Query};
+pub use auth::{AuthCommand, AuthError, AuthResult, Login, Permission, ROOT, RoleCommand, UserCommand};
+pub use denial::Denial;
+pub use error::{JointError, StoreError};
+pub use query::{Cursor, Event, EventPage, Query, RightsVersion};
+pub use reports::{AccountUsage, Author, JointState, JointWrite, KeyHistory, KeyVersion, PolicyReport, Rights};
 pub use request::{Action, Command, Condition, KeyRange, LeaseId, Operand, Put, Range, Sort, SortField, Transaction};
 pub use response::{ActionResult, LeaseInfo, RangeResult, Response, ResponseBody};

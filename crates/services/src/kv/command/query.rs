@@ -14,6 +14,21 @@ pub enum Query {
     Usage,
     /// Asks for the agreed time of the last batch that the replica has executed since its start, or 0, as a `u64`.
     AgreedTime,
+    /// Like [`Events`](Self::Events), from store version 3 on. A replica answers with events only while the asker's rights have
+    /// this version, so the asker knows which are [placeholders](Event::is_placeholder). After that it answers
+    /// [`RIGHTS_CHANGED`](Self::RIGHTS_CHANGED).
+    EventsUnder(Cursor, RightsVersion),
+    /// Asks for the number of accounts that may write every key, as a `u64`.
+    UnrestrictedAccounts,
+}
+
+/// A value that grows whenever a client's rights, or those of its users, may have changed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RightsVersion {
+    /// The revision of the policy.
+    pub policy: u64,
+    /// The number of changes to the users and roles of the client's account.
+    pub users: u64,
 }
 
 /// A position in the stream of events.
@@ -52,6 +67,13 @@ pub enum EventPage {
     },
 }
 
+impl Event {
+    /// Whether it only holds the position of an event that the asker may not read.
+    pub fn is_placeholder(&self) -> bool {
+        self.key.is_empty()
+    }
+}
+
 impl EventPage {
     /// Whether a correct replica could give this answer for `cursor`. A client must ignore any other.
     pub const fn can_answer(&self, cursor: Cursor) -> bool {
@@ -63,6 +85,9 @@ impl EventPage {
 }
 
 impl Query {
+    /// The answer to [`EventsUnder`](Self::EventsUnder) an outdated version. No page has these bytes.
+    pub const RIGHTS_CHANGED: &[u8] = b"rights changed";
+
     /// The canonical bytes.
     pub fn encode(&self) -> Vec<u8> {
         codec::encode(self)

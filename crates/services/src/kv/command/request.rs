@@ -1,11 +1,15 @@
 //! The commands that clients send to a store of version 2.
 
+use super::{AuthCommand, Login};
 use crate::kv::{RangeEnd, Relation};
+use pbft_crypto::Digest;
 use pbft_message::{Blob, codec};
 use serde::{Deserialize, Serialize};
 
 /// The first bytes of an encoded command. No [`Operation`](crate::kv::Operation) starts with them.
 const PREFIX: &[u8] = b"\xfe\xff\xff\xff";
+/// The same for a command with a [`Login`].
+const LOGIN_PREFIX: &[u8] = b"\xfd\xff\xff\xff";
 
 /// The id of a lease. 0 means none.
 pub type LeaseId = u64;
@@ -51,10 +55,46 @@ pub enum Command {
         /// Whether to list its keys.
         keys: bool,
     },
-    /// Lists all leases.
+    /// Lists the leases of the sender's account.
     Leases,
-    /// Reports the store's revisions and size.
+    /// Reports the store's revisions and size. Under a policy, the leases and the usage are those of the sender's account.
     Status,
+    /// Lists a page of the kept versions of a key, with their authors. This and all later commands need store version 3.
+    History {
+        /// The key.
+        key: Blob,
+        /// The highest revision to list.
+        through: u64,
+    },
+    /// Reports the policy. Every client and operator may read it.
+    Policy,
+    /// Reports the keys that the sender may read.
+    Rights,
+    /// Reads or changes the account's users and roles.
+    Auth(AuthCommand),
+    /// Proposes a joint write. If the sender could approve it, that counts as its account's approval.
+    Propose {
+        /// The transaction, as in [`Command::Transaction`].
+        transaction: Vec<Transaction>,
+        /// The seconds after which it expires.
+        ttl: u64,
+        /// The sender's clock, as in [`Command::Grant`].
+        sent: u64,
+    },
+    /// Approves a joint write for the sender's account, and runs it if no other approval is missing.
+    Approve {
+        /// The joint write.
+        id: LeaseId,
+        /// Its digest.
+        digest: Digest,
+    },
+    /// Describes a pending joint write.
+    JointWrite {
+        /// The joint write.
+        id: LeaseId,
+    },
+    /// Lists the ids of the pending joint writes that the sender has proposed or may approve.
+    JointWrites,
 }
 
 /// A read or write, alone or in a transaction.
@@ -195,6 +235,28 @@ impl Command {
         codec::decode(bytes.strip_prefix(PREFIX)?).ok()
     }
 
+    /// The bytes with which a gateway sends the command for one of its users. A login needs store version 3.
+    pub fn encode_as(&self, login: Option<&Login>) -> Vec<u8> {
+        login.map_or_else(|| self.encode(), |login| [LOGIN_PREFIX, &codec::encode(&(login, self))].concat())
+    }
+
+    /// Decodes a command with or without a login.
+    pub fn decode_as(bytes: &[u8]) -> Option<(Option<Login>, Self)> {
+        match bytes.strip_prefix(LOGIN_PREFIX) {
+            Some(rest) => codec::decode(rest).ok().map(|(login, command)| (Some(login), command)),
+            None => Some((None, Self::decode(bytes)?)),
+        }
+    }
+
+    /// Whether store version 2 has the command. That version must treat any other as its released builds do.
+    pub(in crate::kv) const fn is_in_version_2(&self) -> bool {
+        matches!(self, Self::Action(_) | Self::Transaction(_) | Self::Compact { .. } | Self::Status)
+            || matches!(
+                self,
+                Self::Grant { .. } | Self::Renew { .. } | Self::Revoke { .. } | Self::TimeToLive { .. } | Self::Leases
+            )
+    }
+
     /// Whether the command is read-only in every state of the store.
     pub fn is_read(&self) -> bool {
         let is_read = |action: &Action| matches!(action, Action::Range(_) | Action::Nested(_));
@@ -202,6 +264,9 @@ impl Command {
             Self::Action(action) => is_read(action),
             Self::Transaction(all) => all.iter().flat_map(Transaction::actions).all(is_read),
             Self::TimeToLive { .. } | Self::Leases | Self::Status => true,
+            Self::History { .. } | Self::Policy | Self::Rights | Self::JointWrite { .. } | Self::JointWrites => true,
+            Self::Auth(command) => command.is_read(),
+            Self::Propose { .. } | Self::Approve { .. } => false,
             Self::Compact { .. } | Self::Grant { .. } | Self::Renew { .. } | Self::Revoke { .. } => false,
         }
     }

@@ -1,6 +1,6 @@
 //! The results of commands.
 
-use super::{LeaseId, StoreError};
+use super::{AuthResult, JointWrite, KeyHistory, LeaseId, PolicyReport, Rights, StoreError};
 use crate::kv::Entry;
 use pbft_message::{Blob, codec};
 use pbft_protocol::service::Usage;
@@ -39,6 +39,18 @@ pub enum ResponseBody {
         /// The store's size and quota.
         usage: Usage,
     },
+    /// The versions of a key.
+    History(KeyHistory),
+    /// The policy.
+    Policy(PolicyReport),
+    /// The sender's rights.
+    Rights(Rights),
+    /// The result of a command on users and roles.
+    Auth(AuthResult),
+    /// The joint write that was proposed, approved or described.
+    JointWrite(Box<JointWrite>),
+    /// The ids of pending joint writes.
+    JointWrites(Vec<LeaseId>),
 }
 
 /// The result of an action. `revision` is the store's revision after that action.
@@ -120,6 +132,6 @@ impl Response {
             return Err(StoreError::ResultTooLarge);
         }
         // Version 1 answers `KvResult::Error`, whose tag is neither `Ok` nor `Err`.
-        codec::decode(bytes).unwrap_or(Err(StoreError::Unsupported))
+        codec::decode(bytes).unwrap_or(Err(StoreError::Unsupported)).map_err(StoreError::into_received)
     }
 }

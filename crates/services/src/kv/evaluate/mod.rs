@@ -64,7 +64,7 @@ impl<'a> Evaluation<'a> {
     pub fn transaction(mut self, all: &[Transaction]) -> Evaluated {
         self.is_transaction = true;
         let planned = plan(self.view(), all);
-        self.check_work()?;
+        self.work.check()?;
         self.check_plan(&planned)?;
         let mut results = Vec::with_capacity(planned.len());
         for step in planned {
@@ -87,7 +87,7 @@ impl<'a> Evaluation<'a> {
         for step in planned {
             let Planned::Action(Action::Put(put)) = step else { continue };
             if put.value.is_none() || put.lease.is_none() {
-                self.afford(Task::Find(put.key.len()))?;
+                self.work.pay(Task::Find(put.key.len()))?;
                 self.state.entries.get(&put.key).ok_or(StoreError::KeyNotFound)?;
             }
             self.check_lease(put)?;
@@ -101,14 +101,6 @@ impl<'a> Evaluation<'a> {
     fn check_lease(&self, put: &Put) -> Result<(), StoreError> {
         let is_missing = put.lease.is_some_and(|id| id != 0 && self.state.leases.get(id).is_none());
         if is_missing { Err(StoreError::LeaseNotFound) } else { Ok(()) }
-    }
-
-    fn check_work(&self) -> Result<(), StoreError> {
-        if self.work.is_exceeded() { Err(StoreError::Busy) } else { Ok(()) }
-    }
-
-    fn afford(&self, task: Task) -> Result<(), StoreError> {
-        self.work.afford(task).then_some(()).ok_or(StoreError::Busy)
     }
 
     const fn view(&self) -> View<'_> {
@@ -133,7 +125,7 @@ impl<'a> Evaluation<'a> {
             Action::Range(range) => self.read(range),
             Action::Nested(_) => Err(StoreError::Malformed),
         };
-        self.afford(Task::Return(before.saturating_sub(self.remaining))).and(outcome)
+        self.work.pay(Task::Return(before.saturating_sub(self.remaining))).and(outcome)
     }
 
     fn read(&mut self, range: &Range) -> Result<Outcome, StoreError> {
@@ -156,14 +148,14 @@ impl<'a> Evaluation<'a> {
     }
 
     fn put(&mut self, put: &Put) -> Result<Outcome, StoreError> {
-        self.afford(Task::Put(put.key.len()))?;
+        self.work.pay(Task::Put(put.key.len()))?;
         self.check_lease(put)?;
         let stored = self.state.entries.get(&put.key);
         let old = stored.as_ref().map(EntryRef::metadata);
         let lease = put.lease.or_else(|| Some(old?.lease)).ok_or(StoreError::KeyNotFound)?;
         let value = put.value.clone().or_else(|| Some(self.keep_value(stored.as_ref()?))).ok_or(StoreError::KeyNotFound)?;
         // The request's own size pays for as much of the old value.
-        self.afford(Task::Replace(stored.as_ref().map_or(0, EntryRef::value_len).saturating_sub(value.len())))?;
+        self.work.pay(Task::Replace(stored.as_ref().map_or(0, EntryRef::value_len).saturating_sub(value.len())))?;
         if lease != 0 && old.is_none_or(|old| old.lease != lease) {
             self.attach(lease, &put.key)?;
         }
@@ -191,8 +183,8 @@ impl<'a> Evaluation<'a> {
         let view = View { state: self.state, pending: &self.pending, work: self.work };
         let affordable = view.scan(keys, 0).take_while(|found| view.work.afford(Task::Delete(found.key_length())));
         let found: Vec<EntryRef<'_>> = affordable.filter_map(|found| view.entry(found)).collect();
-        self.check_work()?;
-        self.afford(Task::Replace(found.iter().map(EntryRef::value_len).sum()))?;
+        self.work.check()?;
+        self.work.pay(Task::Replace(found.iter().map(EntryRef::value_len).sum()))?;
         let (mut deleted, mut previous) = (Vec::with_capacity(found.len()), Vec::new());
         for entry in &found {
             if self.pending.contains_key(entry.key()) {

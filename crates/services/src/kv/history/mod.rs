@@ -221,6 +221,13 @@ impl History {
         keys.map(move |((_, key), versions)| (&**key, self.first_after(versions, revision)))
     }
 
+    /// A key's last record up to `revision`, and its first one after that.
+    pub fn records_around(&self, key: &[u8], revision: u64) -> [Option<&Record>; 2] {
+        let Some(versions) = self.index.get(&index_key(key)) else { return [None; 2] };
+        let next = versions.partition_point(|(changed, _)| *changed <= revision);
+        [next.checked_sub(1), Some(next)].map(|index| self.log.record(versions.get(index?)?.1))
+    }
+
     fn first_after(&self, versions: &Versions, revision: u64) -> Option<Option<EntryRef<'_>>> {
         let (_, position) = versions.get(versions.partition_point(|(changed, _)| *changed <= revision))?;
         Some(self.log.record(*position)?.previous.as_ref().map(Previous::as_entry))

@@ -2,8 +2,11 @@
 //!
 //! The chunk is the number of records, and for each its revision, its key and the encoding of the entry that it replaced, which is empty
 //! if there was none. Numbers have 8 bytes, and a length precedes each byte string.
+//!
+//! If any record has a writer, the two writers of each record follow. Each has a length of 2 bytes, which is 0 for none.
 
 use super::previous::{Previous, Source};
+use crate::kv::access::Writer;
 use crate::kv::entries::{METADATA_BYTES, StoredEntry};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,6 +22,10 @@ pub(in crate::kv) struct Record {
     pub revision: u64,
     pub key: Arc<[u8]>,
     pub previous: Option<Previous>,
+    /// The writer of the replaced entry, from version 3 on.
+    pub previous_writer: Option<Arc<Writer>>,
+    /// The writer of the change, if that is a client's deletion.
+    pub deleter: Option<Arc<Writer>>,
 }
 
 impl Record {
@@ -57,13 +64,17 @@ impl Segment {
     pub fn encode(&self) -> Vec<u8> {
         let mut output = Vec::with_capacity(self.records.iter().map(Record::encoded_len).fold(NUMBER_BYTES, usize::saturating_add));
         output.extend_from_slice(&(self.records.len() as u64).to_le_bytes());
-        for Record { revision, key, previous } in &self.records {
+        for Record { revision, key, previous, .. } in &self.records {
             let previous = previous.as_ref().map(|previous| previous.as_entry().load());
             output.extend_from_slice(&revision.to_le_bytes());
             for string in [key, previous.as_ref().map(StoredEntry::encoding).unwrap_or_default()] {
                 output.extend_from_slice(&(string.len() as u64).to_le_bytes());
                 output.extend_from_slice(string);
             }
+        }
+        let writers = || self.records.iter().flat_map(|record| [&record.previous_writer, &record.deleter]);
+        if writers().any(Option::is_some) {
+            writers().for_each(|writer| put_writer(&mut output, writer.as_deref()));
         }
         output
     }
@@ -107,10 +118,27 @@ impl Segment {
                 let [key, value, metadata] = parts;
                 Some(stored.unwrap_or_else(|| Previous::InMemory(StoredEntry::from_parts(key, value, metadata))))
             };
-            records.push(Record { revision, key: key.into(), previous });
+            records.push(Record { revision, key: key.into(), previous, previous_writer: None, deleter: None });
+        }
+        if !rest.is_empty() {
+            for record in &mut records {
+                (record.previous_writer, record.deleter) = (take_writer(&mut rest)?, take_writer(&mut rest)?);
+            }
         }
         rest.is_empty().then_some(records)
     }
+}
+
+fn put_writer(output: &mut Vec<u8>, writer: Option<&Writer>) {
+    let start = output.len();
+    writer.iter().for_each(|writer| writer.encode_into(output));
+    let [low, high, ..] = output.len().saturating_sub(start).to_le_bytes();
+    output.splice(start..start, [low, high]);
+}
+
+fn take_writer(bytes: &mut &[u8]) -> Option<Option<Arc<Writer>>> {
+    let length = u16::from_le_bytes(bytes.split_off(..2)?.try_into().ok()?);
+    Some(Writer::decode(bytes.split_off(..usize::from(length))?).map(Arc::new))
 }
 
 fn take_number(bytes: &mut &[u8]) -> Option<u64> {

@@ -20,7 +20,7 @@ pub(in crate::kv) struct LeaseClock {
     /// wanted until `certified` has moved.
     pub(super) doubted: Option<u64>,
     /// The number of ids that the store has chosen.
-    pub(super) chosen_ids: u64,
+    pub chosen_ids: u64,
 }
 
 /// The part of the state's header with which the store notices and corrects a step of the clocks.

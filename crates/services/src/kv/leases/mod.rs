@@ -11,10 +11,11 @@ mod table;
 pub(super) use clock::{ClockCorrection, LeaseClock};
 pub(super) use table::{LEASE_CHUNKS, LeaseBuckets, Leases};
 
+use super::access::{AccountId, MAX_LEASES, Writer};
 use super::changes::Change;
 use super::state::{LEASE_BYTES, State};
 use super::table::LeaseSize;
-use super::work::{MAX_EXPIRED_PER_REPORT, MAX_WORK, Work, price};
+use super::work::{Debtor, MAX_EXPIRED_PER_REPORT, MAX_WORK, Work, price};
 use super::{LeaseId, LeaseInfo, StoreError};
 use clock::{MAX_CLOCK_LEAD, MAX_GRACE, OVERDUE, SECOND};
 use pbft_crypto::Digest;
@@ -22,32 +23,38 @@ use table::Lease;
 
 const MIN_TTL: u64 = 2;
 const MAX_TTL: u64 = 9_000_000_000;
-/// The most leases. A list of all then fits into a result of the default size.
-const MAX_LEASES: usize = 250_000;
 /// The most keys of one lease, which bounds the work of its expiry.
 const MAX_LEASE_KEYS: usize = 100_000;
 
 impl State {
-    pub(super) fn grant(&mut self, id: LeaseId, ttl: u64, sent: u64, time: u64) -> Result<LeaseInfo, StoreError> {
+    pub(super) fn grant(
+        &mut self,
+        account: AccountId,
+        (id, ttl): (LeaseId, u64),
+        sent: u64,
+        time: u64,
+    ) -> Result<LeaseInfo, StoreError> {
         if ttl > MAX_TTL {
             return Err(StoreError::TtlTooLarge);
         }
-        if self.leases.get(id).is_some() {
+        // Guarded keys outlive their lease, and must not pass to a new one.
+        if self.leases.get(id).is_some() || (id != 0 && self.access.has_accounts() && self.entries.lease_size(id).keys > 0) {
             return Err(StoreError::LeaseExists);
         }
-        if self.leases.len() >= MAX_LEASES {
-            return Err(StoreError::too_large("the number of leases", MAX_LEASES));
+        if self.leases.len() as u64 >= MAX_LEASES {
+            return Err(StoreError::TooLarge { limit: "the number of leases".to_owned(), maximum: MAX_LEASES });
         }
+        self.check_account_leases(account)?;
         self.check_quota(LEASE_BYTES)?;
         let start = self.start_of_ttl(sent, time)?;
         let id = if id == 0 { self.choose_id(time) } else { id };
-        Ok(self.start_lease(id, ttl.max(MIN_TTL), start))
+        Ok(self.start_lease(account, id, ttl.max(MIN_TTL), start))
     }
 
     pub(super) fn renew(&mut self, id: LeaseId, sent: u64, time: u64) -> Result<LeaseInfo, StoreError> {
-        let Lease { ttl, .. } = self.leases.get(id).ok_or(StoreError::LeaseNotFound)?;
+        let Lease { ttl, account, .. } = self.leases.get(id).ok_or(StoreError::LeaseNotFound)?;
         let start = self.start_of_ttl(sent, time)?;
-        Ok(self.start_lease(id, ttl, start))
+        Ok(self.start_lease(account, id, ttl, start))
     }
 
     /// A stamp that is too far ahead is refused and not clamped: under a primary that holds the agreed time back, a clamped
@@ -62,11 +69,11 @@ impl State {
         Ok(now.max(sent))
     }
 
-    fn start_lease(&mut self, id: LeaseId, ttl: u64, start: u64) -> LeaseInfo {
+    fn start_lease(&mut self, account: AccountId, id: LeaseId, ttl: u64, start: u64) -> LeaseInfo {
         // Renewals may be ordered out of turn, and a late old one must not shorten the lease.
         let earlier = self.leases.get(id).filter(|lease| !lease.had_grace).map_or(0, |lease| lease.deadline);
         let deadline = start.saturating_add(ttl.saturating_mul(SECOND)).max(earlier);
-        self.leases.put(id, Lease { ttl, deadline, had_grace: false });
+        self.leases.put(id, Lease { ttl, deadline, had_grace: false, account });
         LeaseInfo { id, granted_ttl: ttl, ttl, keys: Vec::new() }
     }
 
@@ -82,16 +89,29 @@ impl State {
         }
     }
 
-    pub(super) fn revoke(&mut self, id: LeaseId) -> Result<(), StoreError> {
-        self.leases.get(id).ok_or(StoreError::LeaseNotFound)?;
-        self.end_lease(id);
+    pub(super) fn revoke(&mut self, id: LeaseId, writer: Option<&Writer>) -> Result<(), StoreError> {
+        self.end_lease(id, self.leases.get(id).ok_or(StoreError::LeaseNotFound)?, writer);
         Ok(())
     }
 
-    fn end_lease(&mut self, id: LeaseId) {
+    /// Removes a lease with its joint write or its keys, apart from those that have been guarded since (R29). A key that the
+    /// account may no longer write goes too, or the locks of an expelled account would never be released.
+    fn end_lease(&mut self, id: LeaseId, lease: Lease, writer: Option<&Writer>) {
         self.leases.remove(id);
-        let keys = self.entries.lease_keys(id, &Work::new(u64::MAX));
-        self.commit(keys.into_iter().map(|key| Change { key, entry: None }).collect(), None);
+        if self.access.proposal(lease.account, id).is_some() {
+            self.access.change(lease.account, |data| _ = data.proposals.remove(&id));
+        }
+        let mut keys = self.entries.lease_keys(id, &Work::new(u64::MAX));
+        keys.retain(|key| !self.access.is_guarded(key));
+        self.commit(keys.into_iter().map(|key| Change { key, entry: None }).collect(), writer);
+    }
+
+    /// Whether the limits on work let another of an account's leases expire, after `expired` leases and keys for this report.
+    fn may_expire(&self, account: AccountId, expired: usize) -> bool {
+        match &self.version_3 {
+            Some(version_3) => !version_3.debts.is_high(Debtor::Expiry(account)),
+            None => expired < MAX_EXPIRED_PER_REPORT,
+        }
     }
 
     /// Checks that a lease may grow to this size. Its expiry cannot be refused, so the work of that is limited in advance.
@@ -117,7 +137,7 @@ impl State {
         if self.clock.doubted.is_some() || self.is_surveying() || self.entries.needs_maintenance() {
             Some(0)
         } else {
-            self.leases.earliest().map(|(_, lease)| lease.deadline)
+            self.leases.earliest(|_| true).map(|(_, lease)| lease.deadline)
         }
     }
 
@@ -128,20 +148,18 @@ impl State {
         self.clock.certified = clock;
         self.survey_if_ahead_of(clock);
         let (now, mut expired) = (clock.max(time), 0_usize);
-        while let Some((id, lease)) = self.leases.earliest().filter(|(_, lease)| lease.deadline <= clock) {
+        while let Some((id, lease)) =
+            self.leases.earliest(|account| self.may_expire(account, expired)).filter(|(_, lease)| lease.deadline <= clock)
+        {
             let size = self.entries.lease_size(id);
             let ends = lease.had_grace || now <= lease.deadline.saturating_add(OVERDUE);
             let deleted = if ends { size } else { LeaseSize::default() };
-            let is_admitted = match &mut self.version_3 {
-                Some(version_3) => version_3.debts.admit_expiry(price(deleted.ending())),
-                None => expired < MAX_EXPIRED_PER_REPORT,
-            };
-            if !is_admitted {
-                return;
+            if let Some(version_3) = &mut self.version_3 {
+                version_3.debts.add(Debtor::Expiry(lease.account), price(deleted.ending()));
             }
             expired = expired.saturating_add(size.keys).saturating_add(1);
             if ends {
-                self.end_lease(id);
+                self.end_lease(id, lease, None);
             } else {
                 // The holder may have been unable to renew.
                 let deadline = now.saturating_add(lease.ttl.min(MAX_GRACE).saturating_mul(SECOND));

@@ -2,6 +2,7 @@
 
 use super::clock::{MAX_GRACE, SECOND};
 use crate::kv::LeaseId;
+use crate::kv::access::{AccountId, DEFAULT_ID};
 use pbft_message::codec;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +19,9 @@ pub(in crate::kv) struct Lease {
     pub deadline: u64,
     /// Whether the deadline was extended after an outage. That happens at most once per renewal.
     pub had_grace: bool,
+    /// The owner. A chunk lists the owners after its leases, unless all belong to the default account, as in version 2.
+    #[serde(skip)]
+    pub account: AccountId,
 }
 
 impl Lease {
@@ -34,15 +38,18 @@ pub(in crate::kv) struct LeaseBuckets(BTreeMap<u32, Arc<BTreeMap<LeaseId, Lease>
 impl LeaseBuckets {
     /// A bucket's chunk; empty if it holds no lease.
     pub fn chunk(&self, bucket: u32) -> Vec<u8> {
-        let leases = self.0.get(&bucket).filter(|leases| !leases.is_empty());
-        leases.map(|leases| codec::encode(&leases.iter().collect::<Vec<_>>())).unwrap_or_default()
+        let Some(leases) = self.0.get(&bucket).filter(|leases| !leases.is_empty()) else { return Vec::new() };
+        let (list, owners): (Vec<_>, Vec<AccountId>) = leases.iter().map(|(id, lease)| ((id, lease), lease.account)).unzip();
+        if owners.iter().all(|owner| *owner == DEFAULT_ID) { codec::encode(&list) } else { codec::encode(&(list, owners)) }
     }
 }
 
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Leases {
     buckets: LeaseBuckets,
-    by_deadline: BTreeSet<(u64, LeaseId)>,
+    /// The leases of each account that has had any.
+    by_deadline: BTreeMap<AccountId, BTreeSet<(u64, LeaseId)>>,
+    count: usize,
     /// The short leases, by the time from which their deadlines were counted.
     short_by_start: BTreeSet<(u64, LeaseId)>,
     /// The buckets that changed since the last call of `changed_buckets`.
@@ -58,9 +65,11 @@ impl Leases {
     pub fn restore(chunks: Vec<Vec<u8>>) -> Result<Self, String> {
         let mut leases = Self::default();
         for chunk in chunks.into_iter().filter(|chunk| !chunk.is_empty()) {
-            let decoded: Vec<(LeaseId, Lease)> =
-                codec::decode(&chunk).map_err(|error| format!("a list of leases has a {error}"))?;
-            decoded.into_iter().for_each(|(id, lease)| leases.put(id, lease));
+            let decoded = codec::decode(&chunk).map(|list| (list, Vec::new())).or_else(|_| codec::decode(&chunk));
+            let (list, owners): (Vec<(LeaseId, Lease)>, Vec<AccountId>) =
+                decoded.map_err(|error| format!("a list of leases has a {error}"))?;
+            let owners = owners.into_iter().chain(std::iter::repeat(DEFAULT_ID));
+            list.into_iter().zip(owners).for_each(|((id, lease), account)| leases.put(id, Lease { account, ..lease }));
         }
         leases.changed.clear();
         Ok(leases)
@@ -75,23 +84,26 @@ impl Leases {
     }
 
     pub fn len(&self) -> usize {
-        self.by_deadline.len()
+        self.count
+    }
+
+    pub fn count_of(&self, account: AccountId) -> usize {
+        self.by_deadline.get(&account).map_or(0, BTreeSet::len)
     }
 
     pub fn get(&self, id: LeaseId) -> Option<Lease> {
         self.buckets.0.get(&bucket_of(id))?.get(&id).copied()
     }
 
-    /// All ids, in ascending order.
-    pub fn ids(&self) -> Vec<LeaseId> {
-        let mut ids: Vec<LeaseId> = self.by_deadline.iter().map(|(_, id)| *id).collect();
-        ids.sort_unstable();
-        ids
+    /// An account's leases, by deadline.
+    pub fn of(&self, account: AccountId) -> impl Iterator<Item = LeaseId> {
+        self.by_deadline.get(&account).into_iter().flatten().map(|(_, id)| *id)
     }
 
-    /// The lease with the earliest deadline.
-    pub fn earliest(&self) -> Option<(LeaseId, Lease)> {
-        let (_, id) = self.by_deadline.first()?;
+    /// The lease with the earliest deadline among the accounts that `includes` accepts.
+    pub fn earliest(&self, includes: impl Fn(AccountId) -> bool) -> Option<(LeaseId, Lease)> {
+        let included = self.by_deadline.iter().filter(|(account, _)| includes(**account));
+        let (_, id) = included.filter_map(|(_, leases)| leases.first()).min()?;
         Some((*id, self.get(*id)?))
     }
 
@@ -105,7 +117,8 @@ impl Leases {
         if let Some(replaced) = self.bucket_mut(id).insert(id, lease) {
             self.remove_from_indexes(id, replaced);
         }
-        self.by_deadline.insert((lease.deadline, id));
+        self.count = self.count.saturating_add(1);
+        self.by_deadline.entry(lease.account).or_default().insert((lease.deadline, id));
         self.short_by_start.extend(lease.start_if_short().map(|start| (start, id)));
     }
 
@@ -116,7 +129,8 @@ impl Leases {
     }
 
     fn remove_from_indexes(&mut self, id: LeaseId, lease: Lease) {
-        self.by_deadline.remove(&(lease.deadline, id));
+        self.count = self.count.saturating_sub(1);
+        self.by_deadline.entry(lease.account).or_default().remove(&(lease.deadline, id));
         if let Some(start) = lease.start_if_short() {
             self.short_by_start.remove(&(start, id));
         }

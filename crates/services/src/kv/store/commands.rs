@@ -1,95 +1,113 @@
-//! Runs the commands of version 2.
+//! Runs the commands of versions 2 and 3.
 
 use super::KeyValueStore;
+use super::call::Call;
+use crate::kv::access::Writer;
 use crate::kv::evaluate::{Evaluated, Evaluation, Outcome};
-use crate::kv::work::{Task, Work};
-use crate::kv::{Command, LeaseInfo, Response, ResponseBody, StoreError};
-use pbft_message::{Blob, ClientId};
-use pbft_protocol::service::Context;
+use crate::kv::work::Task;
+use crate::kv::{AccountUsage, Command, JointWrite, LeaseId, LeaseInfo, Login, Response, ResponseBody, StoreError};
+use pbft_message::Blob;
+use pbft_protocol::service::{Context, Usage};
 
 /// An upper bound on the encoded size of a response without its lists.
 pub(super) const RESPONSE_BYTES: usize = 80;
 
 impl KeyValueStore {
     /// Runs a command. A response has at most `context.max_result_bytes` bytes.
-    pub(super) fn run_command(&mut self, context: &Context, command: &Command) -> Result<Response, StoreError> {
+    pub(super) fn run_command(
+        &mut self,
+        context: &Context,
+        login: Option<&Login>,
+        command: &Command,
+    ) -> Result<Response, StoreError> {
         command.check(&self.limits)?;
         let remaining = context.max_result_bytes.checked_sub(RESPONSE_BYTES).ok_or(StoreError::ResultTooLarge)?;
         let time = self.batch_time(context.time);
-        let work = self.admit(context);
-        let body = self.dispatch(command, context.client, time, &work, remaining);
-        self.charge(context.client, &work);
+        let debtor =
+            if matches!(command, Command::Policy) { self.policy_debtor(context.client) } else { self.debtor(context.client) };
+        let work = self.admit(context, debtor);
+        let caller = self.state.authorise((context.client, login), command, &work);
+        let call =
+            caller.map(|caller| Call { writer: caller.writer(), is_root: caller.is_root(), login, time, work: &work, remaining });
+        let body = call.and_then(|call| self.dispatch(command, &call));
+        self.charge(context.client, debtor, &work);
         match (body, work.whole_limit()) {
             (Err(StoreError::Busy), Some((limit, maximum))) => Err(StoreError::TooLarge { limit: limit.to_owned(), maximum }),
             (body, _) => Ok(Response { revision: self.state.revision, body: body? }),
         }
     }
 
-    fn dispatch(
-        &mut self,
-        command: &Command,
-        client: ClientId,
-        time: u64,
-        work: &Work,
-        remaining: usize,
-    ) -> Result<ResponseBody, StoreError> {
-        let afford = |task: Task| work.afford(task).then_some(()).ok_or(StoreError::Busy);
+    fn dispatch(&mut self, command: &Command, call: &Call<'_>) -> Result<ResponseBody, StoreError> {
+        let Call { ref writer, time, work, remaining, .. } = *call;
+        let joint = |write: JointWrite| ResponseBody::JointWrite(Box::new(write));
         let state = &mut self.state;
         match *command {
             Command::Action(ref action) => {
                 let evaluated = Evaluation::new(state, work, remaining).action(action);
-                self.finish(evaluated, client)
+                self.finish(evaluated, writer)
             }
             Command::Transaction(ref all) => {
                 let evaluated = Evaluation::new(state, work, remaining).transaction(all);
-                self.finish(evaluated, client)
+                self.finish(evaluated, writer)
             }
             Command::Compact { revision } => {
                 state.check_compactable(revision)?;
-                afford(Task::Compact(state.history.count_below(revision.saturating_add(1))))?;
+                work.pay(Task::Compact(state.history.count_below(revision.saturating_add(1))))?;
                 state.history.compact(revision);
                 Ok(ResponseBody::Done)
             }
-            Command::Grant { id, ttl, sent } => state.grant(id, ttl, sent, time).map(ResponseBody::Lease),
+            Command::Grant { id, ttl, sent } => state.grant(writer.account, (id, ttl), sent, time).map(ResponseBody::Lease),
             Command::Renew { id, sent } => state.renew(id, sent, time).map(ResponseBody::Lease),
             Command::Revoke { id } => {
-                afford(state.entries.lease_size(id).ending())?;
-                state.revoke(id).map(|()| ResponseBody::Done)
+                work.pay(state.entries.lease_size(id).ending())?;
+                state.revoke(id, Some(writer)).map(|()| ResponseBody::Done)
             }
             Command::TimeToLive { id, keys: false } => state.time_to_live(id, time).map(ResponseBody::Lease),
             Command::TimeToLive { id, keys: true } => {
                 let size = state.entries.lease_size(id);
-                afford(Task::List(size.keys))?;
+                work.pay(Task::List(size.keys))?;
                 let lease = state.time_to_live(id, time)?;
                 let bytes = size.keys.saturating_mul(8).saturating_add(size.key_bytes);
                 if bytes > remaining {
                     return Err(StoreError::ResultTooLarge);
                 }
-                afford(Task::ReturnList(bytes))?;
+                work.pay(Task::ReturnList(bytes))?;
                 let keys = state.entries.lease_keys(id, work);
                 if keys.len() < size.keys {
                     return Err(StoreError::Busy);
                 }
                 Ok(ResponseBody::Lease(LeaseInfo { keys: keys.iter().map(|key| Blob::from(&**key)).collect(), ..lease }))
             }
-            Command::Leases if state.leases.len().saturating_mul(8) > remaining => Err(StoreError::ResultTooLarge),
             Command::Leases => {
-                afford(Task::List(state.leases.len()))?;
-                afford(Task::ReturnList(state.leases.len().saturating_mul(8)))?;
-                Ok(ResponseBody::Leases(state.leases.ids()))
+                let count = state.leases.count_of(writer.account);
+                if count.saturating_mul(8) > remaining {
+                    return Err(StoreError::ResultTooLarge);
+                }
+                work.pay(Task::List(count))?;
+                work.pay(Task::ReturnList(count.saturating_mul(8)))?;
+                let mut ids: Vec<LeaseId> = state.leases.of(writer.account).collect();
+                ids.sort_unstable();
+                Ok(ResponseBody::Leases(ids))
             }
-            Command::Status => Ok(ResponseBody::Status {
-                compacted: state.history.extent().compacted,
-                keys: state.entries.len(),
-                leases: state.leases.len() as u64,
-                usage: state.usage(),
-            }),
+            Command::Status => {
+                let AccountUsage { used_bytes: bytes, quota_bytes: quota, leases, .. } = state.account_usage(writer.account);
+                let (compacted, usage) = (state.history.extent().compacted, Usage { bytes, quota, ..state.usage() });
+                Ok(ResponseBody::Status { compacted, keys: state.entries.len(), leases, usage })
+            }
+            Command::History { ref key, through } => state.key_history(call, key, through).map(ResponseBody::History),
+            Command::Policy => call.deliver(state.policy_report(work)?).map(ResponseBody::Policy),
+            Command::Rights => call.deliver(state.rights(writer.client, call.login, work)?).map(ResponseBody::Rights),
+            Command::Auth(ref command) => state.run_auth(call, command).map(ResponseBody::Auth),
+            Command::Propose { ref transaction, ttl, sent } => state.propose(call, transaction, ttl, sent).map(joint),
+            Command::Approve { id, digest } => state.approve(call, id, digest).map(joint),
+            Command::JointWrite { id } => state.joint_write(call, id).map(joint),
+            Command::JointWrites => call.deliver(state.joint_writes(call)?).map(ResponseBody::JointWrites),
         }
     }
 
-    fn finish(&mut self, evaluated: Evaluated, writer: ClientId) -> Result<ResponseBody, StoreError> {
+    fn finish(&mut self, evaluated: Evaluated, writer: &Writer) -> Result<ResponseBody, StoreError> {
         let (outcomes, changes) = evaluated?;
-        self.state.check_quota(self.state.growth(&changes))?;
+        self.state.check_space(writer.account, &changes)?;
         if let Some((limit, maximum)) = self.exceeded_bucket_limit(&changes) {
             return Err(StoreError::TooLarge { limit: limit.to_owned(), maximum });
         }

@@ -1,25 +1,42 @@
 //! Chooses the limit on a command's work and the time of its leases, which both depend on the store's version.
 
 use super::KeyValueStore;
-use crate::kv::work::Work;
+use crate::kv::access::DEFAULT_ID;
+use crate::kv::work::{Debtor, Work};
 use pbft_message::{ClientId, SequenceNumber};
 use pbft_protocol::service::Context;
 
 impl KeyValueStore {
     /// The meter for a client's next command.
-    pub(super) fn admit(&mut self, context: &Context) -> Work {
+    pub(super) fn admit(&mut self, context: &Context, debtor: Debtor) -> Work {
         self.repay_debts(context.sequence, context.time);
         match &self.state.version_3 {
-            Some(version_3) => version_3.debts.admit(context.client),
+            Some(version_3) => version_3.debts.admit(debtor),
             None => self.batch_budget.admit(context),
         }
     }
 
-    pub(super) fn charge(&mut self, client: ClientId, work: &Work) {
+    pub(super) fn charge(&mut self, client: ClientId, debtor: Debtor, work: &Work) {
         match &mut self.state.version_3 {
-            Some(version_3) => version_3.debts.charge(client, work),
+            Some(version_3) => version_3.debts.charge(debtor, work),
             None => self.batch_budget.charge(client, work),
         }
+    }
+
+    /// Whether the debtor's own debt is too high for costly work.
+    pub(super) fn is_in_debt(&mut self, context: &Context, debtor: Debtor) -> bool {
+        self.repay_debts(context.sequence, context.time);
+        self.state.version_3.as_ref().is_some_and(|version_3| version_3.debts.is_high(debtor))
+    }
+
+    /// The debtor for reading or changing the policy. Operators are in the default account, whose clients must not keep them out.
+    pub(super) fn policy_debtor(&self, client: ClientId) -> Debtor {
+        if self.state.access.account_of(client) == DEFAULT_ID { Debtor::Client(client) } else { self.debtor(client) }
+    }
+
+    pub(super) fn debtor(&self, client: ClientId) -> Debtor {
+        let access = &self.state.access;
+        if access.has_accounts() { Debtor::Account(access.account_of(client)) } else { Debtor::Client(client) }
     }
 
     pub(super) fn repay_debts(&mut self, sequence: SequenceNumber, agreed_time: u64) {

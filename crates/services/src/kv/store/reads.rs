@@ -6,19 +6,27 @@ use crate::kv::draft::Draft;
 use crate::kv::evaluate::{Evaluation, Outcome};
 use crate::kv::work::Work;
 use crate::kv::{Command, KvResult, Operation, Response, ResponseBody, StepResult, StoreError};
-use pbft_message::{Blobs, codec};
+use pbft_message::{Blobs, ClientId, codec};
 use pbft_protocol::service::Readout;
 
 /// The work of all commands in one read. Execution waits meanwhile, so larger reads are ordered and charged to their client.
 const MAX_READ_WORK: u64 = 100_000;
 
 impl KeyValueStore {
-    pub(super) fn read_all(&self, operations: &Blobs, max_result_bytes: usize) -> Readout {
+    /// A read that the `client` may not do gets no result, so the client orders it and learns the reason.
+    pub(super) fn read_all(&self, client: Option<ClientId>, operations: &Blobs, max_result_bytes: usize) -> Readout {
         let (work, mut remaining) = (Work::new(MAX_READ_WORK), max_result_bytes);
         let read = |operation: &[u8]| {
             let result = match self.command(operation) {
-                Some(command) => self.read_command(&command, &work, remaining)?,
-                None => self.read_operation(&Operation::decode(operation).ok()?, &work, remaining)?,
+                Some((login, command)) => {
+                    client.map(|client| self.state.authorise((client, login.as_ref()), &command, &work)).transpose().ok()?;
+                    self.read_command(&command, &work, remaining)?
+                }
+                None => {
+                    let operation = Operation::decode(operation).ok()?;
+                    client.map(|client| self.authorise_operation(client, &operation, &work)).transpose().ok()?;
+                    self.read_operation(&operation, &work, remaining)?
+                }
             };
             remaining = remaining.checked_sub(result.len())?;
             Some(result)

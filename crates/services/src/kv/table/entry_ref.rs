@@ -1,6 +1,7 @@
 //! The result of a lookup, whose value may still be on disk.
 
 use super::map_table::MapEntry;
+use crate::kv::access::{AccountId, DEFAULT_ID, Writer};
 use crate::kv::entries::{ENTRY_FIXED_BYTES, Metadata, StoredEntry};
 use crate::kv::history::ChunkEntry;
 use crate::kv::work::Task;
@@ -65,6 +66,18 @@ impl<'a> EntryRef<'a> {
             Self::InMap(entry) => StoredEntry::from_parts(entry.key(), &entry.value(), entry.encoded_metadata()),
             Self::InHistory(entry) => entry.without_value.with_value(&entry.value()),
         }
+    }
+
+    /// Like [`load`](Self::load), with the writer of a current entry.
+    pub fn load_with_writer(&self) -> (StoredEntry, Option<Writer>) {
+        let Self::InMap(entry) = self else { return (self.load(), None) };
+        let (value, writer) = entry.read();
+        (StoredEntry::from_parts(entry.key(), &value, entry.encoded_metadata()), Writer::decode(&writer))
+    }
+
+    /// The account whose quota a current entry counts against.
+    pub fn account(&self) -> AccountId {
+        if let Self::InMap(entry) = self { entry.account() } else { DEFAULT_ID }
     }
 
     /// Like [`load`](Self::load), for a caller that ignores the value.

@@ -2,7 +2,7 @@
 //!
 //! | the map's key | its metadata | its value |
 //! |---|---|---|
-//! | 0, a key | the entry's revisions, version and lease | the writer's signing key or zeros, and the entry's value |
+//! | 0, a key | the entry's revisions, version and lease, the writer's account, and the writer's length | the entry's value, and its writer if that is known |
 //! | 1, a lease | the number of the lease's keys, and their total length | |
 //! | 1, a lease, a key | | |
 //!
@@ -11,16 +11,18 @@
 
 use super::lease_size::LeaseSize;
 use crate::kv::LeaseId;
+use crate::kv::access::{AccountId, DEFAULT_ID, Writer};
 use crate::kv::bounds::Bounds;
-use crate::kv::entries::StoredEntry;
+use crate::kv::entries::{METADATA_BYTES, StoredEntry};
 use crate::kv::work::{Task, Work};
 use pbft_chunkmap::{Bytes, Chunk, ChunkMap, ChunkStore, Entry, Error, FrozenMap, Scanned, Sizes};
-use pbft_message::{ClientId, codec};
+use pbft_message::codec;
 use std::sync::{Arc, OnceLock};
 
 const ENTRY_PREFIX: u8 = 0;
 const LEASE_PREFIX: u8 = 1;
-const WRITER_BYTES: usize = 32;
+/// Enough space for most writers.
+const USUAL_WRITER_BYTES: usize = 64;
 
 /// The sizes of a map's chunks, and the place where they are kept.
 #[derive(Clone, Debug)]
@@ -50,15 +52,27 @@ impl MapEntry<'_> {
     }
 
     pub fn encoded_metadata(&self) -> &[u8] {
-        self.entry.metadata()
+        self.entry.metadata().get(..METADATA_BYTES).unwrap_or_default()
     }
 
-    pub const fn value_len(&self) -> usize {
-        self.entry.value_len().saturating_sub(WRITER_BYTES)
+    /// The account of its writer.
+    pub fn account(&self) -> AccountId {
+        self.entry.metadata().get(METADATA_BYTES).copied().unwrap_or(DEFAULT_ID)
+    }
+
+    pub fn value_len(&self) -> usize {
+        let writer_len = self.entry.metadata().last_chunk().map_or(0, |bytes| u16::from_le_bytes(*bytes));
+        self.entry.value_len().saturating_sub(writer_len.into())
+    }
+
+    /// Reads the value and the encoded writer.
+    pub fn read(&self) -> (Bytes, Bytes) {
+        let mut record = self.table.checked(self.entry.value()).unwrap_or_default();
+        (record.split_to(self.value_len().min(record.len())), record)
     }
 
     pub fn value(&self) -> Bytes {
-        self.table.checked(self.entry.value()).map(|record| record.slice(WRITER_BYTES.min(record.len())..)).unwrap_or_default()
+        self.read().0
     }
 }
 
@@ -115,10 +129,9 @@ impl MapTable {
     }
 
     /// Puts or removes a key. `old_lease` is that of the key's entry in this table, or `None` if it has none.
-    pub fn set(&mut self, key: &[u8], entry: Option<&StoredEntry>, old_lease: Option<LeaseId>, writer: Option<ClientId>) {
-        let writer = writer.map_or([0; WRITER_BYTES], |writer| *writer.0.as_bytes());
+    pub fn set(&mut self, key: &[u8], entry: Option<&StoredEntry>, old_lease: Option<LeaseId>, writer: Option<&Writer>) {
         let written = match entry {
-            Some(entry) => self.map.put(&entry_key(key), entry.encoded_metadata(), &[&writer, entry.value()].concat()),
+            Some(entry) => self.put(entry, writer),
             None => self.map.remove(&entry_key(key)),
         };
         let (from, to) = (old_lease.unwrap_or(0), entry.map_or(0, |entry| entry.metadata().lease));
@@ -148,6 +161,15 @@ impl MapTable {
 
     pub fn changed_chunks(&mut self) -> Vec<u32> {
         self.map.changed_chunks()
+    }
+
+    fn put(&mut self, entry: &StoredEntry, writer: Option<&Writer>) -> Result<(), Error> {
+        let mut record = Vec::with_capacity(entry.value().len().saturating_add(USUAL_WRITER_BYTES));
+        record.extend_from_slice(entry.value());
+        writer.iter().for_each(|writer| writer.encode_into(&mut record));
+        let [low, high, ..] = record.len().saturating_sub(entry.value().len()).to_le_bytes();
+        let metadata = [entry.encoded_metadata(), &[writer.map_or(DEFAULT_ID, |writer| writer.account), low, high]].concat();
+        self.map.put(&entry_key(entry.key()), &metadata, &record)
     }
 
     /// Moves a key from one lease to another; 0 stands for none.

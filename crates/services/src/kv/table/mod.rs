@@ -18,10 +18,10 @@ pub(super) use lease_size::LeaseSize;
 pub(super) use map_table::{MapTable, Storage};
 
 use super::LeaseId;
+use super::access::Writer;
 use super::bounds::Bounds;
 use super::entries::StoredEntry;
 use super::work::Work;
-use pbft_message::ClientId;
 use std::sync::Arc;
 
 /// All entries of a store.
@@ -60,7 +60,7 @@ impl Table {
     }
 
     /// Puts or removes a key. `old_lease` is that of the key's present entry, or `None` if there is no entry.
-    pub fn set(&mut self, key: &[u8], entry: Option<&StoredEntry>, old_lease: Option<LeaseId>, writer: Option<ClientId>) {
+    pub fn set(&mut self, key: &[u8], entry: Option<&StoredEntry>, old_lease: Option<LeaseId>, writer: Option<&Writer>) {
         match (&mut self.map, entry) {
             (Some(map), _) => {
                 let was_in_map = self.buckets.remove(key).is_none();

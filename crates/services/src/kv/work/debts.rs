@@ -6,8 +6,10 @@
 
 use super::meter::Work;
 use super::prices::MAX_WORK;
+use crate::kv::access::AccountId;
 use pbft_message::{ClientId, SequenceNumber};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The work of a cheap command, which is never refused and leaves no debt. It is enough for one on a few ordinary keys.
 pub(in crate::kv) const ALLOWANCE: u64 = 1024;
@@ -20,14 +22,22 @@ const REPAID_PER_MICROSECOND: u64 = 10;
 /// The least that each batch repays, so that a primary that holds its clock still cannot keep a client in debt.
 const REPAID_PER_BATCH: u64 = 20_000;
 
+/// The party that pays for work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(in crate::kv) enum Debtor {
+    Client(ClientId),
+    /// Under a policy, all clients of an account share one debt.
+    Account(AccountId),
+    /// The expiry of an account's leases, which is limited like a client.
+    Expiry(AccountId),
+}
+
 /// The unpaid work. It is part of the replicated state.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::kv) struct Debts {
-    /// The clients that have a debt, in ascending order.
-    clients: Vec<(ClientId, u64)>,
+    debts: BTreeMap<Debtor, u64>,
+    /// The debt from all commands.
     total: u64,
-    /// The debt from expiring leases, which is limited like a client's.
-    expiry: u64,
     /// The batch and the time up to which the debts are repaid.
     repaid: (SequenceNumber, u64),
 }
@@ -42,42 +52,36 @@ impl Debts {
             return;
         }
         self.total = self.total.saturating_sub(units.saturating_mul(2));
-        self.expiry = self.expiry.saturating_sub(units);
-        self.clients.retain_mut(|(_, debt)| {
+        self.debts.retain(|_, debt| {
             *debt = debt.saturating_sub(units);
             *debt > 0
         });
     }
 
-    /// The meter for a client's next command.
-    pub fn admit(&self, client: ClientId) -> Work {
-        let debt = self.position(client).ok().and_then(|index| self.clients.get(index)).map_or(0, |(_, debt)| *debt);
-        Work::new(if debt <= MAX_DEBT && self.total <= MAX_TOTAL_DEBT { MAX_WORK } else { ALLOWANCE })
+    /// The meter for a debtor's next command.
+    pub fn admit(&self, debtor: Debtor) -> Work {
+        // Only the operators create accounts, so one without any debt need not wait for the others.
+        let is_exempt = matches!(debtor, Debtor::Account(_)) && !self.debts.contains_key(&debtor);
+        let may_work = is_exempt || (!self.is_high(debtor) && self.total <= MAX_TOTAL_DEBT);
+        Work::new(if may_work { MAX_WORK } else { ALLOWANCE })
+    }
+
+    /// Whether a debtor must wait, whatever the others owe.
+    pub fn is_high(&self, debtor: Debtor) -> bool {
+        self.debts.get(&debtor).is_some_and(|debt| *debt > MAX_DEBT)
     }
 
     /// Charges a command's work. A task beyond the limit was not done, and is not charged.
-    pub fn charge(&mut self, client: ClientId, work: &Work) {
+    pub fn charge(&mut self, debtor: Debtor, work: &Work) {
         let units = work.done.get().min(work.limit);
-        if units <= ALLOWANCE {
-            return;
-        }
-        self.total = self.total.saturating_add(units);
-        match self.position(client) {
-            Ok(index) => self.clients.get_mut(index).into_iter().for_each(|(_, debt)| *debt = debt.saturating_add(units)),
-            Err(index) => self.clients.insert(index, (client, units)),
+        if units > ALLOWANCE {
+            self.total = self.total.saturating_add(units).min(MAX_TOTAL_DEBT + MAX_WORK);
+            self.add(debtor, units);
         }
     }
 
-    /// Charges the expiry of a lease, or returns `false` if it has to wait.
-    pub const fn admit_expiry(&mut self, units: u64) -> bool {
-        let is_admitted = self.expiry <= MAX_DEBT;
-        if is_admitted {
-            self.expiry = self.expiry.saturating_add(units);
-        }
-        is_admitted
-    }
-
-    fn position(&self, client: ClientId) -> Result<usize, usize> {
-        self.clients.binary_search_by_key(&client, |(client, _)| *client)
+    pub fn add(&mut self, debtor: Debtor, units: u64) {
+        let debt = self.debts.entry(debtor).or_default();
+        *debt = debt.saturating_add(units);
     }
 }

@@ -2,6 +2,7 @@
 
 use super::legacy;
 use super::prices::{MAX_WORK, Task, price};
+use crate::kv::StoreError;
 use std::cell::Cell;
 
 /// The work that a command has done, and its limit. Scans end early once it is exceeded, so check it after each.
@@ -25,6 +26,29 @@ impl Work {
             self.done.set(self.done.get().saturating_add(units));
             !self.is_exceeded()
         })
+    }
+
+    /// Like [`afford`](Self::afford), with the error of a command.
+    pub fn pay(&self, task: Task) -> Result<(), StoreError> {
+        if self.afford(task) { Ok(()) } else { Err(StoreError::Busy) }
+    }
+
+    /// Fails if the limit is exceeded.
+    pub const fn check(&self) -> Result<(), StoreError> {
+        if self.is_exceeded() { Err(StoreError::Busy) } else { Ok(()) }
+    }
+
+    /// Runs a check within the limit, and charges it only if it does not pass.
+    pub fn charge_if_refused<E>(&self, check: impl FnOnce(&Self) -> Result<(), E>) -> Result<(), E> {
+        let (before, verdict) = (self.done(), check(self));
+        if verdict.is_ok() && !self.is_exceeded() {
+            self.done.set(before);
+        }
+        verdict
+    }
+
+    pub const fn done(&self) -> u64 {
+        self.done.get()
     }
 
     pub const fn is_exceeded(&self) -> bool {

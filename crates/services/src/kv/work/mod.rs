@@ -9,7 +9,7 @@ mod legacy;
 mod meter;
 mod prices;
 
-pub(super) use debts::{ALLOWANCE, Debts};
+pub(super) use debts::{ALLOWANCE, Debtor, Debts};
 pub(super) use legacy::MAX_EXPIRED_PER_REPORT;
 pub(super) use legacy::batch_budget::BatchBudget;
 pub(super) use meter::Work;

@@ -48,6 +48,14 @@ pub(in crate::kv) enum Task {
     ReturnList(usize),
     /// Discarding this many records of the history.
     Compact(u64),
+    /// Searching one role's ranges for a key of this length.
+    SearchRole(usize),
+    /// Comparing a joint write with this many guards.
+    CheckGuards(usize),
+    /// Copying and hashing this many bytes of an account's users and joint writes.
+    ChangeAccount(usize),
+    /// Checking a change of the policy that does not apply.
+    CheckPolicy,
 }
 
 /// The price of a task. Any lease can be ended and any history compacted, so those prices stop at the limit of a command.
@@ -72,6 +80,10 @@ pub(in crate::kv) fn price(task: Task) -> u64 {
         Task::EndLease { keys, key_bytes } => {
             units((keys as u64).saturating_mul(256).saturating_add(96), key_bytes, 4).min(MAX_WORK)
         }
+        Task::SearchRole(bytes) => units(8, bytes, 32),
+        Task::CheckGuards(count) => (count as u64).saturating_add(1).saturating_mul(16),
+        Task::ChangeAccount(bytes) => units(256, bytes, 2),
+        Task::CheckPolicy => MAX_WORK / 4,
         Task::List(count) => (count as u64).saturating_mul(8),
         Task::Compact(records) => records.saturating_mul(16).min(MAX_WORK),
     }

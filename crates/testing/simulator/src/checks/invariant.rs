@@ -124,6 +124,7 @@ invariants! {
         "a lock's holder is first in line, fencing tokens grow, and no two holders' leases are valid at once";
     RestoresAreExact, "restores-are-exact",
         "a restored backup or a salvage gives the model's state, and one that claims to be complete has every acknowledged write";
+    RightsHold, "rights-hold", "a client changes and learns exactly what the policy and its user's roles allow, by every path";
 }
 
 /// A violation of an invariant.

@@ -65,6 +65,10 @@ situations! {
     CompleteSalvage, "a salvage claims that it holds every acknowledged write";
     SalvageOfPreparedBatch, "a salvage executes a batch that is only prepared";
     DamagedChunkFound, "a correct replica finds that a chunk file is damaged or missing";
+    WriteByRole, "a user without the role root changes the store";
+    JointWriteApproved, "an approval runs a joint write";
+    PolicyRefused, "a stale or insufficiently signed change of the policy is ordered";
+    EventHidden, "a replica replaces an event by a placeholder";
 }
 
 /// The situations that a run has reached. All clones share them.

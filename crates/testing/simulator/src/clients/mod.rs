@@ -1,6 +1,7 @@
 //! The simulated clients. A correct one runs the library's session and coalescer; a Byzantine one has a valid key.
 
 mod gateway;
+mod hostile;
 mod liar;
 mod operations;
 mod queries;
@@ -29,6 +30,8 @@ pub struct Client {
     is_operator: bool,
     /// The number of requests still to submit.
     pub remaining: u64,
+    /// The number of times that it will yet try to exceed its rights.
+    pub hostile_rounds: u64,
     /// Whether the next submission is already in the event queue.
     pub submit_scheduled: bool,
     /// Whether it submits its operations one by one, to the coalescer.
@@ -76,6 +79,7 @@ impl Client {
             lies,
             is_operator,
             remaining: if lies || is_operator { plan.requests.min(30) } else { plan.requests },
+            hostile_rounds: if plan.activities.has_accounts && !lies && !is_operator { hostile::ROUNDS } else { 0 },
             submit_scheduled: false,
             coalesces: plan.activities.coalesces,
             operations: Operations::new(id, plan, rng),

@@ -213,6 +213,7 @@ impl World {
             self.follow_chain(id);
             self.tend_receipt(id);
             self.tend_reads(id);
+            self.tend_hostile(id);
         }
         self.tend_gateways();
     }

@@ -41,9 +41,13 @@ impl Operators {
     }
 
     pub fn approve(&self, current: &Configuration, change: Change) -> SignedChange {
+        SignedChange::new(change, &self.enough_keys(current))
+    }
+
+    /// The keys of exactly k operators.
+    pub fn enough_keys(&self, current: &Configuration) -> Vec<SecretKey> {
         let keys = APPROVERS.chain(FIRST_NEW_KEY..self.next_key).map(client_key);
-        let keys: Vec<SecretKey> = keys.filter(|key| current.is_operator(ClientId(key.public()))).collect();
-        SignedChange::new(change, keys.iter().take(current.threshold() as usize))
+        keys.filter(|key| current.is_operator(ClientId(key.public()))).take(current.threshold() as usize).collect()
     }
 
     /// The READY signatures of all members, whatever they think of the action.

@@ -3,6 +3,7 @@
 mod forgeries;
 mod invalid;
 mod keys;
+mod policy;
 
 pub use keys::Operators;
 
@@ -117,7 +118,9 @@ impl World {
         }
         match self.rng.below(10) {
             0 | 1 => Amendment::Parameters(self.draw_parameters(&current.amended().parameters)),
-            2 => Amendment::Quota { bytes: if self.rng.percent(60) { self.rng.pick(&SMALL_QUOTAS) } else { DEFAULT_QUOTA_BYTES } },
+            2 if !self.plan.activities.has_accounts => {
+                Amendment::Quota { bytes: if self.rng.percent(60) { self.rng.pick(&SMALL_QUOTAS) } else { DEFAULT_QUOTA_BYTES } }
+            }
             3 => {
                 // The operator that sends requests is listed first, and stays.
                 let remove = vec![current.amended().operators[self.plan.operators as usize].signing_key];

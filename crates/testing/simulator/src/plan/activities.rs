@@ -18,6 +18,8 @@ pub enum Workload {
     Membership,
     /// Watches, leases and locks for a long time.
     Store,
+    /// Hostile accounts under a changing policy.
+    Accounts,
 }
 
 #[derive(Clone, Debug)]
@@ -38,6 +40,8 @@ pub struct Activities {
     pub calm_gateway_time: Duration,
     /// Whether copies of the disks are restored and salvaged during the run.
     pub salvages: bool,
+    /// Whether the operators keep changing the policy, while the clients try to exceed their rights (R28, R29).
+    pub has_accounts: bool,
 }
 
 impl Activities {
@@ -51,6 +55,7 @@ impl Activities {
         gateway_time: Duration::ZERO,
         calm_gateway_time: Duration::ZERO,
         salvages: false,
+        has_accounts: false,
     };
 
     /// Whether clients or operators have anything to do at regular intervals.

@@ -16,9 +16,12 @@ impl Plan {
     }
 
     pub fn draw_for(workload: Workload, seed: u64, options: &Options) -> Self {
-        let wide_area = (workload != Workload::Store).then(|| wide_area::draw(seed, options)).flatten();
+        let wide_area = matches!(workload, Workload::Any | Workload::Membership).then(|| wide_area::draw(seed, options)).flatten();
         let mut plan = wide_area.unwrap_or_else(|| Self::draw_local(seed, options));
         add_activities(&mut plan, &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000C), options, workload);
+        if workload == Workload::Accounts {
+            add_accounts(&mut plan);
+        }
         plan.rotten_chunks = draw_rotten_chunks(&plan, &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000D), options);
         plan
     }
@@ -52,6 +55,7 @@ fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: W
         gateway_time: rng.micros(2_000_000, 8_000_000),
         calm_gateway_time: calm_time,
         salvages: rng.percent(if changes > 0 { 50 } else { 20 }),
+        has_accounts: false,
     };
     plan.parameters.max_clients += if changes > 0 { APPROVERS.len() } else { 0 };
     favour_wrong_replier(plan, rng, options);
@@ -62,6 +66,15 @@ fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: W
             plan.limits.batch_requests = 64;
         }
     }
+}
+
+/// Replaces the gateways by enough clients for several accounts, on the few keys that the model of their rights knows.
+fn add_accounts(plan: &mut Plan) {
+    plan.activities = Activities { store: Activities::NONE.store, gateways: 0, has_accounts: true, ..plan.activities };
+    plan.old_replicas.clear();
+    (plan.clients, plan.keys) = (plan.lying_clients + 5, 8);
+    // With about one batch a second, tiny batches could not carry the clock reports.
+    (plan.parameters.max_clients, plan.limits.batch_requests) = (64, 64);
 }
 
 /// In some runs with faults, chooses a correct replica whose chunk files rot.

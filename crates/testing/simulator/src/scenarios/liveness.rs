@@ -30,7 +30,8 @@ impl World {
 
     /// Whether the correct clients, the gateways and the operators have nothing left to do.
     pub fn are_clients_done(&self) -> bool {
-        let are_idle = self.clients.iter().all(|client| client.lies || (client.remaining == 0 && client.is_idle()));
+        let are_idle =
+            self.clients.iter().all(|client| client.lies || (client.remaining + client.hostile_rounds == 0 && client.is_idle()));
         are_idle && self.are_changes_done() && !self.gateways.are_active(self.now)
     }
 

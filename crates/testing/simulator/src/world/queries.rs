@@ -64,7 +64,8 @@ impl World {
             && running.queries.has_unasked(running.execution.executed())
         {
             let execution = &running.execution;
-            for (asker, answer) in running.queries.poll(now, execution.executed(), |question| execution.query(question)) {
+            let ask = |asker: u32, question: &[u8]| execution.query_from(client_entry(asker).transport_key, question);
+            for (asker, answer) in running.queries.poll_while(now, execution.executed(), ask, || true) {
                 self.answer(process, asker, answer);
             }
         }

@@ -32,6 +32,7 @@ pub fn healthy() -> Observation {
         links: BTreeMap::new(),
         quota: None,
         used_bytes: BTreeMap::new(),
+        unrestricted_accounts: BTreeMap::new(),
         agreed_times: BTreeMap::new(),
         problems: BTreeMap::new(),
         lies: BTreeSet::new(),

@@ -1,5 +1,6 @@
 //! Diagnoses a cluster. Each check module has a pure `find` function from an [`Observation`] to findings.
 
+mod access;
 mod availability;
 mod clocks;
 mod evidence;
@@ -28,10 +29,14 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
     let (reports, links) = tokio::join!(observer.reports(), observer.link_reports(link_timeout));
     // Collecting the reports has brought the epoch up to date.
     let quota = enforced_quota(&observer.members(), observer.chain().head().service_settings());
-    let (used_bytes, agreed_times) = match quota {
-        Some(_) => tokio::join!(observer.used_bytes(link_timeout), observer.agreed_times(link_timeout)),
-        None => (BTreeMap::new(), BTreeMap::new()),
+    let sizes_and_times = async {
+        match quota {
+            Some(_) => tokio::join!(observer.used_bytes(link_timeout), observer.agreed_times(link_timeout)),
+            None => (BTreeMap::new(), BTreeMap::new()),
+        }
     };
+    let ((used_bytes, agreed_times), unrestricted_accounts) =
+        tokio::join!(sizes_and_times, observer.unrestricted_accounts(link_timeout));
     let reports = match reports {
         Ok(reports) => reports,
         Err(failure) => {
@@ -50,6 +55,7 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
         quota,
         used_bytes,
         agreed_times,
+        unrestricted_accounts,
     })
 }
 
@@ -66,6 +72,7 @@ fn findings(observed: &Observation) -> Vec<Finding> {
         hosts::find,
         quota::find,
         operators::find,
+        access::find,
     ];
     groups.iter().flat_map(|find| find(observed)).collect()
 }

@@ -20,6 +20,8 @@ pub struct Observation {
     pub quota: Option<u64>,
     /// The bytes that count towards it, according to each replica that answered.
     pub used_bytes: BTreeMap<ReplicaId, u64>,
+    /// The number of accounts that may write every key, according to each replica that answered.
+    pub unrestricted_accounts: BTreeMap<ReplicaId, u64>,
     /// The agreed time of the last batch, according to each replica that answered.
     pub agreed_times: BTreeMap<ReplicaId, u64>,
     /// The reason for each failed connection from this client.

@@ -13,7 +13,7 @@ use pbft_message::{Address, Chain, Genesis, Lie, LinkReport, ReplicaId, codec};
 use pbft_network::DialProblem;
 use pbft_node::ExitCode;
 use pbft_protocol::service::Usage;
-use pbft_services::kv::Query;
+use pbft_services::kv::{ACCESS_STORE_VERSION, Query};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
@@ -226,6 +226,18 @@ impl Observer {
     pub async fn agreed_times(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
         match &self.source {
             Source::Client(client) => self.ask_store(client, Query::AgreedTime, time).await,
+            Source::Replica(_) => BTreeMap::new(),
+        }
+    }
+
+    /// Collects the replicas' counts of the accounts that may write every key. A store without accounts counts as having one.
+    pub async fn unrestricted_accounts(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
+        match &self.source {
+            _ if self.members().service.name != "kv" => BTreeMap::new(),
+            _ if self.chain().head().service_version() < ACCESS_STORE_VERSION => {
+                self.members().replica_ids().map(|id| (id, 1)).collect()
+            }
+            Source::Client(client) => self.ask_store(client, Query::UnrestrictedAccounts, time).await,
             Source::Replica(_) => BTreeMap::new(),
         }
     }

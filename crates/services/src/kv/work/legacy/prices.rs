@@ -18,16 +18,7 @@ pub const fn price(task: Task) -> Option<u64> {
         Task::Delete(_) => 96,
         Task::EndLease { keys, .. } => (keys as u64).saturating_mul(96),
         Task::List(count) => (count as u64).saturating_mul(8),
-        Task::Find(_)
-        | Task::ReadKey(_)
-        | Task::Load(_)
-        | Task::Replace(_)
-        | Task::CompareKeys(_)
-        | Task::Put(_)
-        | Task::ReturnList(_)
-        | Task::Compact(_) => {
-            return None;
-        }
+        _ => return None,
     })
 }
 

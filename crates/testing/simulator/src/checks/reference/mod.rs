@@ -3,21 +3,24 @@
 mod answers;
 mod clients;
 mod clock;
+mod policy;
 
 use super::invariant::Invariant;
 use super::situation::{Situation, Situations};
 use super::store::Oracle;
+use super::store::access::Access;
 use super::verdict::Verdict;
 use crate::service::CLOCK_OPERATION;
 use clients::Clients;
 use clock::Reports;
 use pbft_crypto::Digest;
 use pbft_message::{
-    Amendment, Batch, Blob, Change, ClientId, ClusterOperation, Configuration, Domain, Epoch, Request, RequestRefusal,
-    SequenceNumber, Signed, Timestamp,
+    Amendment, Batch, Blob, Change, ClientId, ClusterOperation, Configuration, Domain, Epoch, MembershipError, MembershipResult,
+    Request, RequestRefusal, SequenceNumber, Signed, Timestamp,
 };
 use pbft_protocol::service::Context;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
 
 /// The bytes that each cached result is charged in addition to its length.
@@ -48,6 +51,8 @@ pub struct ReferenceModel {
     refused: BTreeSet<(RequestId, SequenceNumber, RequestRefusal)>,
     /// The agreed time (R3) and the store's revision after each sequence number.
     outcomes: Vec<(u64, u64)>,
+    /// The accounts and users after each sequence number.
+    rights: Vec<Rc<Access>>,
     /// The cached results with their accounted size, oldest first.
     cached: BTreeMap<(SequenceNumber, usize), (RequestId, usize)>,
     /// The sequence number at which each result was evicted.
@@ -70,6 +75,7 @@ impl ReferenceModel {
         Self {
             domain: *configuration.domain(),
             outcomes: vec![(0, store.model.revision())],
+            rights: vec![store.model.access.clone()],
             store,
             valid_changes: BTreeMap::new(),
             calls: BTreeMap::new(),
@@ -132,6 +138,7 @@ impl ReferenceModel {
             (0..).zip(batch.requests()).for_each(|(index, request)| self.execute_request((sequence, index), time, request));
         }
         self.outcomes.push((time, self.store.model.revision()));
+        self.rights.push(self.store.model.access.clone());
         if let Some(change) = self.pending.take_if(|_| self.ends.last().is_some_and(|(end, _)| *end == sequence)) {
             self.complete_change(&change);
         }
@@ -186,7 +193,14 @@ impl ReferenceModel {
         }
         let max_result_bytes = self.configuration.amended().service.max_result_bytes;
         let context = Context { client: request.client, time, sequence, max_result_bytes };
+        if let Some(result) = self.change_policy(&context, request) {
+            return vec![result];
+        }
+        let needs_several = self.store.model.access.revision > 0 && self.configuration.threshold() > 1;
         let results = request.operations.each().map(|operation| match operation {
+            _ if self.clients.is_operator(request.client) && needs_several => {
+                MembershipResult::Refused(MembershipError::Malformed).encode()
+            }
             _ if self.clients.is_operator(request.client) => self.clients.apply(operation).encode(),
             CLOCK_OPERATION => time.to_le_bytes().to_vec(),
             _ => self.store.execute(&context, operation),
@@ -219,11 +233,11 @@ impl ReferenceModel {
         self.configuration = Arc::new(next);
     }
 
-    /// Evicts the oldest results until the cache is within its limit.
+    /// Evicts results until the cache is within its limit.
     fn evict(&mut self, sequence: SequenceNumber) {
         let mut bytes: usize = self.cached.values().map(|(_, bytes)| bytes).sum();
         while bytes > self.configuration.amended().parameters.max_cached_result_bytes {
-            let Some((_, (id, freed))) = self.cached.pop_first() else { return };
+            let Some((id, freed)) = self.next_to_evict().and_then(|position| self.cached.remove(&position)) else { return };
             bytes -= freed;
             self.evicted.insert(id, sequence);
         }

@@ -5,5 +5,5 @@ mod model;
 mod oracle;
 
 pub use locks::LockHistory;
-pub use model::Model;
+pub use model::{Model, access};
 pub use oracle::Oracle;

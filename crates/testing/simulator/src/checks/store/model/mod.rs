@@ -3,14 +3,20 @@
 //! It shares only the types with the store. It keeps a full copy of the keys for every revision and never discards one. It has no
 //! clock: the oracle tells it when a lease has expired.
 
+pub mod access;
+mod joint;
 mod operations;
+mod permissions;
 
+use access::{Access, Sender, key_bit};
+use joint::Proposal;
 use pbft_message::{Blob, ServiceSettings};
 use pbft_services::kv::{
-    Action, ActionResult, Command, Condition, Entry, Event, KeyRange, LeaseId, LeaseInfo, Operand, Put, Range, RangeEnd,
+    Action, ActionResult, Author, Command, Condition, Entry, Event, KeyRange, LeaseId, LeaseInfo, Operand, Put, Range, RangeEnd,
     RangeResult, Relation, Response, ResponseBody, Sort, SortField, StoreError, Transaction,
 };
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 /// The bytes that the quota counts for a lease, and for an entry in addition to its value and twice its key.
 const OVERHEAD_BYTES: u64 = 128;
@@ -22,13 +28,22 @@ type Keys = BTreeMap<Blob, Entry>;
 struct Version {
     keys: Keys,
     events: Vec<Event>,
+    author: Option<Author>,
+}
+
+struct Lease {
+    ttl: u64,
+    account: usize,
 }
 
 pub struct Model {
     /// Indexed by revision. A new store is at revision 1.
     versions: Vec<Version>,
-    /// The time to live of each lease.
-    leases: BTreeMap<LeaseId, u64>,
+    leases: BTreeMap<LeaseId, Lease>,
+    pub proposals: BTreeMap<LeaseId, Proposal>,
+    pub access: Rc<Access>,
+    /// The sender of the command that is being applied. The expiry of a lease has none.
+    pub sender: Option<Sender>,
     /// The revision of the last compaction, or 0.
     pub compacted: u64,
     /// The oldest revision whose events are kept, or 0.
@@ -39,7 +54,16 @@ pub struct Model {
 impl Model {
     pub fn new() -> Self {
         let versions = vec![Version::default(), Version::default()];
-        Self { versions, leases: BTreeMap::new(), compacted: 0, oldest_event: 0, settings: ServiceSettings::default() }
+        Self {
+            versions,
+            leases: BTreeMap::new(),
+            proposals: BTreeMap::new(),
+            access: Rc::new(Access::new()),
+            sender: None,
+            compacted: 0,
+            oldest_event: 0,
+            settings: ServiceSettings::default(),
+        }
     }
 
     /// Sets the version and the quota. The history starts at the switch from version 1.
@@ -71,6 +95,7 @@ impl Model {
     /// Runs a command. A lease's remaining time is reported as 0.
     pub fn apply(&mut self, command: &Command) -> Result<Response, StoreError> {
         let (mut draft, mut results) = (self.draft(), Vec::new());
+        let account = self.sender.as_ref().map_or(0, |sender| sender.account);
         let body = match *command {
             Command::Action(ref action) => ResponseBody::Actions(vec![self.act(&mut draft, action)?]),
             Command::Transaction(ref all) => {
@@ -82,20 +107,26 @@ impl Model {
                 (self.compacted, self.oldest_event) = (revision, revision);
                 ResponseBody::Done
             }
-            Command::Grant { id, .. } if self.leases.contains_key(&id) => return Err(StoreError::LeaseExists),
+            Command::Grant { id, .. } if self.leases.contains_key(&id) || !self.attached(id).is_empty() => {
+                return Err(StoreError::LeaseExists);
+            }
             Command::Grant { id, ttl, .. } => {
+                self.check_account(&draft, 1)?;
                 self.check_quota(self.usage(self.current()) + OVERHEAD_BYTES)?;
-                self.leases.insert(id, ttl);
+                self.leases.insert(id, Lease { ttl, account });
                 self.describe(id, false)?
             }
             Command::Renew { id, .. } => self.describe(id, false)?,
             Command::TimeToLive { id, keys } => self.describe(id, keys)?,
             Command::Revoke { id } => {
                 self.leases.remove(&id).ok_or(StoreError::LeaseNotFound)?;
-                self.attached(id).into_iter().for_each(|key| self.write(&mut draft, key, None));
+                self.proposals.remove(&id);
+                let unguarded = self.attached(id).into_iter().filter(|key| key_bit(key) & self.access.guarded() == 0);
+                unguarded.for_each(|key| self.write(&mut draft, key, None));
                 ResponseBody::Done
             }
-            Command::Leases => ResponseBody::Leases(self.leases.keys().copied().collect()),
+            Command::Leases => ResponseBody::Leases(self.leases_of(account).collect()),
+            Command::History { ref key, .. } => ResponseBody::History(self.history(key)),
             _ => unreachable!("no gateway sends {command:?}"),
         };
         self.commit(draft)?;
@@ -104,6 +135,7 @@ impl Model {
 
     /// Makes a draft with events the next revision, if the quota allows it.
     fn commit(&mut self, mut draft: Version) -> Result<(), StoreError> {
+        self.check_account(&draft, 0)?;
         self.check_quota(self.usage(&draft.keys))?;
         if let Some(last) = draft.events.last_mut() {
             last.ends_revision = true;
@@ -130,7 +162,11 @@ impl Model {
 
     /// The start of the next revision.
     fn draft(&self) -> Version {
-        Version { keys: self.current().clone(), events: Vec::new() }
+        Version {
+            keys: self.current().clone(),
+            events: Vec::new(),
+            author: self.sender.as_ref().map(|sender| sender.author.clone()),
+        }
     }
 
     fn revision_with(&self, draft: &Version) -> u64 {
@@ -149,7 +185,7 @@ impl Model {
     }
 
     fn describe(&self, id: LeaseId, with_keys: bool) -> Result<ResponseBody, StoreError> {
-        let granted_ttl = *self.leases.get(&id).ok_or(StoreError::LeaseNotFound)?;
+        let granted_ttl = self.leases.get(&id).ok_or(StoreError::LeaseNotFound)?.ttl;
         let keys = if with_keys { self.attached(id) } else { Vec::new() };
         Ok(ResponseBody::Lease(LeaseInfo { id, granted_ttl, ttl: 0, keys }))
     }
@@ -203,7 +239,7 @@ impl Model {
 
     fn put(&self, draft: &mut Version, put: &Put) -> Result<ActionResult, StoreError> {
         let lease = put.lease.or(draft.keys.get(&put.key).map(|old| old.lease)).ok_or(StoreError::KeyNotFound)?;
-        if lease != 0 && !self.leases.contains_key(&lease) {
+        if put.lease.is_some_and(|id| id != 0 && !self.leases.contains_key(&id)) {
             return Err(StoreError::LeaseNotFound);
         }
         let old = self.put_value(draft, &put.key, put.value.as_ref().expect("every put of a gateway has a value"), lease);

@@ -1,7 +1,7 @@
 //! The model of the operations that every version of the store has.
 
 use super::{Model, Version, is_related, select};
-use pbft_services::kv::{Compare, Entry, Expected, KeyRange, KvError, KvResult, Operation, Step, StepResult, Target};
+use pbft_services::kv::{Compare, Entry, Expected, KeyRange, KvError, KvResult, Operation, Step, StepResult, StoreError, Target};
 use std::collections::BTreeSet;
 
 impl Model {
@@ -36,7 +36,8 @@ impl Model {
         draft.events.sort_by(|one, other| (one.entry.is_some(), &one.key).cmp(&(other.entry.is_some(), &other.key)));
         match self.commit(draft) {
             Ok(()) => result,
-            Err(_) => KvResult::Error(KvError::TooLarge { limit: String::new(), maximum: self.settings.quota_bytes }),
+            Err(StoreError::NoSpace { quota }) => KvResult::Error(KvError::TooLarge { limit: String::new(), maximum: quota }),
+            Err(error) => unreachable!("only a quota refuses a commit, not {error}"),
         }
     }
 

@@ -4,17 +4,20 @@
 //! lease's remaining time, the refusal of a stamp that is ahead, and the expiry of leases. It checks those against the promises of
 //! R25, and every other result against the model.
 
+mod access;
+
 use super::model::Model;
 use crate::checks::invariant::Invariant;
 use crate::checks::situation::{Situation, Situations};
 use crate::checks::verdict::Verdict;
+use crate::genesis::{AUDITOR, client_entry};
 use crate::service::new_store;
 use pbft_message::{ClientId, Configuration, SequenceNumber, ServiceSettings, codec};
 use pbft_protocol::service::{ClockReading, Context, Service};
 use pbft_services::kv::{
     Command, Cursor, EventPage, KeyValueStore, KvError, KvResult, LeaseId, Operation, Query, Response, ResponseBody, StoreError,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Microseconds per second.
 const SECOND: u64 = 1_000_000;
@@ -41,7 +44,7 @@ pub struct Oracle {
 impl Oracle {
     pub fn new(configuration: &Configuration, verdict: Verdict, situations: Situations) -> Self {
         let genesis = configuration.genesis();
-        let (store, observer) = (new_store(&genesis.service), ClientId(genesis.replicas[0].signing_key));
+        let (store, observer) = (new_store(&genesis.service), client_entry(AUDITOR).signing_key);
         let (model, promised) = (Model::new(), BTreeMap::new());
         let mut oracle = Self { model, store, promised, batch_time: 0, clock: 0, observer, verdict, situations };
         oracle.configure(configuration.service_settings());
@@ -72,8 +75,9 @@ impl Oracle {
     pub fn advance_clock(&mut self, certified: u64, time: u64) {
         let first = self.store.revision();
         self.store.advance_clock(certified, time);
-        let remaining = self.leases(time);
-        let mut expired: Vec<LeaseId> = self.promised.keys().copied().filter(|id| !remaining.contains(id)).collect();
+        let mut expired: Vec<LeaseId> = self.promised.keys().copied().collect();
+        expired.retain(|id| self.has_ended(*id, time));
+        self.model.sender = None;
         // The store may end leases in any order, so the model takes the order, and nothing else, from the store's events.
         let order: Vec<_> = (first + 1..=self.store.revision()).map(|revision| self.lease_ended_by(revision)).collect();
         expired.sort_by_key(|id| order.iter().position(|ended| *ended == Some(*id)));
@@ -89,17 +93,14 @@ impl Oracle {
         Context { client: self.observer, time, sequence: SequenceNumber::GENESIS, max_result_bytes: 1 << 20 }
     }
 
-    fn leases(&mut self, time: u64) -> BTreeSet<LeaseId> {
-        let context = self.observer_context(time);
-        match Response::decode(&self.store.execute(&context, &Command::Leases.encode())) {
-            Ok(Response { body: ResponseBody::Leases(ids), .. }) => ids.into_iter().collect(),
-            other => unreachable!("the store lists its leases as {other:?}"),
-        }
+    fn has_ended(&mut self, id: LeaseId, time: u64) -> bool {
+        let (context, command) = (self.observer_context(time), Command::TimeToLive { id, keys: false });
+        Response::decode(&self.store.execute(&context, &command.encode())) == Err(StoreError::LeaseNotFound)
     }
 
     /// The lease of the first key that a revision deleted.
     fn lease_ended_by(&self, revision: u64) -> Option<LeaseId> {
-        let page = self.store.query(&Query::Events(Cursor { revision, index: 0 }).encode())?;
+        let page = self.store.query_as(self.observer, &Query::Events(Cursor { revision, index: 0 }).encode())?;
         let EventPage::Events(events) = codec::decode(&page).ok()? else { return None };
         Some(events.first()?.previous.as_ref()?.lease)
     }
@@ -107,8 +108,9 @@ impl Oracle {
     /// Runs a client's operation, and returns the result that every correct replica must give.
     pub fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
         let result = self.store.execute(context, operation);
-        match Command::decode(operation).filter(|_| self.model.version() >= 2) {
-            Some(command) => self.follow_command(&command, Response::decode(&result)),
+        match Command::decode_as(operation).filter(|_| self.model.version() >= 2) {
+            Some((login, command)) => self.follow_if_allowed((context.client, login), &command, Response::decode(&result)),
+            None if !self.is_operation_allowed(context.client, operation, &result) => {}
             None => self.follow_operation(operation, &result),
         }
         result

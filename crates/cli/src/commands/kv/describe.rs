@@ -1,11 +1,12 @@
 //! Describes an operation and its result in plain words. Keys and values are quoted, so they cannot pose as our text.
 
-use crate::commands::kv::lease_hex;
+use super::errors::error_message;
+use super::text::lease_hex;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_services::kv::{
-    Action, ActionResult, Command, Compare, Condition, Entry, Expected, KvResult, Operand, Operation, Range, RangeEnd, Relation,
-    Response, ResponseBody, SortField, Step, StepResult, Target, Transaction,
+    Action, ActionResult, Author, Command, Compare, Condition, Entry, Expected, JointState, JointWrite, KeyVersion, KvResult,
+    Operand, Operation, Range, RangeEnd, Relation, Response, ResponseBody, SortField, Step, StepResult, Target, Transaction,
 };
 
 /// Describes an operation and its result, in one line each.
@@ -13,7 +14,9 @@ pub fn describe(operation: &[u8], result: &[u8], is_store: bool) -> (String, Str
     let as_operation = || Some((operation_text(&Operation::decode(operation).ok()?), result_text(&KvResult::decode(result).ok()?)));
     let as_command = || {
         let outcome = Response::decode(result).map_or_else(refusal, |response| response_text(&response));
-        Some((command_text(&Command::decode(operation)?), outcome))
+        let (login, command) = Command::decode_as(operation)?;
+        let user = login.map(|login| format!(", for the user {:?}", login.user));
+        Some((command_text(&command) + &user.unwrap_or_default(), outcome))
     };
     let described = is_store.then(|| as_operation().or_else(as_command)).flatten();
     described.unwrap_or_else(|| (format!("the bytes {}", quote(operation)), format!("the bytes {}", quote(result))))
@@ -106,7 +109,7 @@ fn result_text(result: &KvResult) -> String {
         KvResult::Transaction { succeeded, results, .. } => {
             format!("the comparisons {}: {}", if *succeeded { "held" } else { "failed" }, list(results, step_result_text))
         }
-        KvResult::Error(error) => refusal(error),
+        KvResult::Error(error) => refusal(error_message(error)),
     }
 }
 
@@ -123,19 +126,18 @@ fn step_result_text(result: &StepResult) -> String {
 fn command_text(command: &Command) -> String {
     match command {
         Command::Action(action) => action_text(action),
-        Command::Transaction(all) => {
-            let text = |(number, one): (usize, &Transaction)| {
-                let (success, failure) = (list(&one.success, action_text), list(&one.failure, action_text));
-                format!("transaction {number}: if {} then {success} else {failure}", list(&one.conditions, condition_text))
-            };
-            all.iter().enumerate().map(text).collect::<Vec<_>>().join("; ")
-        }
+        Command::Transaction(all) => nested_text(all),
         Command::Compact { revision } => format!("discard the history before revision {revision}"),
         Command::Grant { ttl, .. } => format!("grant a lease of {ttl} s"),
         Command::Renew { id, .. } => format!("renew lease {}", lease_hex(*id)),
         Command::Revoke { id } => format!("revoke lease {}", lease_hex(*id)),
         Command::TimeToLive { id, .. } => format!("describe lease {}", lease_hex(*id)),
         Command::Leases => "list the leases".to_owned(),
+        Command::History { key, through: u64::MAX } => format!("list the versions of {}", quote(key)),
+        Command::History { key, through } => format!("list the versions of {} up to revision {through}", quote(key)),
+        Command::Propose { transaction, ttl, .. } => format!("propose for {ttl} s: {}", proposed_text(transaction)),
+        Command::Approve { id, digest } => format!("approve joint write {} with the digest {digest}", lease_hex(*id)),
+        Command::JointWrite { id } => format!("describe joint write {}", lease_hex(*id)),
         other => format!("{other:?}"),
     }
 }
@@ -206,7 +208,63 @@ fn response_text(Response { revision, body }: &Response) -> String {
             format!("lease {} had {} of {} s left{keys}", lease_hex(lease.id), lease.ttl, lease.granted_ttl)
         }
         ResponseBody::Leases(ids) => list(ids, |id| lease_hex(*id)),
+        ResponseBody::History(page) => {
+            let rest = match page.compacted {
+                _ if page.more => " and older ones".to_owned(),
+                0 => String::new(),
+                oldest => format!("; the history started at revision {oldest}"),
+            };
+            format!("{}{rest}; the store was at revision {revision}", list(&page.versions, version_text))
+        }
+        ResponseBody::JointWrite(write) => {
+            let JointWrite { author, transaction, state, .. } = &**write;
+            format!("{}, by {}: {}", proposed_text(transaction), author_text(author), state_text(*state))
+        }
         other => format!("{other:?}"),
+    }
+}
+
+/// A joint write's transaction. One without conditions reads as a plain list.
+pub(super) fn proposed_text(all: &[Transaction]) -> String {
+    match all {
+        [only] if only.conditions.is_empty() => only.success.iter().map(action_text).collect::<Vec<String>>().join("; "),
+        [only] => transaction_text(only),
+        _ => nested_text(all),
+    }
+}
+
+fn nested_text(all: &[Transaction]) -> String {
+    all.iter()
+        .enumerate()
+        .map(|(number, one)| format!("transaction {number}: {}", transaction_text(one)))
+        .collect::<Vec<String>>()
+        .join("; ")
+}
+
+fn transaction_text(Transaction { conditions, success, failure }: &Transaction) -> String {
+    format!("if {} then {} else {}", list(conditions, condition_text), list(success, action_text), list(failure, action_text))
+}
+
+pub(super) fn state_text(state: JointState) -> String {
+    match state {
+        JointState::Pending { ttl } => format!("it needs more approvals, and expires in {ttl} s"),
+        JointState::Ran { succeeded: true } => "it has run".to_owned(),
+        JointState::Ran { succeeded: false } => "a comparison failed, so its `failure` operations have run".to_owned(),
+    }
+}
+
+pub(super) fn author_text(Author { account, client, user, approvers }: &Author) -> String {
+    let user = user.as_ref().map(|user| format!(", which names the user {user:?}")).unwrap_or_default();
+    let approvers = if approvers.is_empty() { String::new() } else { format!(", approved by {}", approvers.join(" and ")) };
+    format!("account {account} with key {client}{user}{approvers}")
+}
+
+pub(super) fn version_text(KeyVersion { revision, entry, author }: &KeyVersion) -> String {
+    let change = entry.as_ref().map_or_else(|| "deleted".to_owned(), |entry| format!("put {}", quote(&entry.value)));
+    match (author, entry) {
+        (Some(author), _) => format!("revision {revision}: {change} by {}", author_text(author)),
+        (None, Some(_)) => format!("revision {revision}: {change} before authors were recorded"),
+        (None, None) => format!("revision {revision}: {change} by the expiry of its lease, or before authors were recorded"),
     }
 }
 

@@ -1,0 +1,113 @@
+//! `pbft account list` and `show`: print the policy.
+
+use crate::commands::gateway::require_store;
+use crate::commands::kv::{guard_json, interval_json, store_failure};
+use crate::membership::policy_text::guard_text;
+use pbft_files::size;
+use pbft_kv::Store;
+use pbft_message::ClientId;
+use pbft_node::ExitCode;
+use pbft_services::kv::{Account, AccountUsage, DEFAULT_ACCOUNT, KeySet, PolicyReport, Right};
+use pbft_toolkit::client_home::ClientOptions;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{print_table, print_text};
+use serde_json::{Value, json};
+
+/// Show an account's clients, rights and usage.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft account show alpha --home net/client-0")]
+pub struct Show {
+    /// The account. The default is that of the home's client.
+    name: Option<String>,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+impl Show {
+    pub fn run(self) -> ExitCode {
+        let (account, usage) = match self.find() {
+            Ok(found) => found,
+            Err(failure) => return self.client.format.fail(&failure),
+        };
+        let output = json!({ "ok": true, "account": account_json((&account, &usage)) });
+        self.client.format.end(Ok((output, ExitCode::Yes)), |_| print_account(&account, &usage))
+    }
+
+    fn find(&self) -> Result<(Account, AccountUsage), Failure> {
+        let (PolicyReport { policy, usage }, client) = fetch(&self.client)?;
+        let own = policy.accounts.iter().find(|account| account.keys.iter().any(|key| key.client == client));
+        let name = self.name.as_deref().unwrap_or(own.map_or(DEFAULT_ACCOUNT, |account| &account.name));
+        let found = policy.accounts.iter().cloned().zip(usage).find(|(account, _)| account.name == name);
+        found.ok_or_else(|| {
+            Failure::new(ExitCode::No, "NoSuchAccount", format!("there is no account {name:?}: see pbft account list"))
+        })
+    }
+}
+
+pub fn list(options: &ClientOptions) -> ExitCode {
+    let PolicyReport { policy, usage } = match fetch(options) {
+        Ok((report, _)) => report,
+        Err(failure) => return options.format.fail(&failure),
+    };
+    let accounts: Vec<Value> = policy.accounts.iter().zip(&usage).map(account_json).collect();
+    let guards: Vec<Value> = policy.guards.iter().map(guard_json).collect();
+    let output = json!({ "ok": true, "revision": policy.revision, "accounts": accounts, "guards": guards });
+    options.format.end(Ok((output, ExitCode::Yes)), |_| {
+        print_table(&["account", "clients", "reads", "writes", "space", "leases"], policy.accounts.iter().zip(&usage).map(row));
+        policy.guards.iter().for_each(|guard| print_text(&format!("A guard requires {}.", guard_text(guard))));
+    })
+}
+
+/// The policy, and the home's client.
+fn fetch(options: &ClientOptions) -> Result<(PolicyReport, ClientId), Failure> {
+    options.run(|cluster| async move {
+        require_store(&cluster.genesis)?;
+        let store = Store::new(cluster.client);
+        Ok((store.policy().await.map_err(|error| store_failure(&store, error))?, store.client().id()))
+    })
+}
+
+fn account_json((account, usage): (&Account, &AccountUsage)) -> Value {
+    let ranges = |keys: &KeySet| keys.intervals().iter().map(interval_json).collect::<Vec<Value>>();
+    let Account { name, keys, read, write, may_compact, .. } = account;
+    json!({ "name": name, "keys": keys, "read": ranges(read), "write": ranges(write), "may_compact": may_compact, "usage": usage })
+}
+
+fn row((account, usage): (&Account, &AccountUsage)) -> [String; 6] {
+    let summary = |keys: &KeySet| match keys.intervals() {
+        [] => "nothing".to_owned(),
+        [only] => only.to_string(),
+        several => format!("{} ranges", several.len()),
+    };
+    let clients = if account.name == DEFAULT_ACCOUNT { "all others".to_owned() } else { account.keys.len().to_string() };
+    let [space, leases] = usage_text(usage);
+    [account.name.clone(), clients, summary(&account.read), summary(&account.write), space, leases]
+}
+
+fn usage_text(usage: &AccountUsage) -> [String; 2] {
+    [
+        format!("{} of {}", size::display(usage.used_bytes), size::display(usage.quota_bytes)),
+        format!("{} of {}", usage.leases, usage.max_leases),
+    ]
+}
+
+fn print_account(account: &Account, usage: &AccountUsage) {
+    let [space, leases] = usage_text(usage);
+    print_text(&format!("account {}\n  uses {space}, and {leases} leases", account.name));
+    for key in &account.keys {
+        let user = key.user.as_ref().map(|user| format!(", bound to the user {user:?}"));
+        print_text(&format!("  has client {}{}", key.client, user.unwrap_or_default()));
+    }
+    if account.name == DEFAULT_ACCOUNT {
+        print_text("  has every client that no other account lists");
+    }
+    for right in [Right::Read, Right::Write] {
+        match account.keys_with(right).intervals() {
+            [] => print_text(&format!("  may {} nothing", right.verb())),
+            ranges => ranges.iter().for_each(|keys| print_text(&format!("  may {} {keys}", right.verb()))),
+        }
+    }
+    if account.may_compact {
+        print_text("  may discard the history");
+    }
+}

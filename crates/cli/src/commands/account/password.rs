@@ -1,0 +1,67 @@
+//! `pbft account reset-password`: sets a password without a login.
+
+use crate::commands::gateway::{SecretOption, require_store};
+use crate::commands::kv::store_failure;
+use pbft_files::{Limit, decode_text};
+use pbft_gateway::hash_password;
+use pbft_kv::Store;
+use pbft_node::ExitCode;
+use pbft_services::kv::{AuthCommand, Login, ROOT, UserCommand};
+use pbft_toolkit::client_home::ClientOptions;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::read_input;
+use pbft_toolkit::output::{print_text, print_warning};
+use serde_json::json;
+use std::path::Path;
+
+const PASSWORD: Limit = Limit { name: "a password", bytes: 4 << 10 };
+
+/// Set an etcd user's password from standard input, after root's password or the gateways' secret was lost.
+///
+/// Run it with the home of one of the account's gateways. It needs no operator.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft account reset-password root --home gateway < password.txt")]
+pub struct ResetPassword {
+    /// The user.
+    user: String,
+    #[command(flatten)]
+    secret: SecretOption,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+impl ResetPassword {
+    pub fn run(self) -> ExitCode {
+        let file = self.secret.path(&self.client.home);
+        let had_secret = file.exists();
+        let done = self.reset();
+        let is_new = !had_secret && file.exists();
+        if is_new {
+            print_warning(&format!(
+                "created a new secret in {}: only gateways that have it will accept the password",
+                file.display()
+            ));
+        }
+        let done = done.map(|()| (json!({ "ok": true, "user": self.user, "created_secret": is_new }), ExitCode::Yes));
+        self.client
+            .format
+            .end(done, |_| print_text(&format!("the user {:?} has a new password, and its logins have ended", self.user)))
+    }
+
+    fn reset(&self) -> Result<(), Failure> {
+        let usage = |problem: String| Failure::new(ExitCode::Usage, "Usage", format!("standard input: {problem}"));
+        let text =
+            read_input(Path::new("-"), PASSWORD).and_then(|bytes| decode_text(&bytes)).map_err(|error| usage(error.to_string()))?;
+        let password = text.trim_end_matches(['\r', '\n']);
+        if password.lines().count() != 1 {
+            return Err(usage("give the password, on one line".to_owned()));
+        }
+        self.client.run(|cluster| async move {
+            require_store(&cluster.genesis)?;
+            let hash = hash_password(&self.secret.path(&self.client.home), password).map_err(Failure::configuration)?;
+            let store = Store::new(cluster.client).with_login(Login { user: ROOT.to_owned(), generation: None });
+            let changed = store.auth(AuthCommand::User(self.user.clone(), UserCommand::SetPassword(hash.into()))).await;
+            changed.map(drop).map_err(|error| store_failure(&store, error))
+        })
+    }
+}

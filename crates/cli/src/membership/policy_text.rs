@@ -1,0 +1,45 @@
+//! Says in plain words what the edits of a policy do. Names are quoted, because a proposal may hold any text.
+
+use pbft_files::size;
+use pbft_message::{PolicyChange, codec};
+use pbft_services::kv::{AccountEdit, Guard, PolicyEdit};
+use pbft_toolkit::failure::Failure;
+
+pub fn edits_of(change: &PolicyChange) -> Result<Vec<PolicyEdit>, Failure> {
+    codec::decode(&change.edits).map_err(|_| Failure::configuration("the proposal's edits are damaged: copy the file again"))
+}
+
+pub fn edit_text(edit: &PolicyEdit) -> String {
+    match edit {
+        PolicyEdit::Account(name, edit) => account_edit_text(name, edit),
+        PolicyEdit::Guard(guard) => format!("Require {}, in place of any earlier guard on these keys.", guard_text(guard)),
+        PolicyEdit::Unguard(keys) => format!("Stop requiring approvals for {keys}."),
+        other => format!("{other:?}"),
+    }
+}
+
+pub fn guard_text(Guard { keys, accounts, threshold }: &Guard) -> String {
+    format!("the approval of {threshold} of {accounts:?} for changes to {keys}")
+}
+
+fn account_edit_text(name: &str, edit: &AccountEdit) -> String {
+    match edit {
+        AccountEdit::Create => format!("Create the account {name:?}."),
+        AccountEdit::AddKey { keys, user } => {
+            let acting = user.as_ref().map_or_else(|| "with all of its rights".to_owned(), |user| format!("as its user {user:?}"));
+            format!(
+                "Let client {}, with transport key {}, leave any other account and act for {name:?}, {acting}.",
+                keys.signing_key, keys.transport_key
+            )
+        }
+        AccountEdit::RevokeKey(client) => format!("Revoke client {client} of {name:?} permanently."),
+        AccountEdit::Grant(right, keys) => format!("Let {name:?} {} {keys}.", right.verb()),
+        AccountEdit::Revoke(right, keys) => format!("No longer let {name:?} {} {keys}.", right.verb()),
+        AccountEdit::RevokeAll => format!("Take all rights from {name:?}."),
+        AccountEdit::Compaction(true) => format!("Let {name:?} discard the history of all accounts."),
+        AccountEdit::Compaction(false) => format!("No longer let {name:?} discard the history."),
+        AccountEdit::Quota(bytes) => format!("Set the quota of {name:?} to {}.", size::display(*bytes)),
+        AccountEdit::Leases(count) => format!("Let {name:?} have at most {count} leases."),
+        other => format!("{other:?} for {name:?}"),
+    }
+}

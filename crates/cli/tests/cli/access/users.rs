@@ -1,0 +1,118 @@
+//! Tests etcd's users and roles on several gateways. The comparison with real etcd is in `.ci/deep`.
+
+use super::{AS_BETA, AS_OPERATOR, new_client, with_accounts};
+use crate::gateway::http::{Gateway, base64};
+use crate::gateway::{CA, CERTIFICATE, KEY};
+use crate::harness::{assert_error, path};
+use serde_json::{Value, json};
+use std::fs;
+
+const DENIED: &str = "403 7 etcdserver: permission denied";
+const INVALID_TOKEN: &str = "401 16 etcdserver: invalid auth token";
+const FAILED: &str = "400 3 etcdserver: authentication failed, invalid user ID or password";
+
+fn key(key: &str) -> Value {
+    json!({ "key": base64(key) })
+}
+
+/// From `b` to before `t`, which includes beta's keys and the shared ones.
+fn permission() -> Value {
+    json!({ "permType": "READWRITE", "key": base64("b"), "range_end": base64("t") })
+}
+
+/// Adds the users root and app, each with a role of its name, and logs in as root.
+fn enable_users(gateway: &mut Gateway) {
+    for name in ["root", "app"] {
+        gateway.call("auth/user/add", json!({ "name": name, "password": format!("{name}-password") }));
+        gateway.call("auth/role/add", json!({ "name": name }));
+        gateway.call("auth/user/grant", json!({ "user": name, "role": name }));
+    }
+    gateway.call("auth/role/grant", json!({ "name": "app", "perm": permission() }));
+    gateway.call("auth/enable", json!({}));
+    gateway.log_in("root", "root-password");
+}
+
+#[test]
+fn r28_a_revocation_takes_effect_at_once_on_all_gateways_of_the_account() {
+    let network = with_accounts(Some("wrong-replier"));
+    new_client(&network, "other");
+    network.succeed(&format!("account grant alpha --key other.toml {AS_OPERATOR}"));
+    // Even beta's gateway has the secret.
+    let secret = network.client().join("keys/gateway.secret");
+    let [mut admin, mut app, mut beta] =
+        ["net/client-0", "other", "net/client-1"].map(|home| Gateway::start(&network, home, &["--secret-file", path(&secret)]));
+    let mut anonymous = app.watch(key("shared/key"));
+    enable_users(&mut admin);
+    assert_eq!(anonymous.next()["cancel_reason"], "rpc error: code = InvalidArgument desc = etcdserver: user name is empty");
+    assert_eq!(app.error("kv/range", key("shared/key")), "400 3 etcdserver: user name is empty");
+    for name in ["app", "nobody"] {
+        assert_eq!(app.error("auth/authenticate", json!({ "name": name, "password": "wrong" })), FAILED);
+    }
+
+    app.log_in("app", "app-password");
+    assert_eq!(
+        [app.error("kv/put", key("alpha/key")), app.error("kv/put", key("beta/key")), app.error("auth/disable", "{}")],
+        [DENIED; 3]
+    );
+    let (mut revoked, mut kept) = (app.watch(key("shared/key")), admin.watch(key("shared/key")));
+    assert_eq!(revoked.exchange(json!({ "create_request": key("alpha/key") }))["watch_id"], "-1");
+    beta.put("beta/key", "hidden");
+    app.put("shared/key", "1");
+    assert_eq!(revoked.events(1)[0]["kv"]["mod_revision"], "3");
+    assert_eq!(network.succeed(&format!("history shared/key {AS_BETA}"))["versions"][0]["author"]["user"], "app");
+
+    admin.call("auth/user/revoke", json!({ "name": "app", "role": "app" }));
+    admin.put("shared/key", "2");
+    assert_eq!(app.error("kv/range", key("shared/key")), DENIED);
+    assert_eq!(revoked.next()["cancel_reason"], "rpc error: code = PermissionDenied desc = etcdserver: permission denied");
+    assert_eq!(kept.events(2)[1]["kv"]["mod_revision"], "4");
+    admin.call("auth/user/changepw", json!({ "name": "app", "password": "new" }));
+    assert_eq!(app.error("kv/range", key("shared/key")), INVALID_TOKEN);
+
+    enable_users(&mut beta);
+    for token in [beta.token.clone(), Some("forged".to_owned())] {
+        app.token = token;
+        assert_eq!(app.error("kv/range", key("shared/key")), INVALID_TOKEN);
+    }
+
+    fs::remove_file(&secret).unwrap();
+    assert_eq!(admin.error("auth/authenticate", json!({ "name": "root", "password": "root-password" })), FAILED);
+    for is_new in [true, false] {
+        let done = json!({ "ok": true, "user": "root", "created_secret": is_new });
+        assert_eq!(network.json_with_input(&["account", "reset-password", "root"], b"recovered\r\n"), (0, done));
+    }
+    admin.log_in("root", "recovered");
+    assert_eq!(admin.call("auth/user/list", json!({}))["users"], json!(["app", "root"]));
+}
+
+#[test]
+fn r28_a_certificate_or_a_bound_key_names_the_user_and_import_copies_roles() {
+    let network = with_accounts(None);
+    ["secure", "bound"].into_iter().for_each(|name| _ = new_client(&network, name));
+    network.succeed(&format!("account grant alpha --key secure.toml {AS_OPERATOR}"));
+    network.succeed(&format!("account grant alpha --key bound.toml --user app {AS_OPERATOR}"));
+    let mut admin = Gateway::start(&network, "net/client-0", &[]);
+    enable_users(&mut admin);
+    network.succeed("put shared/key 1 --home bound");
+    network.refuse("put alpha/key 1 --home bound", "PermissionDenied");
+    network.refuse("get shared/key --home secure", "PermissionDenied");
+
+    let secure = Gateway::start(&network, "secure", &["--cert-file", CERTIFICATE, "--key-file", KEY, "--trusted-ca-file", CA]);
+    let beta = network.folder().join("net/client-1");
+    let tls = ["--endpoints", &secure.url, "--cacert", CA, "--cert", CERTIFICATE, "--key", KEY];
+    let import = || {
+        network.json(
+            &[&["import", "--prefix", "shared/", "--overwrite", "--timeout", "60s", "--home", path(&beta)], &tls[..]].concat(),
+        )
+    };
+    assert_error(import(), 6, "Etcd");
+    admin.call("auth/user/add", json!({ "name": "pbft test loopback", "options": { "no_password": true } }));
+    for (role, expected) in [("app", json!([1, 0, 0, true])), ("root", json!([1, 2, 3, false]))] {
+        admin.call("auth/user/grant", json!({ "user": "pbft test loopback", "role": role }));
+        let (_, summary) = import();
+        assert_eq!(json!(["keys", "roles", "users", "skipped_users"].map(|name| &summary[name])), expected);
+    }
+    let copy = Gateway::start(&network, "net/client-1", &[]);
+    assert_eq!(copy.call("auth/role/get", json!({ "role": "app" }))["perm"], json!([permission()]));
+    assert_eq!(copy.call("auth/user/get", json!({ "name": "app" }))["roles"], json!(["app"]));
+}

@@ -1,0 +1,94 @@
+//! The calls for accounts, users, authors and joint writes, which need store version 3 (R28, R29).
+
+use crate::Error;
+use crate::store::{Store, wall_clock};
+use pbft_crypto::Digest;
+use pbft_message::{Approval, ClusterOperation, PolicyChange, PolicyRefusal, codec};
+use pbft_services::kv::{
+    AuthCommand, AuthResult, Command, JointWrite, KeyHistory, LeaseId, PolicyEdit, PolicyReport, Response, ResponseBody, Rights,
+    StoreError, Transaction,
+};
+
+impl Store {
+    /// The accounts and guards. Operators may call this too.
+    pub async fn policy(&self) -> Result<PolicyReport, Error> {
+        let ResponseBody::Policy(report) = self.execute(&Command::Policy).await?.body else { return Err(Error::UnexpectedResult) };
+        Ok(report)
+    }
+
+    /// The change that applies `edits` to the current policy. Operators sign its [digest](PolicyChange::digest).
+    pub async fn draft_policy(&self, edits: &[PolicyEdit]) -> Result<PolicyChange, Error> {
+        let revision = self.policy().await?.policy.revision;
+        Ok(PolicyChange::new(self.client().chain().head(), revision, codec::encode(&edits)))
+    }
+
+    /// Makes a change that enough operators have signed.
+    pub async fn change_policy(&self, change: PolicyChange, approvals: Vec<Approval>) -> Result<(), Error> {
+        let accepted = self.client().request(vec![ClusterOperation::ChangePolicy { change, approvals }.encode()]).await?;
+        let result: Option<Result<(), PolicyRefusal>> = accepted.results.first().and_then(|result| codec::decode(result).ok());
+        Ok(result.ok_or(StoreError::Unsupported)??)
+    }
+
+    /// The keys that this client, or its user, may read. Before store version 3, that is all.
+    pub async fn rights(&self) -> Result<Rights, Error> {
+        match self.execute(&Command::Rights).await {
+            Ok(Response { body: ResponseBody::Rights(rights), .. }) => Ok(rights),
+            Ok(_) => Err(Error::UnexpectedResult),
+            Err(Error::Store(StoreError::Unsupported)) => Ok(Rights::default()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Reads or changes the account's users and roles. Returns the result with the store's revision.
+    pub async fn auth(&self, command: AuthCommand) -> Result<(AuthResult, u64), Error> {
+        match self.execute(&Command::Auth(command)).await? {
+            Response { revision, body: ResponseBody::Auth(result) } => Ok((result, revision)),
+            _ => Err(Error::UnexpectedResult),
+        }
+    }
+
+    /// A page of the kept versions and deletions of a key, from the revision `through` downwards. Start with `u64::MAX`.
+    pub async fn history(&self, key: impl AsRef<[u8]>, through: u64) -> Result<KeyHistory, Error> {
+        let response = self.execute(&Command::History { key: key.as_ref().into(), through }).await?;
+        if let ResponseBody::History(page) = response.body { Ok(page) } else { Err(Error::UnexpectedResult) }
+    }
+
+    /// Proposes a transaction on guarded keys, which expires after `ttl` seconds. If this client may approve it, it does so too.
+    pub async fn propose(&self, transaction: Transaction, ttl: u64) -> Result<JointWrite, Error> {
+        self.joint(&Command::Propose { transaction: vec![transaction], ttl, sent: wall_clock() }).await
+    }
+
+    /// Approves a joint write for this client's account. The last approval that it needs also runs it.
+    pub async fn approve(&self, id: LeaseId, digest: Digest) -> Result<JointWrite, Error> {
+        self.joint(&Command::Approve { id, digest }).await
+    }
+
+    /// Removes a pending joint write of this client's account.
+    pub async fn withdraw(&self, id: LeaseId) -> Result<(), Error> {
+        // The id of an ordinary lease must not delete that lease's keys.
+        self.joint_write(id).await?;
+        self.execute(&Command::Revoke { id }).await.map(drop)
+    }
+
+    /// Describes a pending joint write.
+    pub async fn joint_write(&self, id: LeaseId) -> Result<JointWrite, Error> {
+        self.joint(&Command::JointWrite { id }).await
+    }
+
+    /// The ids of the pending joint writes that this client has proposed or may approve.
+    pub async fn joint_writes(&self) -> Result<Vec<LeaseId>, Error> {
+        if let ResponseBody::JointWrites(ids) = self.execute(&Command::JointWrites).await?.body {
+            Ok(ids)
+        } else {
+            Err(Error::UnexpectedResult)
+        }
+    }
+
+    async fn joint(&self, command: &Command) -> Result<JointWrite, Error> {
+        if let ResponseBody::JointWrite(write) = self.execute(command).await?.body {
+            Ok(*write)
+        } else {
+            Err(Error::UnexpectedResult)
+        }
+    }
+}

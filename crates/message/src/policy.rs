@@ -1,0 +1,115 @@
+//! A change to a service's access policy, which the operators sign (R28).
+
+use crate::{ChangeError, Configuration, Epoch, Genesis, MembershipError, codec};
+use pbft_crypto::Digest;
+use serde::{Deserialize, Serialize};
+
+/// A part of the name of a genesis, which has no field for it.
+const ACCOUNTS_MARKER: &str = " (with accounts)";
+
+/// Edits to one revision of the policy, in one epoch of one cluster. It is valid nowhere else, so it cannot be replayed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PolicyChange {
+    /// The cluster id.
+    pub cluster: Digest,
+    /// The epoch whose operators must sign.
+    pub epoch: Epoch,
+    /// The digest of that epoch's configuration.
+    pub configuration: Digest,
+    /// The revision that the change replaces.
+    pub revision: u64,
+    /// The edits, in the service's encoding.
+    #[serde(with = "hex_lines")]
+    pub edits: Vec<u8>,
+}
+
+/// The reason why a [`PolicyChange`] had no effect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+pub enum PolicyRefusal {
+    /// It is for another cluster or epoch, or lacks signatures.
+    #[error(transparent)]
+    Change(#[from] ChangeError),
+    /// It is for another revision.
+    #[error(
+        "the proposal was written for revision {proposed} of the policy, which is now at revision {current}: it was applied already or \
+         another change came first; see pbft account list, and write a new proposal if needed"
+    )]
+    Stale {
+        /// The revision in the change.
+        proposed: u64,
+        /// The policy's revision.
+        current: u64,
+    },
+    /// One of its clients cannot be authorised or revoked.
+    #[error(transparent)]
+    Client(#[from] MembershipError),
+    /// The service refuses the edits.
+    #[error("the edits do not apply to the policy: write a new proposal")]
+    Edits,
+    /// The sender has caused too much work.
+    #[error("this client has just run costly commands: try again in a second, or from another account")]
+    Busy,
+}
+
+impl PolicyChange {
+    /// A change for the operators of `configuration` to sign.
+    pub fn new(configuration: &Configuration, revision: u64, edits: Vec<u8>) -> Self {
+        let (cluster, epoch) = (configuration.domain().cluster, configuration.epoch());
+        Self { cluster, epoch, configuration: configuration.digest(), revision, edits }
+    }
+
+    /// The digest that operators sign.
+    pub fn digest(&self) -> Digest {
+        Digest::of("pbft policy change", &[&codec::encode(self)])
+    }
+
+    /// Checks that the change is for this configuration and this revision of the policy.
+    pub fn check_target(&self, configuration: &Configuration, revision: u64) -> Result<(), PolicyRefusal> {
+        if self.cluster != configuration.domain().cluster {
+            return Err(ChangeError::OtherCluster(self.cluster).into());
+        }
+        if (self.epoch, self.configuration) != (configuration.epoch(), configuration.digest()) {
+            return Err(ChangeError::Stale { proposed: self.epoch, current: configuration.epoch() }.into());
+        }
+        if self.revision == revision { Ok(()) } else { Err(PolicyRefusal::Stale { proposed: self.revision, current: revision }) }
+    }
+}
+
+impl Genesis {
+    /// Whether the cluster's clients start without any right, until the operators create accounts.
+    pub fn has_accounts(&self) -> bool {
+        self.name.contains(ACCOUNTS_MARKER)
+    }
+
+    /// Makes this the genesis of such a cluster, which changes its id.
+    pub fn require_accounts(&mut self) {
+        if !self.has_accounts() {
+            self.name.insert_str(self.name_without_state().len(), ACCOUNTS_MARKER);
+        }
+    }
+}
+
+/// Writes bytes to text files as lines of hexadecimal digits, which survive mail.
+mod hex_lines {
+    use crate::Blob;
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    const LINE_BYTES: usize = 36;
+
+    pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+        if !serializer.is_human_readable() {
+            return serializer.serialize_bytes(bytes);
+        }
+        serializer.serialize_str(&bytes.chunks(LINE_BYTES).map(hex::encode).collect::<Vec<String>>().join("\n"))
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
+        if !deserializer.is_human_readable() {
+            return Blob::deserialize(deserializer).map(|blob| blob.0.into());
+        }
+        hex::decode(String::deserialize(deserializer)?.split_whitespace().collect::<String>()).map_err(D::Error::custom)
+    }
+}

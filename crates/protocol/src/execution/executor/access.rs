@@ -1,0 +1,65 @@
+//! The executor's part in access control: it checks the signatures on a policy, and keeps clients apart (R28).
+
+use super::BatchExecutor;
+use crate::execution::membership;
+use crate::service::{Context, Service};
+use pbft_crypto::PublicKey;
+use pbft_message::{Approval, ClientId, MembershipOperation, PolicyChange, PolicyRefusal};
+
+impl<S: Service> BatchExecutor<S> {
+    /// Whether the holder of the transport key `peer` may learn about a client's requests. Under a policy, only that client may.
+    pub fn may_inspect(&self, peer: PublicKey, client: ClientId) -> bool {
+        self.policy_revision() == 0 || self.clients.with_transport_key(peer) == Some(client)
+    }
+
+    /// The number of a client's account, or `None` if there is no policy.
+    pub fn account_of(&self, client: ClientId) -> Option<u8> {
+        let policy = self.service.policy().filter(|policy| policy.revision > 0)?;
+        Some(policy.accounts.get(&client).copied().unwrap_or(0))
+    }
+
+    /// The same for the holder of the transport key `peer`.
+    pub fn account_of_peer(&self, peer: PublicKey) -> Option<u8> {
+        self.account_of(self.clients.with_transport_key(peer)?)
+    }
+
+    /// The service's answer to the holder of the transport key `peer`, or `None` if it has none yet (R26).
+    pub fn query_from(&self, peer: PublicKey, question: &[u8]) -> Option<Vec<u8>> {
+        // The client may have been revoked while its question waited.
+        let Some(client) = self.clients.with_transport_key(peer) else { return Some(Vec::new()) };
+        self.service.query_as(client, question).filter(|_| self.storage_failure().is_none())
+    }
+
+    /// Whether an operator's operation goes to the service, as the one that reads the policy does.
+    pub(super) fn is_for_service(&self, operation: &[u8]) -> bool {
+        self.service.policy().is_some() && self.service.is_status_query(operation)
+    }
+
+    /// Whether one operator may not run this operation. Under a policy, the clients change only together with it.
+    /// That includes the operator's own transport key, or it could block a proposal by taking a key that the proposal adds.
+    pub(super) fn needs_more_operators(&self, operation: &[u8]) -> bool {
+        let is_change = !matches!(MembershipOperation::decode(operation), Ok(MembershipOperation::List { .. }) | Err(_));
+        is_change && self.policy_revision() > 0 && self.configuration().threshold() > 1
+    }
+
+    pub(super) fn change_policy(
+        &mut self,
+        context: &Context,
+        change: &PolicyChange,
+        approvals: &[Approval],
+    ) -> Result<(), PolicyRefusal> {
+        change.check_target(self.configuration(), self.policy_revision())?;
+        self.configuration().check_approvals(&change.digest(), approvals)?;
+        let mut update = |operations: Vec<MembershipOperation>| {
+            membership::updated(&self.clients, &self.cluster, operations).map(|updated| self.clients = updated)
+        };
+        self.service.change_policy(context, &change.edits, &mut update)?;
+        self.clients.follow_policy(self.service.policy());
+        self.clients_changed = true;
+        Ok(())
+    }
+
+    fn policy_revision(&self) -> u64 {
+        self.service.policy().map_or(0, |policy| policy.revision)
+    }
+}

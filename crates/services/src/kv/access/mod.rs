@@ -1,0 +1,22 @@
+//! Access control, from store version 3 on (R28).
+//!
+//! It has two levels. The operators' `policy` gives ranges of keys to accounts, and each account divides its own among its `users`.
+//! A `caller` may do only what both levels allow. Keys under a guard change only by a `joint` write.
+
+mod caller;
+mod edit;
+mod joint;
+mod key_set;
+mod policy;
+mod state;
+mod users;
+mod writer;
+
+pub(super) use caller::Caller;
+pub use edit::{AccountEdit, PolicyEdit, PolicyError};
+pub(super) use joint::Proposal;
+pub use key_set::{Interval, KeySet};
+pub use policy::{Account, AccountId, AccountKey, DEFAULT_ACCOUNT, Guard, MAX_USER_NAME_BYTES, Policy, Right};
+pub(super) use policy::{DEFAULT_ID, MAX_LEASES};
+pub(super) use state::{ACCESS_CHUNKS, Access, AccessChunks};
+pub(super) use writer::Writer;

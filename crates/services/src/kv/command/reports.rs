@@ -1,0 +1,123 @@
+//! The results of the commands on accounts, authors and joint writes.
+
+use super::{Denial, LeaseId, RightsVersion, Transaction};
+use crate::kv::{Entry, Guard, KeyRange, KeySet, Policy};
+use pbft_crypto::Digest;
+use pbft_message::ClientId;
+use serde::{Deserialize, Serialize};
+
+/// The policy, and the space that its accounts use.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PolicyReport {
+    /// The policy.
+    pub policy: Policy,
+    /// The usage of each account, in the policy's order.
+    pub usage: Vec<AccountUsage>,
+}
+
+/// The space that an account uses, and its limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccountUsage {
+    /// The bytes that count towards its quota.
+    pub used_bytes: u64,
+    /// Its quota.
+    pub quota_bytes: u64,
+    /// The number of its leases.
+    pub leases: u64,
+    /// The limit on that number.
+    pub max_leases: u64,
+}
+
+/// The keys that a caller may watch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rights {
+    /// The version for which this holds.
+    pub version: RightsVersion,
+    /// The keys that the account may read, and those among them that the user may read.
+    pub readable: Result<[KeySet; 2], Denial>,
+}
+
+impl Default for Rights {
+    /// The rights in a store without accounts or users.
+    fn default() -> Self {
+        Self { version: RightsVersion::default(), readable: Ok([KeySet::all(), KeySet::all()]) }
+    }
+}
+
+impl Rights {
+    /// Checks that the caller may read all of `keys`.
+    pub fn check_read(&self, keys: &KeyRange) -> Result<(), Denial> {
+        match self.readable.as_ref().map_err(|denial| *denial)? {
+            [account, _] if !account.covers(&keys.into()) => Err(Denial::Account),
+            [_, user] if !user.covers(&keys.into()) => Err(Denial::User),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The sender of a write.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Author {
+    /// The client's account at that time.
+    pub account: String,
+    /// The key that signed the request.
+    pub client: ClientId,
+    /// The user. If the client is a gateway, this is only its claim.
+    pub user: Option<String>,
+    /// For a joint write, the accounts that have approved it.
+    pub approvers: Vec<String>,
+}
+
+/// A version or a deletion of a key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyVersion {
+    /// The revision of the change.
+    pub revision: u64,
+    /// The entry, or `None` for a deletion.
+    pub entry: Option<Entry>,
+    /// `None` for the expiry of a lease, and for a change before store version 3.
+    pub author: Option<Author>,
+}
+
+/// A page of the kept versions of a key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyHistory {
+    /// The versions, newest first.
+    pub versions: Vec<KeyVersion>,
+    /// Whether older ones follow.
+    pub more: bool,
+    /// The oldest readable revision, or 0. Versions that were replaced up to then are gone.
+    pub compacted: u64,
+}
+
+/// A transaction that several accounts must approve.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JointWrite {
+    /// Its id, which is that of the lease with which it expires.
+    pub id: LeaseId,
+    /// The digest that an approval must name. No other joint write of the store has it.
+    pub digest: Digest,
+    /// The proposer, and the accounts that have approved.
+    pub author: Author,
+    /// The transaction, as in [`Command::Transaction`](super::Command::Transaction).
+    pub transaction: Vec<Transaction>,
+    /// The guards that it must satisfy.
+    pub guards: Vec<Guard>,
+    /// Its state.
+    pub state: JointState,
+}
+
+/// The state of a joint write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JointState {
+    /// It needs more approvals.
+    Pending {
+        /// The whole seconds until it expires.
+        ttl: u64,
+    },
+    /// This command has run it.
+    Ran {
+        /// Whether its conditions held.
+        succeeded: bool,
+    },
+}

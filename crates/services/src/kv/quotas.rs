@@ -1,0 +1,57 @@
+//! The accounts' shares of the quota and of the leases (R28).
+//!
+//! An entry counts against the account that wrote it last. Entries without a writer count against the default account.
+
+use super::access::{AccountId, DEFAULT_ID, MAX_LEASES};
+use super::changes::Change;
+use super::state::{LEASE_BYTES, State, quota_bytes, stored_quota_bytes};
+use super::{AccountUsage, StoreError};
+
+impl State {
+    pub(super) fn account_usage(&self, id: AccountId) -> AccountUsage {
+        let charged = self.version_3.as_ref().map(|version_3| &version_3.account_bytes);
+        let entry_bytes = match id {
+            DEFAULT_ID => self.entry_bytes.saturating_sub(charged.map_or(0, |charged| charged.values().sum())),
+            _ => charged.and_then(|charged| charged.get(&id)).copied().unwrap_or(0),
+        };
+        let (policy, leases) = (self.access.policy(), self.leases.count_of(id) as u64);
+        AccountUsage {
+            used_bytes: entry_bytes.saturating_add(leases.saturating_mul(LEASE_BYTES)),
+            quota_bytes: policy.share(id, self.quota, |account| account.quota_bytes),
+            leases,
+            max_leases: policy.share(id, MAX_LEASES, |account| account.max_leases),
+        }
+    }
+
+    /// Refuses changes that would grow the account or the store beyond its quota.
+    pub(super) fn check_space(&self, id: AccountId, changes: &[Change]) -> Result<(), StoreError> {
+        self.check_account_space(id, changes)?;
+        self.check_quota(self.growth(changes))
+    }
+
+    pub(super) fn check_account_space(&self, id: AccountId, changes: &[Change]) -> Result<(), StoreError> {
+        let added: u64 = changes.iter().filter_map(|change| change.entry.as_ref()).map(stored_quota_bytes).sum();
+        // The lookups are needed only near the quota.
+        self.check_account_quota(id, added).or_else(|_| {
+            let replaced = changes.iter().filter_map(|change| self.entries.get(&change.key)).filter(|old| old.account() == id);
+            self.check_account_quota(id, added.saturating_sub(replaced.map(|old| quota_bytes(&old)).sum()))
+        })
+    }
+
+    /// Checks that an account may have one more lease.
+    pub(super) fn check_account_leases(&self, id: AccountId) -> Result<(), StoreError> {
+        let AccountUsage { leases, max_leases, .. } = self.account_usage(id);
+        if leases >= max_leases {
+            return Err(StoreError::TooLarge { limit: "the number of the account's leases".to_owned(), maximum: max_leases });
+        }
+        self.check_account_quota(id, LEASE_BYTES)
+    }
+
+    fn check_account_quota(&self, id: AccountId, growth: u64) -> Result<(), StoreError> {
+        if growth == 0 || !self.access.has_accounts() {
+            return Ok(());
+        }
+        let AccountUsage { used_bytes, quota_bytes: quota, .. } = self.account_usage(id);
+        if used_bytes.saturating_add(growth) <= quota { Ok(()) } else { Err(StoreError::NoSpace { quota }) }
+    }
+}

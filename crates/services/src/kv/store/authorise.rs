@@ -1,0 +1,97 @@
+//! Decides whether a client may run a command, before any of it is evaluated (R28).
+
+use crate::kv::access::{Caller, Right};
+use crate::kv::state::State;
+use crate::kv::work::{Task, Work};
+use crate::kv::{Action, AuthCommand, Command, Denial, LeaseId, Login, Put, StoreError, Transaction};
+use pbft_message::ClientId;
+use std::collections::BTreeSet;
+
+impl State {
+    /// The caller of a command, if it may run it.
+    pub(super) fn authorise<'a>(
+        &'a self,
+        (client, login): (ClientId, Option<&'a Login>),
+        command: &Command,
+        work: &Work,
+    ) -> Result<Caller<'a>, StoreError> {
+        let member = self.access.member(client)?;
+        match command {
+            _ if self.access.is_open() => Ok(member),
+            Command::Status | Command::Policy | Command::Rights => Ok(member),
+            Command::Auth(AuthCommand::Credentials(_)) => member.user.map_or(Ok(member), |_| Err(Denial::User.into())),
+            _ => {
+                let caller = member.log_in(login)?;
+                let verdict = self.check_command(&caller, command, work);
+                work.check()?;
+                Ok(verdict.map(|()| caller)?)
+            }
+        }
+    }
+
+    fn check_command(&self, caller: &Caller<'_>, command: &Command, work: &Work) -> Result<(), Denial> {
+        match command {
+            Command::Action(action) => {
+                caller.check_action(action, work)?;
+                lease_of(action).map_or(Ok(()), |id| self.check_lease_use(caller, id, work))
+            }
+            Command::Transaction(all) => {
+                caller.check_transactions(all, work)?;
+                let leases: BTreeSet<LeaseId> = all.iter().flat_map(Transaction::actions).filter_map(lease_of).collect();
+                leases.into_iter().try_for_each(|id| self.check_lease_use(caller, id, work))
+            }
+            Command::Compact { .. } if !caller.account.may_compact => Err(Denial::Account),
+            Command::Compact { .. } | Command::Approve { .. } => caller.check_root(),
+            Command::Grant { .. } if caller.account.write.intervals().is_empty() => Err(Denial::Account),
+            Command::Renew { id, .. } => self.check_lease_use(caller, *id, work),
+            Command::Revoke { id } => {
+                self.check_owner(caller, *id)?;
+                match self.access.proposal(caller.id, *id) {
+                    Some(proposal) if proposal.proposer.user.as_deref() != caller.user => caller.check_root(),
+                    // The price of ending the lease covers this scan, and may be the whole limit of a command.
+                    _ => work.charge_if_refused(|work| self.check_leased_keys(caller, Right::Write, *id, work)),
+                }
+            }
+            Command::TimeToLive { id, keys } => {
+                self.check_owner(caller, *id)?;
+                if *keys { self.check_leased_keys(caller, Right::Read, *id, work) } else { Ok(()) }
+            }
+            Command::Leases if !caller.is_root() => {
+                self.leases.of(caller.id).try_for_each(|id| self.check_leased_keys(caller, Right::Read, id, work))
+            }
+            Command::History { key, .. } => caller.check_key(Right::Read, key, work),
+            Command::Auth(command) => caller.check_auth(command),
+            // `joint` checks these against the proposal.
+            Command::Propose { .. } | Command::JointWrite { .. } | Command::JointWrites => Ok(()),
+            Command::Grant { .. } | Command::Leases | Command::Status | Command::Policy | Command::Rights => Ok(()),
+        }
+    }
+
+    fn check_owner(&self, caller: &Caller<'_>, id: LeaseId) -> Result<(), Denial> {
+        if self.leases.get(id).is_some_and(|lease| lease.account != caller.id) { Err(Denial::Lease) } else { Ok(()) }
+    }
+
+    /// Checks that the caller may renew a lease or attach a key to it. Only the owner has attached keys, so root needs no scan.
+    fn check_lease_use(&self, caller: &Caller<'_>, id: LeaseId, work: &Work) -> Result<(), Denial> {
+        self.check_owner(caller, id)?;
+        if self.access.proposal(caller.id, id).is_some() {
+            return Err(Denial::Lease);
+        }
+        if caller.is_root() { Ok(()) } else { self.check_leased_keys(caller, Right::Write, id, work) }
+    }
+
+    fn check_leased_keys(&self, caller: &Caller<'_>, right: Right, id: LeaseId, work: &Work) -> Result<(), Denial> {
+        if self.leases.get(id).is_none() {
+            return Ok(());
+        }
+        if !(work.afford(Task::Find(0)) && work.afford(Task::List(self.entries.lease_size(id).keys))) {
+            return Err(Denial::User);
+        }
+        self.entries.lease_keys(id, work).iter().try_for_each(|key| caller.check_key(right, key, work))
+    }
+}
+
+/// The lease to which an action attaches a key.
+fn lease_of(action: &Action) -> Option<LeaseId> {
+    if let Action::Put(Put { lease: Some(id @ 1..), .. }) = action { Some(*id) } else { None }
+}

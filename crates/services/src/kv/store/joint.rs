@@ -1,0 +1,138 @@
+//! Proposing, approving and running joint writes (R29).
+//!
+//! A pending joint write has a lease of the proposer's account, which nobody can renew. The end of that lease removes it.
+
+use super::call::Call;
+use crate::kv::access::{Caller, DEFAULT_ID, Proposal, Writer};
+use crate::kv::evaluate::{Evaluation, Outcome};
+use crate::kv::state::State;
+use crate::kv::work::{Task, Work};
+use crate::kv::{ActionResult, Denial, JointError, JointState, JointWrite, KeySet, LeaseId, Login, StoreError, Transaction};
+use pbft_crypto::Digest;
+use pbft_message::codec;
+
+/// The limits on the pending joint writes of one account.
+const MAX_PROPOSALS: usize = 64;
+const MAX_PROPOSED_BYTES: usize = 1 << 20;
+
+impl State {
+    pub(super) fn propose(&mut self, call: &Call<'_>, all: &[Transaction], ttl: u64, sent: u64) -> Result<JointWrite, StoreError> {
+        let Writer { account, client, .. } = call.writer;
+        let data = self.access.data(account).filter(|_| account != DEFAULT_ID).ok_or(Denial::Account)?;
+        let bytes = codec::encoded_size(&all);
+        if data.proposals.len() >= MAX_PROPOSALS {
+            return Err(StoreError::too_large("the number of an account's pending joint writes", MAX_PROPOSALS));
+        }
+        if data.proposed_bytes().saturating_add(bytes) > MAX_PROPOSED_BYTES {
+            return Err(StoreError::too_large("the size in bytes of an account's pending joint writes", MAX_PROPOSED_BYTES));
+        }
+        call.work.pay(Task::ChangeAccount(data.bytes().saturating_add(bytes)))?;
+        let mut proposal = Proposal::new(all, call.writer.clone(), [self.clock.chosen_ids, self.revision])?;
+        self.check_proposer(&proposal.proposer, all, call.work)?;
+        call.work.pay(Task::CheckGuards(self.access.policy().guards.len()))?;
+        proposal.guards(self.access.policy()).next().ok_or(JointError::NotGuarded)?;
+        if call.is_root && proposal.asks(account, self.access.policy()) {
+            proposal.approvals.insert(account, client);
+        }
+        let report = self.report(call, 0, &proposal)?;
+        if proposal.is_approved(self.access.policy()) {
+            return self.run_joint(&proposal, report, call.work);
+        }
+        let lease = self.grant(account, (0, ttl), sent, call.time)?;
+        self.access.change(account, |data| _ = data.proposals.insert(lease.id, proposal));
+        Ok(JointWrite { id: lease.id, state: JointState::Pending { ttl: lease.ttl }, ..report })
+    }
+
+    /// If the transaction is refused, so is the approval that would have run it. That approval can be repeated later.
+    pub(super) fn approve(&mut self, call: &Call<'_>, id: LeaseId, digest: Digest) -> Result<JointWrite, StoreError> {
+        let (Writer { account, client, .. }, policy) = (&call.writer, self.access.policy());
+        let proposal = self.visible_proposal(call, id)?;
+        if !proposal.asks(*account, policy) {
+            return Err(Denial::Account.into());
+        }
+        if proposal.digest != digest {
+            return Err(JointError::OtherDigest.into());
+        }
+        // A change of the policy may have made the earlier approvals enough.
+        if proposal.writer(policy).approvers.contains(account) && !proposal.is_approved(policy) {
+            return Err(JointError::AlreadyApproved.into());
+        }
+        let owner = proposal.proposer.account;
+        call.work.pay(Task::ChangeAccount(self.access.data(owner).map_or(0, |data| data.bytes())))?;
+        let mut proposal = proposal.clone();
+        proposal.approvals.insert(*account, *client);
+        let report = self.report(call, id, &proposal)?;
+        if !proposal.is_approved(policy) {
+            self.access.change(owner, |data| _ = data.proposals.insert(id, proposal));
+            return Ok(report);
+        }
+        self.check_proposer(&proposal.proposer, &report.transaction, call.work).map_err(|error| match error {
+            StoreError::Denied(_) => JointError::ProposerDenied.into(),
+            error => error,
+        })?;
+        let report = self.run_joint(&proposal, report, call.work)?;
+        self.revoke(id, None).map(|()| report)
+    }
+
+    pub(super) fn joint_write(&self, call: &Call<'_>, id: LeaseId) -> Result<JointWrite, StoreError> {
+        self.report(call, id, self.visible_proposal(call, id)?)
+    }
+
+    pub(super) fn joint_writes(&self, call: &Call<'_>) -> Result<Vec<LeaseId>, StoreError> {
+        let mut ids = Vec::new();
+        for (id, proposal) in self.access.proposals() {
+            ids.extend(self.is_visible(call, proposal)?.then_some(*id));
+        }
+        Ok(ids)
+    }
+
+    fn visible_proposal(&self, call: &Call<'_>, id: LeaseId) -> Result<&Proposal, StoreError> {
+        let proposal = self.leases.get(id).and_then(|lease| self.access.proposal(lease.account, id)).ok_or(JointError::NotFound)?;
+        if self.is_visible(call, proposal)? { Ok(proposal) } else { Err(Denial::Account.into()) }
+    }
+
+    /// Whether the sender is the proposer, or root in the proposer's account or in one that may approve.
+    fn is_visible(&self, call: &Call<'_>, proposal: &Proposal) -> Result<bool, StoreError> {
+        let (policy, is_own) = (self.access.policy(), proposal.proposer.account == call.writer.account);
+        call.work.pay(Task::CheckGuards(policy.guards.len()))?;
+        let is_proposer = is_own && proposal.proposer.user == call.writer.user;
+        Ok(is_proposer || (call.is_root && (is_own || proposal.asks(call.writer.account, policy))))
+    }
+
+    /// Checks that the proposer's present rights allow the transaction, apart from the guards.
+    fn check_proposer(&self, proposer: &Writer, all: &[Transaction], work: &Work) -> Result<(), StoreError> {
+        let login = proposer.user.clone().map(|user| Login { user, generation: None });
+        let member = self.access.member(proposer.client)?;
+        if member.id != proposer.account {
+            return Err(Denial::Account.into());
+        }
+        let (mut caller, unguarded): (Caller<'_>, KeySet) = (member.log_in(login.as_ref())?, KeySet::default());
+        caller.guarded = &unguarded;
+        let verdict = caller.check_transactions(all, work);
+        work.check()?;
+        Ok(verdict?)
+    }
+
+    /// Describes a pending joint write. A command does this before it changes anything, because the result may not fit.
+    fn report(&self, call: &Call<'_>, id: LeaseId, proposal: &Proposal) -> Result<JointWrite, StoreError> {
+        call.work.pay(Task::Rewrite(proposal.transaction.len()))?;
+        let policy = self.access.policy();
+        call.deliver(JointWrite {
+            id,
+            digest: proposal.digest,
+            author: proposal.writer(policy).author(policy),
+            transaction: codec::decode(&proposal.transaction).or(Err(StoreError::Malformed))?,
+            guards: proposal.guards(policy).cloned().collect(),
+            state: JointState::Pending { ttl: self.time_to_live(id, call.time).map_or(0, |lease| lease.ttl) },
+        })
+    }
+
+    fn run_joint(&mut self, proposal: &Proposal, report: JointWrite, work: &Work) -> Result<JointWrite, StoreError> {
+        let (outcomes, changes) = Evaluation::new(self, work, usize::MAX).transaction(&report.transaction)?;
+        self.check_space(proposal.proposer.account, &changes)?;
+        self.commit(changes, Some(&proposal.writer(self.access.policy())));
+        let first = outcomes.into_iter().next().map(Outcome::into_result);
+        let succeeded = matches!(first, Some(ActionResult::Transaction { succeeded: true, .. }));
+        Ok(JointWrite { state: JointState::Ran { succeeded }, ..report })
+    }
+}

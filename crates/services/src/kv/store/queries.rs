@@ -1,0 +1,47 @@
+//! Answers the questions that need no ordering (R26). A client gets placeholders for the events that it may not read (R28).
+
+use super::KeyValueStore;
+use crate::kv::access::{Caller, Right};
+use crate::kv::work::Work;
+use crate::kv::{Cursor, Query};
+use pbft_message::{ClientId, codec};
+use pbft_protocol::service::Service;
+use std::cmp::Ordering;
+
+/// The work of searching a user's roles for one page of events.
+const MAX_PAGE_WORK: u64 = 100_000;
+
+impl KeyValueStore {
+    /// Without a `client`, only an open store reveals its events.
+    pub(super) fn answer(&self, client: Option<ClientId>, question: &[u8]) -> Option<Vec<u8>> {
+        let access = &self.state.access;
+        let member = client.and_then(|client| access.member(client).ok());
+        let has_events = self.state.has_commands() && (member.is_some() || access.is_open());
+        match codec::decode(question) {
+            // A gateway that sends this query does not know about users, so it gets only what needs no login.
+            Ok(Query::Events(cursor)) if has_events => self.events(cursor, member.and_then(|member| member.log_in(None).ok())),
+            Ok(Query::EventsUnder(cursor, version)) if has_events => {
+                match client.map_or(Ordering::Equal, |client| access.rights_version(client).cmp(&version)) {
+                    Ordering::Less => None,
+                    Ordering::Equal => self.events(cursor, member.and_then(feed_reader)),
+                    Ordering::Greater => Some(Query::RIGHTS_CHANGED.to_vec()),
+                }
+            }
+            Ok(Query::Usage) => Some(codec::encode(&self.usage())),
+            Ok(Query::AgreedTime) => Some(codec::encode(&self.agreed_time)),
+            Ok(Query::UnrestrictedAccounts) => Some(codec::encode(&access.policy().unrestricted_accounts().count())),
+            _ => Some(Vec::new()),
+        }
+    }
+
+    fn events(&self, cursor: Cursor, reader: Option<Caller<'_>>) -> Option<Vec<u8>> {
+        let (work, is_open) = (Work::new(u64::MAX), self.state.access.is_open());
+        let may_read = |key: &[u8]| is_open || reader.is_some_and(|reader| reader.check_key(Right::Read, key, &work).is_ok());
+        self.state.events(cursor, may_read, || work.done() < MAX_PAGE_WORK).map(|page| codec::encode(&page))
+    }
+}
+
+/// A gateway gets all of its account's events, because its users share one feed.
+fn feed_reader(member: Caller<'_>) -> Option<Caller<'_>> {
+    if member.user.is_some() { member.log_in(None).ok() } else { Some(member) }
+}

@@ -1,0 +1,97 @@
+//! The model of joint writes (R29).
+
+use super::Model;
+use super::access::{Keys, Sender, interval_bits};
+use pbft_crypto::Digest;
+use pbft_message::ClientId;
+use pbft_services::kv::{ActionResult, Command, Guard, JointState, LeaseId, Login, ResponseBody, Transaction};
+use std::collections::BTreeMap;
+
+#[derive(Clone)]
+pub struct Proposal {
+    pub proposer: Sender,
+    pub digest: Digest,
+    transaction: Vec<Transaction>,
+    approvals: BTreeMap<usize, ClientId>,
+}
+
+/// The state of a joint write without its time to live, and its approvers.
+pub type Progress = (JointState, Vec<String>);
+
+const PENDING: JointState = JointState::Pending { ttl: 0 };
+
+impl Model {
+    /// Runs a command on a joint write, or returns `None` if it must be refused. The store has `chosen` a new one's id and digest.
+    pub fn apply_joint(&mut self, sender: &Sender, command: &Command, chosen: (LeaseId, Digest)) -> Option<Progress> {
+        match command.clone() {
+            Command::Propose { transaction, ttl, sent } => {
+                let (id, digest) = chosen;
+                let mut proposal = Proposal { proposer: sender.clone(), digest, transaction, approvals: BTreeMap::new() };
+                (sender.account > 0 && self.may_propose(&proposal) && !self.guards(&proposal).is_empty()).then_some(())?;
+                if self.may_approve(sender, &proposal) {
+                    proposal.approvals.insert(sender.account, sender.author.client);
+                }
+                if !self.is_approved(&proposal) {
+                    self.apply(&Command::Grant { id, ttl, sent }).ok()?;
+                }
+                self.advance(id, proposal)
+            }
+            Command::Approve { id, digest } => {
+                let mut proposal =
+                    self.proposals.get(&id).filter(|found| found.digest == digest && self.may_approve(sender, found))?.clone();
+                (self.is_approved(&proposal) || !self.approvers(&proposal).contains(&sender.author.account)).then_some(())?;
+                proposal.approvals.insert(sender.account, sender.author.client);
+                self.advance(id, proposal)
+            }
+            Command::JointWrite { id } => {
+                let proposal = self.proposals.get(&id)?;
+                let is_own = proposal.proposer.account == sender.account
+                    && (sender.is_root || proposal.proposer.author.user == sender.author.user);
+                (is_own || self.may_approve(sender, proposal)).then(|| (PENDING, self.approvers(proposal)))
+            }
+            other => unreachable!("{other:?} does not concern a joint write"),
+        }
+    }
+
+    /// Runs the proposal if it has its approvals, and otherwise keeps it.
+    fn advance(&mut self, id: LeaseId, proposal: Proposal) -> Option<Progress> {
+        let approvers = self.approvers(&proposal);
+        if !self.is_approved(&proposal) {
+            self.proposals.insert(id, proposal);
+            return Some((PENDING, approvers));
+        }
+        self.may_propose(&proposal).then_some(())?;
+        self.sender.insert(proposal.proposer).author.approvers.clone_from(&approvers);
+        let ResponseBody::Actions(results) = self.apply(&Command::Transaction(proposal.transaction)).ok()?.body else {
+            return None;
+        };
+        self.proposals.remove(&id);
+        self.leases.remove(&id);
+        Some((JointState::Ran { succeeded: matches!(results[0], ActionResult::Transaction { succeeded: true, .. }) }, approvers))
+    }
+
+    fn may_propose(&self, Proposal { proposer, transaction, .. }: &Proposal) -> bool {
+        let login = proposer.author.user.clone().map(|user| Login { user, generation: None });
+        let now = self.access.sender(proposer.author.client, login.as_ref());
+        now.is_some_and(|now| now.account == proposer.account && now.keys.includes(Keys::of_transactions(transaction)))
+    }
+
+    fn guards(&self, proposal: &Proposal) -> Vec<&Guard> {
+        let written = Keys::of_transactions(&proposal.transaction).write;
+        self.access.guards.iter().filter(|guard| interval_bits(&guard.keys) & written != 0).collect()
+    }
+
+    fn may_approve(&self, sender: &Sender, proposal: &Proposal) -> bool {
+        sender.is_root && self.guards(proposal).iter().any(|guard| guard.accounts.contains(&sender.author.account))
+    }
+
+    fn approvers(&self, proposal: &Proposal) -> Vec<String> {
+        let current = proposal.approvals.iter().filter(|(account, client)| self.access.member(**client).0 == **account);
+        current.map(|(account, _)| self.access.accounts[*account].name.clone()).collect()
+    }
+
+    fn is_approved(&self, proposal: &Proposal) -> bool {
+        let count = |guard: &Guard| self.approvers(proposal).iter().filter(|name| guard.accounts.contains(name)).count();
+        self.guards(proposal).into_iter().all(|guard| count(guard) as u32 >= guard.threshold)
+    }
+}

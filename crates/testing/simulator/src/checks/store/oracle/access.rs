@@ -1,0 +1,96 @@
+//! Checks that the store refuses exactly what the model forbids, and follows the changes of rights (R28, R29).
+
+use super::{Oracle, SECOND};
+use crate::checks::invariant::Invariant;
+use crate::checks::situation::Situation;
+use crate::checks::store::model::access::{Keys, Sender};
+use pbft_crypto::Digest;
+use pbft_message::{ClientId, codec};
+use pbft_protocol::service::{Context, Service};
+use pbft_services::kv::{
+    AuthCommand, Command, JointState, KvResult, LeaseId, Login, Operation, PolicyEdit, Response, ResponseBody, StoreError,
+};
+use std::rc::Rc;
+
+impl Oracle {
+    /// Applies edits that the operators have drawn for this revision of the policy.
+    pub fn change_policy(&mut self, context: &Context, edits: &[u8]) {
+        let result = self.store.change_policy(context, edits, &mut |_| Ok(()));
+        let (edits, access): (Vec<PolicyEdit>, _) = (codec::decode(edits).unwrap(), Rc::make_mut(&mut self.model.access));
+        self.verdict.expect(result.is_ok(), Invariant::RightsHold, || format!("the store refuses {edits:?}"));
+        access.revision += 1;
+        edits.into_iter().for_each(|edit| access.edit(edit));
+    }
+
+    /// Whether the model lets a client run an operation. If not, the `result` must be an error.
+    pub(super) fn is_operation_allowed(&mut self, client: ClientId, operation: &[u8], result: &[u8]) -> bool {
+        self.model.sender = self.model.access.sender(client, None);
+        let Some(operation) = Operation::decode(operation).ok().filter(|_| self.model.access.revision > 0) else { return true };
+        let is_allowed = self.model.sender.iter().any(|sender| self.model.access.allows(sender, Keys::of_operation(&operation)));
+        self.verdict.expect(
+            is_allowed || matches!(KvResult::decode(result), Ok(KvResult::Error(_))),
+            Invariant::RightsHold,
+            || format!("client {client} ran {operation:?} without the right"),
+        );
+        is_allowed
+    }
+
+    pub(super) fn follow_if_allowed(
+        &mut self,
+        (client, login): (ClientId, Option<Login>),
+        command: &Command,
+        found: Result<Response, StoreError>,
+    ) {
+        let sender = self.model.access.sender(client, login.as_ref());
+        self.model.sender = sender.filter(|sender| self.model.access.revision == 0 || self.model.allows(sender, command));
+        let expect_denial = |is_due: bool| {
+            self.verdict.expect(is_due == matches!(found, Err(StoreError::Denied(_))), Invariant::RightsHold, || {
+                format!("{command:?} of client {client} with {login:?} gave {found:?}")
+            });
+        };
+        match (command, self.model.sender.clone()) {
+            (Command::Auth(AuthCommand::Credentials(_)), _) => expect_denial(self.model.access.member(client).1.is_some()),
+            (_, None) => expect_denial(true),
+            // The comparison with etcd checks which of these commands are valid.
+            (Command::Auth(command), Some(sender)) => {
+                expect_denial(false);
+                if found.is_ok() && !command.is_read() {
+                    Rc::make_mut(&mut self.model.access).change_users(sender.account, command.clone());
+                }
+            }
+            (Command::Propose { .. } | Command::Approve { .. } | Command::JointWrite { .. }, Some(sender)) => {
+                self.follow_joint(&sender, command, found);
+            }
+            (_, Some(sender)) => {
+                self.situations.reach_if(!sender.is_root && found.is_ok() && !command.is_read(), Situation::WriteByRole);
+                self.follow_command(command, found);
+            }
+        }
+    }
+
+    fn follow_joint(&mut self, sender: &Sender, command: &Command, found: Result<Response, StoreError>) {
+        let write = match &found {
+            Ok(Response { body: ResponseBody::JointWrite(write), .. }) => Some(write),
+            Err(StoreError::ClockAhead) => return,
+            _ => None,
+        };
+        let (id, digest) = write.map_or((LeaseId::MAX, Digest::ZERO), |write| (write.id, write.digest));
+        let expected = self.model.apply_joint(sender, command, (id, digest));
+        let timeless =
+            |state: JointState| if let JointState::Pending { .. } = state { JointState::Pending { ttl: 0 } } else { state };
+        let progress = write.map(|write| (timeless(write.state), write.author.approvers.clone()));
+        self.verdict.expect(progress == expected, Invariant::RightsHold, || {
+            format!("{command:?} gave {found:?}; the model gives {expected:?}")
+        });
+        match (command, expected) {
+            (Command::Propose { ttl, sent, .. }, Some((JointState::Pending { .. }, _))) => {
+                _ = self.promised.insert(id, sent + ttl * SECOND)
+            }
+            (Command::Approve { .. }, Some((JointState::Ran { .. }, _))) => {
+                self.situations.reach(Situation::JointWriteApproved);
+                self.promised.remove(&id);
+            }
+            _ => {}
+        }
+    }
+}

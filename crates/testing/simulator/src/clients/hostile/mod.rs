@@ -1,0 +1,36 @@
+//! Clients of hostile accounts. They send any command under any login, and ask single replicas for what they may not have (R28).
+
+mod commands;
+mod probes;
+
+use super::Purpose;
+use crate::world::World;
+
+/// The number of times that each client sends commands.
+pub const ROUNDS: u64 = 24;
+const COMMANDS_PER_ROUND: usize = 8;
+
+impl World {
+    pub(super) fn tend_hostile(&mut self, id: u32) {
+        let client = &mut self.clients[id as usize];
+        if client.hostile_rounds == 0 || client.calls > client.ended_calls + 2 {
+            return;
+        }
+        client.hostile_rounds -= 1;
+        let (name, has_policy) = (client.session.client(), self.history.reference.store.model.access.revision > 0);
+        if !has_policy || self.rng.percent(35) {
+            self.submit_policy(id);
+        }
+        if !has_policy {
+            return;
+        }
+        for _ in 0..COMMANDS_PER_ROUND {
+            let (clock, model) = (self.client_clock(), &self.history.reference.store.model);
+            let login = commands::draw_login(&mut self.rng, &model.access, name);
+            for command in commands::draw(&mut self.rng, model, name, clock) {
+                self.call(id, command.encode_as(login.as_ref()).into(), Purpose::Workload);
+            }
+        }
+        self.probe_a_replica(id);
+    }
+}
