@@ -3,8 +3,9 @@
 import signal
 import statistics
 from dataclasses import dataclass
+from pathlib import Path
 
-from harness import HOST, TIMEOUT, Process, Workspace, call, free_ports, http_get, metric, output_of, revision, wait_until
+from harness import ENVIRONMENT, HOST, TIMEOUT, Process, Workspace, call, free_ports, http_get, metric, output_of, revision, wait_until
 
 REPLICAS = 4
 MAX_GATEWAYS = 4
@@ -50,11 +51,25 @@ class Cluster:
     def add_gateway(self) -> Endpoint:
         """Starts a gateway with a client identity of its own."""
         number, port = len(self.gateways), free_ports()
-        command = ["pbft", "gateway", "--home", self._net / f"client-{number}", "--listen", f"{HOST}:{port}"]
-        gateway = Endpoint(self._space.spawn(f"gateway-{number}", *command), port)
+        command = ["pbft", "gateway", "--home", self.client_home(number), "--listen", f"{HOST}:{port}"]
+        # In the environment, because earlier releases have no such option.
+        environment = ENVIRONMENT | {"PBFT_SECRET_FILE": str(self._net / "gateway.secret")}
+        gateway = Endpoint(self._space.spawn(f"gateway-{number}", *command, env=environment), port)
         gateway.wait_until_serving()
         self.gateways.append(gateway)
         return gateway
+
+    def client_home(self, number: int) -> Path:
+        return self._net / f"client-{number}"
+
+    def change_policy(self, *words: object) -> None:
+        """Runs `pbft account` as the operator."""
+        output_of("pbft", "account", *words, "--home", self._net / "operator", "--timeout=30s")
+
+    def create_account(self, name: str, client: int, *options: str) -> None:
+        keys = self._space.folder / f"{name}.toml"
+        keys.write_text(output_of("pbft", "key", "show", "--home", self.client_home(client)))
+        self.change_policy("create", name, "--key", keys, *options)
 
     def wait_until_ready(self, replica: int, timeout: float = TIMEOUT) -> None:
         wait_until(f"replica {replica} is ready", lambda: http_get(self._port + replica, "/readyz")[0] == 200, timeout)

@@ -1,4 +1,4 @@
-"""Patroni fails PostgreSQL over twice, while a monitor tries to write to every server."""
+"""Patroni logs in with a password and fails PostgreSQL over twice, while a monitor tries to write to every server."""
 
 import contextlib
 import itertools
@@ -20,6 +20,7 @@ import psycopg2
 from clusters import Endpoint
 from harness import ENVIRONMENT, HOST, expect, expect_equal, free_ports, http_get, wait_until
 from scenarios import Scenario
+from users import PASSWORD, require_password
 
 # Seconds. Patroni accepts no shorter TTL, and needs LOOP_WAIT + 2 * RETRY_TIMEOUT <= TTL.
 TTL, LOOP_WAIT, RETRY_TIMEOUT = 20, 2, 6
@@ -49,12 +50,13 @@ class Node:
     def _config(self, scenario: Scenario) -> dict[str, Any]:
         database, api = f"{HOST}:{self._port}", f"{HOST}:{self._port + 1}"
         timing = {"ttl": TTL, "loop_wait": LOOP_WAIT, "retry_timeout": RETRY_TIMEOUT}
+        login = {"username": "patroni", "password": PASSWORD}
         # Each standby would log twenty refused inserts a second.
         quiet = {"log_min_messages": "log", "log_min_error_statement": "panic"}
         return {
             "scope": "failover",
             "name": self.name,
-            "etcd3": {"hosts": f"{HOST}:{self.endpoint.port}", "use_proxies": not scenario.endpoints_are_members},
+            "etcd3": {"hosts": f"{HOST}:{self.endpoint.port}", "use_proxies": not scenario.endpoints_are_members} | login,
             "restapi": {"listen": api, "connect_address": api},
             "watchdog": {"mode": "off"},
             "bootstrap": {"dcs": timing | {"postgresql": {"use_pg_rewind": True}}, "initdb": ["data-checksums", "no-sync"]},
@@ -138,6 +140,7 @@ def patroni(scenario: Scenario) -> str:
     scenario.space.folder.chmod(0o755)
     python = shutil.copytree(sys.prefix, scenario.space.folder / "venv", symlinks=True) / "bin/python"
     endpoints = {name: scenario.add_endpoint() for name in "abc"}
+    require_password(scenario.endpoint, "patroni", "/service/")
     with contextlib.ExitStack() as cleanup:
         nodes = []
         for name, endpoint in endpoints.items():

@@ -194,6 +194,14 @@ def call(port: int, path: str, request: dict[str, Any]) -> Any:
         return json.load(response)
 
 
+def attempt(port: int, path: str, request: dict[str, Any], token: str = "") -> tuple[int, Any]:
+    """The HTTP status and the first message of a call that may be refused."""
+    with contextlib.closing(http.client.HTTPConnection(HOST, port, timeout=TIMEOUT)) as connection:
+        connection.request("POST", f"/v3/{path}", json.dumps(request), {"Authorization": token} if token else {})
+        response = connection.getresponse()
+        return response.status, json.loads(response.readline())
+
+
 def revision(port: int) -> int:
     """The store's current revision, from a linearizable read."""
     return int(call(port, "kv/range", {"key": encode("revision")})["header"]["revision"])

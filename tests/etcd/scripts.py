@@ -1,6 +1,8 @@
 """Runs the scripts etcd-diff and kube-smoke, and injects a scenario's faults while they run."""
 
 import base64
+import contextlib
+import itertools
 import json
 import re
 import signal
@@ -9,8 +11,11 @@ import time
 from pathlib import Path
 
 from clusters import start_etcd
-from harness import ENVIRONMENT, TIMEOUT, Failure, Process, expect, free_ports, post, prefix_range, revision, wait_until
-from scenarios import Scenario
+from harness import (
+    ENVIRONMENT, TIMEOUT, Failure, Process, attempt, call, encode, expect, expect_equal, free_ports, post, prefix_range, revision,
+    wait_until,
+)
+from scenarios import Healthy, Scenario
 
 ETCD_DIFF = Path(__file__).resolve().with_name("etcd-diff")
 KUBE_SMOKE = ETCD_DIFF.with_name("kube-smoke")
@@ -60,6 +65,34 @@ def kube_smoke(scenario: Scenario) -> str:
     finally:
         # SIGKILL would leave its kube-apiserver running.
         smoke.stop(signal.SIGTERM)
+
+
+def kube_accounts(scenario: Scenario) -> str:
+    """Runs the kube-apiservers of two accounts at once, while each account's gateway tries to reach the other's keys."""
+    if not isinstance(scenario, Healthy):
+        return "skipped: etcd has no accounts"
+    gateways = {"alpha": scenario.endpoint, "beta": scenario.add_endpoint()}
+    scenario.inject()
+    for client, name in enumerate(gateways):
+        scenario.cluster.create_account(name, client, f"--read-write=/{name}/")
+    with contextlib.ExitStack() as cleanup:
+        smokes: list[Process] = []
+        for name, gateway in gateways.items():
+            environment = ENVIRONMENT | {"KUBE_ACCOUNT_PREFIX": f"/{name}", "KUBE_LOG": str(scenario.space.folder / f"{name}.log")}
+            smokes.append(scenario.space.spawn(f"kube-{name}", sys.executable, KUBE_SMOKE, gateway.url, free_ports(), env=environment))
+            cleanup.callback(smokes[-1].stop, signal.SIGTERM)
+        for owner, intruder in itertools.permutations(gateways):
+            key = {"key": encode(f"/{owner}/namespaces/smoke")}
+            wait_until(f"{owner} has a namespace", lambda: call(gateways[owner].port, "kv/range", key).get("count"))
+            _expect_denied(gateways[intruder].port, key)
+        return "; ".join(_verdict(smoke, TIMEOUT).removeprefix("kube-apiserver: ") for smoke in smokes)
+
+
+def _expect_denied(port: int, key: dict[str, str]) -> None:
+    for path, request in {"range": key, "put": key, "deleterange": prefix_range("/"), "compaction": {"revision": "2"}}.items():
+        expect_equal(f"the status of another account's {path}", attempt(port, f"kv/{path}", request)[0], 403)
+    reason = attempt(port, "watch", {"create_request": key})[1]["result"].get("cancel_reason", "")
+    expect(reason.endswith("permission denied"), f"another account's watch was not denied: {reason!r}")
 
 
 def _verdict(process: Process, timeout: float) -> str:
