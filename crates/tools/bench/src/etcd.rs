@@ -18,7 +18,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// The settings and results of one measurement. The keys mean the same as in a [`Report`](super::Report).
+/// The settings and results of one measurement. The keys mean the same as in a [`Report`](crate::report::Report).
 #[derive(Debug, Serialize)]
 pub struct EtcdReport {
     pub ok: bool,
