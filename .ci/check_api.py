@@ -56,6 +56,21 @@ def non_exhaustive_enums(path: Path) -> set[str]:
     return {item["name"] for item in items if "enum" in item["inner"] and "non_exhaustive" in item["attrs"]}
 
 
+def reexported_functions(path: Path) -> set[str]:
+    """The paths at which a crate exports functions of other crates. cargo-semver-checks does not see those."""
+    crate: dict[str, Any] = json.loads(path.read_text())
+    index, paths = crate["index"], crate["paths"]
+    found: set[str] = set()
+    for module_id, module in index.items():
+        for child in module["inner"].get("module", {}).get("items", []) if module["visibility"] == "public" else []:
+            item = index[str(child)]
+            use = item["inner"].get("use") if item["visibility"] == "public" else None
+            target = paths.get(str(use["id"])) if use else None
+            if use and target and target["crate_id"] != 0 and target["kind"] == "function":
+                found.add("::".join([*paths[module_id]["path"], use["name"]]))
+    return found
+
+
 def shape_errors(released: Path, current: Path) -> list[str]:
     crate = released.stem
     old_enums = public_types(released, "enum")
@@ -81,6 +96,8 @@ def semver_errors(released: Path, current: Path) -> list[str]:
         return [f"cargo-semver-checks failed: {result.stderr}"]
 
     def is_allowed(lint: str, place: str) -> bool:
+        if lint == "function_missing":
+            return any(place.startswith(f"function {name},") for name in reexported_functions(current))
         enums = EXTENSIBLE.get(released.stem, set())
         return lint == "enum_variant_added" and any(place.startswith(f"variant {name}:") for name in enums)
 
