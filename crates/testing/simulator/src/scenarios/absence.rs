@@ -27,10 +27,12 @@ impl World {
             self.submit_one(client);
             self.expect_answer(client, self.now + AGREEMENT_TIME, "after one replica was cut off");
         }
+        let began = self.now;
+        let has_converged = self.wait_for(began + RETRANSMIT_TIME, Self::have_converged);
+        let has_left_window = self.history.reference.through().above(first) > window;
         // Peers discard large batches earlier, and then the replica must fetch a state.
-        let tight = self.plan.value_bytes > 0 || has_missed_more || self.history.reference.through().above(first) >= window;
-        let time_limit = if tight { SETTLING_TIME * 2 } else { RETRANSMIT_TIME };
-        if !self.wait_for(self.now + time_limit, Self::have_converged) {
+        let tight = self.plan.value_bytes > 0 || has_missed_more || has_left_window;
+        if !(has_converged || (tight && self.wait_for(began + SETTLING_TIME * 2, Self::have_converged))) {
             self.fail_stuck(Invariant::LaggardsCatchUp);
         }
         let installs = self.checker().installs() - installed;
