@@ -1,14 +1,16 @@
 //! Queries about another client's requests, which only a bare connection can send (R28).
 
-use crate::replica;
 use crate::start::run_to_exit;
+use crate::{OBSERVER, replica};
 use pbft_message::{ClientId, ClientMessage, ReplicaMessage, codec};
 use pbft_services::kv::Operation;
-use pbft_tests::{Network, Plan, RawPeer, frame, pbft};
+use pbft_tests::{MAX_WAIT, Network, Plan, RawPeer, frame, pbft};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn r28_under_a_policy_a_client_gets_only_its_own_attestations_and_timestamp_floor() {
     let network = Network::started(&Plan::of(4)).await;
+    let observer = network.client(OBSERVER);
+    observer.wait_for_quorum(MAX_WAIT).await.unwrap();
     let mut create = pbft();
     create.args(["account", "create", "alpha", "--timeout", "60s", "--home"]).arg(network.operator_home());
     assert_eq!(run_to_exit(create).await.0, 0);
@@ -17,9 +19,9 @@ async fn r28_under_a_policy_a_client_gets_only_its_own_attestations_and_timestam
     for query in [1, 0] {
         let (sender, client) = (network.client(query as usize), ClientId(network.client_keys(query as usize).signing.public()));
         let timestamp = sender.request(vec![Operation::put("key", "value").encode()]).await.unwrap().timestamp;
-        network.wait_for_agreement(&sender, &network.ids()).await;
         queries.extend([ClientMessage::Attest { query, client, timestamp }, ClientMessage::TimestampFloor { query, client }]);
     }
+    network.wait_for_agreement(&observer, &network.ids()).await;
 
     let bare = RawPeer::connect(&network.client_keys(0).transport, network.address(replica(1))).await.unwrap();
     let mut lane = bare.send_client_hello(network.genesis.cluster_id()).await;
