@@ -64,6 +64,8 @@ struct ClientQueue {
     lowest_watched: Option<(Timestamp, Duration)>,
     /// The watched request last resent to the primary, and the time of that.
     reminded: Option<(Timestamp, Duration)>,
+    /// The time at which the client began to wait, or at which one of its requests was last ordered.
+    unserved_since: Duration,
 }
 
 impl ClientQueue {
@@ -198,7 +200,7 @@ impl RequestPool {
         if is_busy && !is_reserved {
             return Err(RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS });
         }
-        let waiting = self.waiting.entry(client).or_default();
+        let waiting = self.waiting.entry(client).or_insert_with(|| ClientQueue { unserved_since: now, ..ClientQueue::default() });
         self.count = self.count.saturating_add(1);
         self.bytes = bytes;
         if waiting.unproposed.is_empty() {
@@ -333,6 +335,7 @@ impl RequestPool {
                 self.delays.0.committed.add(now.saturating_sub(since));
             }
             self.forget_too_old(request.client, now);
+            self.waiting.entry(request.client).and_modify(|waiting| waiting.unserved_since = now);
         }
     }
 
@@ -464,7 +467,11 @@ impl RequestPool {
 
     /// For a new view, marks every waiting request as unproposed and watched, and restarts its timer (R10).
     pub fn requeue(&mut self, now: Duration) {
-        self.round_robin = self.waiting.keys().copied().collect();
+        // In any fixed order, views that end before their first round would starve the last clients (R18).
+        let mut clients: Vec<(Duration, ClientId)> =
+            self.waiting.iter().map(|(client, waiting)| (waiting.unserved_since, *client)).collect();
+        clients.sort_unstable();
+        self.round_robin = clients.into_iter().map(|(_, client)| client).collect();
         self.unproposed = self.count;
         self.watched = self.waiting.keys().map(|client| (now, *client)).collect();
         for waiting in self.waiting.values_mut() {

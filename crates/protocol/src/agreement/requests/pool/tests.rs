@@ -22,7 +22,7 @@ fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// A pool with three clients, numbered in key order, which is also the round-robin order in a new view.
+/// A pool with three clients, numbered in key order, which decides between those that have waited equally long.
 struct Fixture {
     requests: RequestPool,
     authenticator: Authenticator,
@@ -275,6 +275,19 @@ fn r10_a_new_view_requeues_and_watches_all_waiting_requests() {
     let again = fixture.request(0, 2, &[0; 10]);
     assert_eq!(fixture.add(&again, 8, true), Ok(Admitted::Waiting), "it is watched already");
     assert_eq!(fixture.next_batch(10), [(0, 1), (1, 1), (0, 2)]);
+}
+
+#[test]
+fn r18_views_that_order_one_request_each_still_serve_every_client() {
+    let (mut fixture, mut served) = (Fixture::new(), Vec::new());
+    fixture.add_all(&[(0, 1), (0, 2), (0, 3), (1, 1), (1, 2), (2, 1)]);
+    for view in 1..=6 {
+        fixture.requests.requeue(ms(view));
+        let batch = fixture.next_batch(1);
+        fixture.requests.ordered(&fixture.batch(&batch), ms(view));
+        served.extend(batch);
+    }
+    assert_eq!(served, [(0, 1), (1, 1), (2, 1), (0, 2), (1, 2), (0, 3)]);
 }
 
 #[test]
