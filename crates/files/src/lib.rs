@@ -17,6 +17,7 @@ mod input;
 mod outline;
 mod output;
 mod pieces;
+pub mod process;
 mod read_error;
 pub mod size;
 mod text;

@@ -47,16 +47,7 @@ impl CpuClock {
 
 /// The CPU time of the calling thread.
 pub fn thread_cpu() -> Duration {
-    read_clock(ClockId::ThreadCPUTime)
-}
-
-/// The CPU time of the process.
-pub fn process_cpu() -> Duration {
-    read_clock(ClockId::ProcessCPUTime)
-}
-
-fn read_clock(clock: ClockId) -> Duration {
-    Duration::try_from(clock_gettime(clock)).unwrap_or_default()
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -69,7 +60,7 @@ mod tests {
         let mut clock = CpuClock::start();
         let laps = clock.lap() + clock.lap();
         assert!(before + laps <= thread_cpu());
-        assert!(thread_cpu() <= process_cpu());
+        assert!(thread_cpu() <= pbft_files::process::cpu_time());
     }
 
     #[test]

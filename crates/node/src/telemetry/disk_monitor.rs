@@ -2,7 +2,7 @@
 
 use crate::shared::Shared;
 use crate::shared::watchdog::Worker;
-use crate::telemetry::process::{DiskSpace, disk_space};
+use crate::telemetry::disk_space::{DiskSpace, disk_space};
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -3,6 +3,7 @@
 mod condition;
 pub mod cpu;
 mod disk_monitor;
+mod disk_space;
 pub mod healthcheck;
 pub mod http;
 pub mod inspector;
@@ -10,7 +11,6 @@ pub mod local_report;
 pub mod log;
 pub mod metered_service;
 mod metrics;
-mod process;
 pub mod queue_gauge;
 mod readiness;
 pub mod status_page;

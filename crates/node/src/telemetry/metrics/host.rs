@@ -2,11 +2,10 @@
 
 use crate::escape::escape_lines;
 use crate::shared::MAX_JOURNAL_BACKLOG_BYTES;
-use crate::telemetry::cpu::process_cpu;
 use crate::telemetry::inspector::Inspector;
 use crate::telemetry::log::rate_limit::line_counts;
 use crate::telemetry::metrics::writer::Writer;
-use crate::telemetry::process;
+use pbft_files::process;
 use std::fmt::Result;
 use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
@@ -21,7 +20,7 @@ pub fn write(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
 }
 
 fn process_metrics(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
-    writer.counter("process_cpu_seconds", "CPU time of the process, user and system.", process_cpu().as_secs_f64())?;
+    writer.counter("process_cpu_seconds", "CPU time of the process, user and system.", process::cpu_time().as_secs_f64())?;
     let started = inspector.started_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
     writer.gauge("process_start_time_seconds", "Start time of the replica, in seconds since the Unix epoch.", started)?;
     if let Some(memory) = process::memory() {

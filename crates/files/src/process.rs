@@ -1,15 +1,18 @@
-//! Resource usage as reported by the operating system. A value that is unavailable is `None`.
+//! This process's resource usage, from the operating system's files. A value that is unavailable is `None`.
 
-use rustix::fs::statvfs;
 use rustix::process::{Resource, getrlimit};
-use std::path::Path;
+use rustix::time::{ClockId, clock_gettime};
+use std::time::Duration;
 
 /// Memory usage of this process.
 pub struct Memory {
+    /// The size of the address space.
     pub virtual_bytes: u64,
+    /// The part that is in RAM.
     pub resident_bytes: u64,
 }
 
+/// The process's memory usage.
 #[cfg(target_os = "linux")]
 pub fn memory() -> Option<Memory> {
     let pages = std::fs::read_to_string("/proc/self/statm").ok()?;
@@ -18,6 +21,7 @@ pub fn memory() -> Option<Memory> {
     Some(Memory { virtual_bytes: bytes()?, resident_bytes: bytes()? })
 }
 
+/// The process's memory usage, which is known only on Linux.
 #[cfg(not(target_os = "linux"))]
 pub const fn memory() -> Option<Memory> {
     None
@@ -34,18 +38,9 @@ pub fn max_open_files() -> Option<u64> {
     getrlimit(Resource::Nofile).current
 }
 
-/// The total size of a file system and the space available to this process.
-#[derive(Clone, Copy)]
-pub struct DiskSpace {
-    pub size_bytes: u64,
-    pub free_bytes: u64,
-}
-
-/// Returns the size and free space of the file system that holds `folder`.
-pub fn disk_space(folder: &Path) -> Option<DiskSpace> {
-    let disk = statvfs(folder).ok()?;
-    let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
-    Some(DiskSpace { size_bytes: bytes(disk.f_blocks), free_bytes: bytes(disk.f_bavail) })
+/// The CPU time of all threads, user and system.
+pub fn cpu_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -58,9 +53,7 @@ mod tests {
             let memory = memory().unwrap();
             assert!(memory.resident_bytes > 0 && memory.virtual_bytes >= memory.resident_bytes);
         }
-        let space = disk_space(Path::new("/")).unwrap();
-        assert!(space.size_bytes >= space.free_bytes && space.size_bytes > 0);
-        assert!(disk_space(Path::new("/does/not/exist")).is_none());
         assert!(open_files().unwrap() > 0 && max_open_files().is_none_or(|max| max > 0));
+        assert!(cpu_time() > Duration::ZERO);
     }
 }
