@@ -1,9 +1,8 @@
 //! [`Election`]: leader election, as a [`Lock`] whose key holds the leader's proposal.
 
-use crate::lock::queue_of;
 use crate::retry::read_until_answered;
-use crate::{Error, Lease, Lock, Loss, Store, Watch};
-use pbft_services::kv::{ActionResult, Command, Entry, Range, ResponseBody, Sort, SortField, StoreError, Transaction};
+use crate::{Error, Lease, Lock, Loss, Queue, Store, Watch};
+use pbft_services::kv::{ActionResult, Command, Entry, Range, ResponseBody, StoreError, Transaction};
 
 /// An election with a name. Candidates lead in the order of their arrival.
 #[derive(Clone)]
@@ -34,8 +33,7 @@ impl Election {
     }
 
     fn first_candidate(&self, revision: u64) -> Range {
-        let sort = Some(Sort { field: SortField::CreateRevision, descending: false });
-        Range { revision, limit: 1, sort, ..Range::new(queue_of(&self.name)) }
+        Range { revision, ..Queue::new(&self.name).first() }
     }
 }
 
@@ -118,7 +116,7 @@ impl Observer {
                 let (current, mut results) = read_until_answered(store, &self.election.first_candidate(revision).into()).await?;
                 let Some(ActionResult::Range(mut read)) = results.pop() else { return Err(Error::UnexpectedResult) };
                 let read_at = if revision == 0 { current } else { revision };
-                self.step = Step::Wait(Box::new(Watch::new(store, queue_of(name), read_at.saturating_add(1))));
+                self.step = Step::Wait(Box::new(Watch::new(store, Queue::new(name).keys(), read_at.saturating_add(1))));
                 let previous = self.reported.replace(read.entries.pop());
                 Ok(previous != self.reported)
             }

@@ -16,7 +16,9 @@ mod error;
 mod feed;
 mod lease;
 mod lock;
+mod queue;
 mod retry;
+mod scan;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -27,5 +29,7 @@ pub use error::{Error, Loss};
 pub use feed::{Feed, Update};
 pub use lease::Lease;
 pub use lock::Lock;
+pub use queue::Queue;
+pub use scan::Scan;
 pub use store::{Pages, Store};
 pub use watch::Watch;

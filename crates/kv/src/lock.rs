@@ -1,15 +1,12 @@
-//! [`Lock`], a fair distributed lock with a fencing token.
-//!
-//! Each contender creates the key `NAME/<lease id in hex>` under its lease. The key with the lowest create revision holds the lock,
-//! and every other contender waits for the deletion of the key before its own. etcd's clients use the same layout.
+//! [`Lock`], a fair distributed lock with a fencing token. Its contenders wait in a [`Queue`].
 
 use crate::lease::revoke;
 use crate::retry::read_until_answered;
 use crate::store::RETRY_PAUSE;
-use crate::{Error, Lease, Loss, Store, Update, Watch};
+use crate::{Error, Lease, Loss, Queue, Store, Update, Watch};
 use pbft_services::kv::{
-    Action, ActionResult, Command, Condition, KeyRange, Operand, Put, Range, Relation, Response, ResponseBody, Sort, SortField,
-    StoreError, Transaction,
+    Action, ActionResult, Command, Condition, KeyRange, Operand, Put, Range, Relation, Response, ResponseBody, StoreError,
+    Transaction,
 };
 use tokio::runtime::Handle;
 use tokio::time::sleep;
@@ -49,8 +46,8 @@ impl Lock {
     }
 
     pub(crate) async fn acquire_with_value(lease: Lease, name: &[u8], value: &[u8]) -> Result<Self, Error> {
-        let queue = queue_of(name);
-        let key = [&*queue.start, format!("{:x}", lease.id()).as_bytes()].concat();
+        let queue = Queue::new(name);
+        let key = queue.key_of(lease.id());
         let mut lock = Self { lease, key, token: 0, is_released: false };
         match lock.wait_in_queue(&queue, value).await {
             Ok(()) => Ok(lock),
@@ -103,12 +100,12 @@ impl Lock {
         Action::Put(Put { lease: Some(self.lease.id()), ..Put::new(&self.key, value) })
     }
 
-    async fn wait_in_queue(&mut self, queue: &KeyRange, value: &[u8]) -> Result<(), Error> {
+    async fn wait_in_queue(&mut self, queue: &Queue, value: &[u8]) -> Result<(), Error> {
         self.token = self.enqueue(value).await?;
         loop {
             let (revision, predecessor) = self.predecessor(queue).await?;
             match predecessor {
-                Some(key) => wait_for_deletion(self.store(), queue.clone(), revision, &[&key, &self.key]).await?,
+                Some(key) => wait_for_deletion(self.store(), queue.keys(), revision, &[&key, &self.key]).await?,
                 // After an outage the key may be first while the lease is in doubt.
                 None if self.lease.valid_for().is_zero() => sleep(RETRY_PAUSE).await,
                 None => return Ok(()),
@@ -160,15 +157,8 @@ impl Lock {
     }
 
     /// The store's revision, and the key that is directly before this one in the queue.
-    async fn predecessor(&self, queue: &KeyRange) -> Result<(u64, Option<Vec<u8>>), Error> {
-        let newest_earlier = Range {
-            limit: 1,
-            keys_only: true,
-            sort: Some(Sort { field: SortField::CreateRevision, descending: true }),
-            create_revisions: (0, self.token.saturating_sub(1)),
-            ..Range::new(queue.clone())
-        };
-        match self.execute_guarded(Action::Range(newest_earlier)).await? {
+    async fn predecessor(&self, queue: &Queue) -> Result<(u64, Option<Vec<u8>>), Error> {
+        match self.execute_guarded(Action::Range(queue.predecessor(self.token))).await? {
             (revision, ActionResult::Range(read)) => Ok((revision, read.entries.first().map(|entry| entry.key.to_vec()))),
             _ => Err(Error::UnexpectedResult),
         }
@@ -207,11 +197,6 @@ impl Drop for Lock {
             runtime.spawn(async move { revoke(&store, id).await });
         }
     }
-}
-
-/// The keys of all contenders for a name.
-pub(crate) fn queue_of(name: &[u8]) -> KeyRange {
-    KeyRange::prefix([name, b"/"].concat())
 }
 
 fn created_at(key: &[u8], revision: u64) -> Condition {

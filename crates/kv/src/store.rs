@@ -75,10 +75,10 @@ impl Store {
         {
             return Ok(Response::decode(&result)?.at_revision(revision));
         }
-        let mut result = self.send(command, is_range_read(command)).await;
+        let mut result = self.send(self.encode(command), is_range_read(command)).await;
         if matches!(result, Err(Error::Store(StoreError::ResultTooLarge))) && !is_range_read(command) {
             // Other commands may have used up the shared request's result limit.
-            result = self.send(command, true).await;
+            result = self.send(self.encode(command), true).await;
         }
         // Each of these errors is the result of a request that has run, or of a read, so no write can take effect twice.
         let began = Instant::now();
@@ -89,21 +89,21 @@ impl Store {
                 Err(Error::Client(ClientError::ResultGone(_))) if attempt < ATTEMPTS && command.is_read() => {}
                 _ => break,
             }
-            result = self.send(command, true).await;
+            result = self.send(self.encode(command), true).await;
         }
         result
     }
 
-    async fn send(&self, command: &Command, alone: bool) -> Result<Response, Error> {
+    async fn send(&self, operation: Vec<u8>, alone: bool) -> Result<Response, Error> {
         let result = if let Some(keep) = &self.receipts {
-            let receipt = self.client.request_with_receipt(vec![self.encode(command)]).await?;
+            let receipt = self.client.request_with_receipt(vec![operation]).await?;
             let result = receipt.results.parts().into_iter().next().unwrap_or_default();
             keep(receipt);
             result
         } else if alone {
-            self.client.request(vec![self.encode(command)]).await?.results.into_iter().next().unwrap_or_default()
+            self.client.request(vec![operation]).await?.results.into_iter().next().unwrap_or_default()
         } else {
-            self.client.operation(self.encode(command)).await?.result
+            self.client.operation(operation).await?.result
         };
         Ok(Response::decode(&result)?)
     }
@@ -141,6 +141,15 @@ impl Store {
     /// Describes a lease, with its keys if `keys` is set.
     pub async fn time_to_live(&self, id: LeaseId, keys: bool) -> Result<(LeaseInfo, u64), Error> {
         self.lease(&Command::TimeToLive { id, keys }).await
+    }
+
+    /// The ids of the account's leases, by expiry. Before store version 3, they are in ascending order.
+    pub async fn leases(&self) -> Result<(Vec<LeaseId>, u64), Error> {
+        let command = if self.has_access_control() { Command::LeasesByExpiry } else { Command::Leases };
+        match self.execute(&command).await? {
+            Response { revision, body: ResponseBody::Leases(ids) } => Ok((ids, revision)),
+            _ => Err(Error::UnexpectedResult),
+        }
     }
 
     async fn lease(&self, command: &Command) -> Result<(LeaseInfo, u64), Error> {

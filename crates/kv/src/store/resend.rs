@@ -11,12 +11,14 @@ impl Store {
     /// Runs a write at most once, through outages too. Returns `None` if the replicas no longer know its result: it may have
     /// taken effect, but cannot do so any more.
     pub(crate) async fn write_until_answered(&self, command: &Command) -> Result<Option<Response>, Error> {
+        // The encoding depends on the store's version, which may change between two attempts.
+        let operation = self.encode(command);
         // The timestamp of the request whose outcome is unknown.
         let mut pending = None;
         loop {
             let result = match pending {
-                Some(timestamp) => self.resend(command, timestamp).await,
-                None => self.send(command, true).await,
+                Some(timestamp) => self.resend(operation.clone(), timestamp).await,
+                None => self.send(operation.clone(), true).await,
             };
             pending = match result {
                 Ok(response) => return Ok(Some(response)),
@@ -36,15 +38,15 @@ impl Store {
         }
     }
 
-    async fn resend(&self, command: &Command, timestamp: Timestamp) -> Result<Response, Error> {
+    async fn resend(&self, operation: Vec<u8>, timestamp: Timestamp) -> Result<Response, Error> {
         let results = match &self.receipts {
             Some(keep) => {
-                let receipt = self.client.retry_with_receipt(timestamp, vec![self.encode(command)]).await?;
+                let receipt = self.client.retry_with_receipt(timestamp, vec![operation]).await?;
                 let results = receipt.results.parts();
                 keep(receipt);
                 results
             }
-            None => self.client.retry(timestamp, vec![self.encode(command)]).await?.results,
+            None => self.client.retry(timestamp, vec![operation]).await?.results,
         };
         Ok(Response::decode(&results.into_iter().next().unwrap_or_default())?)
     }

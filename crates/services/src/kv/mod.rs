@@ -48,9 +48,9 @@ pub use access::{
 };
 pub use command::{
     AccountUsage, Action, ActionResult, AuthCommand, AuthError, AuthResult, Author, Command, Condition, Cursor, Denial, Event,
-    EventPage, JointError, JointState, JointWrite, KeyHistory, KeyRange, KeyVersion, LeaseId, LeaseInfo, Login, Operand,
-    Permission, PolicyReport, Put, Query, ROOT, Range, RangeResult, Response, ResponseBody, Rights, RightsVersion, RoleCommand,
-    Sort, SortField, StoreError, Transaction, UserCommand,
+    EventPage, ImportPage, JointError, JointState, JointWrite, KeyHistory, KeyRange, KeyVersion, LeaseId, LeaseInfo, Login,
+    MAX_IMPORTED_REVISION, Operand, Permission, PolicyReport, Put, Query, ROOT, Range, RangeResult, Response, ResponseBody, Rights,
+    RightsVersion, RoleCommand, Sort, SortField, StoreError, Transaction, UserCommand,
 };
 pub use feed::{Revision, RevisionAssembler, agreed_page};
 pub use limits::MAX_TRANSACTION_STEPS;

@@ -7,6 +7,9 @@ use super::changes::Change;
 use super::state::{LEASE_BYTES, State, quota_bytes, stored_quota_bytes};
 use super::{AccountUsage, StoreError};
 
+const LEASE_LIMIT: &str = "the account has too many leases and pending joint writes: end one, or have the operators run \
+    `pbft account quota --leases`. Their number";
+
 impl State {
     pub(super) fn account_usage(&self, id: AccountId) -> AccountUsage {
         let charged = self.version_3.as_ref().map(|version_3| &version_3.account_bytes);
@@ -42,7 +45,7 @@ impl State {
     pub(super) fn check_account_leases(&self, id: AccountId) -> Result<(), StoreError> {
         let AccountUsage { leases, max_leases, .. } = self.account_usage(id);
         if leases >= max_leases {
-            return Err(StoreError::TooLarge { limit: "the number of the account's leases".to_owned(), maximum: max_leases });
+            return Err(StoreError::TooLarge { limit: LEASE_LIMIT.to_owned(), maximum: max_leases });
         }
         self.check_account_quota(id, LEASE_BYTES)
     }

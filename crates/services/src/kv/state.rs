@@ -53,6 +53,8 @@ pub(super) struct Version3 {
     pub correction: ClockCorrection,
     /// The bytes that the entries of each account count towards its quota. The rest are the default account's.
     pub account_bytes: BTreeMap<AccountId, u64>,
+    /// Whether an unfinished import has written all entries.
+    pub is_importing: bool,
 }
 
 /// The bytes that an entry counts towards the quota.
@@ -114,6 +116,10 @@ impl State {
         }
         self.revision = self.revision.saturating_add(1);
         self.is_revised = true;
+        // A resumed import would remove this client's change.
+        if let (Some(version_3), Some(_)) = (&mut self.version_3, writer) {
+            version_3.is_importing = false;
+        }
         let (budget, bytes_before) = (history::budget(self.quota), self.history.bytes());
         let has_deleter = self.version_3.is_some() && changes.iter().any(|change| change.entry.is_none());
         let deleter = writer.filter(|_| has_deleter).cloned().map(Arc::new);
@@ -136,6 +142,13 @@ impl State {
             }
         }
         self.history.shrink(budget, self.revision);
+    }
+
+    /// Raises the revision to at least `revision`, and discards the history.
+    pub fn skip_to(&mut self, revision: u64) {
+        self.revision = self.revision.max(revision);
+        self.history.discard_through(self.revision);
+        self.is_revised = true;
     }
 
     /// Changes the count of the entries' bytes, for the store and for an account.

@@ -4,6 +4,7 @@ mod accounts;
 mod authorise;
 mod call;
 mod commands;
+mod import;
 mod joint;
 mod legacy;
 mod metering;
@@ -73,9 +74,7 @@ impl KeyValueStore {
     /// Raises the revision and discards the history, without changing any entry. A successor cluster does this once, before it
     /// starts, so that it never issues the revision of a lost write again.
     pub fn skip_revisions(&mut self, margin: u64) {
-        self.state.revision = self.state.revision.saturating_add(margin);
-        self.state.history.discard_through(self.state.revision);
-        self.state.is_revised = true;
+        self.state.skip_to(self.state.revision.saturating_add(margin));
     }
 
     /// Runs one operation, without checking any right. Its encoded result has at most `max_result_bytes` bytes, except for

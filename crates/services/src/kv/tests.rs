@@ -7,6 +7,7 @@ mod clock_steps;
 mod commands;
 mod feed;
 mod history;
+mod import;
 mod leases;
 mod on_disk;
 mod properties;

@@ -70,6 +70,11 @@ impl<'a> Caller<'a> {
         if self.is_root() { Ok(()) } else { self.granted_around(right, key, work).map(drop) }
     }
 
+    /// Checks that the caller may write one key without approvals.
+    pub fn check_write(&self, key: &[u8], work: &Work) -> Result<(), Denial> {
+        self.check(Right::Write, key, &RangeEnd::Start, work)
+    }
+
     /// Checks every branch, so that a refusal reveals nothing about the store's contents.
     pub fn check_transactions(&self, all: &[Transaction], work: &Work) -> Result<(), Denial> {
         all.iter().try_for_each(|one| {

@@ -86,6 +86,11 @@ impl KeySet {
         self.around(&keys.start).is_some_and(|own| own.reaches_end_of(keys))
     }
 
+    /// Whether the set holds a key.
+    pub fn contains(&self, key: &[u8]) -> bool {
+        self.around(key).is_some()
+    }
+
     /// Whether the set holds any key of an interval.
     pub fn overlaps(&self, keys: &Interval) -> bool {
         !self.overlapping(keys).is_empty()

@@ -1,8 +1,8 @@
 //! The checks of a command that do not depend on the store's contents.
 
-use super::{Action, Command, KeyRange, Operand, StoreError, Transaction};
-use crate::kv::RangeEnd;
+use super::{Action, Command, ImportPage, KeyRange, MAX_IMPORTED_REVISION, Operand, StoreError, Transaction};
 use crate::kv::limits::Limits;
+use crate::kv::{Entry, RangeEnd};
 use std::collections::BTreeSet;
 
 /// The maximum number of conditions and actions in a transaction, with those nested in it.
@@ -13,11 +13,24 @@ impl Command {
         match self {
             Self::Action(action) => check_action(action, limits),
             Self::Transaction(all) | Self::Propose { transaction: all, .. } => check_transactions(all, limits),
-            Self::History { key, .. } if key.is_empty() => Err(StoreError::EmptyKey),
-            Self::History { key, .. } => check_key_size(key.len(), limits),
+            Self::History { key, .. } => check_key(key, limits),
+            Self::Import(page) => check_import(page, limits),
             _ => Ok(()),
         }
     }
+}
+
+fn check_import(page: &ImportPage, limits: &Limits) -> Result<(), StoreError> {
+    if page.keys().count() > MAX_TRANSACTION_PARTS {
+        return Err(StoreError::too_large("the number of keys in a page of an import", MAX_TRANSACTION_PARTS));
+    }
+    page.keys().try_for_each(|key| check_key(key, limits))?;
+    page.entries.iter().try_for_each(|entry| check_value(&entry.value, limits))?;
+    let is_possible = |entry: &Entry| {
+        (1..=entry.mod_revision).contains(&entry.create_revision) && (1..=MAX_IMPORTED_REVISION).contains(&entry.version)
+    };
+    let is_valid = page.highest_revision() <= MAX_IMPORTED_REVISION && page.entries.iter().all(is_possible);
+    if is_valid { Ok(()) } else { Err(StoreError::InvalidRevision) }
 }
 
 fn check_transactions(all: &[Transaction], limits: &Limits) -> Result<(), StoreError> {
@@ -47,9 +60,8 @@ fn check_action(action: &Action, limits: &Limits) -> Result<(), StoreError> {
     match action {
         Action::Range(range) => check_keys(&range.keys, limits),
         Action::Delete { keys, .. } => check_keys(keys, limits),
-        Action::Put(put) if put.key.is_empty() => Err(StoreError::EmptyKey),
         Action::Put(put) => {
-            check_key_size(put.key.len(), limits)?;
+            check_key(&put.key, limits)?;
             put.value.iter().try_for_each(|value| check_value(value, limits))
         }
         Action::Nested(_) => Err(StoreError::Malformed),
@@ -64,6 +76,10 @@ fn check_keys(keys: &KeyRange, limits: &Limits) -> Result<(), StoreError> {
         _ => 0,
     };
     check_key_size(keys.start.len().max(end).saturating_sub(1), limits)
+}
+
+fn check_key(key: &[u8], limits: &Limits) -> Result<(), StoreError> {
+    if key.is_empty() { Err(StoreError::EmptyKey) } else { check_key_size(key.len(), limits) }
 }
 
 fn check_key_size(bytes: usize, limits: &Limits) -> Result<(), StoreError> {

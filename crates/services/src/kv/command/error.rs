@@ -78,6 +78,12 @@ pub enum StoreError {
     /// A command on a joint write does not fit its state.
     #[error(transparent)]
     Joint(#[from] JointError),
+    /// An import cannot begin or go on.
+    #[error("the store has keys that are not from an unfinished import: import into an empty store, and stop its other writers")]
+    NotEmpty,
+    /// An imported entry has a revision or version that no store could have given it.
+    #[error("an imported revision or version must be between 1 and 2^62, and no key can be changed before it is created")]
+    InvalidRevision,
 }
 
 /// The reason why a proposal or an approval was refused.
@@ -104,7 +110,8 @@ impl StoreError {
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Unsupported => "OldStoreVersion",
-            Self::Malformed => "Malformed",
+            Self::Malformed | Self::InvalidRevision => "Malformed",
+            Self::NotEmpty => "NotEmpty",
             Self::EmptyKey => "EmptyKey",
             Self::DuplicateKey => "DuplicateKey",
             Self::KeyNotFound => "NoSuchKey",

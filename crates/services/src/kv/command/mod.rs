@@ -1,10 +1,11 @@
 //! The interface of store version 2: history, range deletes, nested transactions, leases and events, with etcd's semantics.
-//! Version 3 adds users, authors and joint writes.
+//! Version 3 adds users, authors, joint writes and imports.
 
 mod auth;
 mod check;
 mod denial;
 mod error;
+mod import;
 mod query;
 mod reports;
 mod request;
@@ -13,6 +14,7 @@ mod response;
 pub use auth::{AuthCommand, AuthError, AuthResult, Login, Permission, ROOT, RoleCommand, UserCommand};
 pub use denial::Denial;
 pub use error::{JointError, StoreError};
+pub use import::{ImportPage, MAX_IMPORTED_REVISION};
 pub use query::{Cursor, Event, EventPage, Query, RightsVersion};
 pub use reports::{AccountUsage, Author, JointState, JointWrite, KeyHistory, KeyVersion, PolicyReport, Rights};
 pub use request::{Action, Command, Condition, KeyRange, LeaseId, Operand, Put, Range, Sort, SortField, Transaction};

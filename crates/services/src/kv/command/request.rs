@@ -1,6 +1,6 @@
 //! The commands that clients send to a store of version 2.
 
-use super::{AuthCommand, Login};
+use super::{AuthCommand, ImportPage, Login};
 use crate::kv::{RangeEnd, Relation};
 use pbft_crypto::Digest;
 use pbft_message::{Blob, codec};
@@ -95,6 +95,10 @@ pub enum Command {
     },
     /// Lists the ids of the pending joint writes that the sender has proposed or may approve.
     JointWrites,
+    /// Like [`Leases`](Self::Leases), but the lease that expires first comes first.
+    LeasesByExpiry,
+    /// Writes entries of another store with their own revisions and versions (R30).
+    Import(ImportPage),
 }
 
 /// A read or write, alone or in a transaction.
@@ -263,10 +267,10 @@ impl Command {
         match self {
             Self::Action(action) => is_read(action),
             Self::Transaction(all) => all.iter().flat_map(Transaction::actions).all(is_read),
-            Self::TimeToLive { .. } | Self::Leases | Self::Status => true,
+            Self::TimeToLive { .. } | Self::Leases | Self::LeasesByExpiry | Self::Status => true,
             Self::History { .. } | Self::Policy | Self::Rights | Self::JointWrite { .. } | Self::JointWrites => true,
             Self::Auth(command) => command.is_read(),
-            Self::Propose { .. } | Self::Approve { .. } => false,
+            Self::Propose { .. } | Self::Approve { .. } | Self::Import(_) => false,
             Self::Compact { .. } | Self::Grant { .. } | Self::Renew { .. } | Self::Revoke { .. } => false,
         }
     }

@@ -22,11 +22,11 @@ pub enum ResponseBody {
     /// The result of an action, or those of a transaction: first its [`ActionResult::Transaction`], then one for each action that
     /// ran, in order. A nested transaction's results follow its own entry in the same way.
     Actions(Vec<ActionResult>),
-    /// The compaction or revocation took effect.
+    /// The compaction, the revocation or the page of an import took effect.
     Done,
     /// The lease that was granted, renewed or described.
     Lease(LeaseInfo),
-    /// The ids of all leases, in ascending order.
+    /// The ids of all leases, in ascending order unless they were asked for by expiry.
     Leases(Vec<LeaseId>),
     /// The store's status.
     Status {

@@ -1,5 +1,6 @@
 //! Evaluates the actions of a command against a read-only state, and collects their results and changes.
 
+mod import;
 mod outcome;
 mod plan;
 mod range;

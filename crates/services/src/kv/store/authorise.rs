@@ -40,7 +40,13 @@ impl State {
                 let leases: BTreeSet<LeaseId> = all.iter().flat_map(Transaction::actions).filter_map(lease_of).collect();
                 leases.into_iter().try_for_each(|id| self.check_lease_use(caller, id, work))
             }
-            Command::Compact { .. } if !caller.account.may_compact => Err(Denial::Account),
+            Command::Compact { .. } | Command::Import(_) if !caller.account.may_compact => Err(Denial::Account),
+            Command::Import(page) => {
+                caller.check_root()?;
+                page.keys().try_for_each(|key| caller.check_write(key, work))?;
+                let mut leases = page.entries.iter().map(|entry| entry.lease).filter(|id| *id != 0);
+                leases.try_for_each(|id| self.check_lease_use(caller, id, work))
+            }
             Command::Compact { .. } | Command::Approve { .. } => caller.check_root(),
             Command::Grant { .. } if caller.account.write.intervals().is_empty() => Err(Denial::Account),
             Command::Renew { id, .. } => self.check_lease_use(caller, *id, work),
@@ -56,14 +62,15 @@ impl State {
                 self.check_owner(caller, *id)?;
                 if *keys { self.check_leased_keys(caller, Right::Read, *id, work) } else { Ok(()) }
             }
-            Command::Leases if !caller.is_root() => {
+            Command::Leases | Command::LeasesByExpiry if !caller.is_root() => {
                 self.leases.of(caller.id).try_for_each(|id| self.check_leased_keys(caller, Right::Read, id, work))
             }
             Command::History { key, .. } => caller.check_key(Right::Read, key, work),
             Command::Auth(command) => caller.check_auth(command),
             // `joint` checks these against the proposal.
             Command::Propose { .. } | Command::JointWrite { .. } | Command::JointWrites => Ok(()),
-            Command::Grant { .. } | Command::Leases | Command::Status | Command::Policy | Command::Rights => Ok(()),
+            Command::Grant { .. } | Command::Leases | Command::LeasesByExpiry => Ok(()),
+            Command::Status | Command::Policy | Command::Rights => Ok(()),
         }
     }
 

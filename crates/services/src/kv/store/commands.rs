@@ -78,7 +78,7 @@ impl KeyValueStore {
                 }
                 Ok(ResponseBody::Lease(LeaseInfo { keys: keys.iter().map(|key| Blob::from(&**key)).collect(), ..lease }))
             }
-            Command::Leases => {
+            Command::Leases | Command::LeasesByExpiry => {
                 let count = state.leases.count_of(writer.account);
                 if count.saturating_mul(8) > remaining {
                     return Err(StoreError::ResultTooLarge);
@@ -86,7 +86,9 @@ impl KeyValueStore {
                 work.pay(Task::List(count))?;
                 work.pay(Task::ReturnList(count.saturating_mul(8)))?;
                 let mut ids: Vec<LeaseId> = state.leases.of(writer.account).collect();
-                ids.sort_unstable();
+                if *command == Command::Leases {
+                    ids.sort_unstable();
+                }
                 Ok(ResponseBody::Leases(ids))
             }
             Command::Status => {
@@ -102,6 +104,7 @@ impl KeyValueStore {
             Command::Approve { id, digest } => state.approve(call, id, digest).map(joint),
             Command::JointWrite { id } => state.joint_write(call, id).map(joint),
             Command::JointWrites => call.deliver(state.joint_writes(call)?).map(ResponseBody::JointWrites),
+            Command::Import(ref page) => state.import(call, page).map(|()| ResponseBody::Done),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Tests the limits and formats of access control. The simulator compares its decisions with a model.
 
 use super::chunks;
+use super::import::{entry, page};
 use super::version_2::{Fixture, SECOND, delete, transaction};
 use crate::kv::*;
 use pbft_crypto::SecretKey;
@@ -275,4 +276,37 @@ fn r29_proposals_are_bounded_and_can_neither_read_nor_use_leases() {
     assert!(matches!(fixture.joint(proposal(&vec![0; 1 << 20])), Err(StoreError::TooLarge { maximum: 1_048_576, .. })));
     assert_eq!((0..70).filter(|_| fixture.joint(proposal(b"")).is_ok()).count(), 64);
     assert_eq!(fixture.by(2).joint(proposal(b"")).unwrap().state, JointState::Pending { ttl: 10 });
+}
+
+#[test]
+fn r29_a_proposal_at_the_lease_limit_is_told_the_remedy() {
+    let mut fixture = Fixture::with_accounts();
+    fixture.edit(&[edit("a", AccountEdit::Leases(1))]).unwrap();
+    fixture.joint(proposal(b"")).unwrap();
+    let expected = "the account has too many leases and pending joint writes: end one, or have the operators run \
+                    `pbft account quota --leases`. Their number may be at most 1";
+    assert_eq!(fixture.joint(proposal(b"")).unwrap_err().to_string(), expected);
+}
+
+#[test]
+fn r30_an_import_needs_the_right_to_compact_and_stays_within_the_account() {
+    let mut fixture = Fixture::with_accounts();
+    fixture.by(2).run(Command::Grant { id: 1, ttl: 60, sent: 0 }).unwrap();
+    assert_eq!(fixture.by(1).run(page([entry("a", 2, 9)])), Err(Denial::Account.into()));
+    fixture.edit(&[edit("a", AccountEdit::Compaction(true))]).unwrap();
+    let removal = Command::Import(ImportPage { removed: vec![b"b"[..].into()], ..ImportPage::default() });
+    for (command, denial) in [
+        (page([entry("b", 2, 9)]), Denial::Account),
+        (removal, Denial::Account),
+        (page([entry("j", 2, 9)]), Denial::Guarded),
+        (page([Entry { lease: 1, ..entry("a", 2, 9) }]), Denial::Lease),
+    ] {
+        assert_eq!(fixture.run(command), Err(denial.into()));
+    }
+    let bound = ClientEntry { signing_key: client(4), transport_key: client(104).0 };
+    fixture.edit(&[edit("a", AccountEdit::AddKey { keys: bound, user: Some("u".to_owned()) })]).unwrap();
+    fixture.run(Command::Auth(AuthCommand::User("u".to_owned(), UserCommand::Add(Vec::new().into())))).unwrap();
+    assert_eq!(fixture.by(4).run(page([])), Err(Denial::User.into()));
+    assert_eq!(fixture.by(1).run(page([entry("a", 2, 9)])).unwrap().revision, 9);
+    assert_eq!(fixture.history("a", u64::MAX).versions[0].author.as_ref().unwrap().client, client(1));
 }

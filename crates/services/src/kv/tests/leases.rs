@@ -83,3 +83,13 @@ fn grants_follow_etcds_rules() {
     assert_eq!(fixture.run(Command::Revoke { id: first.id }).map(|response| response.revision), Ok(5));
     assert_eq!(fixture.run(Command::Revoke { id: first.id }), Err(StoreError::LeaseNotFound));
 }
+
+#[test]
+fn leases_are_listed_by_id_or_by_expiry() {
+    let mut fixture = Fixture::new();
+    for (id, ttl) in [(1, 30), (2, 10), (3, 20)] {
+        fixture.run(Command::Grant { id, ttl, sent: 0 }).unwrap();
+    }
+    let lists = [Command::Leases, Command::LeasesByExpiry].map(|command| fixture.run(command).unwrap().body);
+    assert_eq!(lists, [vec![1, 2, 3], vec![2, 3, 1]].map(ResponseBody::Leases));
+}

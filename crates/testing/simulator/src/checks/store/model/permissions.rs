@@ -43,7 +43,9 @@ impl Model {
         let Some(sender) = self.sender.as_ref().filter(|sender| sender.account > 0) else { return Ok(()) };
         let (account, leases) = (&self.access.accounts[sender.account], self.leases_of(sender.account).count() as u64);
         if new_leases > 0 && leases >= account.leases {
-            return Err(StoreError::TooLarge { limit: "the number of the account's leases".to_owned(), maximum: account.leases });
+            let limit = "the account has too many leases and pending joint writes: end one, or have the operators run \
+                         `pbft account quota --leases`. Their number";
+            return Err(StoreError::TooLarge { limit: limit.to_owned(), maximum: account.leases });
         }
         let usage = |version: &Version| {
             let author = |revision: u64| self.versions.get(revision as usize).unwrap_or(draft).author.as_ref();
