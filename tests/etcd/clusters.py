@@ -107,6 +107,18 @@ def start_etcd(space: Workspace, members: int, *flags: str) -> list[Endpoint]:
     return sorted(endpoints, key=_is_follower)
 
 
+def restore_etcd(space: Workspace, snapshot: Path) -> Endpoint:
+    """Starts an etcd of one member from a snapshot."""
+    port = free_ports()
+    name, client, peer = f"etcd-{port}", f"http://{HOST}:{port}", f"http://{HOST}:{port + 1}"
+    member = [f"--name={name}", f"--data-dir={space.folder / name}", f"--initial-cluster={name}={peer}", f"--initial-advertise-peer-urls={peer}"]
+    output_of("etcdutl", "snapshot", "restore", snapshot, *member)
+    urls = [f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}"]
+    endpoint = Endpoint(space.spawn(name, "etcd", *member, *urls), port)
+    endpoint.wait_until_serving()
+    return endpoint
+
+
 def _is_follower(member: Endpoint) -> bool:
     status = call(member.port, "maintenance/status", {})
     return bool(status["leader"] != status["header"]["member_id"])

@@ -30,6 +30,7 @@ pub enum EtcdError {
     EmptyUser,
     InvalidToken,
     PermissionNotGiven,
+    BadTransferee,
     NoLeader,
     Stopped,
     /// The outcome is unknown. etcd's clients do not resend a write after this error.
@@ -60,6 +61,7 @@ impl From<EtcdError> for Status {
             EtcdError::EmptyUser => (Code::InvalidArgument, "user name is empty"),
             EtcdError::InvalidToken => (Code::Unauthenticated, "invalid auth token"),
             EtcdError::PermissionNotGiven => (Code::InvalidArgument, "permission not given"),
+            EtcdError::BadTransferee => (Code::FailedPrecondition, "bad leader transferee"),
             EtcdError::NoLeader => (Code::Unavailable, "no leader"),
             EtcdError::Stopped => (Code::Unavailable, "server stopped"),
             EtcdError::TimedOut => (Code::Unavailable, "request timed out"),

@@ -14,32 +14,38 @@
 //! ```
 //!
 //! A call passes through `server` (connections and routes), `transport` (gRPC and JSON framing within memory budgets), and then
-//! `api` or `watch`, which translate it for the store. `login` finds the call's user, whose rights the replicas then check. [`import`]
-//! works the other way round, as a client of etcd.
+//! `api`, `watch`, `locks` or `snapshot`, which translate it for the store. `login` finds the call's user, whose rights the replicas
+//! then check. [`import`] works the other way round, as a client of etcd.
 
 mod api;
+mod database;
 mod errors;
 mod etcd_address;
 mod etcd_client;
 pub mod import;
 mod limits;
+mod locks;
 mod login;
+mod methods;
 mod metrics;
 mod pem;
 mod proto;
 mod server;
+mod snapshot;
+mod tls;
 mod transport;
 mod watch;
 
 pub use etcd_client::EtcdClient;
 pub use login::{SecretError, hash_password};
 pub use pem::PemError;
-pub use server::{BindError, Gateway, GatewayConfig, TlsFiles};
+pub use server::{BindError, Gateway, GatewayConfig};
+pub use tls::TlsFiles;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The etcd version that the gateway reports. Clients enable features by it.
-pub const ETCD_VERSION: &str = "3.5.16";
+pub const ETCD_VERSION: &str = "3.5.24";
 
 /// Locks a mutex. A panic in one call must not fail all later ones.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

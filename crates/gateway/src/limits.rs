@@ -8,8 +8,10 @@ pub const MAX_CONNECTIONS: usize = 4096;
 pub const MAX_CALLS_PER_CONNECTION: u32 = 2048;
 /// Unary calls in progress, and separately lease renewals: slow calls must not make leases expire.
 pub const MAX_CALLS: usize = 8192;
-/// Open watch streams, and separately keep-alive streams: watches must not keep leases from being renewed.
+/// Open keep-alive streams, and separately all other streams: watches must not keep leases from being renewed.
 pub const MAX_STREAMS: usize = 8192;
+/// Calls of Lock and Campaign that wait. They have a limit of their own, so that they cannot keep the holder from unlocking.
+pub const MAX_CONTENDERS: usize = 8192;
 /// Watchers. One counts once more for each KiB of its key and range end.
 pub const MAX_WATCHERS: usize = 65_536;
 /// Unanswered renewals on one keep-alive stream.
@@ -45,6 +47,10 @@ pub const ENTRY_OVERHEAD_BYTES: usize = 128;
 pub const MAX_CONCURRENT_RANGES: usize = 32;
 /// Ranges of more than one page that are read at once.
 pub const MAX_CONCURRENT_LARGE_RANGES: usize = 2;
+/// Snapshots and hashes that are made at once. Each reads all of its caller's keys.
+pub const MAX_CONCURRENT_SCANS: usize = 2;
+/// Commands on leases that a snapshot or an import has in flight.
+pub const MAX_CONCURRENT_LEASE_COMMANDS: usize = 128;
 
 /// Messages up to this size are exempt from the budgets of large ones, which could otherwise starve them.
 pub const SMALL_MESSAGE_BYTES: usize = 16 << 10;
@@ -71,7 +77,9 @@ pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 pub const RECEIVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time after which a connection is closed if the client's host does not answer, or accepts none of the pending data.
 pub const PEER_TIMEOUT: Duration = Duration::from_secs(45);
-/// The longest wait of a range for its turn.
+/// The time for which a client may leave a part of a snapshot unread.
+pub const SNAPSHOT_STALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// The longest wait of a range, a hash or a snapshot for its turn.
 pub const RANGE_QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time after which an unread watch response costs its client the connection, if others are waiting for the memory.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,10 +1,11 @@
 //! `pbft gateway`: serves etcd's API for a cluster.
 
+use clap::builder::BoolishValueParser;
 use pbft_client::{Client, ClientHome};
 use pbft_gateway::{BindError, GatewayConfig, TlsFiles};
 use pbft_message::Genesis;
 use pbft_node::{ExitCode, LogFormat, start_logging, stop_on_signals};
-use pbft_toolkit::client_home::{ClientOptions, connect, load_client_home};
+use pbft_toolkit::client_home::{ClientOptions, connect, load_client_home, parse_time};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{Format, print_json, print_text};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -26,35 +27,43 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// can use it acts as the client in --home, until `etcdctl auth enable` makes its account require users.
 /// Give each gateway a client of its own. SIGTERM or Ctrl-C stops it.
 ///
-/// The gateway saves the cluster's changes of membership in its home. If that is read-only, set state_directory in its config.toml.
+/// The TLS files are loaded again when they change. The gateway saves the cluster's changes of membership in its home. If that is read-only, set state_directory in its config.toml.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft gateway --home net/client-1\n  \
                         pbft gateway --home client --listen 0.0.0.0:2379 --cert-file gateway.crt --key-file gateway.key \\\n    \
                         --trusted-ca-file ca.crt --client-cert-auth")]
+#[command(mut_arg("format", |format| format.env("PBFT_GATEWAY_FORMAT")))]
 pub struct Gateway {
     /// The IP address and TCP port to listen on. Port 0 picks a free port.
-    #[arg(long, value_name = "ADDRESS", default_value = DEFAULT_ADDRESS)]
+    #[arg(long, env = "PBFT_GATEWAY_LISTEN", value_name = "ADDRESS", default_value = DEFAULT_ADDRESS)]
     listen: SocketAddr,
     /// The URLs in the member list, separated by commas. The default is the URL of --listen.
-    #[arg(long, value_name = "URLS", value_delimiter = ',')]
+    #[arg(long, env = "PBFT_GATEWAY_ADVERTISE_CLIENT_URLS", value_name = "URLS", value_delimiter = ',')]
     advertise_client_urls: Vec<String>,
     /// Serve TLS with this certificate (PEM).
-    #[arg(long, value_name = "FILE", requires = "key_file")]
+    #[arg(long, env = "PBFT_GATEWAY_CERT_FILE", value_name = "FILE", requires = "key_file")]
     cert_file: Option<PathBuf>,
     /// The certificate's private key (PEM).
-    #[arg(long, value_name = "FILE", requires = "cert_file")]
+    #[arg(long, env = "PBFT_GATEWAY_KEY_FILE", value_name = "FILE", requires = "cert_file")]
     key_file: Option<PathBuf>,
     /// Accept only clients with a certificate from one of these authorities (PEM).
-    #[arg(long, value_name = "FILE", requires = "cert_file")]
+    #[arg(long, env = "PBFT_GATEWAY_TRUSTED_CA_FILE", value_name = "FILE", requires = "cert_file")]
     trusted_ca_file: Option<PathBuf>,
     /// Require client certificates. As in etcd, --trusted-ca-file implies it.
-    #[arg(long, requires_if("true", "trusted_ca_file"), value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+    #[arg(long, env = "PBFT_GATEWAY_CLIENT_CERT_AUTH", requires_if("true", "trusted_ca_file"), value_name = "BOOL", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true")]
     client_cert_auth: Option<bool>,
+    /// Refuse the client certificates in these revocation lists (PEM or DER).
+    #[arg(long, env = "PBFT_GATEWAY_CLIENT_CRL_FILE", value_name = "FILE", requires = "trusted_ca_file")]
+    client_crl_file: Option<PathBuf>,
     /// Listen on an address other than loopback without client certificates. Anyone who reaches it can use the store, unless
     /// the account has enabled authentication.
-    #[arg(long)]
+    #[arg(long, env = "PBFT_GATEWAY_ALLOW_UNAUTHENTICATED", value_parser = BoolishValueParser::new())]
     allow_unauthenticated: bool,
+    /// The interval of progress notifications, for quiet watchers that ask for them. Less than 100ms counts as 100ms.
+    #[arg(long, env = "PBFT_GATEWAY_WATCH_PROGRESS_NOTIFY_INTERVAL", alias = "experimental-watch-progress-notify-interval")]
+    #[arg(value_name = "TIME", default_value = "5s", value_parser = parse_time)]
+    watch_progress_notify_interval: Duration,
     #[command(flatten)]
     secret: SecretOption,
     /// Format of the log on standard error: text or json.
@@ -129,6 +138,8 @@ impl Gateway {
         config.tls = self.cert_file.clone().zip(self.key_file.clone()).map(files);
         config.advertise_client_urls.clone_from(&self.advertise_client_urls);
         config.allow_unauthenticated = self.allow_unauthenticated;
+        config.client_revocations.clone_from(&self.client_crl_file);
+        config.progress_interval = self.watch_progress_notify_interval;
         config.secret_file = Some(self.secret.path(&self.client.home));
         config
     }

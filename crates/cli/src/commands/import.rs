@@ -1,9 +1,9 @@
-//! `pbft import`: copies the keys of a running etcd into the store.
+//! `pbft import`: copies the keys of a running etcd, or of its snapshot, into the store.
 
 use super::gateway::{DEFAULT_ADDRESS, require_store};
 use super::kv::store_failure;
 use pbft_files::size;
-use pbft_gateway::import::{ImportError, SourceConfig, Summary, import};
+use pbft_gateway::import::{ImportError, SourceConfig, Summary, import, import_snapshot};
 use pbft_kv::Store;
 use pbft_node::ExitCode;
 use pbft_toolkit::client_home::{ClientOptions, Cluster};
@@ -13,20 +13,25 @@ use pbft_toolkit::progress::Progress;
 use serde::Serialize;
 use std::path::PathBuf;
 
-/// Copy the keys of a running etcd into the store.
+/// Copy the keys of a running etcd, or of its snapshot, into the store.
 ///
-/// All keys are read at one etcd revision, so stop etcd's writers first: later changes are not copied. The keys get new revisions
-/// and versions, and no history. Their leases are recreated with the same ids and the time that they have left.
+/// All keys are read at one etcd revision, so stop etcd's writers first: later changes are not copied. In an empty store, the keys
+/// keep their revisions and versions, and repeating an interrupted import resumes it. In any other store they get new ones.
+/// Leases keep their ids and their granted time to live. The history is not copied.
 ///
 /// Roles, permissions and users are copied to the client's account, if etcd lets the given user list them. Passwords are not.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft import --home net/client-0 --endpoints 127.0.0.1:2379\n  \
+                        pbft import --home net/client-0 --snapshot etcd.db\n  \
                         pbft import --endpoints https://etcd-1:2379 --cacert ca.crt --cert client.crt --key client.key \\\n    \
                         --prefix /registry/")]
 pub struct Import {
     /// etcd's client URLs, separated by commas.
     #[arg(long, env = "ETCDCTL_ENDPOINTS", value_name = "URLS", value_delimiter = ',', default_value = DEFAULT_ADDRESS)]
     endpoints: Vec<String>,
+    /// Read this file from `etcdctl snapshot save` instead of the endpoints.
+    #[arg(long, value_name = "FILE")]
+    snapshot: Option<PathBuf>,
     /// Copy only the keys with this prefix.
     #[arg(long)]
     prefix: Option<String>,
@@ -71,17 +76,22 @@ impl Import {
             user: self.user.clone(),
             timeout: cluster.timeout,
         };
-        let (store, progress, mut copied) = (Store::new(cluster.client), Progress::new(), 0);
+        let (store, progress, mut last) = (Store::new(cluster.client), Progress::new(), Summary::default());
         let report = |summary: &Summary| {
-            copied = summary.keys;
+            last = *summary;
             progress.set_message(format!("copied {} of {} keys", summary.keys, summary.source_keys));
         };
-        let result = import(&source, &store, self.prefix.as_deref().unwrap_or_default().as_bytes(), self.overwrite, report).await;
+        let prefix = self.prefix.as_deref().unwrap_or_default().as_bytes();
+        let result = match &self.snapshot {
+            Some(file) => import_snapshot(file, &store, prefix, self.overwrite, report).await,
+            None => import(&source, &store, prefix, self.overwrite, report).await,
+        };
         progress.end();
         result.map_err(|error| {
             let mut failure = failure(&store, error);
-            if copied > 0 {
-                failure.message.push_str(&format!("; {copied} keys were copied and stay: repeat the import with --overwrite"));
+            if last.keys > 0 {
+                let remedy = if last.keeps_revisions { "to resume it" } else { "with --overwrite" };
+                failure.message.push_str(&format!("; {} keys were copied and stay: repeat the import {remedy}", last.keys));
             }
             failure
         })
@@ -100,6 +110,11 @@ fn failure(store: &Store, error: ImportError) -> Failure {
         ImportError::KeyTooLong { .. } => Failure::new(ExitCode::Refused, "TooLarge", error),
         ImportError::NotEmpty(_) => {
             Failure::new(ExitCode::Refused, "NotEmpty", format!("{error}: give --overwrite, or choose another --prefix"))
+        }
+        ImportError::Snapshot { .. } => Failure::new(ExitCode::Io, "Etcd", error),
+        ImportError::NotAllowed => {
+            let remedy = "have the operators run `pbft account grant NAME --compact`, or give --overwrite to accept new revisions";
+            Failure::new(ExitCode::Refused, "PermissionDenied", format!("{error}: {remedy}"))
         }
         _ => Failure::configuration(error),
     }
@@ -127,5 +142,16 @@ fn show(Output { summary, .. }: &Output) {
     if summary.existing_keys > 0 {
         print_text(&format!("keys that were there before, now replaced if etcd has them too: {}", summary.existing_keys));
     }
-    print_text(&format!("the store is at revision {revision}; etcd's revisions are not valid here, so restart its clients"));
+    if summary.is_resumed {
+        print_text(&format!("keys that an interrupted import had copied already: {}", summary.unchanged_keys));
+    }
+    if summary.missed_revisions > 0 {
+        print_text(&format!("warning: etcd made {} revisions during the import, which were not copied", summary.missed_revisions));
+    }
+    let consequence = if summary.keeps_revisions {
+        "the keys have kept their revisions"
+    } else {
+        "etcd's revisions are not valid here, so restart its clients"
+    };
+    print_text(&format!("the store is at revision {revision}; {consequence}"));
 }

@@ -1,7 +1,11 @@
 //! Tests `pbft gateway`, `pbft import` and `pbft devnet --etcd`. The comparison with real etcd is in `.ci/deep`.
 
+mod certificates;
 mod grpc;
 pub mod http;
+pub mod import;
+mod locks;
+mod maintenance;
 mod outages;
 mod state;
 
@@ -64,7 +68,7 @@ fn the_gateway_serves_keys_watches_and_leases_while_a_replica_lies() {
     assert_eq!(gateway.call("lease/revoke", json!({ "ID": 7 })), json!({ "header": "5" }));
     assert_eq!(gateway.call("lease/timetolive", json!({ "ID": 7 })), json!({ "header": "5", "ID": "7", "TTL": "-1" }));
     assert_eq!(gateway.call("cluster/member/list", json!({}))["members"][0]["clientURLs"], json!([gateway.url]));
-    assert_eq!(gateway.get("/version"), (200, r#"{"etcdcluster":"3.5.0","etcdserver":"3.5.16"}"#.to_owned()));
+    assert_eq!(gateway.get("/version"), (200, r#"{"etcdcluster":"3.5.0","etcdserver":"3.5.24"}"#.to_owned()));
     assert!(gateway.get("/metrics").1.contains("pbft_gateway_requests_total{method=\"Put\",code=\"Ok\"} 2\n"));
 
     // A watcher resumes on the next gateway, from the replicas' history.
@@ -90,7 +94,8 @@ fn refusals_have_etcds_codes_and_texts() {
         assert!(gateway.error("kv/put", malformed).starts_with("400 3 pbft: malformed"), "{malformed}");
     }
     assert_eq!(gateway.error("lease/revoke", json!({ "ID": 1 })), "404 5 etcdserver: requested lease not found");
-    assert!(gateway.error("maintenance/snapshot", "{}").starts_with("501 12 "));
+    assert!(gateway.error("cluster/member/add", "{}").starts_with("501 12 "));
+    assert_eq!(gateway.request("POST /v3/kv/nothing HTTP/1.1", ""), (404, "Not Found\n".to_owned()));
     for header in ["Origin: http://page.test", "Host: page.test"] {
         assert_eq!(gateway.request(&format!("POST /v3/kv/put HTTP/1.1\r\n{header}"), &put("a", 1).to_string()).0, 403);
     }
@@ -117,37 +122,9 @@ fn refusals_have_etcds_codes_and_texts() {
     eventually("the gateway to be ready", || (impatient.get("/readyz").0 == 200).then_some(()));
     network.kill_all();
     assert_eq!(impatient.error("kv/put", put("a", 1)), "503 14 etcdserver: request timed out");
-    assert_eq!((impatient.get("/readyz").0, impatient.get("/livez").0), (503, 200));
-}
-
-#[test]
-fn import_copies_keys_and_leases_over_grpc_with_client_certificates() {
-    let (source, target) = (Network::start(None), Network::start(None));
-    let plain = Gateway::start(&source, "net/client-0", &[]);
-    plain.call("lease/grant", json!({ "ID": 7, "TTL": 600 }));
-    let put = |number| json!({ "request_put": { "key": base64(format!("a/{number:03}")), "value": base64("v"), "lease": 7 } });
-    plain.call("kv/txn", json!({ "success": (0..100).map(put).collect::<Vec<_>>() }));
-    // These make the first page larger than one of the store's results.
-    (0..4).for_each(|number| drop(plain.put(&format!("a/-{number}"), vec![b'x'; 1_100_000])));
-    plain.put("b", "outside the prefix");
-
-    let secure = Gateway::start(&source, "net/client-1", &["--cert-file", CERTIFICATE, "--key-file", KEY, "--trusted-ca-file", CA]);
-    let anonymous = ["import", "--endpoints", &secure.url, "--prefix", "a/", "--timeout", "60s", "--cacert", CA];
-    assert_error(target.json(&anonymous), 6, "Etcd");
-    let import = [&anonymous[..], &["--cert", CERTIFICATE, "--key", KEY]].concat();
-    let (code, summary) = target.json(&import);
-    let counts = ["source_revision", "keys", "bytes", "leases"].map(|name| summary[name].as_u64());
-    assert_eq!((code, counts), (0, [7, 104, 4_400_616, 1].map(Some)), "{summary}");
-    assert_error(target.json(&import), 4, "NotEmpty");
-
-    let copy = Gateway::start(&target, "net/client-1", &[]);
-    assert_eq!(copy.call("kv/range", json!({ "key": "AA==", "range_end": "AA==", "count_only": true }))["count"], "104");
-    let last = &copy.call("kv/range", json!({ "key": base64("a/099") }))["kvs"][0];
-    assert_eq!((&last["value"], &last["lease"]), (&json!(base64("v")), &json!("7")));
-    let ttl: u64 = copy.call("lease/timetolive", json!({ "ID": 7 }))["grantedTTL"].as_str().unwrap().parse().unwrap();
-    assert!((500..=601).contains(&ttl), "{ttl}");
-    let (code, summary) = target.json(&["import", "--endpoints", &plain.url, "--prefix", "a/09", "--overwrite"]);
-    assert_eq!((code, ["keys", "existing_keys", "leases"].map(|name| summary[name].as_u64())), (0, [10, 10, 0].map(Some)));
+    let paths = ["/readyz", "/readyz/linearizable_read", "/readyz?exclude=linearizable_read", "/livez", "/livez/serializable_read"];
+    assert_eq!(paths.map(|path| impatient.get(path).0), [503, 503, 200, 200, 200]);
+    assert!(impatient.get("/metrics").1.contains("\netcd_server_has_leader 0\n"));
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! The calls of etcd's KV service.
 
 use super::responses::{key_value, next_response, signed};
-use super::{Api, requests};
+use super::{Api, requests, turn};
 use crate::errors::{EtcdError, gateway_error, to_status, unexpected_result};
-use crate::limits::{ENTRY_OVERHEAD_BYTES, MAX_RANGE_BYTES, RANGE_QUEUE_TIMEOUT};
+use crate::limits::{ENTRY_OVERHEAD_BYTES, MAX_RANGE_BYTES};
 use crate::proto::response_op::Response;
 use crate::proto::{
     CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, EmptyResponse, PutRequest, PutResponse, RangeRequest,
@@ -11,8 +11,6 @@ use crate::proto::{
 };
 use pbft_kv::Pages;
 use pbft_services::kv::{Command, RangeEnd, RangeResult, ResponseBody};
-use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::timeout;
 use tonic::{Code, Status};
 
 impl Api {
@@ -84,9 +82,4 @@ impl Api {
         let ResponseBody::Actions(results) = response.body else { return Err(unexpected_result()) };
         Ok((self.header(response.revision), next_response(&mut results.into_iter())?))
     }
-}
-
-async fn turn(permits: &Semaphore) -> Result<SemaphorePermit<'_>, Status> {
-    let permit = timeout(RANGE_QUEUE_TIMEOUT, permits.acquire()).await.ok().and_then(Result::ok);
-    permit.ok_or_else(|| EtcdError::TooManyRequests.into())
 }

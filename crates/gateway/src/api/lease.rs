@@ -3,7 +3,7 @@
 use super::Api;
 use super::requests::unsigned;
 use super::responses::signed;
-use crate::errors::{EtcdError, to_status, unexpected_result};
+use crate::errors::{EtcdError, to_status};
 use crate::limits::MAX_PIPELINED_RENEWALS;
 use crate::proto::{
     EmptyRequest, EmptyResponse, LeaseGrantRequest, LeaseLeasesResponse, LeaseReference, LeaseResponse, LeaseTimeToLiveRequest,
@@ -11,7 +11,7 @@ use crate::proto::{
 };
 use crate::transport::{Inbound, Outbound};
 use pbft_kv::Error;
-use pbft_services::kv::{Command, LeaseInfo, ResponseBody, StoreError};
+use pbft_services::kv::{Command, LeaseInfo, StoreError};
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
@@ -35,10 +35,9 @@ impl Api {
     }
 
     pub async fn leases(&self, _: EmptyRequest) -> Result<LeaseLeasesResponse, Status> {
-        let response = self.execute(Command::Leases).await?;
-        let ResponseBody::Leases(ids) = response.body else { return Err(unexpected_result()) };
+        let (ids, revision) = self.store.leases().await.map_err(to_status)?;
         let leases = ids.into_iter().map(|id| LeaseReference { id: id.cast_signed() }).collect();
-        Ok(LeaseLeasesResponse { header: self.header(response.revision), leases })
+        Ok(LeaseLeasesResponse { header: self.header(revision), leases })
     }
 
     /// Serves a keep-alive stream. A client renews all its leases on one stream, so renewals overlap; the answers keep their order.

@@ -2,16 +2,22 @@
 
 use super::responses::signed;
 use super::{Api, RAFT_TERM, StoreStatus};
-use crate::errors::gateway_error;
+use crate::errors::{EtcdError, gateway_error};
 use crate::proto::alarm_request::AlarmAction;
-use crate::proto::{AlarmMember, AlarmRequest, AlarmResponse, AlarmType, EmptyRequest, Member, MemberListResponse, StatusResponse};
+use crate::proto::{
+    AlarmMember, AlarmRequest, AlarmResponse, AlarmType, EmptyRequest, EmptyResponse, Member, MemberListResponse,
+    MoveLeaderRequest, StatusResponse,
+};
 use crate::{ETCD_VERSION, lock};
 use tonic::{Code, Status};
+
+/// The lowest size that is reported, because clients take 0 for an unknown one.
+const EMPTY_DATABASE_BYTES: u64 = 4096;
 
 impl Api {
     pub async fn status(&self, _: EmptyRequest) -> Result<StatusResponse, Status> {
         let status = self.store_status().await?;
-        let size = signed(status.bytes.saturating_add(status.history_bytes));
+        let size = signed(status.bytes.saturating_add(status.history_bytes).max(EMPTY_DATABASE_BYTES));
         Ok(StatusResponse {
             header: self.header(status.revision),
             version: ETCD_VERSION.to_owned(),
@@ -42,6 +48,15 @@ impl Api {
         Ok(AlarmResponse { header: self.header(status.revision), alarms: is_listed.then_some(alarm).into_iter().collect() })
     }
 
+    /// The replicas free unused space by themselves, so there is nothing to do. As in etcd, the response has no header.
+    pub async fn defragment(&self, _: EmptyRequest) -> Result<EmptyResponse, Status> {
+        Ok(EmptyResponse::default())
+    }
+
+    pub async fn move_leader(&self, request: MoveLeaderRequest) -> Result<EmptyResponse, Status> {
+        if request.target_id == self.common.member_id { Ok(EmptyResponse::default()) } else { Err(EtcdError::BadTransferee.into()) }
+    }
+
     /// Whether the NOSPACE alarm is active: the store has no more free space than at the last refusal. Clears it otherwise.
     pub fn is_full(&self, status: &StoreStatus) -> bool {
         let mut refusal = lock(&self.common.last_refusal);
@@ -51,7 +66,9 @@ impl Api {
 
     /// Lists the gateway. It needs no quorum, because clients call it to find their endpoints.
     pub fn member_list(&self, client_urls: Vec<String>) -> MemberListResponse {
-        let member = Member { id: self.common.member_id, name: "pbft-gateway".to_owned(), client_ur_ls: client_urls };
+        // A gateway has no peers, but clients expect every member to have a URL for them.
+        let (id, name) = (self.common.member_id, "pbft-gateway".to_owned());
+        let member = Member { id, name, peer_ur_ls: client_urls.clone(), client_ur_ls: client_urls };
         MemberListResponse { header: self.header(0), members: vec![member] }
     }
 }

@@ -2,6 +2,7 @@
 
 mod auth;
 mod duplicates;
+mod hash;
 mod kv;
 mod lease;
 mod maintenance;
@@ -13,22 +14,26 @@ pub use requests::key_range;
 pub use responses::{key_value, signed};
 
 use crate::errors::{EtcdError, to_status, unexpected_result};
-use crate::limits::{MAX_CALLS, MAX_CONCURRENT_LARGE_RANGES, MAX_CONCURRENT_RANGES};
+use crate::limits::{MAX_CALLS, MAX_CONCURRENT_LARGE_RANGES, MAX_CONCURRENT_RANGES, MAX_CONCURRENT_SCANS, RANGE_QUEUE_TIMEOUT};
 use crate::lock;
 use crate::login::Logins;
 use crate::proto::ResponseHeader;
 use hyper::HeaderMap;
 use pbft_client::Client;
 use pbft_kv::{Error, Store};
-use pbft_services::kv::{Command, Response, ResponseBody, StoreError};
+use pbft_services::kv::{Command, KeySet, Response, ResponseBody, Rights, StoreError};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tonic::Status;
+use tokio::time::{sleep, timeout};
+use tonic::{Code, Status};
 
 /// The Raft term in every response. Clients take a falling term for a stale member, so all gateways report the same one.
 const RAFT_TERM: u64 = 1;
+/// The pause before a read is repeated during an outage.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The calls of one user, or of callers without a login.
 pub struct Api {
@@ -50,6 +55,7 @@ struct Common {
     renewals: Arc<Semaphore>,
     ranges: Semaphore,
     large_ranges: Semaphore,
+    scans: Semaphore,
 }
 
 /// The store's revisions and size, from one ordered read.
@@ -58,9 +64,10 @@ pub struct StoreStatus {
     pub revision: u64,
     /// The oldest readable revision, or 0.
     pub compacted: u64,
-    bytes: u64,
+    pub keys: u64,
+    pub bytes: u64,
     history_bytes: u64,
-    quota: u64,
+    pub quota: u64,
 }
 
 impl Api {
@@ -76,6 +83,7 @@ impl Api {
             renewals: Arc::new(Semaphore::new(MAX_CALLS)),
             ranges: Semaphore::new(MAX_CONCURRENT_RANGES),
             large_ranges: Semaphore::new(MAX_CONCURRENT_LARGE_RANGES),
+            scans: Semaphore::new(MAX_CONCURRENT_SCANS),
         };
         Self { store: Store::new(client), common: Arc::new(common) }
     }
@@ -115,14 +123,30 @@ impl Api {
 
     pub async fn store_status(&self) -> Result<StoreStatus, Status> {
         match self.store.execute(&Command::Status).await.map_err(to_status)? {
-            Response { revision, body: ResponseBody::Status { compacted, usage, .. } } => {
-                Ok(StoreStatus { revision, compacted, bytes: usage.bytes, history_bytes: usage.history_bytes, quota: usage.quota })
-            }
+            Response { revision, body: ResponseBody::Status { compacted, keys, usage, .. } } => Ok(StoreStatus {
+                revision,
+                compacted,
+                keys,
+                bytes: usage.bytes,
+                history_bytes: usage.history_bytes,
+                quota: usage.quota,
+            }),
             _ => Err(unexpected_result()),
         }
     }
 
-    async fn execute(&self, command: Command) -> Result<Response, Status> {
+    /// The keys that the caller may read.
+    pub async fn rights(&self) -> Result<Rights, Status> {
+        self.store.rights().await.map_err(to_status)
+    }
+
+    /// Waits for the turn to read all keys of the caller. Returns the permit, and those keys.
+    pub async fn begin_scan(&self) -> Result<(SemaphorePermit<'_>, KeySet), Status> {
+        let [_, readable] = self.rights().await?.readable.map_err(EtcdError::from)?;
+        Ok((turn(&self.common.scans).await?, readable))
+    }
+
+    pub async fn execute(&self, command: Command) -> Result<Response, Status> {
         self.report(self.store.execute(&command).await).await
     }
 
@@ -135,6 +159,21 @@ impl Api {
         }
         result.map_err(to_status)
     }
+}
+
+/// Repeats a read, or another call that is safe to repeat, for as long as the cluster is unavailable or busy.
+pub async fn outlast_outage<T, F: Future<Output = Result<T, Status>>>(read: impl Fn() -> F) -> Result<T, Status> {
+    loop {
+        match read().await {
+            Err(status) if matches!(status.code(), Code::Unavailable | Code::ResourceExhausted) => sleep(RETRY_PAUSE).await,
+            result => return result,
+        }
+    }
+}
+
+async fn turn(permits: &Semaphore) -> Result<SemaphorePermit<'_>, Status> {
+    let permit = timeout(RANGE_QUEUE_TIMEOUT, permits.acquire()).await.ok().and_then(Result::ok);
+    permit.ok_or_else(|| EtcdError::TooManyRequests.into())
 }
 
 /// An etcd id, made from the start of a digest or key. It is never 0.

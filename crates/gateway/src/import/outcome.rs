@@ -1,6 +1,8 @@
 //! The results of an import: its summary, or its error.
 
 use crate::pem::PemError;
+use std::io;
+use std::path::PathBuf;
 
 /// The result of an import, or its progress so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
@@ -28,6 +30,14 @@ pub struct Summary {
     pub users: u64,
     /// Whether both were left out, because the source does not list them for this user or the store's version has none.
     pub skipped_users: bool,
+    /// Whether the keys keep their revisions and versions, and the store's revision is at least etcd's.
+    pub keeps_revisions: bool,
+    /// Whether an interrupted import was continued.
+    pub is_resumed: bool,
+    /// The number of keys that the interrupted import had copied already. They count towards `keys`.
+    pub unchanged_keys: u64,
+    /// The number of revisions that etcd made during the import, which were not copied.
+    pub missed_revisions: u64,
 }
 
 /// A failed import. The keys copied before the failure stay.
@@ -59,4 +69,15 @@ pub enum ImportError {
     /// A command to the store failed.
     #[error(transparent)]
     Store(#[from] pbft_kv::Error),
+    /// The snapshot cannot be read.
+    #[error("{}: {source}", path.display())]
+    Snapshot {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The store is empty, but the policy does not let this client keep the revisions.
+    #[error("keeping etcd's revisions needs an account that may compact, and the role root if it has users")]
+    NotAllowed,
 }

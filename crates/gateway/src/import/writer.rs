@@ -1,109 +1,156 @@
-//! Writes imported keys in transactions, after creating their leases.
+//! Writes imported entries to the store: with their own revisions if it is empty (R30), and otherwise as ordinary puts.
 
 use super::outcome::{ImportError, Summary};
-use super::source::Source;
 use crate::limits::{ENTRY_OVERHEAD_BYTES, MAX_TXN_OPERATIONS};
 use crate::proto::KeyValue;
 use pbft_kv::{Error, Store};
 use pbft_message::Blob;
-use pbft_services::kv::{Action, Command, Put, StoreError, Transaction};
-use std::collections::{BTreeSet, HashMap};
+use pbft_services::kv::{
+    Action, Command, Denial, Entry, ImportPage, Interval, KeyRange, Put, Range, ResponseBody, StoreError, Transaction,
+};
+use std::collections::BTreeMap;
 
 /// The number of a key's bytes that an error shows.
 const SHOWN_KEY_BYTES: usize = 60;
+/// The most keys in one page of an import, which then takes a quarter of a command's limit on work.
+const MAX_PAGE_KEYS: usize = 4096;
 
 /// The store's side of an import.
 pub struct Writer<'a> {
     store: &'a Store,
-    /// The size at which a transaction is sent.
+    /// The size at which a command is sent.
     batch_bytes: usize,
     max_key_bytes: usize,
-    /// For each lease seen so far, whether it exists in the store.
-    leases: HashMap<i64, bool>,
+    /// The keys that an interrupted import may have written, and that have not been compared with the source yet.
+    unchecked: Option<Interval>,
     pub summary: Summary,
 }
 
 impl<'a> Writer<'a> {
-    pub fn new(store: &'a Store, summary: Summary) -> Self {
+    /// Begins or resumes an import that keeps the revisions, if the store allows that.
+    pub async fn begin(store: &'a Store, prefix: &[u8], overwrite: bool) -> Result<Self, ImportError> {
+        let status = store.execute(&Command::Status).await?;
+        let is_empty = matches!(status.body, ResponseBody::Status { keys: 0, .. });
+        let mut summary = Summary { revision: status.revision, ..Summary::default() };
+        // Discarding the history of an emptied store may take all the work of a command, so a page without entries does it.
+        let revision = if is_empty && status.revision > 1 { status.revision.saturating_add(1) } else { 0 };
+        match store.execute(&Command::Import(ImportPage { revision, ..ImportPage::default() })).await {
+            Ok(_) => (summary.keeps_revisions, summary.is_resumed) = (true, !is_empty),
+            Err(Error::Store(StoreError::Denied(Denial::Account | Denial::User))) if is_empty && !overwrite => {
+                return Err(ImportError::NotAllowed);
+            }
+            Err(Error::Store(StoreError::NotEmpty | StoreError::Unsupported | StoreError::Denied(_))) => {
+                summary.existing_keys =
+                    store.range(Range { count_only: true, ..Range::new(KeyRange::prefix(prefix)) }).await?.count;
+                if summary.existing_keys > 0 && !overwrite {
+                    return Err(ImportError::NotEmpty(summary.existing_keys));
+                }
+            }
+            Err(error) => return Err(error.into()),
+        }
         let genesis = store.client().chain().head().amended().clone();
         let (batch_bytes, max_key_bytes) = (genesis.parameters.max_request_bytes / 2, genesis.service.max_key_bytes);
-        Self { store, batch_bytes, max_key_bytes, leases: HashMap::new(), summary }
+        Ok(Self { store, batch_bytes, max_key_bytes, unchecked: summary.is_resumed.then(|| Interval::prefix(prefix)), summary })
     }
 
-    pub async fn write_page(&mut self, page: Vec<KeyValue>, source: &mut Source) -> Result<(), ImportError> {
-        let (mut batch, mut bytes) = (Vec::new(), 0_usize);
-        for entry in page {
-            if entry.key.len() > self.max_key_bytes {
-                let start = entry.key.iter().take(SHOWN_KEY_BYTES).flat_map(|byte| byte.escape_ascii()).map(char::from).collect();
-                return Err(ImportError::KeyTooLong { start, bytes: entry.key.len(), maximum: self.max_key_bytes });
-            }
-            let entry_bytes = size(&entry).saturating_add(ENTRY_OVERHEAD_BYTES);
-            if batch.len() >= MAX_TXN_OPERATIONS || bytes.saturating_add(entry_bytes) > self.batch_bytes {
-                self.write_batch(std::mem::take(&mut batch)).await?;
-                bytes = 0;
-            }
-            if entry.lease != 0 && !self.leases.contains_key(&entry.lease) {
-                self.create_lease(entry.lease, source.remaining_ttl(entry.lease).await?).await?;
-            }
-            bytes = bytes.saturating_add(entry_bytes);
-            batch.push(entry);
+    /// Writes the source's next entries, whose leases must exist.
+    pub async fn write_page(&mut self, page: Vec<KeyValue>) -> Result<(), ImportError> {
+        if let Some(KeyValue { key, .. }) = page.iter().find(|entry| entry.key.len() > self.max_key_bytes) {
+            let start = key.iter().take(SHOWN_KEY_BYTES).flat_map(|byte| byte.escape_ascii()).map(char::from).collect();
+            return Err(ImportError::KeyTooLong { start, bytes: key.len(), maximum: self.max_key_bytes });
         }
-        Ok(self.write_batch(batch).await?)
-    }
-
-    /// Creates a lease under its etcd id, so that its holder can go on renewing it.
-    async fn create_lease(&mut self, id: i64, ttl: Option<u64>) -> Result<(), Error> {
-        if let Some(ttl) = ttl {
-            // etcd rounds the remaining time down, and the lease must not end early.
-            match self.store.grant(id.cast_unsigned(), ttl.saturating_add(1)).await {
-                Ok(_) => self.summary.leases = self.summary.leases.saturating_add(1),
-                // An earlier import has created it.
-                Err(Error::Store(StoreError::LeaseExists)) => {}
-                Err(error) => return Err(error),
-            }
+        let mut entries: BTreeMap<Vec<u8>, Entry> = page.into_iter().map(|entry| (entry.key.to_vec(), convert(entry))).collect();
+        let (keys, bytes) = (entries.len() as u64, entries.values().map(size).sum::<usize>() as u64);
+        if let Some((unchecked, (last, _))) = self.unchecked.as_mut().zip(entries.last_key_value()) {
+            let end = Blob::from([last, &[0][..]].concat());
+            let covered = Interval { start: std::mem::replace(&mut unchecked.start, end.clone()), end: Some(end) };
+            self.reconcile(covered, &mut entries).await?;
         }
-        self.leases.insert(id, ttl.is_some());
+        let max_keys = if self.summary.keeps_revisions { MAX_PAGE_KEYS } else { MAX_TXN_OPERATIONS };
+        for entries in self.batches(entries.into_values(), size, max_keys) {
+            self.send(if self.summary.keeps_revisions {
+                Command::Import(ImportPage { entries, ..ImportPage::default() })
+            } else {
+                Command::Transaction(vec![Transaction {
+                    success: entries.into_iter().map(put).collect(),
+                    ..Transaction::default()
+                }])
+            })
+            .await?;
+        }
+        self.summary.keys = self.summary.keys.saturating_add(keys);
+        self.summary.bytes = self.summary.bytes.saturating_add(bytes);
         Ok(())
     }
 
-    async fn write_batch(&mut self, mut batch: Vec<KeyValue>) -> Result<(), Error> {
-        loop {
-            let expired = batch.extract_if(.., |entry| self.leases.get(&entry.lease) == Some(&false)).count();
-            self.summary.expired_keys = self.summary.expired_keys.saturating_add(expired as u64);
-            if batch.is_empty() {
-                return Ok(());
-            }
-            let transaction = Transaction { success: batch.iter().map(put).collect(), ..Transaction::default() };
-            match self.store.execute(&Command::Transaction(vec![transaction])).await {
-                Ok(response) => {
-                    self.summary.revision = response.revision;
-                    self.summary.keys = self.summary.keys.saturating_add(batch.len() as u64);
-                    self.summary.bytes = self.summary.bytes.saturating_add(batch.iter().map(size).sum::<usize>() as u64);
-                    return Ok(());
-                }
-                Err(Error::Store(StoreError::LeaseNotFound)) => self.find_expired_leases(&batch).await?,
-                Err(error) => return Err(error),
-            }
+    /// Ends the import, and raises the store's revision to the source's.
+    pub async fn finish(mut self) -> Result<Summary, Error> {
+        if let Some(rest) = self.unchecked.take() {
+            self.reconcile(rest, &mut BTreeMap::new()).await?;
         }
+        if self.summary.keeps_revisions {
+            let Summary { source_revision, missed_revisions, expired_keys, .. } = self.summary;
+            // If the keys are not exactly etcd's latest, even a watcher that has seen everything must read them again.
+            let is_inexact = missed_revisions > 0 || expired_keys > 0;
+            let revision = source_revision.saturating_add(missed_revisions).saturating_add(is_inexact.into());
+            self.send(Command::Import(ImportPage { revision, is_last: true, ..ImportPage::default() })).await?;
+        }
+        Ok(self.summary)
     }
 
-    /// Marks the batch's leases that have expired since they were created.
-    async fn find_expired_leases(&mut self, batch: &[KeyValue]) -> Result<(), Error> {
-        for id in batch.iter().map(|entry| entry.lease).filter(|id| *id != 0).collect::<BTreeSet<_>>() {
-            match self.store.time_to_live(id.cast_unsigned(), false).await {
-                Err(Error::Store(StoreError::LeaseNotFound)) => drop(self.leases.insert(id, false)),
-                result => drop(result?),
+    /// Drops the `entries` that the store has already, and removes the store's keys in `covered` that the source no longer has.
+    async fn reconcile(&mut self, covered: Interval, entries: &mut BTreeMap<Vec<u8>, Entry>) -> Result<(), Error> {
+        let mut scan = self.store.scan(covered, 0);
+        while let Some(page) = scan.next().await? {
+            let mut obsolete = Vec::new();
+            for stored in page {
+                match entries.get(&*stored.key) {
+                    Some(wanted) if *wanted == stored => {
+                        entries.remove(&*stored.key);
+                        self.summary.unchanged_keys = self.summary.unchanged_keys.saturating_add(1);
+                    }
+                    Some(_) => {}
+                    None => obsolete.push(stored.key),
+                }
+            }
+            for removed in self.batches(obsolete, |key| key.len(), MAX_PAGE_KEYS) {
+                self.send(Command::Import(ImportPage { removed, ..ImportPage::default() })).await?;
             }
         }
+        Ok(())
+    }
+
+    /// Divides items into groups that each fit into a command.
+    fn batches<T>(&self, items: impl IntoIterator<Item = T>, size: impl Fn(&T) -> usize, max_items: usize) -> Vec<Vec<T>> {
+        let (mut batches, mut bytes) = (Vec::<Vec<T>>::new(), 0_usize);
+        for item in items {
+            let item_bytes = size(&item).saturating_add(ENTRY_OVERHEAD_BYTES);
+            bytes = bytes.saturating_add(item_bytes);
+            if let Some(batch) = batches.last_mut().filter(|batch| batch.len() < max_items && bytes <= self.batch_bytes) {
+                batch.push(item);
+            } else {
+                batches.push(vec![item]);
+                bytes = item_bytes;
+            }
+        }
+        batches
+    }
+
+    async fn send(&mut self, command: Command) -> Result<(), Error> {
+        self.summary.revision = self.store.execute(&command).await?.revision;
         Ok(())
     }
 }
 
-fn size(entry: &KeyValue) -> usize {
+fn convert(KeyValue { key, value, create_revision, mod_revision, version, lease }: KeyValue) -> Entry {
+    let [create_revision, mod_revision, version, lease] = [create_revision, mod_revision, version, lease].map(i64::cast_unsigned);
+    Entry { key: Blob(key), value: Blob(value), create_revision, mod_revision, version, lease }
+}
+
+fn size(entry: &Entry) -> usize {
     entry.key.len().saturating_add(entry.value.len())
 }
 
-fn put(entry: &KeyValue) -> Action {
-    let (key, value) = (Blob(entry.key.clone()), Some(Blob(entry.value.clone())));
-    Action::Put(Put { key, value, lease: Some(entry.lease.cast_unsigned()), previous: false })
+fn put(Entry { key, value, lease, .. }: Entry) -> Action {
+    Action::Put(Put { key, value: Some(value), lease: Some(lease), previous: false })
 }

@@ -138,4 +138,16 @@ mod tests {
         drop(places.pop());
         assert!(logins.enqueue().is_ok());
     }
+
+    #[tokio::test]
+    async fn r19_a_flood_of_logins_does_not_keep_a_password_from_being_changed() {
+        let folder = tempfile::tempdir().unwrap();
+        let logins = Logins::new(Some(folder.path().join("secret")), [0; 32]);
+        let _flood: Vec<_> = std::iter::from_fn(|| logins.enqueue().ok()).collect();
+        let hash = logins.hash("new".to_owned()).await.unwrap();
+        let login = Login { user: "root".to_owned(), generation: Some(1) };
+        let mut headers = HeaderMap::new();
+        headers.insert("token", logins.log_in(&login, hash, "new".to_owned()).await.unwrap().parse().unwrap());
+        assert_eq!(logins.identify(&headers, None), Some(login));
+    }
 }

@@ -4,7 +4,8 @@ use super::config::GatewayConfig;
 use crate::api::Api;
 use crate::errors::EtcdError;
 use crate::limits::SMALL_MESSAGE_BYTES;
-use crate::metrics::{GaugeGuard, Metrics};
+use crate::methods::{Kind, LEASE, Method};
+use crate::metrics::{CallRecord, GaugeGuard, Metrics};
 use crate::transport::{
     Body, Encoding, Inbound, Outbound, RequestMessage, ResponseMessage, SendBudget, error_response, unary_response,
 };
@@ -12,7 +13,7 @@ use crate::watch::Hub;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
@@ -28,9 +29,10 @@ pub struct Shared {
     pub api: Arc<Api>,
     pub hub: Arc<Hub>,
     pub metrics: Arc<Metrics>,
-    /// A permit for each open stream of the kind.
-    pub watch_streams: Arc<Semaphore>,
+    /// A permit for each open stream or waiting call of the kind.
     pub keep_alive_streams: Arc<Semaphore>,
+    pub other_streams: Arc<Semaphore>,
+    pub contenders: Semaphore,
     pub request_budget: Arc<Semaphore>,
     pub response_budget: Arc<SendBudget>,
     pub small_response_budget: Arc<SendBudget>,
@@ -49,6 +51,8 @@ pub struct Connection {
 
 /// A call whose headers have arrived.
 pub struct Call {
+    method: &'static Method,
+    record: CallRecord,
     encoding: Encoding,
     inbound: Inbound,
     /// Whether the client asked for its stream to end when the cluster cannot be reached.
@@ -58,64 +62,69 @@ pub struct Call {
 }
 
 impl Call {
-    pub fn new(request: Request<Incoming>, connection: Arc<Connection>, shared: Arc<Shared>) -> Self {
+    pub fn new(method: &'static Method, request: Request<Incoming>, connection: Arc<Connection>, shared: Arc<Shared>) -> Self {
         let encoding = Encoding::of(request.headers());
         let is_set = |name: &str| request.headers().get(name).is_some_and(|value| value == "true");
         let requires_leader = is_set("hasleader") || is_set("grpc-metadata-hasleader");
-        let inbound = Inbound::new(request.into_body(), encoding, shared.request_budget.clone());
-        Self { encoding, inbound, requires_leader, connection, shared }
+        let inbound =
+            Inbound::new(request.into_body(), encoding, shared.request_budget.clone(), shared.metrics.received_bytes.clone());
+        Self { method, record: CallRecord::start(&shared.metrics, method), encoding, inbound, requires_leader, connection, shared }
     }
 
-    /// Answers one request with `handler`. `method` labels the metrics.
-    pub async fn unary<T, U, F>(mut self, method: &'static str, handler: impl FnOnce(T) -> F) -> Response<Body>
+    /// Answers one request with `handler`.
+    pub async fn unary<T, U, F>(mut self, handler: impl FnOnce(T) -> F) -> Response<Body>
     where
         T: RequestMessage,
         U: ResponseMessage,
         F: Future<Output = Result<U, Status>>,
     {
-        let started = Instant::now();
         let result = async {
-            let _permit = self.shared.api.admit()?;
-            let request = self.inbound.only().await?;
-            self.encoding.encode(&self.inbound.discard_during(handler(request)).await?)
+            let is_waiting = self.method.kind == Kind::Waiting;
+            let (_permit, request) = if is_waiting {
+                (self.shared.contenders.try_acquire().map_err(|_| EtcdError::TooManyRequests)?, self.inbound.only_small().await?)
+            } else {
+                (self.shared.api.admit()?, self.inbound.only().await?)
+            };
+            let response = tokio::select! {
+                biased;
+                response = self.inbound.discard_during(handler(request)) => response?,
+                () = self.shared.stopping.cancelled(), if is_waiting => return Err(EtcdError::Stopped.into()),
+            };
+            self.encoding.encode(&response)
         };
-        let result = result.await;
-        self.shared.metrics.time(method, started.elapsed());
-        match result {
+        match result.await {
             Ok(bytes) => {
-                self.shared.metrics.count(method, Code::Ok);
-                let Shared { response_budget, small_response_budget, .. } = &*self.shared;
+                self.record.finish(Code::Ok);
+                let Shared { response_budget, small_response_budget, metrics, .. } = &*self.shared;
+                metrics.sent_bytes.inc_by(bytes.len() as u64);
                 let budget = if bytes.len() > SMALL_MESSAGE_BYTES { response_budget } else { small_response_budget };
                 unary_response(self.encoding, budget.charge(bytes, &self.connection.close))
             }
-            Err(status) => self.fail(method, &status).await,
+            Err(status) => self.fail(&status).await,
         }
     }
 
-    /// Starts `handler` in a task that ends when the client goes or the gateway stops. It takes one of the `permits`.
+    /// Starts `handler` in a task that ends when the client goes or the gateway stops.
     ///
     /// As in etcd, the headers of a JSON response wait for the first message, because clients look for a failure in the HTTP status.
-    pub async fn stream<F>(
-        mut self,
-        method: &'static str,
-        permits: &Arc<Semaphore>,
-        handler: impl FnOnce(Inbound, Outbound) -> F,
-    ) -> Response<Body>
+    pub async fn stream<F>(mut self, handler: impl FnOnce(Inbound, Outbound) -> F) -> Response<Body>
     where
         F: Future<Output = Result<(), Status>> + Send + 'static,
     {
+        let permits = if self.method.service == LEASE { &self.shared.keep_alive_streams } else { &self.shared.other_streams };
         let Ok(permit) = permits.clone().try_acquire_owned() else {
-            return self.fail(method, &EtcdError::TooManyRequests.into()).await;
+            return self.fail(&EtcdError::TooManyRequests.into()).await;
         };
         let delays_headers = match self.encoding {
             Encoding::Grpc => false,
             Encoding::Json => match self.inbound.starts_within(FIRST_REQUEST_WAIT).await {
                 Ok(has_started) => has_started,
-                Err(status) => return self.fail(method, &status).await,
+                Err(status) => return self.fail(&status).await,
             },
         };
-        let Self { encoding, inbound, requires_leader, connection, shared } = self;
-        let (outbound, response) = Outbound::open(encoding, shared.stream_budget.clone(), connection.close.clone());
+        let Self { record, encoding, inbound, requires_leader, connection, shared, .. } = self;
+        let (outbound, response) =
+            Outbound::open(encoding, shared.stream_budget.clone(), connection.close.clone(), shared.metrics.sent_bytes.clone());
         let serving = handler(inbound, outbound.clone());
         tokio::spawn(async move {
             let _held = (permit, connection, GaugeGuard::new(&shared.metrics.streams));
@@ -125,15 +134,15 @@ impl Call {
                 () = shared.stopping.cancelled() => Err(EtcdError::Stopped.into()),
                 () = quorum_lost(&shared.api), if requires_leader => Err(EtcdError::NoLeader.into()),
             };
-            shared.metrics.count(method, result.as_ref().map_or_else(Status::code, |()| Code::Ok));
+            record.finish(result.as_ref().map_or_else(Status::code, |()| Code::Ok));
             outbound.finish(result).await;
         });
         if delays_headers { response.with_status().await } else { response.at_once() }
     }
 
     /// Answers with an error.
-    pub async fn fail(self, method: &'static str, status: &Status) -> Response<Body> {
-        self.shared.metrics.count(method, status.code());
+    pub async fn fail(self, status: &Status) -> Response<Body> {
+        self.record.finish(status.code());
         if self.encoding == Encoding::Json && status.code() != Code::DeadlineExceeded {
             self.inbound.discard().await;
         }

@@ -1,16 +1,14 @@
-//! The gateway's address and TLS settings.
+//! The gateway's settings.
 
 use crate::login::{SecretError, check_secret_file};
-use crate::pem::{PemError, read_certificates, read_key};
+use crate::pem::PemError;
+use crate::tls::TlsFiles;
 use hyper::Uri;
-use rustls::server::WebPkiClientVerifier;
-use rustls::{RootCertStore, ServerConfig};
 use std::fmt::Display;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
-use tokio_rustls::TlsAcceptor;
+use std::time::Duration;
 
 /// The settings of a gateway.
 #[derive(Clone, Debug)]
@@ -26,17 +24,10 @@ pub struct GatewayConfig {
     pub allow_unauthenticated: bool,
     /// The file with the secret that the account's gateways share. It is created for the first password. Without it, none can be used.
     pub secret_file: Option<PathBuf>,
-}
-
-/// The PEM files of a TLS listener.
-#[derive(Clone, Debug)]
-pub struct TlsFiles {
-    /// The gateway's certificate, followed by any intermediate ones.
-    pub certificate: PathBuf,
-    /// The certificate's private key.
-    pub key: PathBuf,
-    /// If set, every client must present a certificate that one of these authorities has signed.
-    pub client_authorities: Option<PathBuf>,
+    /// The revocation lists for client certificates, as PEM or DER. They need [`TlsFiles::client_authorities`].
+    pub client_revocations: Option<PathBuf>,
+    /// The interval of the notifications for quiet watchers that set `progress_notify`. It is kept between 100 ms and a day.
+    pub progress_interval: Duration,
 }
 
 /// The reason that a gateway cannot start.
@@ -68,7 +59,15 @@ pub enum BindError {
 impl GatewayConfig {
     /// Plain HTTP on `listen`.
     pub const fn new(listen: SocketAddr) -> Self {
-        Self { listen, advertise_client_urls: Vec::new(), tls: None, allow_unauthenticated: false, secret_file: None }
+        Self {
+            listen,
+            advertise_client_urls: Vec::new(),
+            tls: None,
+            allow_unauthenticated: false,
+            secret_file: None,
+            client_revocations: None,
+            progress_interval: Duration::from_secs(5),
+        }
     }
 
     pub(super) fn check(&self) -> Result<(), BindError> {
@@ -97,30 +96,6 @@ impl GatewayConfig {
             Some(authority) if self.listen.ip().is_unspecified() => vec![self.url(authority)],
             _ => vec![self.url(self.listen)],
         }
-    }
-}
-
-impl TlsFiles {
-    pub(super) fn acceptor(&self) -> Result<TlsAcceptor, PemError> {
-        let ((_, chain), (_, key)) = (read_certificates(&self.certificate)?, read_key(&self.key)?);
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let verifier = match &self.client_authorities {
-            Some(path) => {
-                let mut roots = RootCertStore::empty();
-                for authority in read_certificates(path)?.1 {
-                    roots.add(authority).map_err(|error| PemError::new(path, error))?;
-                }
-                let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
-                builder.build().map_err(|error| PemError::new(path, error))?
-            }
-            None => WebPkiClientVerifier::no_client_auth(),
-        };
-        let mut config = ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .and_then(|builder| builder.with_client_cert_verifier(verifier).with_single_cert(chain, key))
-            .map_err(|error| PemError::new(&self.key, format!("cannot be used with {}: {error}", self.certificate.display())))?;
-        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Ok(Arc::new(config).into())
     }
 }
 

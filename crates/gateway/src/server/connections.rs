@@ -3,9 +3,13 @@
 use super::call::{Connection, Shared};
 use super::routes;
 use super::socket::configure;
+use crate::errors::gateway_error;
 use crate::limits::{HANDSHAKE_TIMEOUT, MAX_CALLS_PER_CONNECTION, MAX_CONNECTIONS, MAX_HEADER_BYTES};
-use crate::login::common_name;
 use crate::metrics::GaugeGuard;
+use crate::tls::{Accepted, Tls};
+use crate::transport::{Encoding, error_response};
+use hyper::Request;
+use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -17,7 +21,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-use tokio_rustls::TlsAcceptor;
+use tonic::Code;
 
 /// Time that calls in progress have to finish when the gateway stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -35,7 +39,7 @@ const STREAM_WINDOW_BYTES: u32 = 128 << 10;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 
 /// Serves connections until `stop` completes.
-pub async fn serve(listener: TcpListener, tls: Option<TlsAcceptor>, shared: Arc<Shared>, stop: impl Future<Output = ()>) {
+pub async fn serve(listener: TcpListener, tls: Option<Arc<Tls>>, shared: Arc<Shared>, stop: impl Future<Output = ()>) {
     let (mut tasks, mut open, mut stop) = (JoinSet::new(), OpenConnections::default(), pin!(stop));
     loop {
         let accepted = tokio::select! {
@@ -87,28 +91,40 @@ impl OpenConnections {
     }
 }
 
-async fn serve_socket(socket: TcpStream, tls: Option<TlsAcceptor>, connection: Arc<Connection>, shared: Arc<Shared>) {
+async fn serve_socket(socket: TcpStream, tls: Option<Arc<Tls>>, connection: Arc<Connection>, shared: Arc<Shared>) {
     let _counted = GaugeGuard::new(&shared.metrics.connections);
     // This fails only if the client has already reset the connection.
     let _ = configure(&socket);
     let serve = async {
         let Some(tls) = tls else { return serve_http(socket, &connection, &shared).await };
         let peer = socket.peer_addr().map(|peer| peer.to_string()).unwrap_or_default();
-        match timeout(HANDSHAKE_TIMEOUT, tls.accept(socket)).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-            Ok(stream) => {
-                let (_, session) = stream.get_ref();
-                if let Some(name) = session.peer_certificates().and_then(|chain| common_name(chain.first()?)) {
-                    connection.common_name.get_or_init(|| name);
-                }
+        match tls.accept(socket).await {
+            Ok(Accepted::Client { stream, common_name }) => {
+                common_name.into_iter().for_each(|name| _ = connection.common_name.set(name));
                 serve_http(stream, &connection, &shared).await;
             }
-            Err(error) => tracing::warn!(event = "tls_failed", peer, %error, "a client's TLS handshake failed"),
+            Ok(Accepted::Refused { stream, reason }) => {
+                tracing::warn!(event = "tls_failed", peer, error = reason, "a client's certificate was refused");
+                serve_refusal(stream, reason).await;
+            }
+            Err(error) => tracing::warn!(event = "tls_failed", peer, error, "a client's TLS handshake failed"),
         }
     };
     connection.close.run_until_cancelled(serve).await;
 }
 
-async fn serve_http(io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, connection: &Arc<Connection>, shared: &Arc<Shared>) {
+/// Answers every request with the reason for refusing the client's certificate, for a few seconds. A TLS alert cannot carry it.
+async fn serve_refusal(io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, reason: String) {
+    let status = gateway_error(Code::Unauthenticated, format!("the client certificate is refused: {reason}"));
+    let service = service_fn(|request: Request<Incoming>| {
+        std::future::ready(Ok::<_, Infallible>(error_response(Encoding::of(request.headers()), &status)))
+    });
+    let mut builder = http_builder();
+    builder.http2().initial_connection_window_size(STREAM_WINDOW_BYTES);
+    let _ = timeout(HANDSHAKE_TIMEOUT, builder.serve_connection(TokioIo::new(io), service)).await;
+}
+
+fn http_builder() -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     // A header timeout would also close idle connections, which some clients do not expect. The connection limit bounds them.
     builder.http1().header_read_timeout(None).max_buf_size(BUFFER_BYTES);
@@ -123,6 +139,11 @@ async fn serve_http(io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, co
         .max_send_buf_size(BUFFER_BYTES)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+    builder
+}
+
+async fn serve_http(io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, connection: &Arc<Connection>, shared: &Arc<Shared>) {
+    let builder = http_builder();
     let service = service_fn(|request| {
         let response = routes::respond(request, connection.clone(), shared.clone());
         async { Ok::<_, Infallible>(response.await) }

@@ -4,15 +4,19 @@ mod browser;
 mod call;
 mod config;
 mod connections;
+mod health;
 mod pages;
 mod routes;
 mod socket;
 
-pub use config::{BindError, GatewayConfig, TlsFiles};
+pub use config::{BindError, GatewayConfig};
 
 use crate::api::Api;
-use crate::limits::{MAX_STREAMS, REQUEST_BUDGET_BYTES, RESPONSE_BUDGET_BYTES, SMALL_RESPONSE_BUDGET_BYTES, STREAM_BUDGET_BYTES};
+use crate::limits::{
+    MAX_CONTENDERS, MAX_STREAMS, REQUEST_BUDGET_BYTES, RESPONSE_BUDGET_BYTES, SMALL_RESPONSE_BUDGET_BYTES, STREAM_BUDGET_BYTES,
+};
 use crate::metrics::Metrics;
+use crate::tls::Tls;
 use crate::transport::SendBudget;
 use crate::watch::Hub;
 use call::Shared;
@@ -21,13 +25,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
-use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 /// A gateway whose port is open.
 pub struct Gateway {
     listener: TcpListener,
-    tls: Option<TlsAcceptor>,
+    tls: Option<Arc<Tls>>,
     config: GatewayConfig,
 }
 
@@ -35,7 +38,7 @@ impl Gateway {
     /// Checks the configuration, reads the TLS files and opens the port. Must be called within a tokio runtime.
     pub fn bind(mut config: GatewayConfig) -> Result<Self, BindError> {
         config.check()?;
-        let tls = config.tls.as_ref().map(TlsFiles::acceptor).transpose()?;
+        let tls = config.tls.clone().map(|files| Tls::load(files, config.client_revocations.clone())).transpose()?.map(Arc::new);
         let failed = |source| BindError::Listen { address: config.listen, source };
         let listener = socket::listen(config.listen).map_err(failed)?;
         config.listen = listener.local_addr().map_err(failed)?;
@@ -62,7 +65,8 @@ impl Gateway {
         let (api, metrics) = (Arc::new(Api::new(client, self.config.secret_file.clone())), Arc::new(Metrics::new()));
         let shared = Arc::new(Shared {
             hub: Hub::new(api.store().clone(), metrics.clone()),
-            watch_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
+            contenders: Semaphore::new(MAX_CONTENDERS),
+            other_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
             keep_alive_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
             request_budget: Arc::new(Semaphore::new(REQUEST_BUDGET_BYTES)),
             response_budget: SendBudget::new(RESPONSE_BUDGET_BYTES, metrics.slow_clients.clone()),

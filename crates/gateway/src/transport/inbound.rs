@@ -9,6 +9,7 @@ use crate::errors::{EtcdError, gateway_error};
 use crate::limits::{MAX_BACKLOG_BYTES, RECEIVE_TIMEOUT, SMALL_MESSAGE_BYTES};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
+use prometheus_client::metrics::counter::Counter;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,11 +29,21 @@ pub struct Inbound {
     charge: Option<OwnedSemaphorePermit>,
     /// The time by which the incomplete message must have arrived.
     deadline: Option<Instant>,
+    received_bytes: Counter,
 }
 
 impl Inbound {
-    pub fn new(body: Incoming, encoding: Encoding, budget: Arc<Semaphore>) -> Self {
-        Self { body, has_ended: false, encoding, splitter: Splitter::new(encoding), budget, charge: None, deadline: None }
+    pub fn new(body: Incoming, encoding: Encoding, budget: Arc<Semaphore>, received_bytes: Counter) -> Self {
+        Self {
+            body,
+            has_ended: false,
+            encoding,
+            splitter: Splitter::new(encoding),
+            budget,
+            charge: None,
+            deadline: None,
+            received_bytes,
+        }
     }
 
     /// The request of a unary call. An empty body is an empty request.
@@ -41,12 +52,19 @@ impl Inbound {
         self.next().await.map(Option::unwrap_or_default)
     }
 
+    /// Like [`only`](Self::only), for a call that may last indefinitely and so must not hold a part of the budget.
+    pub async fn only_small<T: RequestMessage>(&mut self) -> Result<T, Status> {
+        let request = self.only().await?;
+        if self.charge.is_none() { Ok(request) } else { Err(EtcdError::RequestTooLarge.into()) }
+    }
+
     /// The next message, or `None` at the end of the body. Cancelling the call loses nothing.
     pub async fn next<T: RequestMessage>(&mut self) -> Result<Option<T>, Status> {
         loop {
             self.update_charge()?;
             if let Some(message) = self.splitter.pop()? {
                 self.deadline = None;
+                self.received_bytes.inc_by(message.len() as u64);
                 return self.encoding.decode(message).map(Some);
             }
             let is_incomplete = self.splitter.buffered() > 0;

@@ -9,6 +9,7 @@ use http_body_util::{BodyExt, Empty, Full, StreamBody};
 use hyper::body::Frame;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Response, StatusCode};
+use prometheus_client::metrics::counter::Counter;
 use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -105,13 +106,19 @@ pub struct Outbound {
     encoding: Encoding,
     budget: Arc<SendBudget>,
     close: CancellationToken,
+    sent_bytes: Counter,
 }
 
 impl Outbound {
     /// Opens a stream on the connection that `close` closes. Returns it with the response that carries it.
-    pub fn open(encoding: Encoding, budget: Arc<SendBudget>, close: CancellationToken) -> (Self, StreamResponse) {
+    pub fn open(
+        encoding: Encoding,
+        budget: Arc<SendBudget>,
+        close: CancellationToken,
+        sent_bytes: Counter,
+    ) -> (Self, StreamResponse) {
         let (items, receiver) = mpsc::channel(1);
-        (Self { items, encoding, budget, close }, StreamResponse { items: receiver, encoding })
+        (Self { items, encoding, budget, close, sent_bytes }, StreamResponse { items: receiver, encoding })
     }
 
     pub const fn encoding(&self) -> Encoding {
@@ -140,6 +147,7 @@ impl Outbound {
         } else {
             encode()?.into()
         };
+        self.sent_bytes.inc_by(bytes.len() as u64);
         slot.send(Ok(bytes));
         Ok(())
     }

@@ -5,10 +5,12 @@
 //! Events that have left the ring are fetched from the replicas again.
 
 mod hub;
+mod key_watch;
 mod positions;
 mod segment;
 mod stream;
 mod watcher;
 
 pub use hub::Hub;
+pub use key_watch::KeyWatch;
 pub use stream::serve;

@@ -3,7 +3,7 @@
 use super::hub::{Hub, Subscription};
 use super::segment::Batch;
 use super::watcher::Watcher;
-use crate::api::{Api, StoreStatus, key_range, signed};
+use crate::api::{Api, StoreStatus, key_range, outlast_outage, signed};
 use crate::errors::{EtcdError, to_status};
 use crate::limits::MAX_WATCHERS;
 use crate::metrics::GaugeGuard;
@@ -17,13 +17,12 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{MissedTickBehavior, interval, sleep};
-use tonic::{Code, Status};
+use tokio::time::{MissedTickBehavior, interval};
+use tonic::Status;
 
-/// The interval of the notifications for quiet watchers that set `progress_notify`.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
-/// The pause before a new watcher asks again for the store's revision.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// The bounds on the interval of progress notifications. The lower one is etcd's.
+const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_PROGRESS_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// The watch id of a response that concerns the whole stream, or no watcher.
 const NO_WATCHER: i64 = -1;
 /// The first revision that has events. An empty store is at revision 1.
@@ -49,7 +48,13 @@ struct Registered {
 }
 
 /// Serves a stream until it fails or is dropped. As in etcd, watchers outlive the end of the client's requests.
-pub async fn serve(api: Arc<Api>, hub: Arc<Hub>, mut inbound: Inbound, outbound: Outbound) -> Result<(), Status> {
+pub async fn serve(
+    api: Arc<Api>,
+    hub: Arc<Hub>,
+    progress_interval: Duration,
+    mut inbound: Inbound,
+    outbound: Outbound,
+) -> Result<(), Status> {
     let mut stream = WatchStream {
         subscription: hub.subscribe(),
         api,
@@ -60,7 +65,7 @@ pub async fn serve(api: Arc<Api>, hub: Arc<Hub>, mut inbound: Inbound, outbound:
         requested_progress: None,
         is_notification_due: false,
     };
-    let mut notifications = interval(PROGRESS_INTERVAL);
+    let mut notifications = interval(progress_interval.clamp(MIN_PROGRESS_INTERVAL, MAX_PROGRESS_INTERVAL));
     notifications.set_missed_tick_behavior(MissedTickBehavior::Delay);
     notifications.reset();
     let mut is_receiving = true;
@@ -119,7 +124,7 @@ impl WatchStream {
             _ => return self.cancel(id, status.compacted.max(1)).await,
         };
         self.subscription.add(id, keys.clone(), start, status.revision);
-        let watcher = Watcher::new(&request, keys, start, status.compacted);
+        let watcher = Watcher::new(&request, keys, start, &status);
         let accounting = (permit, GaugeGuard::new(&self.hub.metrics.watchers));
         self.watchers.insert(id, Registered { watcher, is_quiet: true, _accounting: accounting });
         Ok(())
@@ -152,14 +157,8 @@ impl WatchStream {
     /// still be waiting for the HTTP status.
     async fn status_and_rights(&self) -> Result<(StoreStatus, Rights), Status> {
         let waits = self.outbound.encoding() == Encoding::Grpc || !self.watchers.is_empty();
-        loop {
-            match tokio::try_join!(self.api.store_status(), async { self.api.store().rights().await.map_err(to_status) }) {
-                Err(status) if waits && matches!(status.code(), Code::Unavailable | Code::ResourceExhausted) => {
-                    sleep(RETRY_PAUSE).await;
-                }
-                result => return result,
-            }
-        }
+        let read = || async { tokio::try_join!(self.api.store_status(), self.api.rights()) };
+        if waits { outlast_outage(read).await } else { read().await }
     }
 
     fn unused_id(&mut self) -> i64 {
@@ -228,12 +227,12 @@ impl WatchStream {
     /// Sends a watcher its events in a batch. Returns whether there were any.
     async fn send_batch(&self, id: i64, watcher: &Watcher, batch: &Batch) -> Result<bool, Status> {
         let selected = || watcher.select(&batch.revisions);
-        let mut sent = 0_usize;
+        let (revision, mut sent) = (batch.end.saturating_sub(1).max(watcher.created_at), 0_usize);
         while let (count @ 1.., bytes) = watcher.next_response(selected().skip(sent)) {
             let response = || {
                 let mut rest = selected().skip(sent);
                 let events = rest.by_ref().take(count).map(|event| watcher.convert(event)).collect();
-                WatchResponse { events, fragment: rest.next().is_some(), ..self.response(id, batch.end.saturating_sub(1)) }
+                WatchResponse { events, fragment: rest.next().is_some(), ..self.response(id, revision) }
             };
             self.outbound.send_with(bytes, response).await?;
             self.hub.metrics.events.inc_by(count as u64);
@@ -245,8 +244,8 @@ impl WatchStream {
     /// Sends the progress that is due, given that every watcher has had all events before `end`.
     async fn send_progress(&mut self, end: u64) -> Result<(), Status> {
         let revision = end.saturating_sub(1);
-        // A client resumes after the reported revision, which must not move a watcher back before its start.
-        let has_started = |registered: &Registered| registered.watcher.start <= end;
+        // A client resumes after the reported revision, which must not move a watcher back before its start or its creation.
+        let has_started = |registered: &Registered| registered.watcher.start <= end && registered.watcher.created_at < end;
         let is_answerable = |lowest: &mut u64| revision >= *lowest && self.watchers.values().all(has_started);
         if self.requested_progress.take_if(is_answerable).is_some() && !self.watchers.is_empty() {
             self.outbound.send(&self.response(NO_WATCHER, revision)).await?;

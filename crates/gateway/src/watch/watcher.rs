@@ -1,7 +1,7 @@
 //! One watcher's options, and the selection of its events.
 
 use super::segment::event_bytes;
-use crate::api::{key_value, signed};
+use crate::api::{StoreStatus, key_value, signed};
 use crate::limits::WATCH_RESPONSE_BYTES;
 use crate::proto::event::EventType;
 use crate::proto::watch_create_request::FilterType;
@@ -20,19 +20,22 @@ pub struct Watcher {
     pub wants_progress: bool,
     /// The first revision of interest.
     pub start: u64,
+    /// The revision in the response that created it. No later response may report a lower one.
+    pub created_at: u64,
 }
 
 impl Watcher {
-    /// `compacted` is the store's compacted revision. The gateway may still hold entries from before it, but etcd would not.
-    pub fn new(request: &WatchCreateRequest, keys: KeyRange, start: u64, compacted: u64) -> Self {
+    /// The gateway may still hold entries from before the store's compacted revision, but etcd would not report them.
+    pub fn new(request: &WatchCreateRequest, keys: KeyRange, start: u64, status: &StoreStatus) -> Self {
         Self {
             keys,
             wants_puts: !request.filters.contains(&FilterType::Noput.into()),
             wants_deletes: !request.filters.contains(&FilterType::Nodelete.into()),
-            previous_after: request.prev_kv.then_some(compacted),
+            previous_after: request.prev_kv.then_some(status.compacted),
             allows_fragments: request.fragment,
             wants_progress: request.progress_notify,
             start,
+            created_at: status.revision,
         }
     }
 
@@ -81,7 +84,12 @@ mod tests {
         let events = deletion(5, &vec![b'a'; 400_000]).events.into_iter().cycle().take(5).collect();
         let revisions = [Arc::new(Revision { revision: 5, events })];
         for (fragment, count) in [(false, 5), (true, 2)] {
-            let watcher = Watcher::new(&WatchCreateRequest { fragment, ..Default::default() }, KeyRange::prefix("a"), 5, 0);
+            let watcher = Watcher::new(
+                &WatchCreateRequest { fragment, ..Default::default() },
+                KeyRange::prefix("a"),
+                5,
+                &StoreStatus::default(),
+            );
             assert_eq!(watcher.next_response(watcher.select(&revisions)), (count, count * 400_064));
         }
     }

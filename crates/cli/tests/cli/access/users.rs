@@ -2,6 +2,7 @@
 
 use super::{AS_BETA, AS_OPERATOR, new_client, with_accounts};
 use crate::gateway::http::{Gateway, base64};
+use crate::gateway::import::save_snapshot;
 use crate::gateway::{CA, CERTIFICATE, KEY};
 use crate::harness::{assert_error, path};
 use serde_json::{Value, json};
@@ -115,4 +116,36 @@ fn r28_a_certificate_or_a_bound_key_names_the_user_and_import_copies_roles() {
     let copy = Gateway::start(&network, "net/client-1", &[]);
     assert_eq!(copy.call("auth/role/get", json!({ "role": "app" }))["perm"], json!([permission()]));
     assert_eq!(copy.call("auth/user/get", json!({ "name": "app" }))["roles"], json!(["app"]));
+}
+
+#[test]
+fn r28_a_snapshot_a_hash_and_a_lock_reach_only_the_callers_keys() {
+    let network = with_accounts(None);
+    let [alpha, mut beta] = ["net/client-0", "net/client-1"].map(|home| Gateway::start(&network, home, &[]));
+    let hash = |gateway: &Gateway| gateway.call("maintenance/hash", json!({}))["hash"].clone();
+    alpha.call("lease/grant", json!({ "ID": 7, "TTL": 600 }));
+    alpha.call("kv/put", json!({ "key": base64("shared/key"), "lease": 7 }));
+    beta.put("beta/key", "1");
+    let before = hash(&beta);
+    alpha.put("alpha/key", "alpha's secret");
+    assert_eq!(hash(&beta), before);
+    assert_eq!(beta.error("lock/lock", json!({ "name": base64("alpha"), "lease": 9 })), DENIED);
+    assert_eq!(beta.error("election/leader", json!({ "name": base64("alpha") })), DENIED);
+
+    enable_users(&mut beta);
+    beta.call("auth/role/revoke", json!({ "role": "app", "key": base64("b"), "range_end": base64("t") }));
+    beta.call("auth/role/grant", json!({ "name": "app", "perm": { "key": base64("c"), "range_end": base64("t") } }));
+    beta.log_in("app", "app-password");
+    let file = save_snapshot(&beta, &network);
+    assert!(!fs::read(&file).unwrap().windows(5).any(|bytes| [b"alpha", b"beta/"].contains(&bytes.try_into().unwrap())));
+    beta.token = None;
+    assert_eq!(beta.error("maintenance/hash", "{}"), "400 3 etcdserver: user name is empty");
+
+    // Under a policy, only the operators can let an import keep its revisions.
+    let target = with_accounts(None);
+    let import = ["import", "--snapshot", path(&file)];
+    assert_error(target.json(&import), 4, "PermissionDenied");
+    target.succeed(&format!("account grant alpha --compact {AS_OPERATOR}"));
+    let (code, summary) = target.json(&import);
+    assert_eq!((code, json!(["keys", "leases", "revision"].map(|name| &summary[name]))), (0, json!([1, 1, 4])), "{summary}");
 }

@@ -52,8 +52,12 @@ impl Connection {
 
     /// Opens a stream and sends `messages` in one burst. Returns the stream's id.
     pub fn stream<'a>(&mut self, method: &str, messages: impl IntoIterator<Item = &'a [u8]>) -> u32 {
-        let (id, path) = (self.streams.len() as u32 * 2 + 1, format!("/etcdserverpb.{method}"));
-        let headers = [(":method", "POST"), (":scheme", "http"), (":path", &path), ("content-type", "application/grpc")];
+        self.stream_at(&format!("/etcdserverpb.{method}"), messages)
+    }
+
+    pub fn stream_at<'a>(&mut self, path: &str, messages: impl IntoIterator<Item = &'a [u8]>) -> u32 {
+        let id = self.streams.len() as u32 * 2 + 1;
+        let headers = [(":method", "POST"), (":scheme", "http"), (":path", path), ("content-type", "application/grpc")];
         let literal = |(name, value): (&str, &str)| {
             [&[0, name.len() as u8], name.as_bytes(), &[value.len() as u8], value.as_bytes()].concat()
         };

@@ -1,0 +1,91 @@
+//! The metrics of the cluster and its store, which each scrape asks the replicas for.
+
+use super::register::add;
+use crate::api::{Api, signed};
+use crate::{ETCD_VERSION, lock};
+use pbft_client::Client;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use std::sync::Mutex;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The time that a scrape waits for the cluster. Prometheus gives up after 10 s by default.
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(4);
+
+pub struct ClusterMetrics {
+    replicas_connected: Gauge,
+    reported_revision: Gauge,
+    has_leader: Gauge,
+    view_changes: Counter,
+    /// The view at the last scrape.
+    view: Mutex<Option<u64>>,
+    revision: Gauge,
+    compacted: Gauge,
+    keys: Gauge,
+    bytes: Gauge,
+    quota: Gauge,
+}
+
+impl ClusterMetrics {
+    pub fn new(registry: &mut Registry) -> Self {
+        let version: Family<[(&str, &str); 1], Gauge> = add(registry, &["etcd_server_version"], "The reported version of etcd");
+        version.get_or_create(&[("server_version", ETCD_VERSION)]).set(1);
+        let revision_names = [
+            "etcd_debugging_mvcc_current_revision",
+            "etcd_server_proposals_committed_total",
+            "etcd_server_proposals_applied_total",
+        ];
+        let size_names = ["etcd_mvcc_db_total_size_in_bytes", "etcd_mvcc_db_total_size_in_use_in_bytes"];
+        Self {
+            replicas_connected: add(registry, &["pbft_gateway_replicas_connected"], "Replicas that the gateway is connected to"),
+            reported_revision: add(registry, &["pbft_gateway_revision"], "Highest revision reported to a client"),
+            has_leader: add(registry, &["etcd_server_has_leader", "etcd_server_is_leader"], "Whether the cluster orders requests"),
+            view_changes: add(registry, &["etcd_server_leader_changes_seen"], "View changes since the first scrape"),
+            view: Mutex::new(None),
+            revision: add(registry, &revision_names, "The store's revision"),
+            compacted: add(registry, &["etcd_debugging_mvcc_compact_revision"], "The oldest readable revision"),
+            keys: add(registry, &["etcd_debugging_mvcc_keys_total"], "Keys in the store"),
+            bytes: add(registry, &size_names, "Bytes that count towards the account's quota"),
+            quota: add(registry, &["etcd_server_quota_backend_bytes"], "The account's quota"),
+        }
+    }
+
+    /// Asks the cluster. Without an answer, the figures of the store keep their last values.
+    pub async fn refresh(&self, api: &Api) {
+        let client = api.store().client();
+        // An outage may have made the gateway too busy to ask.
+        if !api.has_quorum() {
+            self.has_leader.set(0);
+        }
+        if let Ok(_permit) = api.admit() {
+            let (status, view) = tokio::join!(timeout(SCRAPE_TIMEOUT, api.store_status()), current_view(client));
+            self.has_leader.set(matches!(status, Ok(Ok(_))).into());
+            if let Ok(Ok(status)) = status {
+                self.revision.set(signed(status.revision));
+                self.compacted.set(signed(status.compacted));
+                self.keys.set(signed(status.keys));
+                self.bytes.set(signed(status.bytes));
+                self.quota.set(signed(status.quota));
+            }
+            if let Some(view) = view {
+                self.view_changes.inc_by(lock(&self.view).replace(view).map_or(0, |earlier| view.saturating_sub(earlier)));
+            }
+        }
+        self.replicas_connected.set(signed(client.connected().len() as u64));
+        self.reported_revision.set(signed(api.latest_revision()));
+    }
+}
+
+/// The highest view that f + 1 replicas claim to have reached, so that no liar can raise it.
+async fn current_view(client: &Client) -> Option<u64> {
+    let reports = client.prompt_reports(SCRAPE_TIMEOUT).await;
+    let mut views: Vec<u64> = reports.iter().filter_map(|(_, report)| Some(report.as_ref()?.view.0)).collect();
+    views.sort_unstable();
+    let members = client.chain().head().amended().clone();
+    // With fewer answers than a quorum, a liar could lower it, and the next scrape would count the difference.
+    let rank = (views.len() >= members.quorum()).then(|| members.weak_quorum().saturating_sub(1))?;
+    views.into_iter().rev().nth(rank)
+}

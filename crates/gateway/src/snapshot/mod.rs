@@ -1,0 +1,87 @@
+//! etcd's Snapshot call, which gives a file that `etcdutl` restores.
+//!
+//! `capture` reads the caller's keys while writes go on, `spool` sorts them by revision in a temporary file, and this module streams
+//! them as etcd's database, followed by its SHA-256.
+
+mod capture;
+mod spool;
+
+use crate::api::Api;
+use crate::database::{Layout, write_database};
+use crate::errors::gateway_error;
+use crate::limits::SNAPSHOT_STALL_TIMEOUT;
+use crate::proto::{EmptyRequest, SnapshotResponse};
+use crate::transport::{Inbound, Outbound};
+use capture::{Captured, capture};
+use ring::digest::{Context, SHA256};
+use spool::Spool;
+use std::io::{self, BufWriter, ErrorKind, Write};
+use std::sync::Arc;
+use tokio::sync::mpsc;
+use tokio::task::{JoinError, spawn_blocking};
+use tokio::time::timeout;
+use tonic::{Code, Status};
+
+/// The most bytes in one message.
+const BLOB_BYTES: usize = 64 << 10;
+/// The memory in which records are sorted.
+const RUN_BYTES: usize = 16 << 20;
+
+pub async fn serve(api: Arc<Api>, mut inbound: Inbound, outbound: Outbound) -> Result<(), Status> {
+    inbound.only_small::<EmptyRequest>().await?;
+    inbound.discard_during(send_snapshot(&api, &outbound)).await
+}
+
+async fn send_snapshot(api: &Api, outbound: &Outbound) -> Result<(), Status> {
+    let (_permit, readable) = api.begin_scan().await?;
+    let (records, mut received) = mpsc::channel(1);
+    let spooling = spawn_blocking(move || Spool::collect(std::iter::from_fn(|| received.blocking_recv()).flatten(), RUN_BYTES));
+    let captured = capture(api, &readable, records).await;
+    // If the spool has failed, that is why the capture has too.
+    let (spool, captured) = (file_result(spooling.await)?, captured?);
+    let (header, (messages, mut ready)) = (api.header(captured.revision), mpsc::channel(1));
+    let encoding = spawn_blocking(move || encode(&spool, &captured, messages));
+    while let Some(message) = ready.recv().await {
+        let sent = timeout(SNAPSHOT_STALL_TIMEOUT, outbound.send(&SnapshotResponse { header, ..message })).await;
+        sent.map_err(|_| gateway_error(Code::DeadlineExceeded, "the client has stopped reading the snapshot"))??;
+    }
+    file_result(encoding.await)
+}
+
+fn file_result<T>(result: Result<io::Result<T>, JoinError>) -> Result<T, Status> {
+    result.unwrap_or_else(|error| Err(error.into())).map_err(|error| {
+        let advice = "set the gateway's TMPDIR to a writable folder with room for the whole store";
+        gateway_error(Code::ResourceExhausted, format!("cannot use a temporary file for the snapshot: {error}; {advice}"))
+    })
+}
+
+fn encode(spool: &Spool, Captured { revision, leases }: &Captured, messages: mpsc::Sender<SnapshotResponse>) -> io::Result<()> {
+    let layout = write_database(&mut io::sink(), Layout::default(), *revision, spool.sorted()?, leases)?;
+    let blobs = Blobs { messages, remaining_bytes: layout.bytes(), hash: Context::new(&SHA256) };
+    let mut output = BufWriter::with_capacity(BLOB_BYTES, blobs);
+    write_database(&mut output, layout, *revision, spool.sorted()?, leases)?;
+    let mut blobs = output.into_inner()?;
+    blobs.write_all(blobs.hash.clone().finish().as_ref())
+}
+
+/// Turns the file's bytes into messages, and hashes them.
+struct Blobs {
+    messages: mpsc::Sender<SnapshotResponse>,
+    /// The bytes of the database that are still to come. As in etcd, the hash does not count.
+    remaining_bytes: u64,
+    hash: Context,
+}
+
+impl Write for Blobs {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let blob = bytes.get(..BLOB_BYTES).unwrap_or(bytes);
+        self.hash.update(blob);
+        self.remaining_bytes = self.remaining_bytes.saturating_sub(blob.len() as u64);
+        let message = SnapshotResponse { header: None, remaining_bytes: self.remaining_bytes, blob: blob.to_vec().into() };
+        self.messages.blocking_send(message).map(|()| blob.len()).map_err(|_| ErrorKind::BrokenPipe.into())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,54 @@
+//! A watch for the gateway's own calls, on the feed that it shares with all watchers.
+
+use super::hub::{Hub, Subscription};
+use crate::api::{Api, outlast_outage};
+use crate::errors::{EtcdError, to_status};
+use pbft_kv::Error;
+use pbft_services::kv::{Event, KeyRange, StoreError};
+use std::sync::Arc;
+use tonic::Status;
+
+/// The id of the subscription's only watcher.
+const ID: i64 = 0;
+
+/// The events of a range of keys.
+pub struct KeyWatch {
+    hub: Arc<Hub>,
+    subscription: Subscription,
+    keys: KeyRange,
+}
+
+impl KeyWatch {
+    /// Continues a read of `keys` at `revision`, if the caller may read them.
+    pub async fn after(revision: u64, keys: KeyRange, api: &Api, hub: &Arc<Hub>) -> Result<Self, Status> {
+        let rights = outlast_outage(|| api.rights()).await?;
+        rights.check_read(&keys).map_err(EtcdError::from)?;
+        let mut subscription = hub.subscribe();
+        subscription.set_rights(rights.version);
+        subscription.add(ID, keys.clone(), revision.saturating_add(1), revision);
+        Ok(Self { hub: hub.clone(), subscription, keys })
+    }
+
+    /// Waits for the next events. After a compaction or a change of rights it returns `None`, and the keys must be read again.
+    pub async fn next(&mut self) -> Result<Option<Vec<Event>>, Status> {
+        while !self.subscription.has_outdated_rights() {
+            let (end, backlog) = self.subscription.backlog(false);
+            let Some(&(_, position)) = backlog.first() else {
+                self.subscription.changed().await;
+                continue;
+            };
+            let batch = match self.hub.read(position..end, self.subscription.rights()).await {
+                Ok(Some(batch)) => batch,
+                Ok(None) | Err(Error::Store(StoreError::Compacted { .. })) => break,
+                Err(error) => return Err(to_status(error)),
+            };
+            self.subscription.advance(ID, batch.end);
+            let events = batch.revisions.iter().flat_map(|revision| &revision.events);
+            let events: Vec<Event> = events.filter(|event| self.keys.contains(&event.key)).cloned().collect();
+            if !events.is_empty() {
+                return Ok(Some(events));
+            }
+        }
+        Ok(None)
+    }
+}
