@@ -30,14 +30,17 @@ class Endpoint:
 
 
 class Cluster:
-    """Four replicas, each a process of its own, and their gateways. `liars` maps replica ids to Byzantine strategies."""
+    """Four replicas, each a process of its own, and their gateways. `liars` maps replica ids to Byzantine strategies.
 
-    def __init__(self, space: Workspace, liars: dict[int, str], quota: int | None = None) -> None:
-        self._space, self._liars, self._port = space, liars, free_ports()
+    The replicas run the `programs` in that folder, or else those on the PATH.
+    """
+
+    def __init__(self, space: Workspace, liars: dict[int, str], quota: int | None = None, programs: Path = Path()) -> None:
+        self._space, self._liars, self._port, self._programs = space, liars, free_ports(), programs
         self._net = space.folder / "net"
         self.gateways: list[Endpoint] = []
         options = [f"--replicas={REPLICAS}", f"--clients={MAX_GATEWAYS}", f"--base-port={self._port}", f"--output={self._net}"]
-        output_of("pbft", "testnet", *options, *([f"--quota-bytes={quota}"] if quota else []))
+        output_of(programs / "pbft", "testnet", *options, *([f"--quota-bytes={quota}"] if quota else []))
         self.replicas = [self._start_replica(replica) for replica in range(REPLICAS)]
         for replica in range(REPLICAS):
             self.wait_until_ready(replica)
@@ -45,8 +48,8 @@ class Cluster:
 
     def _start_replica(self, replica: int) -> Process:
         name = f"replica-{replica}"
-        command = ["pbft", "byzantine", "--strategy", self._liars[replica]] if replica in self._liars else ["pbftd", "start"]
-        return self._space.spawn(name, *command, "--home", self._net / name)
+        program, *command = ["pbft", "byzantine", "--strategy", self._liars[replica]] if replica in self._liars else ["pbftd", "start"]
+        return self._space.spawn(name, self._programs / program, *command, "--home", self._net / name)
 
     def add_gateway(self) -> Endpoint:
         """Starts a gateway with a client identity of its own."""
