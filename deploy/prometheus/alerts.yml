@@ -204,7 +204,11 @@ groups:
           summary: "{{ $labels.instance }} found a damaged or missing file of its state"
           action: "The replica repairs itself from the others. Check its disk; the log event damaged_chunk names the file."
       - alert: PbftDiskSlow
-        expr: histogram_quantile(0.99, rate(pbft_journal_group_duration_seconds_bucket[5m])) > 0.1
+        # In a quiet cluster, the one slow write that starts a new segment would otherwise be the 99th percentile.
+        expr: >-
+          histogram_quantile(0.99, rate(pbft_journal_group_duration_seconds_bucket[5m])) > 0.1
+          and increase(pbft_journal_group_duration_seconds_bucket{le="+Inf"}[5m])
+            - ignoring (le) increase(pbft_journal_group_duration_seconds_bucket{le="0.1"}[5m]) > 5
         for: 5m
         labels: { severity: warning }
         annotations:

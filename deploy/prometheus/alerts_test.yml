@@ -211,6 +211,14 @@ tests:
           - { labels: '{alertname="PbftDiskSlow"}', value: 1 }
           - { labels: '{alertname="PbftFilesRunOut"}', value: 1 }
           - { labels: '{alertname="PbftLogFlood"}', value: 1 }
+  - name: an occasional slow write in a quiet cluster is no alert
+    interval: 1m
+    input_series:
+      - { series: 'pbft_journal_group_duration_seconds_bucket{job="pbft",instance="r0",le="0.1"}', values: '0+10x60' }
+      - { series: 'pbft_journal_group_duration_seconds_bucket{job="pbft",instance="r0",le="0.2"}', values: '0+10.5x60' }
+      - { series: 'pbft_journal_group_duration_seconds_bucket{job="pbft",instance="r0",le="+Inf"}', values: '0+10.5x60' }
+    promql_expr_test:
+      - { expr: 'ALERTS', eval_time: 59m, exp_samples: [] }
   - name: a store at 80% of its quota is a warning
     interval: 1m
     input_series:
