@@ -29,6 +29,11 @@ impl Pointer {
         Self { encoding: encoding.into(), key_offset }
     }
 
+    /// A pointer that is only for comparing with others.
+    pub const fn probe(key: Bytes) -> Self {
+        Self { encoding: key, key_offset: 0 }
+    }
+
     pub fn decode(encoding: Bytes) -> Result<Self, Error> {
         Ok(Self { key_offset: encoding.len().saturating_sub(Self::key_of(&encoding)?.len()), encoding })
     }

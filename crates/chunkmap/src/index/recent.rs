@@ -2,7 +2,7 @@
 
 use super::Pointer;
 use crate::key_prefix;
-use crate::log::{Position, Record};
+use bytes::Bytes;
 use std::collections::BTreeSet;
 
 /// The newest pointer for each key in the log's tail, each after its key's prefix.
@@ -11,7 +11,12 @@ pub(super) struct Recent(BTreeSet<(u128, Pointer)>);
 
 impl Recent {
     pub fn get(&self, key: &[u8]) -> Option<&Pointer> {
-        self.0.get(&probe(key)).map(|(_, pointer)| pointer)
+        if key.len() > size_of::<u128>() {
+            return self.0.get(&probe(key)).map(|(_, pointer)| pointer);
+        }
+        // A short key is among the first few with its prefix, so the search needs no copy of it.
+        let candidates = self.0.range((key_prefix(key), Pointer::probe(Bytes::new()))..).map(|(_, pointer)| pointer);
+        candidates.take_while(|pointer| pointer.key() <= key).find(|pointer| pointer.key() == key)
     }
 
     /// The pointers from `start` on.
@@ -35,5 +40,19 @@ impl Recent {
 
 /// An item that is equal to any other with this key.
 fn probe(key: &[u8]) -> (u128, Pointer) {
-    (key_prefix(key), Pointer::to(Record { key, metadata: &[], value: None }, Position { slot: 0, offset: 0 }))
+    (key_prefix(key), Pointer::probe(Bytes::copy_from_slice(key)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_that_differ_only_in_trailing_zeros_are_told_apart() {
+        let (mut recent, key) = (Recent::default(), |length: usize| [&b"k"[..], &vec![0; length]].concat());
+        (0..20).step_by(2).for_each(|length| recent.insert(probe(&key(length)).1));
+        for length in 0..20 {
+            assert_eq!(recent.get(&key(length)).map(Pointer::key), length.is_multiple_of(2).then_some(&*key(length)));
+        }
+    }
 }

@@ -106,7 +106,7 @@ impl<'a> Draft<'a> {
 
     fn copy(&self, entry: &EntryRef<'_>) -> Result<Entry, KvError> {
         self.afford(entry.loading())?;
-        Ok(entry.load().to_entry())
+        Ok(entry.to_entry())
     }
 
     fn afford(&self, task: Task) -> Result<(), KvError> {

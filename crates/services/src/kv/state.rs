@@ -205,8 +205,8 @@ impl State {
             let event = Event {
                 revision: *revision,
                 key: Blob::from(&**key),
-                entry: entry.map(|entry| entry.load().to_entry()),
-                previous: previous.as_ref().map(|previous| previous.as_entry().load().to_entry()),
+                entry: entry.map(|entry| entry.to_entry()),
+                previous: previous.as_ref().map(|previous| previous.as_entry().to_entry()),
                 ends_revision,
             };
             bytes = bytes.saturating_add(codec::encoded_size(&event));

@@ -1,13 +1,15 @@
 //! The result of a lookup, whose value may still be on disk.
 
 use super::map_table::MapEntry;
+use crate::kv::Entry;
 use crate::kv::access::{AccountId, DEFAULT_ID, Writer};
 use crate::kv::entries::{ENTRY_FIXED_BYTES, Metadata, StoredEntry};
 use crate::kv::history::ChunkEntry;
 use crate::kv::work::Task;
+use pbft_message::Blob;
 use std::borrow::Cow;
 
-/// An entry that was found. Only [`value`](Self::value) and [`load`](Self::load) may read from the disk.
+/// An entry that was found. Only the methods that return its value may read from the disk.
 #[derive(Clone, Debug)]
 #[allow(clippy::enum_variant_names, reason = "each variant names a place")]
 pub(in crate::kv) enum EntryRef<'a> {
@@ -66,6 +68,13 @@ impl<'a> EntryRef<'a> {
             Self::InMap(entry) => StoredEntry::from_parts(entry.key(), &entry.value(), entry.encoded_metadata()),
             Self::InHistory(entry) => entry.without_value.with_value(&entry.value()),
         }
+    }
+
+    /// The whole entry for a result. Its value may share the memory of a whole chunk, so do not keep it.
+    pub fn to_entry(&self) -> Entry {
+        let Self::InMap(entry) = self else { return self.load().to_entry() };
+        let Metadata { create_revision, mod_revision, version, lease } = self.metadata();
+        Entry { key: entry.key().into(), value: Blob(entry.value()), create_revision, mod_revision, version, lease }
     }
 
     /// Like [`load`](Self::load), with the writer of a current entry.

@@ -21,7 +21,8 @@ use std::sync::{Arc, OnceLock};
 
 const ENTRY_PREFIX: u8 = 0;
 const LEASE_PREFIX: u8 = 1;
-/// Enough space for most writers.
+/// Enough space for most keys, and for most writers.
+const USUAL_KEY_BYTES: usize = 128;
 const USUAL_WRITER_BYTES: usize = 64;
 
 /// The sizes of a map's chunks, and the place where they are kept.
@@ -105,7 +106,16 @@ impl MapTable {
     }
 
     pub fn get(&self, key: &[u8]) -> Option<MapEntry<'_>> {
-        Some(MapEntry { table: self, entry: self.checked(self.map.get(&entry_key(key)))?? })
+        // Most keys fit on the stack, which saves every lookup an allocation.
+        let mut buffer = [ENTRY_PREFIX; USUAL_KEY_BYTES];
+        let found = match buffer.get_mut(..=key.len()) {
+            Some(prefixed) => {
+                prefixed.get_mut(1..)?.copy_from_slice(key);
+                self.map.get(prefixed)
+            }
+            None => self.map.get(&entry_key(key)),
+        };
+        Some(MapEntry { table: self, entry: self.checked(found)?? })
     }
 
     pub fn range<'a>(&'a self, bounds: &Bounds<'_>, work: &'a Work) -> impl Iterator<Item = MapEntry<'a>> + use<'a> {
