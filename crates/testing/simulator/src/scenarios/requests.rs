@@ -1,7 +1,7 @@
 //! Scenarios in which a request is relayed, delayed or lost on its way (R2, R3, R10, R23).
 
 use crate::checks::Invariant;
-use crate::scenarios::support::{AGREEMENT_TIME, CLIENT_RETRY, RETRANSMIT_TIME};
+use crate::scenarios::support::{AGREEMENT_TIME, CLIENT_RETRY, RETRANSMIT_TIME, SETTLING_TIME};
 use crate::world::World;
 use pbft_message::Message;
 use std::cell::OnceCell;
@@ -151,6 +151,15 @@ impl World {
         self.drop_filter = None;
         self.expect_answer(client, self.now + RETRANSMIT_TIME, "for which one type of message was lost");
         self.expect_no_suspicion(before, "one type of message was lost");
+        self.missed_checkpoint(client);
+    }
+
+    /// One backup executes up to a checkpoint, but only the others see it become stable. It then needs their certificate (R23).
+    fn missed_checkpoint(&mut self, client: u32) {
+        let backup = self.backups()[0];
+        self.drop_messages(move |to, message| to == backup && matches!(message, Message::Checkpoint(_) | Message::Stable(_)));
+        self.submit_one(client);
+        self.run_until_padded(SETTLING_TIME);
     }
 
     /// A power failure while the log is full and waits for a checkpoint that all replicas have signed (R9).
