@@ -1,13 +1,13 @@
 //! Reads certificates, private keys and revocation lists from PEM files, however they were pasted.
 
-use pbft_files::{Limit, decode_text, read_bytes, read_text};
+use pbft_files::{Limit, decode_text, read_bytes};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use std::path::{Path, PathBuf};
 
 const LIMIT: Limit = Limit { name: "a PEM file", bytes: 1 << 20 };
 const REVOCATIONS_LIMIT: Limit = Limit { name: "a file of revocation lists", bytes: 16 << 20 };
-/// The first byte of any list in DER.
+/// The first byte of any certificate, key or list in DER.
 const DER_SEQUENCE: u8 = 0x30;
 
 /// A certificate or key file that cannot be used.
@@ -48,7 +48,13 @@ pub fn read_revocations(path: &Path) -> Result<Vec<CertificateRevocationListDer<
 }
 
 fn read_pem(path: &Path) -> Result<String, PemError> {
-    let text = read_text(path, LIMIT).map_err(|error| PemError::new(path, error))?;
+    let bytes = read_bytes(path, LIMIT).map_err(|error| PemError::new(path, error))?;
+    let text = decode_text(&bytes).map_err(|error| match bytes.first() {
+        Some(&DER_SEQUENCE) => {
+            PemError::new(path, "it is DER, not PEM: convert it with `openssl x509` or `openssl pkey`, and -inform der")
+        }
+        _ => PemError::new(path, error),
+    })?;
     tidy(&text).ok_or_else(|| PemError::new(path, "a -----BEGIN line has no -----END line: copy the whole block again"))
 }
 
@@ -87,6 +93,8 @@ mod tests {
             assert_eq!(read(pasted).unwrap(), [[1, 2, 3, 4, 5, 6]; 2], "{line_end:?}");
         }
         assert_eq!(read(format!("# {}\n{block}", block.replace('\n', "\n# "))).unwrap().len(), 1);
+        std::fs::write(file.path(), b"\x30\x82\x01\x00\xff").unwrap();
+        assert!(read_key(file.path()).unwrap_err().problem.starts_with("it is DER"));
         let error = read(format!("{}{block}", &block[..35])).unwrap_err();
         assert_eq!(error.problem, "a -----BEGIN line has no -----END line: copy the whole block again");
     }

@@ -50,8 +50,8 @@ pub struct Gateway {
     #[arg(long, env = "PBFT_GATEWAY_TRUSTED_CA_FILE", value_name = "FILE", requires = "cert_file")]
     trusted_ca_file: Option<PathBuf>,
     /// Require client certificates. As in etcd, --trusted-ca-file implies it.
-    #[arg(long, env = "PBFT_GATEWAY_CLIENT_CERT_AUTH", requires_if("true", "trusted_ca_file"), value_name = "BOOL", num_args = 0..=1, require_equals = true)]
-    #[arg(default_missing_value = "true")]
+    #[arg(long, env = "PBFT_GATEWAY_CLIENT_CERT_AUTH", value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true", value_parser = BoolishValueParser::new())]
     client_cert_auth: Option<bool>,
     /// Refuse the client certificates in these revocation lists (PEM or DER).
     #[arg(long, env = "PBFT_GATEWAY_CLIENT_CRL_FILE", value_name = "FILE", requires = "trusted_ca_file")]
@@ -103,8 +103,8 @@ impl Gateway {
     }
 
     async fn serve(&self) -> Result<(), Failure> {
-        if self.client_cert_auth == Some(false) && self.trusted_ca_file.is_some() {
-            let message = "--trusted-ca-file always requires client certificates: omit it, or omit --client-cert-auth=false";
+        if self.client_cert_auth.is_some_and(|is_required| is_required != self.trusted_ca_file.is_some()) {
+            let message = "client certificates are required exactly if --trusted-ca-file is given: add or omit it, or omit --client-cert-auth";
             return Err(Failure::new(ExitCode::Usage, "Usage", message));
         }
         let home = load_client_home(&self.client.home)?;

@@ -11,6 +11,7 @@ use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::print_text;
 use pbft_toolkit::progress::Progress;
 use serde::Serialize;
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 /// Copy the keys of a running etcd, or of its snapshot, into the store.
@@ -111,7 +112,14 @@ fn failure(store: &Store, error: ImportError) -> Failure {
         ImportError::NotEmpty(_) => {
             Failure::new(ExitCode::Refused, "NotEmpty", format!("{error}: give --overwrite, or choose another --prefix"))
         }
-        ImportError::Snapshot { .. } => Failure::new(ExitCode::Io, "Etcd", error),
+        ImportError::Snapshot { ref source, .. } if source.kind() != ErrorKind::InvalidData => {
+            Failure::new(ExitCode::Io, "Etcd", error)
+        }
+        ImportError::OutsideRights => Failure::new(
+            ExitCode::Refused,
+            "PermissionDenied",
+            format!("{error}: give --prefix; `pbft account show` lists its ranges"),
+        ),
         ImportError::NotAllowed => {
             let remedy = "have the operators run `pbft account grant NAME --compact`, or give --overwrite to accept new revisions";
             Failure::new(ExitCode::Refused, "PermissionDenied", format!("{error}: {remedy}"))
@@ -132,10 +140,10 @@ fn show(Output { summary, .. }: &Output) {
         ));
     }
     if summary.source_keys == 0 {
-        return print_text("no key was copied: etcd has no keys under the prefix");
+        return print_text("no key was copied: etcd has none, or none under --prefix");
     }
     let bytes = size::display(summary.bytes);
-    print_text(&format!("copied from etcd's revision {source_revision}: keys {keys} ({bytes}), leases {leases}"));
+    print_text(&format!("copied from etcd's revision {source_revision}: keys {keys} ({bytes}), new leases {leases}"));
     if summary.expired_keys > 0 {
         print_text(&format!("keys left out because their lease has expired: {}", summary.expired_keys));
     }
@@ -146,12 +154,15 @@ fn show(Output { summary, .. }: &Output) {
         print_text(&format!("keys that an interrupted import had copied already: {}", summary.unchanged_keys));
     }
     if summary.missed_revisions > 0 {
-        print_text(&format!("warning: etcd made {} revisions during the import, which were not copied", summary.missed_revisions));
+        print_text(&format!(
+            "warning: revisions that etcd made during the import, which were not copied: {}",
+            summary.missed_revisions
+        ));
     }
     let consequence = if summary.keeps_revisions {
         "the keys have kept their revisions"
     } else {
-        "etcd's revisions are not valid here, so restart its clients"
+        "etcd's revisions are not valid here, so restart the applications"
     };
     print_text(&format!("the store is at revision {revision}; {consequence}"));
 }

@@ -138,6 +138,7 @@ fn devnet_starts_a_gateway_and_unsafe_settings_are_refused() {
 
     let start = |options: &[&str]| pbft_json(&[&["gateway", "--home", path(&home.join("client-0")), "--listen"], options].concat());
     assert_error(start(&["0.0.0.0:0"]), 2, "Usage");
+    assert_error(start(&["127.0.0.1:0", "--client-cert-auth=1"]), 2, "Usage");
     assert_error(start(&["127.0.0.1:0", "--cert-file", KEY, "--key-file", KEY]), 3, "Configuration");
     assert_error(start(&["127.0.0.1:0", "--cert-file", CA, "--key-file", KEY]), 3, "Configuration");
     assert_error(start(&[gateway.url.trim_start_matches("http://")]), 6, "Port");

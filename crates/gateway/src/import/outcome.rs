@@ -80,4 +80,7 @@ pub enum ImportError {
     /// The store is empty, but the policy does not let this client keep the revisions.
     #[error("keeping etcd's revisions needs an account that may compact, and the role root if it has users")]
     NotAllowed,
+    /// The prefix has keys that this client may not read.
+    #[error("this client's account or user may not use all keys that the import covers")]
+    OutsideRights,
 }

@@ -29,6 +29,9 @@ pub struct Writer<'a> {
 impl<'a> Writer<'a> {
     /// Begins or resumes an import that keeps the revisions, if the store allows that.
     pub async fn begin(store: &'a Store, prefix: &[u8], overwrite: bool) -> Result<Self, ImportError> {
+        if matches!(store.rights().await?.check_read(&KeyRange::prefix(prefix)), Err(Denial::Account | Denial::User)) {
+            return Err(ImportError::OutsideRights);
+        }
         let status = store.execute(&Command::Status).await?;
         let is_empty = matches!(status.body, ResponseBody::Status { keys: 0, .. });
         let mut summary = Summary { revision: status.revision, ..Summary::default() };

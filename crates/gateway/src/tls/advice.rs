@@ -1,6 +1,6 @@
 //! Names the cause of a refused certificate, and the remedy.
 
-use rustls::{CertificateError, Error, OtherError};
+use rustls::{CertRevocationListError, CertificateError, Error, InvalidMessage, OtherError};
 
 const REISSUE: &str = "issue it again with `openssl x509 -req -extfile FILE`, where FILE has the line";
 
@@ -31,12 +31,21 @@ pub fn issuing_mistake(error: &Error) -> Option<String> {
 pub fn describe(error: &Error) -> String {
     let remedy = match error {
         Error::NoCertificatesPresented => "give the client a certificate and its key",
-        Error::InconsistentKeys(_) => "the key must be that of the file's first certificate",
+        Error::InconsistentKeys(_) => return "the key is not that of the file's first certificate".to_owned(),
+        Error::InvalidMessage(InvalidMessage::InvalidContentType) => "the client may be using http:// instead of https://",
+        Error::InvalidCertificate(CertificateError::BadSignature)
+        | Error::InvalidCertRevocationList(CertRevocationListError::BadSignature) => {
+            "another key than the trusted authority's has signed it or its revocation list; give each authority a name of its own"
+        }
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
             "add its authority to the trusted ones, or put the intermediate certificates after it in the client's file"
         }
-        Error::InvalidCertificate(CertificateError::ExpiredContext { .. } | CertificateError::Revoked) => "issue a new one",
-        Error::InvalidCertificate(CertificateError::NotValidYetContext { .. }) => "check the clocks",
+        Error::InvalidCertificate(
+            CertificateError::Expired | CertificateError::ExpiredContext { .. } | CertificateError::Revoked,
+        ) => "issue a new one",
+        Error::InvalidCertificate(CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. }) => {
+            "check the clocks"
+        }
         _ => return issuing_mistake(error).unwrap_or_else(|| error.to_string()),
     };
     format!("{error}: {remedy}")

@@ -4,11 +4,14 @@ use super::verifier::Verifier;
 use super::{advice, algorithms};
 use crate::pem::{PemError, read_certificates, read_key};
 use rustls::ServerConfig;
+use rustls::pki_types::UnixTime;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio_rustls::TlsAcceptor;
+use x509_cert::Certificate;
+use x509_cert::der::Decode;
 
 /// The PEM files of a TLS listener.
 #[derive(Clone, Debug)]
@@ -32,6 +35,10 @@ pub struct Loaded {
 impl TlsFiles {
     pub(super) fn load(&self, revocations: Option<&Path>) -> Result<Loaded, PemError> {
         let ((_, chain), (_, key)) = (read_certificates(&self.certificate)?, read_key(&self.key)?);
+        if chain.first().is_some_and(|own| has_expired(own)) {
+            let file = self.certificate.display();
+            tracing::warn!(event = "certificate_expired", %file, "the gateway's certificate has expired, so clients will refuse it");
+        }
         let provider = Arc::new(algorithms::provider());
         let verifier = match (&self.client_authorities, revocations) {
             (Some(authorities), _) => Some(Arc::new(Verifier::load(authorities, revocations, provider.clone())?)),
@@ -56,4 +63,9 @@ impl TlsFiles {
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(Loaded { acceptor: Arc::new(config).into(), verifier })
     }
+}
+
+fn has_expired(certificate: &[u8]) -> bool {
+    let end = |parsed: Certificate| parsed.tbs_certificate().validity().not_after.to_unix_duration().as_secs();
+    Certificate::from_der(certificate).is_ok_and(|parsed| end(parsed) < UnixTime::now().as_secs())
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 use x509_cert::Certificate;
 use x509_cert::crl::CertificateList;
 use x509_cert::der::Decode;
-use x509_cert::der::oid::db::rfc5280::ID_KP_CLIENT_AUTH;
+use x509_cert::der::oid::db::rfc5280::{ID_CE_CRL_NUMBER, ID_KP_CLIENT_AUTH};
 use x509_cert::ext::pkix::ExtendedKeyUsage;
 
 #[derive(Debug)]
@@ -39,7 +39,7 @@ impl Verifier {
         };
         let mut lists = read_revocations(path)?;
         // The verifier consults only an authority's first list, and people append a new one to the file.
-        lists.sort_by_cached_key(|list| issue_time(list));
+        lists.sort_by_cached_key(|list| recency(list));
         lists.reverse();
         // An authority without a list has revoked nothing.
         let strict = builder.with_crls(lists).allow_unknown_revocation_status().build().map_err(|error| {
@@ -75,9 +75,15 @@ impl Verifier {
     }
 }
 
-fn issue_time(list: &[u8]) -> Option<Duration> {
+/// A value that grows from each list of an authority to its next: the time of issue, and then the list's number.
+fn recency(list: &[u8]) -> Option<(Duration, Vec<u8>)> {
     let list: CertificateList = CertificateList::from_der(list).ok()?;
-    Some(list.tbs_cert_list.this_update.to_unix_duration())
+    let number = list.tbs_cert_list.crl_extensions.iter().flatten().find(|extension| extension.extn_id == ID_CE_CRL_NUMBER);
+    // In DER the length comes first, so the bytes sort as the numbers do.
+    Some((
+        list.tbs_cert_list.this_update.to_unix_duration(),
+        number.map(|number| number.extn_value.as_bytes().to_vec()).unwrap_or_default(),
+    ))
 }
 
 /// The key of a version 1 certificate cannot be read, and [`Verifier::check`] refuses it for the same reason.

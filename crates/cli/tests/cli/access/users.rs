@@ -143,9 +143,11 @@ fn r28_a_snapshot_a_hash_and_a_lock_reach_only_the_callers_keys() {
 
     // Under a policy, only the operators can let an import keep its revisions.
     let target = with_accounts(None);
-    let import = ["import", "--snapshot", path(&file)];
+    let import = ["import", "--snapshot", path(&file), "--prefix", "shared/"];
     assert_error(target.json(&import), 4, "PermissionDenied");
     target.succeed(&format!("account grant alpha --compact {AS_OPERATOR}"));
+    // This refusal creates no lease, so the next import does.
+    assert_error(target.json(&import[..3]), 4, "PermissionDenied");
     let (code, summary) = target.json(&import);
     assert_eq!((code, json!(["keys", "leases", "revision"].map(|name| &summary[name]))), (0, json!([1, 1, 4])), "{summary}");
 }

@@ -56,9 +56,14 @@ fn changed_tls_files_apply_to_the_next_connection_and_broken_ones_do_not() {
     assert_eq!((refusal(&network, &gateway, CA, CERTIFICATE), are_accepted()), (None, [false, false]));
     fs::copy(kind("trusted.crt"), &trusted).unwrap();
     assert_eq!(are_accepted(), [true, true]);
-    fs::write(&revoked, ["empty.crl", "revokes-sha512.crl"].map(|name| fs::read(kind(name)).unwrap()).concat()).unwrap();
-    assert_eq!(are_accepted(), [false, true]);
+    for lists in [["empty.crl", "revokes-sha512.crl"], ["revokes-sha512.crl", "empty.crl"]] {
+        fs::write(&revoked, lists.map(|name| fs::read(kind(name)).unwrap()).concat()).unwrap();
+        assert_eq!(are_accepted(), [false, true]);
+    }
     fs::write(&revoked, "").unwrap();
     assert_eq!(are_accepted(), [false, true]);
     wait_for_log(&gateway, "tls_not_reloaded");
+    fs::copy(kind("expired.crt"), &certificate).unwrap();
+    drop(gateway.connect());
+    wait_for_log(&gateway, "certificate_expired");
 }

@@ -124,7 +124,7 @@ fn a_snapshot_taken_during_writes_holds_the_keys_and_leases_of_one_revision() {
     let mut bytes = fs::read(&file).unwrap();
     bytes[20_000] ^= 1;
     fs::write(&file, bytes).unwrap();
-    assert_error(source.json(&["import", "--snapshot", path(&file), "--overwrite"]), 6, "Etcd");
+    assert_error(source.json(&["import", "--snapshot", path(&file), "--overwrite"]), 3, "Configuration");
 }
 
 #[test]

@@ -17,7 +17,8 @@ fn start() -> (Network, [Gateway; 2]) {
 
 fn wait_for_contenders(gateway: &Gateway, count: u32) {
     let range = json!({ "key": base64("job/"), "range_end": base64("job0"), "count_only": true });
-    eventually("the queue to change", || (gateway.call("kv/range", range.clone())["count"] == count.to_string()).then_some(()));
+    let expected = count.to_string();
+    eventually("the queue to change", || (gateway.call("kv/range", range.clone())["count"] == expected).then_some(()));
 }
 
 fn contender(lease: u32) -> Value {
