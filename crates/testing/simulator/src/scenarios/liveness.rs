@@ -161,7 +161,10 @@ impl World {
         let Some((_, submitted_in)) = submitted_in else { return };
         let max = self.members().weak_quorum() as u64 + EXTRA_VIEWS;
         let views = self.checker().highest_view().0.saturating_sub(submitted_in.0);
-        if self.healed && !self.network.is_slow() && views > max {
+        // The quorum may have waited for a transfer, which a faulty replica has finished before a correct one.
+        let mut running = self.available_replicas().filter_map(|process| process.running.as_ref());
+        let is_fetching = running.any(|running| running.execution.executed() < running.replica.low_watermark());
+        if self.healed && !self.network.is_slow() && !is_fetching && views > max {
             self.verdict.fail(Invariant::FewViewsAreNeeded, || {
                 format!("request {} of client {client} took {views} views; the limit is {max}", timestamp.0)
             });

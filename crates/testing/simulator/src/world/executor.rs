@@ -171,14 +171,11 @@ impl World {
     }
 
     fn check_notice(&mut self, process: u32, (executor, core): (&Seat, &Seat), notice: &FromExecutor) {
-        // The quorum may have waited for this replica, even if it counts as faulty because of its disk.
-        if matches!(notice, FromExecutor::Installed { .. }) && self.processes[process as usize].outbound.is_none() {
-            self.reset_view_counts();
-        }
         match (notice, self.processes[process as usize].correct) {
             (FromExecutor::Installed { sequence, .. }, true) => {
                 self.situations.reach_if(core.epoch() > Epoch(0), Situation::StateFetchedInLaterEpoch);
                 self.checkers.of(core.epoch()).installed(core.id.0, *sequence);
+                self.reset_view_counts();
             }
             (FromExecutor::Installed { .. }, false) => self.checkers.of(core.epoch()).installed_after_start(core.id.0),
             (FromExecutor::Executed { sequence, checkpoint: Some(digest) }, true) => {
