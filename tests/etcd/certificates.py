@@ -59,7 +59,7 @@ def check(scenario: Healthy) -> str:
 
     def error_of(name: str, authority: str = "rsa") -> str:
         tls = [f"--cacert={authority}.crt", f"--cert={name}.crt", f"--key={name}.key"]
-        command = ["etcdctl", f"--endpoints=https://{HOST}:{port}", "--command-timeout=3s", *tls, "member", "list"]
+        command = ["etcdctl", f"--endpoints=https://{HOST}:{port}", "--command-timeout=3s", *tls, "put", "key", "value"]
         done = subprocess.run(command, cwd=folder, env=ENVIRONMENT, capture_output=True, text=True, timeout=TIMEOUT, check=False)
         return done.stderr if done.returncode else ""
 

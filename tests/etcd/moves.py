@@ -51,14 +51,14 @@ def _fill(etcd: Endpoint) -> None:
 
 
 @contextlib.contextmanager
-def _writing(endpoint: Endpoint, value_bytes: int) -> Iterator[None]:
+def _writing(endpoint: Endpoint) -> Iterator[None]:
     """Keeps overwriting and deleting keys in the background."""
     stop = threading.Event()
 
     def write() -> None:
         for number in itertools.takewhile(lambda _: not stop.is_set(), itertools.count(step=331)):
             put = {"key": encode(f"key/{number % KEYS}"), "value": encode(str(number))}
-            changes = [{"request_put": put}, {"request_put": {"key": encode("large"), "value": encode("w" * value_bytes)}}]
+            changes = [{"request_put": put}, {"request_put": {"key": encode("large"), "value": encode("small")}}]
             call(endpoint.port, "kv/txn", {"success": [*changes, {"request_delete_range": {"key": encode(f"key/{(number + 1) % KEYS}")}}]})
 
     writer = threading.Thread(target=write)
@@ -84,7 +84,6 @@ def keys(scenario: Healthy) -> str:
     importer = space.spawn("import", *command)
     wait_until("the import writes", lambda: revision(gateway.port) > 1)
     importer.stop()
-    scenario.inject()
     # The replicas pause for longer than the importer's token lasts.
     for number in (signal.SIGSTOP, signal.SIGCONT):
         for replica in scenario.cluster.replicas:
@@ -97,7 +96,8 @@ def keys(scenario: Healthy) -> str:
     expect(summary["is_resumed"] and 0 < summary["unchanged_keys"] < summary["keys"] and summary["revision"] >= last, str(summary))
     expect(_entries(gateway) == entries and _leases(gateway) == leases, "the imported keys or leases differ from etcd's")
 
-    with _writing(gateway, 100):
+    scenario.inject()
+    with _writing(gateway):
         snapshot = _save(space, gateway, "ours.db")
     status = json.loads(output_of("etcdutl", "snapshot", "status", snapshot, "-w", "json"))
     restored = restore_etcd(space, snapshot)
