@@ -235,6 +235,8 @@ pub(crate) struct Output {
     after: Vec<Action>,
     recorded: JournalPosition,
     deferred: VecDeque<(JournalPosition, Deferred)>,
+    /// Whether the journal has a hand-off to an epoch that this core does not enter.
+    has_left_epoch: bool,
 }
 
 impl Output {
@@ -246,7 +248,16 @@ impl Output {
         self.at_once(Action::Tell(event));
     }
 
+    /// Stops journaling the records of this epoch. After a rotation of the replica's keys, recovery would take any that follow the
+    /// hand-off for the next epoch's, and refuse their signatures (R22).
+    pub const fn leave_epoch(&mut self) {
+        self.has_left_epoch = true;
+    }
+
     pub fn record(&mut self, record: Record) {
+        if self.has_left_epoch && !matches!(record, Record::Learner | Record::Halted(_) | Record::Repair | Record::Repaired) {
+            return;
+        }
         self.recorded.0 = self.recorded.0.saturating_add(1);
         self.records.push(record);
     }

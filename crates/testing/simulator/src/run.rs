@@ -165,6 +165,12 @@ mod tests {
         expect_reached(Workload::Membership, changes_and_queries);
     }
 
+    /// In this seed, a replica's commit becomes durable just after the hand-off that rotates its keys.
+    #[test]
+    fn r22_a_retired_replica_journals_no_more_of_its_epoch_and_restarts_with_new_keys() {
+        assert_eq!(run_membership(860, false).violation, None);
+    }
+
     #[test]
     fn r25_r26_watches_leases_locks_and_salvage_are_safe_in_every_risky_situation() {
         expect_reached(Workload::Store, &Situation::ALL[Situation::FalseEvents as usize..Situation::WriteByRole as usize]);

@@ -116,6 +116,7 @@ impl Replica {
     }
 
     fn retire(&mut self, chain: Chain) {
+        self.output.leave_epoch();
         self.output.after(Action::Tell(Event::Retired(chain.clone())));
         let (informed, weak_quorum) = (take(&mut self.epochs.informed), self.context.genesis().weak_quorum());
         self.context.retirement = Some(Retirement { chain, informed, weak_quorum });
