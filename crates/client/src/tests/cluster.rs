@@ -1,13 +1,14 @@
 //! A cluster of mock replicas. The test receives every message from the client and sends every reply itself.
 
 use crate::{Client, ClientConfig};
-use pbft_crypto::{Digest, SecretKey};
+use pbft_crypto::SecretKey;
 use pbft_message::{
-    Amendment, Attestation, Blobs, Checkpoint, CheckpointState, ClientEntry, ClientId, ClientMessage, Configuration, Domain, Epoch,
-    Genesis, HandOff, Hello, Outcome, Parameters, ReplicaEntry, ReplicaId, ReplicaMessage, Reply, Request, RequestRefusal, Role,
-    SequenceNumber, ServiceParameters, Signed, SignedChange, Signer, StableCertificate, View, codec,
+    Amendment, Attestation, Blobs, ClientEntry, ClientId, ClientMessage, Configuration, Domain, Epoch, Genesis, Hello, Outcome,
+    Parameters, ReplicaEntry, ReplicaId, ReplicaMessage, Reply, Request, RequestRefusal, Role, SequenceNumber, ServiceParameters,
+    Signed, Signer, View, codec,
 };
 use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
+use pbft_samples::hand_off;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
@@ -243,24 +244,8 @@ impl Cluster {
     /// Ends epoch 0 with a change of parameters, and waits until `client` has followed it.
     pub async fn change_parameters(&self, client: &Client, parameters: Parameters) {
         let configuration = Configuration::of_genesis(self.genesis.clone());
-        let change = SignedChange::new(configuration.propose(Amendment::Parameters(parameters)), [&secret(OPERATOR)]);
-        let (sequence, first_view) = (SequenceNumber(64), View(0));
-        let state = CheckpointState {
-            sequence,
-            epoch: Epoch(0),
-            configuration: HandOff::configuration_digest(&change.change, first_view),
-            service_root: Digest::ZERO,
-            clients_root: Digest::ZERO,
-            time: 0,
-        };
-        let digest = state.digest();
-        let sign = |id: u8| {
-            let replica = ReplicaId(id.into());
-            let signer = Signer::new(replica, *configuration.domain(), signing(id));
-            (replica, signer.sign(Checkpoint { sequence, digest, replica }).signature())
-        };
-        let certificate = StableCertificate { sequence, digest, checkpoints: (0..3).map(sign).collect() };
-        let hand_offs = vec![HandOff { change, first_view, state, certificate }];
+        let (amendment, quorum) = (Amendment::Parameters(parameters), (0..3).map(|id: u8| (ReplicaId(id.into()), signing(id))));
+        let hand_offs = vec![hand_off(&configuration, amendment, SequenceNumber(64), &secret(OPERATOR), quorum)];
         self.send(0, &ReplicaMessage::HandOffs { query: 0, hand_offs });
         wait_until("the client enters epoch 1", || client.chain().epoch() == Epoch(1)).await;
     }

@@ -80,3 +80,21 @@ fn decode_all<T: Message + Default>(reader: &Reader, bucket: &str) -> io::Result
 fn malformed() -> io::Error {
     io::Error::new(ErrorKind::InvalidData, "it has a record that is not etcd's: save or copy it again")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::database::{Layout, Record, write_database};
+
+    #[test]
+    fn a_key_whose_lease_the_snapshot_lacks_becomes_permanent() {
+        let entry = |key: &'static str, lease| KeyValue { key: key.into(), mod_revision: 2, lease, ..KeyValue::default() };
+        let record = |entry: KeyValue| Ok(Record { revision: 2, is_deletion: false, entry: entry.encode_to_vec() });
+        let records = || [entry("held", 7), entry("orphan", 8)].into_iter().map(record);
+        let (leases, mut file) = (BTreeMap::from([(7, 600)]), tempfile::NamedTempFile::new().unwrap());
+        let layout = write_database(&mut io::sink(), Layout::default(), 2, records(), &leases).unwrap();
+        write_database(&mut file, layout, 2, records(), &leases).unwrap();
+        let page = SnapshotFile::open(file.path(), b"").unwrap().next_page().unwrap();
+        assert_eq!(page, Some(vec![entry("held", 7), entry("orphan", 0)]));
+    }
+}

@@ -89,3 +89,35 @@ async fn current_view(client: &Client) -> Option<u64> {
     let rank = (views.len() >= members.quorum()).then(|| members.weak_quorum().saturating_sub(1))?;
     views.into_iter().rev().nth(rank)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pbft_client::ClientConfig;
+    use pbft_crypto::SecretKey;
+    use pbft_message::{Genesis, ReplicaEntry};
+    use std::net::UdpSocket;
+
+    #[tokio::test]
+    async fn a_gateway_that_is_too_busy_to_ask_still_reports_a_lost_quorum() {
+        let key = |seed: u8| SecretKey::from_seed(&[seed; 32]);
+        let genesis = Genesis {
+            name: "test".into(),
+            test_network: true,
+            parameters: Default::default(),
+            service: Default::default(),
+            replicas: (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(!id).public() }).collect(),
+            operators: Vec::new(),
+            clients: Vec::new(),
+        };
+        let silent = [(); 4].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
+        let addresses = silent.iter().map(|socket| socket.local_addr().unwrap());
+        let api = Api::new(Client::connect(ClientConfig::new(genesis.into(), key(100), key(101), addresses)).unwrap(), None);
+        let _waiting_calls: Vec<_> = std::iter::from_fn(|| api.admit().ok()).collect();
+
+        let metrics = ClusterMetrics::new(&mut Registry::default());
+        metrics.has_leader.set(1);
+        metrics.refresh(&api).await;
+        assert_eq!(metrics.has_leader.get(), 0);
+    }
+}

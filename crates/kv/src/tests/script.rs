@@ -5,9 +5,11 @@ use bytes::Bytes;
 use pbft_client::{Client, ClientConfig};
 use pbft_crypto::{PublicKey, SecretKey};
 use pbft_message::{
-    ClientEntry, ClientId, ClientMessage, Domain, Epoch, Genesis, Hello, ReplicaEntry, ReplicaId, ReplicaMessage, Role, alpn, codec,
+    Amendment, ClientEntry, ClientId, ClientMessage, Configuration, Domain, Epoch, Genesis, HandOff, Hello, ReplicaEntry,
+    ReplicaId, ReplicaMessage, Role, SequenceNumber, alpn, codec,
 };
 use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
+use pbft_samples::hand_off;
 use pbft_services::kv::{Event, EventPage};
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,21 +33,34 @@ impl Handshake for Greeter {
     }
 }
 
-/// Starts the replicas, and returns a store that is connected to them.
-pub async fn start(timeout: Duration, script: impl Fn(u8, Domain, ClientMessage) -> Answer + Send + Sync + 'static) -> Store {
-    let key = |seed: u8| SecretKey::from_seed(&[seed; 32]);
-    let (signing_key, transport_key) = (key(100), key(101));
-    let genesis = Arc::new(Genesis {
+fn key(seed: u8) -> SecretKey {
+    SecretKey::from_seed(&[seed; 32])
+}
+
+fn genesis() -> Arc<Genesis> {
+    let client = |seed| ClientEntry { signing_key: ClientId(key(seed).public()), transport_key: key(seed + 1).public() };
+    let replica = |id: u8| ReplicaEntry { signing_key: key(10 + id).public(), transport_key: key(20 + id).public() };
+    Arc::new(Genesis {
         name: "test (store 2)".into(),
         test_network: true,
         parameters: Default::default(),
         service: Default::default(),
-        replicas: (0..4)
-            .map(|id| ReplicaEntry { signing_key: key(10 + id).public(), transport_key: key(20 + id).public() })
-            .collect(),
-        operators: Vec::new(),
-        clients: vec![ClientEntry { signing_key: ClientId(signing_key.public()), transport_key: transport_key.public() }],
-    });
+        replicas: (0..4).map(replica).collect(),
+        operators: vec![client(200)],
+        clients: vec![client(100)],
+    })
+}
+
+/// The hand-off with which the replicas switch to store version 3.
+pub fn switch_to_version_3() -> HandOff {
+    let quorum = (0..3).map(|id: u8| (ReplicaId(id.into()), key(10 + id)));
+    let amendment = Amendment::Versions { protocol: 1, service: 3 };
+    hand_off(&Configuration::of_genesis(genesis()), amendment, SequenceNumber(64), &key(200), quorum)
+}
+
+/// Starts the replicas, and returns a store that is connected to them.
+pub async fn start(timeout: Duration, script: impl Fn(u8, Domain, ClientMessage) -> Answer + Send + Sync + 'static) -> Store {
+    let (genesis, signing_key, transport_key) = (genesis(), key(100), key(101));
     let (domain, script) = (Domain { cluster: genesis.cluster_id(), epoch: Epoch(0) }, Arc::new(script));
     let addresses = [0, 1, 2, 3].map(|id| {
         let settings = Settings { listen: Some("127.0.0.1:0".parse().unwrap()), ..Settings::new(key(20 + id), alpn()) };

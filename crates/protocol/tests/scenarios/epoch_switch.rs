@@ -5,6 +5,7 @@ use pbft_crypto::Digest;
 use pbft_message::*;
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Alarm, Config, JournalPosition, Limits, Record, Replica, Timing};
+use pbft_samples::hand_off;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,17 +53,8 @@ impl Backup {
 
     /// A hand-off that ends the epoch.
     fn hand_off(&self) -> HandOff {
-        let amendment = Amendment::Quota { bytes: 1 << 20 };
-        let change = SignedChange::new(self.replica.chain().head().propose(amendment), [&key(OPERATOR)]);
-        let configuration = HandOff::configuration_digest(&change.change, View(0));
-        let (service_root, clients_root) = (Digest::ZERO, Digest::ZERO);
-        let state = CheckpointState { sequence: END, epoch: Epoch(0), configuration, service_root, clients_root, time: 0 };
-        let vote = |id| {
-            let checkpoint = Checkpoint { sequence: END, digest: state.digest(), replica: ReplicaId(id) };
-            (ReplicaId(id), self.signer(id).sign(checkpoint).signature())
-        };
-        let certificate = StableCertificate { sequence: END, digest: state.digest(), checkpoints: [0, 1, 3].map(vote).into() };
-        HandOff { change, first_view: View(0), state, certificate }
+        let quorum = [0, 1, 3].map(|id| (ReplicaId(id), key(id.into())));
+        hand_off(self.replica.chain().head(), Amendment::Quota { bytes: 1 << 20 }, END, &key(OPERATOR), quorum)
     }
 
     fn switch(&mut self) {

@@ -67,3 +67,17 @@ fn changed_tls_files_apply_to_the_next_connection_and_broken_ones_do_not() {
     drop(gateway.connect());
     wait_for_log(&gateway, "certificate_expired");
 }
+
+#[test]
+fn tls_files_that_failed_to_load_are_tried_again_although_they_are_unchanged() {
+    let network = Network::start(None);
+    let certificate = network.folder().join("own.crt");
+    fs::copy(CERTIFICATE, &certificate).unwrap();
+    let gateway = Gateway::start(&network, "net/client-1", &["--cert-file", path(&certificate), "--key-file", KEY]);
+    fs::remove_file(&certificate).unwrap();
+    eventually("a second attempt", || {
+        drop(gateway.connect());
+        (gateway.process.log().matches("tls_not_reloaded").count() >= 2).then_some(())
+    });
+    assert_eq!(refusal(&network, &gateway, CA, CERTIFICATE), None);
+}
