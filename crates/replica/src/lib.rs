@@ -23,6 +23,7 @@ mod epoch_log;
 mod execution;
 mod forensics;
 mod journal;
+mod legacy;
 mod needed_snapshot;
 mod operator;
 mod rate_limiter;

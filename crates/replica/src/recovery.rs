@@ -1,6 +1,7 @@
 //! Startup: rebuilds a replica from its journal and its newest snapshot.
 
 use crate::epoch_log::{EpochCursor, carry_over, extend_chain, hand_off_in, hand_off_records, replay_ended_epochs};
+use crate::legacy::late_records;
 use crate::needed_snapshot::NeededSnapshot;
 use crate::snapshots::choose_with;
 use pbft_message::{Authenticator, Chain, Epoch, Invalid, Signer, codec};
@@ -174,7 +175,7 @@ fn resume<D: Disk, S: Service>(
     now: Now,
     verify: impl FnOnce(&Authenticator, Vec<Record>) -> Result<Vec<VerifiedRecord>, RecoverError>,
 ) -> Result<Recovered<D, S>, RecoveryError> {
-    let OpenJournal { mut journal, records, locations, torn } = journal;
+    let OpenJournal { mut journal, mut records, mut locations, torn } = journal;
     let genesis = config.authenticator.chain().head().genesis().clone();
     let found = snapshot.as_ref().map(|snapshot| snapshot.sequence);
     let damaged = damaged.or_else(|| NeededSnapshot::of(&records).missing(journal.is_compacted(), found));
@@ -211,6 +212,10 @@ fn resume<D: Disk, S: Service>(
     }
     check_files()?;
     executor.enter_epoch(epoch);
+    for position in late_records(&records, &config.authenticator).into_iter().rev() {
+        records.remove(position);
+        locations.remove(position);
+    }
     // A journal outlives a rotation of its owner's key, and only that key had lost its votes.
     let (records, locations) = live_records(records, locations, epoch, identity.owner == signer.public_key());
     let records = verify(&config.authenticator, records).map_err(|error| unverified_record(&locations, error))?;

@@ -10,6 +10,7 @@ use pbft_protocol::agreement::*;
 use pbft_protocol::execution::{BatchExecutor, FrozenState, Ordered};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use pbft_replica::*;
+use pbft_samples::hand_off;
 use pbft_storage::{Disk, FetchedChunks, Identity, Journal, MemoryDisk, SnapshotReader};
 use std::ops::Range;
 use std::sync::Arc;
@@ -46,7 +47,7 @@ fn genesis() -> Arc<Genesis> {
         parameters: Parameters { checkpoint_interval: 4, log_window: 8, ..Parameters::default() },
         service: ServiceParameters::default(),
         replicas: (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(100 + id).public() }).collect(),
-        operators: vec![],
+        operators: vec![ClientEntry { signing_key: ClientId(key(210).public()), transport_key: key(211).public() }],
         clients: vec![ClientEntry { signing_key: ClientId(key(200).public()), transport_key: key(201).public() }],
     })
 }
@@ -203,8 +204,12 @@ fn journal(records: &[Record]) -> MemoryDisk {
 }
 
 fn start(disk: &MemoryDisk) -> Result<Replica, RecoveryError> {
+    start_with_key(disk, key(0))
+}
+
+fn start_with_key(disk: &MemoryDisk, key: SecretKey) -> Result<Replica, RecoveryError> {
     let authenticator = Authenticator::new(genesis());
-    let signer = authenticator.signer(ReplicaId(0), key(0));
+    let signer = authenticator.signer(ReplicaId(0), key);
     let config = Config { authenticator, timing: Timing::default(), limits: Limits::default() };
     let disks = (disk.clone(), disk.clone(), disk.clone());
     let authenticator = config.authenticator.clone();
@@ -275,4 +280,24 @@ fn r09_only_a_replica_halted_because_of_its_state_is_repaired_and_only_once() {
     assert_eq!(repair(journal(std::slice::from_ref(&halted)), &identity()).unwrap(), Alarm::Diverged(SequenceNumber(4)));
     let again = [halted.clone(), Record::Repair, Record::Repaired, halted];
     assert!(repair(journal(&again), &identity()).is_ok(), "it may diverge again");
+}
+
+#[test]
+fn r22_a_journal_opens_with_new_keys_although_a_commit_of_the_old_epoch_follows_the_hand_off() {
+    let (old, end) = (Authenticator::new(genesis()), SequenceNumber(4));
+    let quorum = |first_key: u8| (0..3).map(move |index: u8| (ReplicaId(u32::from(index) + 1), key(first_key + index)));
+    let keys = ReplicaEntry { signing_key: key(50).public(), transport_key: key(51).public() };
+    let rotation = Amendment::ReplaceReplica { replica: ReplicaId(0), keys, address: None };
+    let hand_off = Record::HandOff(Box::new(hand_off(old.chain().head(), rotation, end, &key(210), quorum(1))));
+    let committed = |first_key| {
+        let (view, sequence, digest) = (View(0), end.next(), NULL_DIGEST);
+        let sign =
+            |(replica, key)| (replica, old.signer(replica, key).sign(Commit { view, sequence, digest, replica }).signature());
+        Record::Committed(CommitCertificate { view, sequence, digest, commits: quorum(first_key).map(sign).collect() })
+    };
+    let start = |records: &[Record]| start_with_key(&journal(records), key(50));
+    let expected = start(&[hand_off.clone(), Record::Opened(View(0))]).unwrap();
+    assert_eq!(expected.chain().epoch(), Epoch(1));
+    assert!(start(&[hand_off.clone(), committed(1), Record::Opened(View(0))]).unwrap() == expected);
+    assert!(matches!(start(&[hand_off, committed(60)]), Err(RecoveryError::Unverified { .. })), "a forged record is refused");
 }
