@@ -2,6 +2,9 @@
 //!
 //! Each run should be [`GROWTH`] times as large as the next newer one. A step restores part of that ratio by merging one table into
 //! the older run. It takes the table that overlaps the fewest bytes there, so it rewrites about [`GROWTH`] tables at most.
+//!
+//! Removing a range of keys leaves tables full of marks, which every scan of that range has to pass. Such a table moves down whatever
+//! the sizes of the runs, until its marks meet the pointers that they hide and both are dropped.
 
 use super::merge::Merge;
 use super::run::{Member, Run, drop_needless_removals, scan_table, size_of};
@@ -12,15 +15,16 @@ use std::ops::Range;
 
 const GROWTH: u64 = 8;
 
-/// The index of the newest run that is too large for the next older one.
-pub(super) fn oversized(runs: &[Run]) -> Option<usize> {
-    runs.array_windows().position(|[newer, older]| newer.size().saturating_mul(GROWTH) > older.size())
+/// The index of the newest run from which a table should move into the next older one.
+pub(super) fn due(runs: &[Run]) -> Option<usize> {
+    let is_oversized = |newer: &Run, older: &Run| newer.size().saturating_mul(GROWTH) > older.size();
+    runs.array_windows().position(|[newer, older]| is_oversized(newer, older) || dense_marks(newer, older).is_some())
 }
 
 /// Moves one table from the first of `runs` into the second. Either may become empty.
 pub(super) fn step(runs: &mut [Run], tables: &mut Slots<Table>, sizes: &Sizes, store: &dyn ChunkStore) -> Result<(), Error> {
     let [newer, older, oldest @ ..] = runs else { return Ok(()) };
-    let Some((index, moved)) = cheapest(newer, older) else { return Ok(()) };
+    let Some((index, moved)) = dense_marks(newer, older).or_else(|| cheapest(newer, older)) else { return Ok(()) };
     let range = with_small_neighbours(older, older.overlapping(&moved.table), sizes);
     let replaced = older.members().get(range.clone()).unwrap_or_default();
 
@@ -46,6 +50,12 @@ pub(super) fn step(runs: &mut [Run], tables: &mut Slots<Table>, sizes: &Sizes, s
 /// Gives each new table a slot.
 pub(super) fn enrol(new: Vec<Table>, tables: &mut Slots<Table>) -> Vec<Member> {
     new.into_iter().map(|table| Member { slot: tables.insert(table.clone()), table }).collect()
+}
+
+/// A member of `newer` that is mostly marks, with its index. Marks that are spread over many tables of `older` stay, because they slow
+/// no scan much, and merging them would take long.
+fn dense_marks<'a>(newer: &'a Run, older: &Run) -> Option<(usize, &'a Member)> {
+    newer.mostly_marks().find(|(_, member)| older.overlapping(&member.table).len() as u64 <= GROWTH)
 }
 
 /// The member of `newer` that overlaps the fewest bytes of `older` for its size, with its index.

@@ -107,12 +107,12 @@ impl Index {
     }
 
     pub fn needs_compaction(&self) -> bool {
-        compaction::oversized(&self.runs).is_some()
+        compaction::due(&self.runs).is_some()
     }
 
     /// Does one step of compaction, if any is needed.
     pub fn compact(&mut self, sizes: &Sizes, store: &dyn ChunkStore) -> Result<(), Error> {
-        if let Some(runs) = compaction::oversized(&self.runs).and_then(|first| self.runs.get_mut(first..)) {
+        if let Some(runs) = compaction::due(&self.runs).and_then(|first| self.runs.get_mut(first..)) {
             self.last_lookup.forget();
             compaction::step(runs, &mut self.tables, sizes, store)?;
             self.runs.retain(|run| !run.members().is_empty());

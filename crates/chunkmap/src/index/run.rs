@@ -21,11 +21,13 @@ pub(super) struct Run {
     /// In the order of their keys.
     members: Vec<Member>,
     size: u64,
+    /// The indices of the members that are mostly marks.
+    marking: Vec<usize>,
 }
 
 impl Run {
     pub fn new(number: u64, members: Vec<Member>) -> Self {
-        Self { number, size: size_of(&members), members }
+        Self { number, size: size_of(&members), marking: marking(&members), members }
     }
 
     pub fn members(&self) -> &[Member] {
@@ -36,11 +38,17 @@ impl Run {
         self.size
     }
 
+    /// The members that are mostly marks of removals, with their indices.
+    pub fn mostly_marks(&self) -> impl Iterator<Item = (usize, &Member)> {
+        self.marking.iter().filter_map(|index| Some((*index, self.members.get(*index)?)))
+    }
+
     /// Replaces a range of members, and returns them.
     pub fn splice(&mut self, range: Range<usize>, members: Vec<Member>) -> Vec<Member> {
         self.size = self.size.saturating_add(size_of(&members));
         let removed: Vec<Member> = self.members.splice(range, members).collect();
         self.size = self.size.saturating_sub(size_of(&removed));
+        self.marking = marking(&self.members);
         removed
     }
 
@@ -76,6 +84,10 @@ pub(super) fn scan_table<'a>(table: &'a Table, start: &[u8]) -> Source<'a> {
 
 pub(super) fn size_of(members: &[Member]) -> u64 {
     members.iter().map(|member| member.table.size as u64).sum()
+}
+
+fn marking(members: &[Member]) -> Vec<usize> {
+    members.iter().enumerate().filter(|(_, member)| member.table.is_mostly_marks).map(|(index, _)| index).collect()
 }
 
 /// The newest pointer for a key in runs that are ordered from new to old.

@@ -21,6 +21,8 @@ pub(crate) struct Table {
     pub run: u64,
     pub size: usize,
     summary_offset: usize,
+    /// Whether more than half of the pointers mark removals.
+    pub is_mostly_marks: bool,
     pub first_key: Arc<[u8]>,
     pub last_key: Arc<[u8]>,
 }
@@ -50,6 +52,7 @@ impl Table {
             run,
             size: bytes.len(),
             summary_offset,
+            is_mostly_marks: pointers.iter().filter(|pointer| pointer.record().is_none()).count() > pointers.len() / 2,
             first_key,
             last_key,
             chunk: store.store(bytes.into_boxed_slice().into()),
@@ -94,6 +97,7 @@ impl Item for Table {
         output.extend_from_slice(&self.run.to_le_bytes());
         put_length(output, self.size);
         put_length(output, self.summary_offset);
+        output.push(self.is_mostly_marks.into());
         put_string(output, &self.first_key);
         put_string(output, &self.last_key);
     }
@@ -105,6 +109,7 @@ impl Item for Table {
             run,
             size,
             summary_offset,
+            is_mostly_marks: description.u8()? != 0,
             first_key: description.string()?.into(),
             last_key: description.string()?.into(),
         })

@@ -72,6 +72,15 @@ fn a_queue_leaves_no_marks_of_removals_behind() {
 }
 
 #[test]
+fn a_removed_range_of_a_large_map_leaves_few_marks_for_scans_to_pass() {
+    let mut map = tiny();
+    (0..20_000).for_each(|number| map.put(&fixed_key(number), b"", &VALUE).unwrap());
+    (5_000..6_500).for_each(|number| map.remove(&fixed_key(number)).unwrap());
+    let marks = map.scan(&fixed_key(5_000), Some(fixed_key(6_500))).unwrap().count();
+    assert!(marks <= 150, "{marks}");
+}
+
+#[test]
 fn ascending_keys_are_rarely_rewritten() {
     let (store, mut map) = Metered::with_map(Sizes::TINY);
     (0..10_000).for_each(|number| map.put(&fixed_key(number), b"", &VALUE).unwrap());
