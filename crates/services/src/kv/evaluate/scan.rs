@@ -39,7 +39,8 @@ pub(super) struct View<'a> {
     pub work: &'a Work,
 }
 
-type Overrides<'a> = Box<dyn Iterator<Item = (&'a [u8], Option<EntryRef<'a>>)> + 'a>;
+/// Keys in ascending order. Each has `None` if its current entry applies, and otherwise the entry or the absence that replaces it.
+type Overrides<'a> = Box<dyn Iterator<Item = (&'a [u8], Option<Option<EntryRef<'a>>>)> + 'a>;
 
 impl<'a> View<'a> {
     pub fn entry(self, found: Found<'a>) -> Option<EntryRef<'a>> {
@@ -66,13 +67,14 @@ impl<'a> View<'a> {
             let changed = pending.range::<[u8], _>(bounds.as_range());
             Box::new(
                 changed
-                    .map(|(key, entry)| (&**key, entry.as_ref().map(EntryRef::InMemory)))
+                    .map(|(key, entry)| (&**key, Some(entry.as_ref().map(EntryRef::InMemory))))
                     .take_while(|_| work.afford(Task::Step)),
             )
         } else if revision < state.revision {
             let changed = state.history.range(&bounds, revision);
             let affordable = changed.take_while(|_| work.afford(Task::Step) && work.afford(Task::Resolve));
-            Box::new(affordable.filter_map(|(key, entry)| Some((key, entry?))))
+            // Version 2 searches ahead for the next changed key, so even a short page may pay for the whole range.
+            Box::new(affordable.filter(|(_, entry)| entry.is_some() || state.version_3.is_some()))
         } else {
             Box::new(empty())
         };
@@ -95,11 +97,9 @@ fn merge<'a>(
             (Some(_), None) => Ordering::Less,
             (None, _) => Ordering::Greater,
         };
-        if order.is_lt() {
-            return current.next().map(|entry| Some(Found { entry, is_paid: false }));
-        }
-        current.next_if(|_| order.is_eq());
-        overrides.next().map(|(_, entry)| entry.map(Found::paid))
+        let unchanged = current.next_if(|_| order.is_le()).map(|entry| Found { entry, is_paid: false });
+        let replacement = if order.is_lt() { None } else { overrides.next()?.1 };
+        Some(replacement.map_or(unchanged, |entry| entry.map(Found::paid)))
     };
     from_fn(next).flatten()
 }

@@ -166,3 +166,13 @@ fn r25_leases_expire_at_a_limited_rate() {
     };
     assert_eq!([1, 1, 100_000].map(&mut left_after_report), [166, 166, 0]);
 }
+
+#[test]
+fn r19_a_page_at_an_earlier_revision_does_not_pay_for_the_history_of_later_keys() {
+    let mut fixture = Fixture::new();
+    fixture.actions(transaction((1000..3000).map(|number| Action::Put(Put::new(format!("k{number}"), ""))).collect()));
+    fixture.put("later", "");
+    let page = Range { revision: 2, offset: 1, limit: 1, ..Range::new(KeyRange::prefix("k")) };
+    assert_eq!(&*fixture.range(page.clone()).entries[0].key, b"k1001");
+    assert_eq!(fixture.run(transaction(vec![Action::Range(page); 1000])).err(), None);
+}
