@@ -5,7 +5,7 @@ use super::changes::Change;
 use super::entries::StoredEntry;
 use super::history::{self, History, Previous, Record};
 use super::leases::{ClockCorrection, LeaseClock, Leases};
-use super::table::{BucketTable, EntryRef, MapTable, Table};
+use super::table::{BucketTable, EntryRef, Table};
 use super::work::Debts;
 use super::{Cursor, Event, EventPage, StoreError};
 use pbft_message::{Blob, DEFAULT_QUOTA_BYTES, codec};
@@ -138,7 +138,7 @@ impl State {
                 let (previous, previous_writer) = (previous.map(Previous::InMemory), previous_writer.flatten().map(Arc::new));
                 let deleter = deleter.clone().filter(|_| entry.is_none());
                 let record = Record { revision: self.revision, key, previous, previous_writer, deleter };
-                self.history.push(record, self.entries.map.as_ref().map(MapTable::store));
+                self.history.push(record, self.entries.map.as_ref());
             }
         }
         self.history.shrink(budget, self.revision);

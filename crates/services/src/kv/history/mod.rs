@@ -7,8 +7,8 @@ pub(super) use previous::{ChunkEntry, Previous};
 pub(super) use segment::{Record, Segment};
 
 use super::bounds::Bounds;
-use super::table::EntryRef;
-use pbft_chunkmap::{Chunk, ChunkStore, Error, key_prefix};
+use super::table::{EntryRef, MapTable};
+use pbft_chunkmap::{Chunk, Error, key_prefix};
 use previous::{Failure, Source};
 use serde::{Deserialize, Serialize};
 use std::collections::btree_map::Entry;
@@ -19,6 +19,8 @@ use std::sync::Arc;
 pub(super) const HISTORY_CHUNKS: u32 = 768;
 /// A segment of this size takes no more records. The largest budget then needs fewer than [`HISTORY_CHUNKS`] segments.
 const SEGMENT_BYTES: u64 = 384 << 10;
+/// A segment is also at most this many times as large as one of the map's, so that the small chunks of a simulation fill it too.
+const MAX_MAP_SEGMENTS: u64 = 12;
 /// Records are dropped in bulk if there are more of them than keys in the index divided by this.
 const BULK_DIVISOR: u64 = 8;
 
@@ -168,10 +170,11 @@ impl History {
         std::mem::take(&mut self.changed)
     }
 
-    /// Adds a record. A segment that is full goes to `store`, if there is one.
-    pub fn push(&mut self, record: Record, store: Option<&dyn ChunkStore>) {
-        if self.log.segments.back().is_none_or(|segment| segment.bytes >= SEGMENT_BYTES) {
-            if let Some((store, full)) = store.and_then(|store| Some((store, self.log.newest()?))) {
+    /// Adds a record. A segment that is full goes to the store of `map`, if there is one.
+    pub fn push(&mut self, record: Record, map: Option<&MapTable>) {
+        let map_limit = map.map_or(u64::MAX, |map| MAX_MAP_SEGMENTS.saturating_mul(map.segment_bytes() as u64));
+        if self.log.segments.back().is_none_or(|segment| segment.bytes >= SEGMENT_BYTES.min(map_limit)) {
+            if let Some((store, full)) = map.and_then(|map| Some((map.store(), self.log.newest()?))) {
                 full.seal(Source { chunk: store.store(full.encode().into()), failure: self.failure.clone() });
             }
             self.start_segment();

@@ -150,8 +150,8 @@ impl MapTable {
         self.entries = self.entries.saturating_add(entry.is_some().into()).saturating_sub(old_lease.is_some().into());
     }
 
-    /// The bytes of entries that one step of a migration moves.
-    pub const fn migration_bytes(&self) -> usize {
+    /// The size of a segment of the map's log. One step of a migration moves that many bytes of entries.
+    pub const fn segment_bytes(&self) -> usize {
         self.map.sizes().segment_bytes()
     }
 

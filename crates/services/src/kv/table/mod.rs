@@ -79,7 +79,7 @@ impl Table {
     /// Moves the next entries from the buckets to the map, if any are left. Their writers are not known.
     pub fn migrate(&mut self) {
         let Some(map) = self.map.as_mut().filter(|_| self.buckets.len() > 0) else { return };
-        for entry in self.buckets.take_first(map.migration_bytes()) {
+        for entry in self.buckets.take_first(map.segment_bytes()) {
             map.set(entry.key(), Some(&entry), None, None);
         }
     }

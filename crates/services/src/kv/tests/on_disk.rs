@@ -186,7 +186,7 @@ fn a_history_in_stored_chunks_gives_the_results_of_one_in_memory() {
         let stored = slots.clone().filter(|index| snapshot.stored_chunk(*index).is_some()).count();
         (slots.map(|index| snapshot.chunk(index)).collect::<Vec<_>>(), stored)
     };
-    assert_eq!((history(&old).1, history(&new).1, history(&reopened(&new)).1), (0, 5, 5));
+    assert_eq!((history(&old).1, history(&new).1, history(&reopened(&new)).1), (0, 43, 43));
     for compacted in [1, 7, 40, 41, 88] {
         for fixture in [&mut old, &mut new] {
             run_batch(fixture, &Command::Compact { revision: compacted }).unwrap();
