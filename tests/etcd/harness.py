@@ -74,6 +74,8 @@ def require_programs(*names: str) -> None:
 
 def exit_on_signals() -> None:
     """Makes SIGTERM and SIGHUP unwind the stack as Ctrl-C does, which stops the children."""
+    # A shell starts a background job with SIGINT ignored. The children would inherit that, and the checks interrupt some of them.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda received, _frame: sys.exit(128 + received))
 
