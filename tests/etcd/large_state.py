@@ -1,4 +1,4 @@
-"""The benchmark's part for a large state: filling, random access, memory, disk and restarts."""
+"""The benchmark's parts for a large state: filling, random access, memory, disk, restarts and etcd snapshots."""
 
 import json
 import subprocess
@@ -9,14 +9,17 @@ from pathlib import Path
 from typing import Any
 
 from clusters import MAX_GATEWAYS, REPLICAS, Cluster, Endpoint, start_etcd
-from harness import ENVIRONMENT, Process, Workspace, call, encode, expect
+from harness import ENVIRONMENT, Process, Workspace, call, encode, expect, expect_equal, metric, output_of, revision
 
 MIB = 1 << 20
-RESTART_TIMEOUT = 900
+# Seconds for one long step, such as a restart.
+STEP_TIMEOUT = 900
 # The length of the keys that `pbft bench` writes.
 KEY_BYTES = 12
 # The largest quota that etcd suggests.
 ETCD_QUOTA = 8 << 30
+# The bytes that are overwritten each second while a snapshot is saved.
+OVERWRITE_RATE = MIB
 
 
 @dataclass
@@ -32,14 +35,18 @@ class System:
     wait_until_serving: Callable[[], None]
 
 
+def _quota(keys: int, value_size: int) -> int:
+    """A tenth more than the entries need. The quota counts a key twice and 128 bytes more for each entry."""
+    return keys * (2 * KEY_BYTES + value_size + 128) * 11 // 10
+
+
 def pbft(space: Workspace, keys: int, value_size: int) -> Iterator[str]:
-    # The quota counts a key twice and 128 bytes more for each entry.
-    cluster = Cluster(space, {}, quota=max(2048 * MIB, keys * (2 * KEY_BYTES + value_size + 128) * 11 // 10))
+    cluster = Cluster(space, {}, quota=max(2048 * MIB, _quota(keys, value_size)))
 
     def wait_until_serving() -> None:
         for number in range(REPLICAS):
-            cluster.wait_until_ready(number, RESTART_TIMEOUT)
-        cluster.gateways[0].wait_until_serving(RESTART_TIMEOUT)
+            cluster.wait_until_ready(number, STEP_TIMEOUT)
+        cluster.gateways[0].wait_until_serving(STEP_TIMEOUT)
 
     # The gateway has the first client's identity.
     homes = [f"--home={space.folder}/net/client-{number}" for number in range(1, MAX_GATEWAYS)]
@@ -54,12 +61,31 @@ def etcd(space: Workspace, keys: int, value_size: int) -> Iterator[str]:
 
     def wait_until_serving() -> None:
         for member in members:
-            member.wait_until_serving(RESTART_TIMEOUT)
+            member.wait_until_serving(STEP_TIMEOUT)
 
     leader, servers = members[0], [member.process for member in members]
     system = System(servers, space.folder / leader.process.name, [f"--etcd={leader.url}", "--clients=3"], leader, wait_until_serving)
     yield from _load(system, keys, value_size)
     yield from _restart(system, keys)
+
+
+def snapshot(space: Workspace, keys: int, value_size: int) -> Iterator[str]:
+    """Saves an etcd snapshot through the gateway, while overwrites make the store compact its history."""
+    # A tight quota keeps the history short.
+    cluster = Cluster(space, {}, quota=_quota(keys, value_size))
+    gateway, file = cluster.gateways[0], space.folder / "snapshot.db"
+    bench = ["pbft", "bench", f"--home={cluster.client_home(1)}", f"--keys={keys}", f"--payload={value_size}", "--in-flight=256"]
+    expect_equal("the exit code of the filling", space.spawn("fill", *bench, "--fill", "--duration=1s").wait(STEP_TIMEOUT), 0)
+    writer = space.spawn("writer", *bench, f"--rate={max(1, OVERWRITE_RATE // value_size)}", f"--duration={STEP_TIMEOUT}s")
+    first, began = revision(gateway.port), time.monotonic()
+    saver = space.spawn("etcdctl", "etcdctl", f"--endpoints={gateway.url}", "snapshot", "save", file)
+    expect(saver.wait(STEP_TIMEOUT) == 0, f"the snapshot failed: {saver.log()}")
+    seconds, peak = time.monotonic() - began, gateway.process.memory("VmHWM") / MIB
+    writer.stop()
+    yield f"saved {file.stat().st_size / MIB:.0f} MiB in {seconds:.0f} s; the gateway's peak resident memory was {peak:.0f} MiB"
+    compacted = metric(gateway.port, "etcd_debugging_mvcc_compact_revision")
+    status = json.loads(output_of("etcdutl", "snapshot", "status", file, "-w", "json"))
+    yield f"it began at revision {first} and holds {status['revision']}; compacted through {compacted:.0f}; view changes: {cluster.view()}"
 
 
 def _load(system: System, keys: int, value_size: int) -> Iterator[str]:
