@@ -1,7 +1,7 @@
 //! Tests that a write is sent again unchanged.
 
 use super::script::{LONG, start, switch_to_version_3};
-use pbft_message::{ClientMessage, ReplicaMessage, RequestRefusal, View};
+use pbft_message::{Blob, ClientMessage, ReplicaMessage, RequestRefusal, View};
 use pbft_services::kv::{Command, Login};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -30,5 +30,5 @@ async fn r8_a_write_keeps_its_bytes_when_the_store_gains_logins_between_two_atte
     assert_eq!(timeout(LONG, store.write_until_answered(&command)).await.unwrap().unwrap(), None);
     assert!(store.has_access_control());
     let operations: Vec<_> = requests.lock().unwrap().iter().map(|(_, operations)| operations.clone()).collect();
-    assert_eq!(operations, [[command.encode()]]);
+    assert_eq!(operations, [[Blob::from(command.encode())]]);
 }
