@@ -7,6 +7,22 @@ from harness import LAPTOP, PHONE, Devnet, Page, expect, expect_equal, pbft, ser
 
 MARKUP = "<img src=x onerror=alert(1)>"
 
+# Builds a round of four replicas that replica 0 proposes in view 0, and returns replica 1's signers and the summary.
+MADE_UP_ROUND = """(async ([hasFastPath, view, preparers, committers]) => {
+    const modules = await Promise.all(["rounds", "quorums", "describe"].map((name) => import(`./${name}.js`)));
+    const { roundsOf, quorumsAt, summaryOf } = Object.assign({}, ...modules);
+    const send = (kind, view, senders, receivers = [0, 1, 2, 3]) =>
+        senders.flatMap((from) => receivers.filter((to) => to !== from).map((to) => ({ kind, view, from, to })));
+    const messages = [
+        ...send("pre-prepare", 0, [0]),
+        ...send("prepare", view, preparers),
+        ...send("commit", view, committers),
+        ...send("reply", view, [1], ["client"]),
+    ].map((message, id) => ({ ...message, id, sent: id, received: id + 1, sequence: 1, digest: "d", fields: {} }));
+    const round = roundsOf("sequence-1", messages, { n: 4, f: 1, quorum: 3, hasFastPath }).at(-1);
+    return [quorumsAt(round, Infinity, 1).map(({ kind, signers }) => `${kind}:${signers.join("")}`).join(" "), summaryOf(round)];
+})(arguments)"""
+
 
 def put(page: Page, key: str, value: str) -> None:
     """Puts a value and waits until the diagram has played the request."""
@@ -46,6 +62,21 @@ def invisible_characters_are_shown(page: Page, net: Devnet) -> None:
 
 def f_is_defined(page: Page, _: Devnet) -> None:
     expect("tolerates f = 1 faulty replica" in page.texts("#summary li"), page.text("#summary"))
+
+
+def commit_paths(page: Page, _: Devnet) -> None:
+    """Covers the rounds that a devnet does not produce on demand."""
+    everyone = [0, 1, 2, 3]
+    for name, arguments, signers, words in [
+        ("a fast round", (True, 0, everyone, []), "prepare:012 commit: fast:0123", ["skipped"]),
+        ("a race", (True, 0, everyone, [2]), "prepare:012 commit:2 fast:0123", ["raced"]),
+        ("a primary that does not vote", (True, 0, [1, 2, 3], everyone), "prepare:012 commit:012", []),
+        ("the primary and one backup", (True, 0, [0, 1], []), "prepare:01 commit: fast:01", []),
+        ("a fast re-proposal", (True, 2, everyone, []), "prepare:201 commit: fast:0123", ["skipped", "NEW-VIEW"]),
+        ("a primary that votes in version 1", (False, 0, everyone, everyone), "prepare:012 commit:012", []),
+    ]:
+        found, summary = page.evaluate(MADE_UP_ROUND, *arguments)
+        expect_equal(name, (found, [word for word in ("skipped", "raced", "NEW-VIEW") if word in summary]), (signers, words))
 
 
 def keyboard_and_mouse(page: Page, _: Devnet) -> None:

@@ -25,20 +25,42 @@ def primary(page: Page) -> int:
 def normal_case(page: Page, n: int, f: int, quorum: int) -> None:
     text = advance(page, "Normal case: pre-prepare", "#tour-start")
     expect(f"replica {primary(page)}," in text, text)
-    wait_equal("pre-prepares", lambda: page.arrows("pre-prepare"), n - 1)
+    wait_equal("pre-prepares", lambda: page.arrows("pre-prepare"), n - 2)
+    expect("three phases of the PBFT paper" in text, text)
+    wait_equal("the dead backup", lambda: page.texts(".replica.down h3"), [f"Replica {(primary(page) - 1) % n}"])
     expect_equal("prepares before their step", page.arrows("prepare"), 0)
     expect(re.fullmatch(r"#\d+ put tour = normal case", page.text("#round-title")), page.text("#round-title"))
 
     advance(page, "Normal case: prepare")
-    wait_equal("prepared replicas", lambda: page.tallies("prepare"), [f"✓{quorum}/{quorum}"] * n)
+    wait_equal("prepared replicas", lambda: page.tallies("prepare"), [f"✓{quorum}/{quorum}"] * (n - 1))
     expect_equal("the proposer in the certificate", page.texts(".signers .proposer"), [str(primary(page))])
     expect_equal("distinct signers", len(set(page.texts('.quorum[data-kind="prepare"] .signed'))), quorum)
     expect_equal("commits before their step", page.arrows("commit"), 0)
 
     advance(page, "Normal case: commit and reply")
     wait_equal("the client's replies", lambda: page.tallies("reply"), [f"✓{f + 1}/{f + 1}"])
-    expect_equal("committed replicas", page.tallies("commit"), [f"✓{quorum}/{quorum}"] * n)
+    expect_equal("committed replicas", page.tallies("commit"), [f"✓{quorum}/{quorum}"] * (n - 1))
+    expect_equal("fast commits without one backup", page.tallies("fast"), [])
     page.screenshot(f"tour-{n}-normal")
+
+
+def fast_path(page: Page, n: int, f: int) -> None:
+    text = advance(page, "Fast path: skipping the commit")
+    expect("not in the PBFT paper" in text, text)
+    expect_equal("dead replicas", page.texts(".replica.down h3"), [])
+    wait_equal("the client's replies", lambda: page.tallies("reply"), [f"✓{f + 1}/{f + 1}"])
+    page.screenshot(f"tour-{n}-fast-path")
+    # Many replicas on few cores cannot all vote within the 2 ms for which a replica waits (R31).
+    if n > 4 and "came too late" in text:
+        expect(page.arrows("commit") > 0, "the commits that the tour mentions are not drawn")
+        return
+    expect("needed no commits" in text, text)
+    expect_equal("prepares and commits", (page.arrows("prepare"), page.arrows("commit", "")), (n * (n - 1), 0))
+    expect_equal("fast commits", page.tallies("fast"), [f"✓{n}/{n}"] * n)
+    expect_equal("the column", page.text('.band[data-kind="commit"]'), "commit (skipped)")
+    expect_equal("distinct signers", len(set(page.texts('.quorum[data-kind="fast"] .signed'))), n)
+    expect_equal("the quorum of commits", page.texts('.quorum[data-kind="commit"]'), [])
+    expect("✓ fast" in page.text('#rounds [aria-selected="true"]'), page.text("#rounds"))
 
 
 def dead_primary(page: Page, n: int, quorum: int) -> None:
@@ -106,6 +128,7 @@ def whole_tour(page: Page, net: Devnet) -> None:
     f = (n - 1) // 3
     quorum = (n + f + 2) // 2
     normal_case(page, n, f, quorum)
+    fast_path(page, n, f)
     dead_primary(page, n, quorum)
     lying_primary(page, net, n)
     too_many_faults(page, n, f, quorum)

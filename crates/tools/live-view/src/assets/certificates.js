@@ -1,14 +1,15 @@
 // The signers of each quorum that one replica holds, and of the client's.
 
 import { byId, html, render, setOptions, setVisible } from "./dom.js";
-import { isComplete, quorumsAt } from "./quorums.js";
+import { isComplete, quorumsAt, skipsCommit } from "./quorums.js";
 
 /** @import { Quorum, Round } from "./types.js" */
 
 /** @type {Record<string, (needed: number) => [string, string]>} */
 const WORDING = {
-  prepare: (needed) => ["Prepared", `pre-prepare (square) + ${needed - 1} prepares`],
+  prepare: (needed) => ["Prepared", `pre-prepare (square) + ${needed - 1} backups' prepares`],
   commit: (needed) => ["Committed", `${needed} matching commits`],
+  fast: (needed) => ["Fast commit", `matching prepares from all ${needed}`],
   reply: (needed) => ["Accepted by the client", `f + 1 = ${needed} matching replies`],
   "view-change": (needed) => ["View-change quorum", `The new primary needs ${needed} view-changes to send its new-view.`],
   checkpoint: (needed) => ["Stable checkpoint", `${needed} matching checkpoints`],
@@ -35,6 +36,7 @@ export function showCertificates(round, position, holder) {
   setVisible(byId("certificates"), true);
   setOptions(select, Array.from({ length: round.size.n }, (_, id) => [id, `replica ${id}`]));
   if (select.value !== String(holder)) select.value = String(holder);
-  const quorums = [...quorumsAt(round, position, holder), ...quorumsAt(round, position, "client")];
+  const held = quorumsAt(round, position, holder).filter(({ kind }) => kind !== "commit" || !skipsCommit(round));
+  const quorums = [...held, ...quorumsAt(round, position, "client")];
   render(byId("quorums"), quorums, () => quorums.map(card));
 }

@@ -1,7 +1,7 @@
 // The title, outcome and summary of a round.
 
 import { duration, replicaNames } from "./format.js";
-import { isComplete, quorumsAt } from "./quorums.js";
+import { holdersOf, isComplete, isUnanimous, quorumsAt, skipsCommit } from "./quorums.js";
 import { messagesOf, primaryOf, proposedDigests } from "./rounds.js";
 
 /** @import { Round } from "./types.js" */
@@ -43,10 +43,19 @@ export function outcomeOf(round) {
   }
   if (proposedDigests(round).length > 1) return { text: "≠ conflict", tone: "bad" };
   const wait = acceptance(round);
-  if (wait) return { text: `✓ ${wait}`, tone: "good" };
+  if (wait) return { text: `✓ ${skipsCommit(round) ? "fast, " : ""}${wait}`, tone: "good" };
   if (round.view === null) return { text: "no proposal", tone: "warn" };
-  const committed = messagesOf(round, "commit").some(({ from }) => isComplete(quorumsAt(round, Infinity, from)[1]));
+  const committed = holdersOf(round, "commit").length > 0 || isUnanimous(round);
   return committed ? { text: "✓ committed", tone: "good" } : { text: "no quorum", tone: "warn" };
+}
+
+/**
+ * A sentence about the fast path after a space, or nothing if the prepares were not unanimous.
+ * @param {Round} round
+ */
+function fastPathNote(round) {
+  if (skipsCommit(round)) return ` All ${round.size.n} prepares matched, so the commit phase was skipped.`;
+  return isUnanimous(round) ? " The fast path raced the commit phase; either one commits the batch." : "";
 }
 
 /** @param {Round} round @param {string | undefined} reason The reason for a view change. */
@@ -59,7 +68,7 @@ export function summaryOf(round, reason) {
     return `The primary is suspected by ${replicaNames(senders)}. A view change needs f + 1 = ${round.size.f + 1} replicas.`;
   }
   if (round.view === null) return "No proposal for this request has been traced yet.";
-  const place = `View ${round.view}, sequence number ${round.sequence}.`;
+  const place = `View ${round.view}, sequence number ${round.sequence}.${fastPathNote(round)}`;
   if (proposedDigests(round).length > 1) return `${place} The primary signed conflicting proposals, marked A and B.`;
   if (messagesOf(round, "pre-prepare").length === 0) return `${place} The new primary proposed this batch again in its NEW-VIEW.`;
   const wait = acceptance(round);

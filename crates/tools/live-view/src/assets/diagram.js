@@ -2,7 +2,7 @@
 
 import { setAttributes, setText, svg } from "./dom.js";
 import { capitalize, partyName } from "./format.js";
-import { isComplete, quorumsAt } from "./quorums.js";
+import { holdersOf, isComplete, quorumsAt, skipsCommit } from "./quorums.js";
 import { FLIGHT, isLost, primaryOf, proposedDigests } from "./rounds.js";
 
 /** @import { Party, Round, Step } from "./types.js" */
@@ -53,12 +53,14 @@ function isSilent(round, party) {
   return party !== "client" && round.view !== null && !involved;
 }
 
-/** @param {string} kind @param {number} column @param {Layout} at */
-function band(kind, column, at) {
+/** @param {Round} round @param {number} column @param {Layout} at */
+function band(round, column, at) {
+  const kind = round.phases[column];
+  const skipped = at.narrow ? "skipped" : "commit (skipped)";
   const [left, right] = [at.x(column), at.x(column + 1)];
   return svg("g", { class: "band", "data-kind": kind },
     svg("rect", { x: left + 1, width: Math.max(0, right - left - 2), height: at.height, rx: 6 }),
-    svg("text", { x: (left + right) / 2, y: 17 }, kind));
+    svg("text", { x: (left + right) / 2, y: 17 }, kind === "commit" && skipsCommit(round) ? skipped : kind));
 }
 
 /** @param {Round} round @param {Party} party @param {Layout} at */
@@ -130,10 +132,22 @@ function tally(column, party, at) {
     svg("text", { x: at.tallyWidth / 2, y: 11.5 }));
 }
 
+/**
+ * The replicas that only the fast path commits. Their counter in the commit column shows the prepares instead.
+ * @param {Round} round @returns {Party[]}
+ */
+function fastLanesOf(round) {
+  const ordinary = holdersOf(round, "commit");
+  return holdersOf(round, "fast").filter((id) => !ordinary.includes(id));
+}
+
 export class Diagram {
   #root = svg("svg", { "aria-hidden": true });
   #container;
-  /** @type {{round: Round, at: Layout, bands: SVGElement[], arrows: Arrow[], tallies: Map<string, SVGElement>} | null} */
+  /**
+   * @type {{round: Round, at: Layout, bands: SVGElement[], arrows: Arrow[], fastLanes: Party[],
+   *   tallies: Map<string, SVGElement>} | null}
+   */
   #scene = null;
   #size = { width: 0, height: 0 };
   #arrived = -1;
@@ -175,23 +189,25 @@ export class Diagram {
   #build(round) {
     this.#container.style.setProperty("--lanes", String(round.size.n + 1));
     const at = layout(round, this.#size.width, this.#size.height);
-    const bands = round.phases.map((kind, column) => band(kind, column, at));
+    const bands = round.phases.map((_, column) => band(round, column, at));
     const arrows = arrowsOf(round, at);
     this.#root.classList.toggle("narrow", at.narrow);
     this.#root.classList.toggle("dense", round.size.n > 5);
     const lanes = partiesOf(round).map((party) => lane(round, party, at));
     this.#root.replaceChildren(...bands, ...lanes, ...arrows.map(({ group }) => group));
-    this.#scene = { round, at, bands, arrows, tallies: new Map() };
+    this.#scene = { round, at, bands, arrows, fastLanes: fastLanesOf(round), tallies: new Map() };
     this.#arrived = -1;
   }
 
   /** @param {number} position */
   #drawTallies(position) {
-    const { round, at, tallies } = this.#scene;
+    const { round, at, fastLanes, tallies } = this.#scene;
     for (const quorum of partiesOf(round).flatMap((party) => quorumsAt(round, position, party))) {
       const { kind, holder, signers, needed } = quorum;
+      if (kind === (fastLanes.includes(holder) ? "commit" : "fast")) continue;
+      const column = round.phases.indexOf(kind === "fast" ? "commit" : kind);
       const key = `${kind} ${holder}`;
-      if (!tallies.has(key)) tallies.set(key, this.#root.appendChild(tally(round.phases.indexOf(kind), holder, at)));
+      if (!tallies.has(key)) tallies.set(key, this.#root.appendChild(tally(column, holder, at)));
       const group = tallies.get(key);
       const complete = isComplete(quorum);
       const display = signers.length > 0 ? null : "none";

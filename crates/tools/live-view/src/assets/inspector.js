@@ -10,12 +10,12 @@ import { isLost } from "./rounds.js";
 const PURPOSES = {
   request: "The client asks for an operation.",
   "pre-prepare": "The primary proposes a batch for a sequence number.",
-  prepare: "A backup says which proposal it accepted.",
+  prepare: "The sender says which proposal it accepted. The primary's prepare counts only for the fast path.",
   commit: "The sender has seen a quorum accept the proposal.",
   reply: "The sender executed the request and reports the result.",
   checkpoint: "The sender vouches for the digest of its state.",
   suspect: "The sender finds the primary late or faulty.",
-  "view-change": "The sender leaves its view and reports all that it prepared.",
+  "view-change": "The sender leaves its view and reports all that it prepared and, in protocol version 2, its last votes.",
   "new-view": "The new primary proves that a quorum asked for its view.",
   evidence: "The sender passes on proof that a replica lied.",
 };

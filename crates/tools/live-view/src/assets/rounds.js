@@ -13,6 +13,12 @@ export const primaryOf = (round) => (round.view === null ? null : round.view % r
 export const messagesOf = (round, kind) => round.steps.map((step) => step.message).filter((message) => message.kind === kind);
 
 /**
+ * Whether a message is the primary's PREPARE, which serves only the fast path and is invalid in protocol version 1 (R31).
+ * @param {Message} message @param {Size} size
+ */
+export const opensFastPath = ({ kind, from, view }, size) => size.hasFastPath && kind === "prepare" && from === view % size.n;
+
+/**
  * The digests that the primary proposed: more than one if it equivocated.
  * @param {Round} round
  */
@@ -68,7 +74,8 @@ function requestRounds(key, all, size) {
   const proposals = messages.filter((message) => message.kind === "pre-prepare" && !message.fields.null_request);
   const replies = messages.filter((message) => message.kind === "reply").sort((a, b) => a.sent - b.sent);
   // A NEW-VIEW proposes without a PRE-PREPARE, so only the replies show that a later view finished the request.
-  const decided = replies[0] && messages.findLast((message) => message.kind === "commit" && message.sent <= replies[0].sent);
+  const votes = messages.filter((message) => message.kind === "commit" || opensFastPath(message, size));
+  const decided = replies[0] && votes.findLast((message) => message.sent <= replies[0].sent);
   const views = [...new Set([...proposals, ...(decided ? [decided] : [])].map((message) => message.view))].sort((a, b) => a - b);
   if (views.length === 0 && first?.kind === "request") views.push(null);
 

@@ -21,7 +21,7 @@ const INVITATION = "Press Put, or take the tour, to see a request's messages.";
  * @param {Round} round
  */
 function defaultHolder(round) {
-  const voters = messagesOf(round, "prepare").map((message) => Number(message.from));
+  const voters = messagesOf(round, "prepare").map((message) => Number(message.from)).filter((id) => id !== primaryOf(round));
   return voters.length > 0 ? Math.min(...voters) : (primaryOf(round) ?? 0);
 }
 
@@ -66,10 +66,10 @@ export class Stage {
   }
 
   /** @param {State} state */
-  setState({ replicas, f, quorum, epoch }) {
+  setState({ replicas, f, quorum, epoch, protocol_version }) {
     if (this.#epoch === epoch) return;
     this.#epoch = epoch;
-    const size = { n: replicas.length, f, quorum };
+    const size = { n: replicas.length, f, quorum, hasFastPath: protocol_version !== 1 };
     this.#blank = { key: "", type: "request", view: null, sequence: null, size, time: 0, phases: REQUEST_PHASES, steps: [] };
     this.recording.enterEpoch(epoch, size);
     this.player.update(this.recording.rounds);

@@ -1,6 +1,7 @@
 // The steps of the guided tour. Each acts on the real cluster, waits for the effect and returns its explanation.
 
 import { plural } from "./format.js";
+import { isUnanimous, skipsCommit } from "./quorums.js";
 import { messagesOf, primaryOf, proposedDigests } from "./rounds.js";
 
 /** @import { Round, State } from "./types.js" */
@@ -16,6 +17,9 @@ import { messagesOf, primaryOf, proposedDigests } from "./rounds.js";
  *
  * @typedef {{title: string, button: string, working: string, run: (tour: Context) => Promise<string>}} TourStep
  */
+
+// After a replica was down, the others need about nine batches to trust the fast path again (R31).
+const MAX_FAST_PATH_WRITES = 40;
 
 /**
  * The primary and its view, if every replica is running, honest and in that view.
@@ -44,17 +48,41 @@ async function put(tour, value) {
   return tour.recorded("the request's messages", (round) => round.sequence === sequence && messagesOf(round, "reply").length > 0);
 }
 
+/**
+ * Writes until a round skips the commit phase. On a busy machine none may, and a unanimous round is the next best.
+ * @param {Context} tour @returns {Promise<Round>}
+ */
+async function putUntilFast(tour) {
+  // Hold the diagram still: its animation competes with the replicas for the processor, and makes their votes late.
+  tour.play(tour.first, tour.first.phases.length);
+  const rounds = [];
+  while (rounds.length < MAX_FAST_PATH_WRITES) {
+    const { key } = await put(tour, "fast path");
+    // The wait lets late messages arrive, and keeps the rate so low that every request is traced.
+    const before = tour.state();
+    await tour.until("the cluster's state", () => tour.state() !== before);
+    const round = await tour.recorded("the request's messages", (round) => round.key === key);
+    if (skipsCommit(round) && messagesOf(round, "reply").length === round.size.n) return round;
+    rounds.push(round);
+  }
+  return rounds.findLast(isUnanimous) ?? rounds.at(-1);
+}
+
 /** @type {TourStep[]} */
 export const STEPS = [
   {
     title: "Normal case: pre-prepare",
     button: "Start",
-    working: "Healing the cluster and sending a request…",
+    working: "Healing the cluster, then killing one backup and sending a request…",
     async run(tour) {
-      await heal(tour);
+      const primary = await heal(tour);
+      // Without one replica's vote, the fast path cannot skip the third phase.
+      const absent = tour.state().replicas.at(primary.id - 1);
+      await tour.control({ action: "kill", replica: absent.id });
       tour.first = await put(tour, "normal case");
       tour.play(tour.first, 0, 2);
-      return `A client just sent a signed request to these real processes. The primary, replica ${primaryOf(tour.first)}, ` +
+      return `First, the three phases of the PBFT paper, which work even though the tour has killed replica ${absent.id}. ` +
+        `A client just sent a signed request to these real processes. The primary, replica ${primaryOf(tour.first)}, ` +
         `gave it sequence number ${tour.first.sequence} and proposed that order to the backups in a pre-prepare.`;
     },
   },
@@ -79,6 +107,23 @@ export const STEPS = [
       return `Each prepared replica sends a commit, and executes once it holds ${quorum}: then so many know the order that ` +
         `no later primary can change it. The cluster tolerates f = ${plural(f, "faulty replica")}, so the client waits for ` +
         `f + 1 = ${f + 1} matching replies: one of them must be honest.`;
+    },
+  },
+  {
+    title: "Fast path: skipping the commit",
+    button: "Next: the fast path",
+    working: "Restarting the backup, then writing until the replicas skip the third phase…",
+    async run(tour) {
+      await heal(tour);
+      const { n, hasFastPath } = tour.first.size;
+      const round = await (hasFastPath ? putUntilFast(tour) : put(tour, "fast path"));
+      tour.play(round);
+      const lesson = "This shortcut is our addition, after Zyzzyva and SBFT, and is not in the PBFT paper. Commits ensure that a " +
+        `later primary learns the order. But if all ${n} replicas, the primary too, send the same prepare, every honest one will ` +
+        "report that vote, and they are the majority of any quorum that a later primary asks.";
+      if (!hasFastPath) return `${lesson} This cluster runs protocol version 1, so it always sends commits.`;
+      if (!skipsCommit(round)) return `${lesson} Here some prepares came too late, so replicas sent commits rather than wait.`;
+      return `${lesson} So this request needed no commits. If one vote is missing or late, the third phase runs.`;
     },
   },
   {
@@ -143,8 +188,8 @@ export const STEPS = [
       await heal(tour);
       const round = await put(tour, "recovered");
       tour.play(round);
-      return `The replicas restarted from their journals and caught up, and a new request went through all three ` +
-        "phases. Now try the controls yourself: cut links, start a load or pick another lie.";
+      return "The replicas restarted from their journals and caught up, and a new request was committed. " +
+        "Now try the controls yourself: cut links, start a load or pick another lie.";
     },
   },
 ];

@@ -28,6 +28,7 @@
  * @property {number} time
  * @property {"devnet" | "cluster"} mode
  * @property {string} name
+ * @property {number} protocol_version
  * @property {number} epoch
  * @property {number} f
  * @property {number} quorum
@@ -58,7 +59,7 @@
  *
  * @typedef {{time: number, kind: string, replica: number | null, view: number | null, text: string}} ClusterEvent
  * @typedef {{per_second: number, p50_ms: number | null, p99_ms: number | null}} Sample
- * @typedef {{n: number, f: number, quorum: number}} Size
+ * @typedef {{n: number, f: number, quorum: number, hasFastPath: boolean}} Size
  *
  * @typedef {object} Round The messages of one diagram: a request in one view, a view change or a checkpoint.
  * @property {string} key
