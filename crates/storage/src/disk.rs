@@ -25,6 +25,13 @@ pub trait Disk {
     fn create(&mut self, file: &str) -> Result<(), DiskError>;
     /// Writes `bytes` at `offset`, extending the file if necessary.
     fn write_at(&mut self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError>;
+    /// Extends a file that ends at `offset` by `length` bytes that read as zeros, and takes the space for them. Unlike a write, this
+    /// may only record that they are zeros, which makes the first sync of each later write there slower. It leaves the next
+    /// sync little to do, but the new length may not be durable before that.
+    fn reserve(&mut self, file: &str, offset: u64, length: usize) -> Result<(), DiskError> {
+        self.write_at(file, offset, &vec![0; length])?;
+        self.sync(file)
+    }
     /// Makes the file's content durable (fdatasync).
     fn sync(&mut self, file: &str) -> Result<(), DiskError>;
     /// Makes all creations, renames and removals durable.
@@ -96,6 +103,9 @@ macro_rules! forward_disk {
         }
         fn write_at(&mut self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
             (**self).write_at(file, offset, bytes)
+        }
+        fn reserve(&mut self, file: &str, offset: u64, length: usize) -> Result<(), DiskError> {
+            (**self).reserve(file, offset, length)
         }
         fn sync(&mut self, file: &str) -> Result<(), DiskError> {
             (**self).sync(file)

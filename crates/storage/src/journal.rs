@@ -26,7 +26,7 @@ use std::ops::Range;
 /// The default length of a segment in bytes: 16 MiB.
 pub const SEGMENT_SIZE: u64 = 16 << 20;
 
-/// Preallocation writes and syncs this many zeros at a time.
+/// Space is reserved, and zeros are written, in pieces of this size.
 const ZERO_FILL_BYTES: usize = 1 << 20;
 
 /// An append-only log of opaque records, stored in the segment files `journal-00000001.log` and so on.
@@ -59,8 +59,12 @@ pub struct Journal<D> {
     pending: Option<PendingCompaction>,
     /// The last frame is empty or was written by a compaction, so corruption of records cannot be mistaken for a torn tail.
     sealed: bool,
-    /// The number of zeros written to the next segment's file so far; 0 if there is no such file.
+    /// The number of bytes reserved in the next segment's file so far; 0 if there is no such file.
     preallocated: u64,
+    /// The offset in the newest segment from which its space may be only reserved.
+    zeroed: u64,
+    /// The moving average of the lengths of recent frames.
+    mean_frame_bytes: u64,
     /// A disk operation has failed, and all further writes are refused.
     poisoned: bool,
     end_file: EndFile,
@@ -103,7 +107,7 @@ impl<D: Disk> Journal<D> {
         let (compaction_frames, identity) = (Some(0), *identity);
         let header = Header { compaction_frames, number: 1, size, default_size: size, has_end_file: true, chain, identity, marker };
         End::new(&header, chain.counter).create(&mut disk)?;
-        zero_fill(&mut disk, &segment::temporary_name(1), &mut 0, size)?;
+        reserve(&mut disk, &segment::temporary_name(1), &mut 0, size)?;
         finish_segment(&mut disk, &header)?;
         Ok(Self {
             disk,
@@ -117,6 +121,8 @@ impl<D: Disk> Journal<D> {
             pending: None,
             sealed: true,
             preallocated: 0,
+            zeroed: 0,
+            mean_frame_bytes: 0,
             poisoned: false,
             end_file: EndFile::Current,
             is_compacted: false,
@@ -131,7 +137,7 @@ impl<D: Disk> Journal<D> {
         let Ok(Recovered { oldest, newest, scan: Scan { chain, records: 0, .. }, .. }) = recovered else { return Ok(()) };
         let header =
             Header { compaction_frames: Some(0), number: newest.number.saturating_add(1), chain, identity: *identity, ..newest };
-        zero_fill(&mut disk, &segment::temporary_name(header.number), &mut 0, header.size)?;
+        reserve(&mut disk, &segment::temporary_name(header.number), &mut 0, header.size)?;
         finish_segment(&mut disk, &header)?;
         if header.has_end_file {
             End::new(&header, chain.counter).write(&mut disk)?;
@@ -184,6 +190,8 @@ impl<D: Disk> Journal<D> {
             pending,
             sealed,
             preallocated,
+            zeroed: 0,
+            mean_frame_bytes: 0,
             poisoned,
             end_file: if recorded_end.is_some() { EndFile::Inherited } else { EndFile::Absent },
             is_compacted,
@@ -219,6 +227,12 @@ impl<D: Disk> Journal<D> {
             journal.record_end()?;
             journal.write_frame::<&[u8]>(&[])
         })
+    }
+
+    /// Stops hashing large frames, until the journal is opened again. Releases up to 0.1.1 take such a frame for damage, so call
+    /// this only once they could not use the journal anyway.
+    pub const fn chain_large_frames_by_checksum(&mut self) {
+        self.key.chains_by_checksum = true;
     }
 
     /// Whether a compaction has discarded earlier records.
@@ -262,13 +276,26 @@ impl<D: Disk> Journal<D> {
             };
             self.enter_segment(header, segment::HEADER as u64)?;
         }
+        self.zero_ahead(self.end.saturating_add(length))?;
         self.disk.write_at(&self.file, self.end, &frame)?;
         self.disk.sync(&self.file)?;
         self.end = self.end.saturating_add(length);
         self.chain = chain;
         self.bytes_since_compaction = self.bytes_since_compaction.saturating_add(length);
+        self.mean_frame_bytes = self.mean_frame_bytes.saturating_mul(7).saturating_add(length) / 8;
         self.sealed = records.is_empty();
         Ok(())
+    }
+
+    /// Writes a piece of zeros after the next frame, which ends at `end`, so that the syncs of later frames need not update metadata.
+    /// That would double the bytes written for large frames, and they need few syncs.
+    fn zero_ahead(&mut self, end: u64) -> Result<(), DiskError> {
+        let has_room = end.saturating_add(frame::LARGE_BYTES as u64) <= self.segment.size;
+        if end <= self.zeroed || !has_room || self.mean_frame_bytes >= frame::LARGE_BYTES as u64 {
+            return Ok(());
+        }
+        self.zeroed = end.saturating_add(ZERO_FILL_BYTES as u64).min(self.segment.size);
+        self.disk.write_at(&self.file, end, &vec![0; self.zeroed.saturating_sub(end) as usize])
     }
 
     fn encode(&self, chain: &Chain, records: &[impl AsRef<[u8]>]) -> Result<(Vec<u8>, Chain), JournalError> {
@@ -316,7 +343,7 @@ impl<D: Disk> Journal<D> {
             return Ok(());
         }
         let file = segment::temporary_name(self.segment.number.saturating_add(1));
-        match zero_fill(&mut self.disk, &file, &mut self.preallocated, size).map_err(JournalError::from_temporary_file) {
+        match reserve(&mut self.disk, &file, &mut self.preallocated, size).map_err(JournalError::from_temporary_file) {
             Err(JournalError::Full(_)) if !self.obsolete.is_empty() => {
                 self.remove_obsolete(1)?;
                 self.preallocate(size)
@@ -330,22 +357,21 @@ impl<D: Disk> Journal<D> {
         self.file = segment::name(header.number);
         self.segment = header;
         self.end = end;
+        self.zeroed = 0;
         self.preallocated = 0;
         self.sealed = true;
         self.record_end()
     }
 }
 
-/// Extends `file` with durable zeros from `preallocated` bytes to `size`, creating it if `preallocated` is 0. The zeros are
-/// written rather than reserved, so that later syncs need not update metadata.
-fn zero_fill(disk: &mut impl Disk, file: &str, preallocated: &mut u64, size: u64) -> Result<(), DiskError> {
+/// Extends `file` with space that reads as zeros from `preallocated` bytes to `size`, creating it if `preallocated` is 0.
+fn reserve(disk: &mut impl Disk, file: &str, preallocated: &mut u64, size: u64) -> Result<(), DiskError> {
     if *preallocated == 0 && size > 0 {
         disk.create(file)?;
     }
     while *preallocated < size {
         let piece = size.saturating_sub(*preallocated).min(ZERO_FILL_BYTES as u64);
-        disk.write_at(file, *preallocated, &vec![0; piece as usize])?;
-        disk.sync(file)?;
+        disk.reserve(file, *preallocated, piece as usize)?;
         *preallocated = preallocated.saturating_add(piece);
     }
     Ok(())

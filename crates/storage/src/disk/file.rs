@@ -298,6 +298,21 @@ impl Disk for FileDisk {
         Ok(())
     }
 
+    #[cfg(target_os = "linux")]
+    fn reserve(&mut self, file: &str, offset: u64, length: usize) -> Result<(), DiskError> {
+        use rustix::fs::{FallocateFlags, fallocate};
+        let reserved = self.handle(file).and_then(|handle| {
+            handle.needs_sync = true;
+            Ok(fallocate(&handle.file, FallocateFlags::empty(), offset, length as u64)?)
+        });
+        match reserved {
+            Err(error) if matches!(error.kind(), io::ErrorKind::Unsupported | io::ErrorKind::Interrupted) => {
+                self.write_at(file, offset, &vec![0; length]).and_then(|()| self.sync(file))
+            }
+            reserved => reserved.map_err(|source| DiskError::new("reserve space for", file, source)),
+        }
+    }
+
     fn sync(&mut self, file: &str) -> Result<(), DiskError> {
         let sync = |handle: &mut Handle| {
             handle.file.sync_data()?;

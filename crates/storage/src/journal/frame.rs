@@ -9,6 +9,9 @@
 //! payload = for each record: length u32, bytes
 //! ```
 //!
+//! The chain value is a hash of the previous one and the payload. For a large payload it may cover only the payload's length and
+//! checksum. Such a payload is mostly batches, which recovery checks by their signatures.
+//!
 //! On disk the frame is *whitened*: each sector is XORed with a secret pad. Whatever bytes clients put into records, no sector of
 //! a frame is then all zeros, so a written sector always differs from an unwritten one.
 
@@ -17,6 +20,9 @@ use pbft_crypto::Digest;
 
 /// The unit that a disk writes atomically, in bytes. Frames start at multiples of it.
 pub const SECTOR: usize = 512;
+
+/// A payload of this size or more is large.
+pub const LARGE_BYTES: usize = 64 << 10;
 
 pub const HEADER: usize = 72;
 const LENGTH_PREFIX: usize = 4;
@@ -29,13 +35,15 @@ pub type Marker = [u8; 16];
 pub struct FrameKey {
     marker: Marker,
     pad: Vec<u8>,
+    /// Whether new large frames are chained by their checksums. Reading accepts both forms.
+    pub chains_by_checksum: bool,
 }
 
 impl FrameKey {
     pub fn new(marker: Marker) -> Self {
         let piece = |number: u8| *Digest::of("pbft journal pad", &[&marker, &[number]]).as_bytes();
         let pad = (0..=u8::MAX).flat_map(piece).take(SECTOR).collect();
-        Self { marker, pad }
+        Self { marker, pad, chains_by_checksum: false }
     }
 
     /// XORs each sector with the pad. Applying it twice restores the bytes.
@@ -59,6 +67,13 @@ impl Chain {
     fn after(&self, payload: &[u8]) -> Self {
         let digest = Digest::of("pbft journal frame", &[self.digest.as_bytes(), payload]);
         Self { counter: self.counter.saturating_add(1), digest }
+    }
+
+    /// `None` unless the payload is large.
+    fn after_checksum(&self, payload_length: usize, checksum: u32) -> Option<Self> {
+        let parts: [&[u8]; 3] = [self.digest.as_bytes(), &(payload_length as u64).to_le_bytes(), &checksum.to_le_bytes()];
+        let next = || Self { counter: self.counter.saturating_add(1), digest: Digest::of("pbft journal large frame", &parts) };
+        (payload_length >= LARGE_BYTES).then(next)
     }
 }
 
@@ -87,16 +102,18 @@ pub fn encode(key: &FrameKey, chain: &Chain, records: &[impl AsRef<[u8]>]) -> Op
         frame.extend_from_slice(&u32::try_from(record.len()).ok()?.to_le_bytes());
         frame.extend_from_slice(record);
     }
-    let next = chain.after(frame.get(HEADER..)?);
     frame.resize(whole_sectors(end), 0);
     let (header, rest) = frame.split_at_mut_checked(HEADER)?;
+    let (payload, checksum) = (rest.get(..payload_length as usize)?, crc32c::crc32c(rest));
+    let next =
+        chain.after_checksum(payload.len(), checksum).filter(|_| key.chains_by_checksum).unwrap_or_else(|| chain.after(payload));
     let mut fields = Vec::with_capacity(HEADER);
     fields.extend_from_slice(&key.marker);
     fields.extend_from_slice(&chain.counter.to_le_bytes());
     fields.extend_from_slice(&payload_length.to_le_bytes());
     fields.extend_from_slice(&u32::try_from(records.len()).ok()?.to_le_bytes());
     fields.extend_from_slice(next.digest.as_bytes());
-    fields.extend_from_slice(&crc32c::crc32c(rest).to_le_bytes());
+    fields.extend_from_slice(&checksum.to_le_bytes());
     append_checksum(&mut fields);
     header.copy_from_slice(&fields);
     key.whiten(&mut frame);
@@ -157,7 +174,8 @@ impl Frame {
 
     /// The chain after this frame, if the frame continues `chain`.
     pub fn continues(&self, chain: &Chain) -> Option<Chain> {
-        let next = chain.after(self.payload());
+        let by_checksum = chain.after_checksum(self.header.payload_length, self.header.checksum);
+        let next = by_checksum.filter(|next| next.digest == self.header.digest).unwrap_or_else(|| chain.after(self.payload()));
         (self.header.counter == chain.counter && self.header.digest == next.digest).then_some(next)
     }
 

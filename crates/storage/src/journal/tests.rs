@@ -5,6 +5,7 @@
 mod damage;
 mod end;
 mod full;
+mod large;
 mod obsolete;
 mod torn;
 
