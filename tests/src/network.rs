@@ -59,6 +59,7 @@ impl Network {
             operators: vec![operator_keys.client_entry()],
             clients: client_keys.iter().map(Keys::client_entry).collect(),
         };
+        genesis.set_protocol_version(plan.protocol_version);
         genesis.set_service_settings(ServiceSettings { version: plan.store_version, ..ServiceSettings::default() });
         let addresses: Vec<SocketAddr> = replica_keys.iter().map(|_| free_port()).collect();
         let links = plan.links.map(|seed| Links::start(&addresses, &free_ports(plan.replicas).unwrap(), seed).unwrap());

@@ -1,6 +1,6 @@
 //! The settings of a test cluster.
 
-use pbft_message::Parameters;
+use pbft_message::{NEWEST_PROTOCOL, Parameters};
 use pbft_node::{LimitsConfig, TimingConfig};
 use pbft_services::kv::NEWEST_STORE_VERSION;
 
@@ -13,6 +13,8 @@ pub struct Plan {
     pub parameters: Parameters,
     /// The store's version in the genesis.
     pub store_version: u32,
+    /// The protocol version in the genesis.
+    pub protocol_version: u16,
     /// Each replica's timeouts.
     pub timing: TimingConfig,
     /// Each replica's resource limits.
@@ -30,6 +32,7 @@ impl Plan {
             replicas,
             parameters: Parameters::default(),
             store_version: NEWEST_STORE_VERSION,
+            protocol_version: NEWEST_PROTOCOL,
             timing: TimingConfig::default(),
             limits: LimitsConfig::default(),
             links: None,

@@ -17,8 +17,8 @@ use crate::members::Members;
 use crate::query_wait::QueryWait;
 use crate::{Accepted, ClientConfig, ClientError, Executed};
 use pbft_message::{
-    Authenticator, Blob, CHECKPOINT_QUERY, Chain, ClientId, ClientMessage, Evidence, LinkReport, ReplicaId, ReplicaMessage,
-    ReplicaReport, Request, RequestRefusal, RequestState, Signed, Timestamp,
+    Authenticator, Blob, CHECKPOINT_QUERY, Chain, ClientId, ClientMessage, Evidence, FastPathReport, LinkReport, ReplicaId,
+    ReplicaMessage, ReplicaReport, Request, RequestRefusal, RequestState, Signed, Timestamp,
 };
 use pbft_network::{Channels, DialProblem, Directory, Endpoint, NetworkConfig};
 use pbft_protocol::Bandwidth;
@@ -283,6 +283,15 @@ impl Client {
             _ => None,
         };
         self.gather(|query| ClientMessage::Links { query }, extract, QueryWait::Fixed(time)).await
+    }
+
+    /// Each replica's unverified report on how its most recent batches were committed. It needs wire version 6.
+    pub async fn fast_path_reports(&self, time: Duration) -> BTreeMap<ReplicaId, FastPathReport> {
+        let extract = |message| match message {
+            ReplicaMessage::FastPath { report, .. } => Some(report),
+            _ => None,
+        };
+        self.gather(|query| ClientMessage::FastPath { query }, extract, QueryWait::Fixed(time)).await
     }
 
     /// The evidence held by each replica that answered in time. It is unverified: check it with

@@ -2,6 +2,7 @@
 
 mod commands;
 mod epochs;
+mod pace;
 mod receipts;
 
 pub(crate) use commands::{AnswerSender, Command, QueuedRequest, ReceiptOrder, Submission};
@@ -12,9 +13,10 @@ use crate::legacy::answer_of_older_build;
 use crate::members::Members;
 use crate::reads::Reads;
 use crate::{Accepted, ClientError};
+use pace::Pace;
 use pbft_crypto::PublicKey;
 use pbft_message::{Blob, Chain, ClientId, ClientMessage, Epoch, Hello, READ_VERSION, ReplicaId, ReplicaMessage, Timestamp, codec};
-use pbft_network::{ConnectionId, Endpoint, Inbound, Lane};
+use pbft_network::{Class, ConnectionId, Endpoint, Inbound, Lane};
 use pbft_protocol::session::{Coalescer, RequestError, Session, SubmitError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::pending;
@@ -65,6 +67,7 @@ pub(crate) struct Driver {
     /// Requests waiting for the session's in-flight limit. Each belongs to a caller's future.
     queued: VecDeque<QueuedRequest>,
     coalescer: Coalescer<Caller>,
+    pace: Pace,
     /// Whether the last request consisted of coalesced operations.
     last_was_coalesced: bool,
     in_flight: BTreeMap<(ClientId, Timestamp), InFlight>,
@@ -96,6 +99,7 @@ impl Driver {
             connected,
             queued: VecDeque::new(),
             coalescer: Coalescer::default(),
+            pace: Pace::default(),
             last_was_coalesced: false,
             in_flight: BTreeMap::new(),
             coalesced: BTreeMap::new(),
@@ -109,13 +113,14 @@ impl Driver {
     pub async fn run(mut self, mut commands: mpsc::Receiver<Command>, mut inbound: mpsc::Receiver<Inbound>) {
         let (mut new_commands, mut new_inbound) = (Vec::new(), Vec::new());
         let closed = loop {
+            let now = self.now();
             self.submit_queued();
             self.transmit();
             self.send_reads();
             if self.report_completed() {
                 continue; // queued requests may fit now
             }
-            let due = self.session.poll_timeout().into_iter().chain(self.reads.poll_timeout()).min();
+            let due = self.session.poll_timeout().into_iter().chain(self.reads.poll_timeout()).chain(self.pace.deadline(now)).min();
             let timer = due.and_then(|due| self.started.checked_add(due));
             tokio::select! {
                 count = commands.recv_many(&mut new_commands, MAX_BURST) => if count == 0 { break None },
@@ -209,8 +214,12 @@ impl Driver {
             self.coalescer.retain(|caller| !caller.done.is_closed());
             return None;
         }
-        let is_in_flight = self.coalesced.values().flatten().any(|done| !done.is_closed());
-        self.coalescer.next_request(is_in_flight, self.session.parameters())
+        let in_flight = self.coalesced.values().filter(|callers| callers.iter().any(|done| !done.is_closed())).count();
+        let operations = self.coalescer.next_request(self.pace.should_wait(self.now(), in_flight), self.session.parameters())?;
+        let round_trips =
+            self.endpoint.connected(Class::Replica).iter().filter_map(|key| self.endpoint.min_round_trip(key)).collect();
+        self.pace = Pace::after_request(self.now(), round_trips);
+        Some(operations)
     }
 
     /// Reports the timestamp before building the request, so that operations cancelled by then can be omitted.
@@ -398,6 +407,7 @@ impl Driver {
             | ReplicaMessage::Report { query, .. }
             | ReplicaMessage::Evidence { query, .. }
             | ReplicaMessage::Links { query, .. }
+            | ReplicaMessage::FastPath { query, .. }
             | ReplicaMessage::Addresses { query, .. }
             | ReplicaMessage::Ready { query, .. }
             | ReplicaMessage::PastEvidence { query, .. }

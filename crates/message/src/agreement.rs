@@ -17,7 +17,7 @@ pub struct PrePrepare {
     pub replica: ReplicaId,
 }
 
-/// A backup's vote that it accepts the pre-prepare for this view, sequence number and digest (R5).
+/// A replica's vote that it accepts the pre-prepare for this view, sequence number and digest (R5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prepare {
     /// The view.
@@ -26,7 +26,7 @@ pub struct Prepare {
     pub sequence: SequenceNumber,
     /// The batch's digest.
     pub digest: Digest,
-    /// The sender, who is not the primary of the view.
+    /// The sender. It may be the primary of the view only from protocol version 2 on (R31).
     pub replica: ReplicaId,
 }
 
@@ -62,7 +62,7 @@ pub struct ViewChange {
     /// The sender's stable checkpoint (C in the PBFT paper). `None` before the first one.
     pub stable: Option<StableCertificate>,
     /// For each prepared sequence number above the stable checkpoint, the sender's certificate from the highest view (P in the
-    /// paper). Sorted by sequence number.
+    /// paper). From protocol version 2 on, it also holds the [reported votes](Self::votes). Sorted by sequence number.
     pub prepared: Vec<PreparedCertificate>,
     /// The sender.
     pub replica: ReplicaId,
@@ -74,12 +74,22 @@ impl ViewChange {
         self.stable.as_ref().map_or(SequenceNumber::GENESIS, |stable| stable.sequence)
     }
 
+    /// The prepared certificates.
+    pub fn certificates(&self) -> impl Iterator<Item = &PreparedCertificate> {
+        self.prepared.iter().filter(|entry| !entry.is_vote())
+    }
+
+    /// The sender's last prepare at each sequence number, as it claims (R32).
+    pub fn votes(&self) -> impl Iterator<Item = &PreparedCertificate> {
+        self.prepared.iter().filter(|entry| entry.is_vote())
+    }
+
     /// Whether this message hides a batch that the same replica committed (R17 b).
     ///
     /// It does if the commit is from a lower view and above the low watermark, and no certificate from the commit's view or a later
     /// one is reported for that sequence number.
     pub fn hides(&self, commit: &Commit) -> bool {
-        let reported = self.prepared.iter().any(|entry| entry.sequence == commit.sequence && entry.view >= commit.view);
+        let reported = self.certificates().any(|entry| entry.sequence == commit.sequence && entry.view >= commit.view);
         commit.replica == self.replica && self.view > commit.view && self.low_watermark() < commit.sequence && !reported
     }
 }

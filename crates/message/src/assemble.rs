@@ -35,6 +35,18 @@ impl Verified<CommitCertificate> {
         let commits = signatures(matching.map(|commit| (commit.replica, commit.signature())), genesis.quorum())?;
         Some(Self::new(CommitCertificate { view, sequence, digest, commits }))
     }
+
+    /// Builds a fast certificate, if the epoch has the fast path and every replica's prepare matches `header` (R31).
+    pub fn assemble_fast<'a>(
+        header: &PrePrepare,
+        prepares: impl IntoIterator<Item = &'a Verified<Signed<Prepare>>>,
+        genesis: &Genesis,
+    ) -> Option<Self> {
+        let PrePrepare { view, sequence, digest, .. } = *header;
+        let matching = prepares.into_iter().filter(|vote| (vote.view, vote.sequence, vote.digest) == (view, sequence, digest));
+        let commits = signatures(matching.map(|vote| (vote.replica, vote.signature())), genesis.fast_quorum()?)?;
+        Some(Self::new(CommitCertificate { view, sequence, digest, commits }))
+    }
 }
 
 impl Verified<StableCertificate> {

@@ -225,7 +225,7 @@ impl Authenticator {
         self.verify(certificate, Self::prepared)
     }
 
-    /// Checks a commit certificate (R6).
+    /// Checks a commit certificate of either kind (R6, R31).
     pub fn verify_committed(&self, certificate: CommitCertificate) -> Result<Verified<CommitCertificate>, Invalid> {
         self.verify(certificate, Self::committed)
     }
@@ -283,7 +283,7 @@ impl Authenticator {
             }
             Message::Prepare { prepare, pre_prepare } => {
                 from_sender(sender, prepare.replica)?;
-                if prepare.replica == self.genesis.primary(prepare.view) {
+                if prepare.replica == self.genesis.primary(prepare.view) && !self.genesis.has_fast_path() {
                     return Err(Invalid::WrongRole);
                 }
                 self.signed(&prepare, claims)?;

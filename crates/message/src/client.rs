@@ -1,9 +1,9 @@
 //! Messages between clients and replicas.
 
 use crate::{
-    ADDRESS_VERSION, Attestation, Blob, Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence, HandOff,
-    LinkReport, QUERY_VERSION, READ_VERSION, RECEIPT_VERSION, Read, ReadAnswer, ReplicaReport, Request, RequestRefusal,
-    SequenceNumber, Signed, Timestamp, View,
+    ADDRESS_VERSION, Attestation, Blob, Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence,
+    FAST_PATH_VERSION, FastPathReport, HandOff, LinkReport, QUERY_VERSION, READ_VERSION, RECEIPT_VERSION, Read, ReadAnswer,
+    ReplicaReport, Request, RequestRefusal, SequenceNumber, Signed, Timestamp, View,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -90,6 +90,11 @@ pub enum ClientMessage {
         /// A query id, echoed in the answer.
         query: u64,
     },
+    /// Asks how the most recent batches were committed (R31).
+    FastPath {
+        /// A query id, echoed in the answer.
+        query: u64,
+    },
 }
 
 impl ClientMessage {
@@ -102,6 +107,7 @@ impl ClientMessage {
             Self::Attest { .. } => RECEIPT_VERSION,
             Self::Read(_) => READ_VERSION,
             Self::Addresses { .. } => ADDRESS_VERSION,
+            Self::FastPath { .. } => FAST_PATH_VERSION,
             _ => 1,
         }
     }
@@ -203,6 +209,13 @@ pub enum ReplicaMessage {
         query: u64,
         /// The addresses.
         addresses: PeerAddresses,
+    },
+    /// Answer to [`ClientMessage::FastPath`].
+    FastPath {
+        /// The query id.
+        query: u64,
+        /// The report.
+        report: FastPathReport,
     },
 }
 

@@ -306,7 +306,8 @@ impl Genesis {
     /// The maximum size of a message between replicas, in bytes. It fits a batch, two new-views with a full log in every view
     /// change, or the outline of a state of about 100,000 chunks.
     pub fn max_message_bytes(&self) -> usize {
-        let certificate = self.quorum().saturating_mul(68).saturating_add(128);
+        let reported_vote = if self.has_fast_path() { 128 } else { 0 };
+        let certificate = self.quorum().saturating_mul(68).saturating_add(128).saturating_add(reported_vote);
         let window = usize::try_from(self.parameters.log_window).unwrap_or(usize::MAX);
         let view_change = certificate.saturating_mul(window.saturating_add(1)).saturating_add(256);
         let new_view = view_change.saturating_mul(self.quorum()).saturating_add(window.saturating_mul(160));

@@ -14,7 +14,7 @@ pub enum Invalid {
     /// The signer is not the replica that sent the message.
     #[error("the signer is not the sender")]
     NotTheSender,
-    /// A pre-prepare or new-view is not signed by the view's primary, or a prepare is (R4, R5, R12).
+    /// A pre-prepare or new-view is not signed by the view's primary, or a prepare that must be a backup's is (R4, R5, R12).
     #[error("the signer has the wrong role in this view")]
     WrongRole,
     /// A certificate has the wrong number of signers, or they are repeated or unsorted (R5, R6, R9).

@@ -66,14 +66,17 @@ pub use read::{MAX_READ_BYTES, Read, ReadAnswer};
 pub use receipt::{Attestation, InvalidReceipt, Receipt};
 pub use recovery::{RecoveryResponse, Votes};
 pub use refusal::RequestRefusal;
-pub use report::{Awaited, Condition, LinkReport, PeerReport, ReplicaReport};
+pub use report::{Awaited, Condition, FastPathReport, LinkReport, PeerReport, ReplicaReport};
 pub use request::Request;
 pub use signed::{Body, Domain, Party, Signed, Signer, Verified, sign_request};
 pub use state::{CheckpointState, ChunkPiece, FetchState, OutlinePage, StatePart, StateReply};
 pub use statement::{Statement, StatementKey, StatementKind};
 pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice};
-pub use versions::{ADDRESS_VERSION, EPOCH_VERSION, QUERY_VERSION, READ_VERSION, RECEIPT_VERSION, TRANSFER_VERSION, WIRE_VERSIONS};
+pub use versions::{
+    ADDRESS_VERSION, EPOCH_VERSION, FAST_PATH_PROTOCOL, FAST_PATH_VERSION, NEWEST_PROTOCOL, QUERY_VERSION, READ_VERSION,
+    RECEIPT_VERSION, TRANSFER_VERSION, WIRE_VERSIONS,
+};
 pub use wire::{Message, Proposal, VerifiedMessage};
 
-/// The protocol version, which every signature covers (R1).
+/// The version number that every signature covers (R1). It stays 1 in later protocol versions, so that clients need not know them.
 pub const PROTOCOL_VERSION: u16 = 1;

@@ -1,7 +1,8 @@
-//! Computes the proposals that a new view must start with (R12).
+//! Computes the proposals that a new view must start with (R12, R32).
 
 use crate::{NULL_DIGEST, PreparedCertificate, SequenceNumber, StableCertificate, ViewChange};
 use pbft_crypto::Digest;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// The starting point of a new view. It depends only on the view changes, so every replica computes the same plan (R12).
@@ -11,9 +12,9 @@ pub struct NewViewPlan<'a> {
     pub stable: Option<&'a StableCertificate>,
     /// The highest stable checkpoint in the view changes (min-s in the PBFT paper).
     pub min: SequenceNumber,
-    /// The highest prepared sequence number in the view changes, at least `min` (max-s in the paper).
+    /// The highest sequence number in `prepared`, at least `min` (max-s in the paper).
     pub max: SequenceNumber,
-    /// For each prepared sequence number above `min`, the certificate from the highest view.
+    /// The entry that decides each sequence number above `min`: the certificate from the highest view, or a later candidate.
     pub prepared: BTreeMap<SequenceNumber, &'a PreparedCertificate>,
 }
 
@@ -32,7 +33,7 @@ impl<'a> NewViewPlan<'a> {
             view_changes.clone().into_iter().filter_map(|change| change.stable.as_ref()).max_by_key(|stable| stable.sequence);
         let min = stable.map_or(SequenceNumber::GENESIS, |stable| stable.sequence);
         let mut prepared: BTreeMap<SequenceNumber, &PreparedCertificate> = BTreeMap::new();
-        for certificate in view_changes.into_iter().flat_map(|change| &change.prepared) {
+        for certificate in view_changes.clone().into_iter().flat_map(ViewChange::certificates) {
             if certificate.sequence <= min {
                 continue;
             }
@@ -44,8 +45,32 @@ impl<'a> NewViewPlan<'a> {
                 *best = certificate;
             }
         }
+        let quorum = view_changes.clone().into_iter().count();
+        for candidate in Self::candidates(view_changes, quorum, min) {
+            // Within one view, a certificate wins: an equivocating primary may have split the votes.
+            if prepared.get(&candidate.sequence).is_none_or(|certificate| candidate.view > certificate.view) {
+                prepared.insert(candidate.sequence, candidate);
+            }
+        }
         let max = prepared.last_key_value().map_or(min, |(sequence, _)| *sequence);
         Ok(Self { stable, min, max, prepared })
+    }
+
+    /// The batches above `low` that may have committed on the fast path, because a majority of a quorum reports a vote for them
+    /// (R32). Each has the highest view that such a majority reaches, so faulty replicas cannot raise it beyond a correct one's.
+    pub fn candidates(
+        view_changes: impl IntoIterator<Item = &'a ViewChange>,
+        quorum: usize,
+        low: SequenceNumber,
+    ) -> impl Iterator<Item = &'a PreparedCertificate> {
+        let mut reports: BTreeMap<(SequenceNumber, Digest), Vec<&PreparedCertificate>> = BTreeMap::new();
+        for vote in view_changes.into_iter().flat_map(ViewChange::votes).filter(|vote| vote.sequence > low) {
+            reports.entry((vote.sequence, vote.digest)).or_default().push(vote);
+        }
+        reports.into_values().filter_map(move |mut votes| {
+            votes.sort_by_key(|vote| Reverse(vote.view));
+            votes.get(quorum / 2).copied()
+        })
     }
 
     /// The digest to propose at each sequence number in (`min`, `max`]. Gaps get the null request.

@@ -135,3 +135,14 @@ impl LinkReport {
         self.round_trips.iter().find(|(replica, _)| *replica == peer).map(|(_, micros)| Duration::from_micros(*micros))
     }
 }
+
+/// How the batches that a replica accepted were committed (R31). Null requests are not counted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FastPathReport {
+    /// The number of batches that the prepares of all replicas committed.
+    pub fast: u64,
+    /// The number of batches that needed the COMMIT round.
+    pub ordinary: u64,
+    /// For each replica, the number of batches that were committed before its prepare had arrived.
+    pub late: Vec<(ReplicaId, u64)>,
+}

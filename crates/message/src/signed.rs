@@ -1,10 +1,12 @@
 //! Signing, signature domains, and the [`Signed`] and [`Verified`] wrappers.
 
+use crate::codec::DecodeError;
 use crate::signature_cache::SignatureCache;
-use crate::{Blob, Blobs, ClientId, Epoch, PROTOCOL_VERSION, ReplicaId, Request, codec};
+use crate::{Blob, Blobs, ClientId, Epoch, PROTOCOL_VERSION, ReplicaId, Request, Timestamp, codec};
 use pbft_crypto::{Digest, PublicKey, SecretKey, Signature, SignedDigest};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_bytes::Bytes;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
@@ -25,6 +27,11 @@ pub trait Body: Serialize + DeserializeOwned {
 
     /// The signer that the body names.
     fn signer(&self) -> Party;
+
+    /// Decodes a body. A large one shares the buffer of `bytes` instead of copying it.
+    fn decode_shared(bytes: &Blob) -> Result<Self, DecodeError> {
+        codec::decode(bytes)
+    }
 }
 
 /// The cluster and epoch that a signature is bound to. It is invalid in any other (R1).
@@ -149,7 +156,7 @@ impl<T> Serialize for Signed<T> {
 impl<'de, T: Body> Deserialize<'de> for Signed<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (bytes, signature) = <(Blob, Signature)>::deserialize(deserializer)?;
-        let body = codec::decode(&bytes).map_err(serde::de::Error::custom)?;
+        let body = T::decode_shared(&bytes).map_err(serde::de::Error::custom)?;
         Ok(Self::received(body, bytes, signature))
     }
 }
@@ -240,5 +247,10 @@ impl Body for Request {
 
     fn signer(&self) -> Party {
         Party::Client(self.client)
+    }
+
+    fn decode_shared(bytes: &Blob) -> Result<Self, DecodeError> {
+        let (client, timestamp, operations): (ClientId, Timestamp, Vec<&Bytes>) = codec::decode(bytes)?;
+        Ok(Self { client, timestamp, operations: Blobs::end_of(bytes, codec::encoded_size(&operations)) })
     }
 }

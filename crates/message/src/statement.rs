@@ -108,18 +108,32 @@ impl PreparedCertificate {
 }
 
 impl CommitCertificate {
-    /// The signers' commits.
-    pub fn statements(&self) -> impl Iterator<Item = Statement> {
-        self.commits.iter().map(|(replica, signature)| Statement::Commit(self.commit(*replica, *signature)))
+    /// Whether this is a fast certificate in the epoch of `genesis`, so that its signatures cover prepares (R31).
+    pub fn is_fast(&self, genesis: &Genesis) -> bool {
+        genesis.fast_quorum() == Some(self.commits.len())
     }
 
-    /// The commit of `replica`, if it is a signer.
-    pub fn commit_of(&self, replica: ReplicaId) -> Option<Signed<Commit>> {
+    /// The signers' commits, or their prepares if the certificate is fast.
+    pub fn votes(&self, genesis: &Genesis) -> impl Iterator<Item = Statement> {
+        self.commits.iter().map(|(replica, signature)| self.vote(*replica, *signature, genesis))
+    }
+
+    /// The commit or prepare of `replica`, if it is a signer.
+    pub fn vote_of(&self, replica: ReplicaId, genesis: &Genesis) -> Option<Statement> {
         let found = self.commits.iter().find(|(signer, _)| *signer == replica);
-        found.map(|(_, signature)| self.commit(replica, *signature))
+        found.map(|(_, signature)| self.vote(replica, *signature, genesis))
     }
 
-    fn commit(&self, replica: ReplicaId, signature: pbft_crypto::Signature) -> Signed<Commit> {
+    fn vote(&self, replica: ReplicaId, signature: pbft_crypto::Signature, genesis: &Genesis) -> Statement {
+        let Self { view, sequence, digest, .. } = *self;
+        if self.is_fast(genesis) {
+            Statement::Prepare(Signed::from_parts(Prepare { view, sequence, digest, replica }, signature))
+        } else {
+            Statement::Commit(self.commit(replica, signature))
+        }
+    }
+
+    pub(crate) fn commit(&self, replica: ReplicaId, signature: pbft_crypto::Signature) -> Signed<Commit> {
         let (view, sequence, digest) = (self.view, self.sequence, self.digest);
         Signed::from_parts(Commit { view, sequence, digest, replica }, signature)
     }
@@ -139,7 +153,7 @@ impl Signed<ViewChange> {
     /// This view change and all statements in its certificates.
     pub fn statements(&self, genesis: &Genesis) -> impl Iterator<Item = Statement> {
         let stable = self.stable.iter().flat_map(StableCertificate::statements);
-        let prepared = self.prepared.iter().flat_map(|certificate| certificate.statements(genesis));
+        let prepared = self.certificates().flat_map(|certificate| certificate.statements(genesis));
         std::iter::once(Statement::ViewChange(Box::new(self.clone()))).chain(stable).chain(prepared)
     }
 }

@@ -1,9 +1,8 @@
-//! The wire versions, and the features that each one introduced.
+//! The wire and protocol versions, and the features that each one introduced.
 
 use std::ops::RangeInclusive;
 
 /// The wire versions that this build supports. Two peers use their highest common version, which allows rolling upgrades.
-/// Signatures always use the epoch's protocol version.
 pub const WIRE_VERSIONS: RangeInclusive<u16> = 1..=if cfg!(pbft_next_wire) { 7 } else { 6 };
 
 /// The wire version that introduced notices and transfers.
@@ -18,3 +17,10 @@ pub const READ_VERSION: u16 = 5;
 pub const RECEIPT_VERSION: u16 = 5;
 /// The wire version that adds the query for the replicas' addresses.
 pub const ADDRESS_VERSION: u16 = 6;
+/// The wire version of the builds that know the fast path. Only they may be replicas in an epoch that has it (R31).
+pub const FAST_PATH_VERSION: u16 = 6;
+
+/// The protocol version that adds the fast path (R31).
+pub const FAST_PATH_PROTOCOL: u16 = 2;
+/// The highest protocol version that this build implements. New clusters start with it.
+pub const NEWEST_PROTOCOL: u16 = FAST_PATH_PROTOCOL;

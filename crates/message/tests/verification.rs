@@ -270,9 +270,9 @@ fn r16_individual_votes_can_be_extracted_from_certificates() {
     let (prepared, committed) = (prepared(0, 3), committed(0, 3, DIGEST));
     let prepare = prepared.prepare_of(prepared.prepares[0].0).unwrap();
     assert!(authenticator().verify_signed(prepare).is_ok());
-    let commit = committed.commit_of(committed.commits[0].0).unwrap();
-    assert!(authenticator().verify_signed(commit).is_ok());
-    assert_eq!(committed.commit_of(ReplicaId(99)), None);
+    let commit = committed.vote_of(committed.commits[0].0, &genesis()).unwrap();
+    assert!(authenticator().verify_statement(&commit).is_ok());
+    assert_eq!(committed.vote_of(ReplicaId(99), &genesis()), None);
     let checkpoint = stable(128).checkpoint_of(ReplicaId(2)).unwrap();
     assert!(checkpoint.replica == ReplicaId(2) && authenticator().verify_signed(checkpoint).is_ok());
     assert_eq!(stable(128).checkpoint_of(ReplicaId(0)), None);
@@ -281,4 +281,53 @@ fn r16_individual_votes_can_be_extracted_from_certificates() {
         votes.note_pre_prepare(&header(0, sequence));
     }
     assert_eq!(votes.pre_prepare.map(|header| header.sequence), Some(SequenceNumber(7)), "the highest is kept");
+}
+
+#[test]
+fn a_decoded_proposal_shares_the_buffer_of_its_frame() {
+    let header = PrePrepare { view: View(0), sequence: SequenceNumber(1), digest: DIGEST, replica: ReplicaId(0) };
+    let message = Message::PrePrepare { header: signer(0).sign(header).into_inner(), body: vec![7; 100].into() };
+    for epoch in [Epoch(0), Epoch(3)] {
+        let frame = Blob::from(Envelope::encode(epoch, &message));
+        let decoded = Envelope::decode_shared(&frame).unwrap();
+        assert_eq!(decoded, Envelope { epoch, message: message.clone() });
+        assert!(matches!(decoded.message, Message::PrePrepare { body, .. } if frame.as_ptr_range().contains(&body.as_ptr())));
+        assert!((0..frame.len()).all(|length| Envelope::decode_shared(&frame[..length].into()).is_err()));
+    }
+}
+
+#[test]
+fn r31_the_messages_of_the_fast_path_are_valid_only_in_protocol_version_2() {
+    for version in [1, 2] {
+        let mut genesis = (*genesis()).clone();
+        genesis.set_protocol_version(version);
+        let authenticator = Authenticator::new(Arc::new(genesis));
+        let signer = |id: u32| signer(id.into()).in_domain(*authenticator.domain());
+        let is_valid = |message| authenticator.verify_message(ReplicaId(0), message).is_ok();
+        let (view, sequence, digest) = (View(0), SequenceNumber(1), DIGEST);
+        let prepare = |id| signer(id).sign(Prepare { view, sequence, digest, replica: ReplicaId(id) }).into_inner();
+        let certificate = |signers| {
+            let commits = (0..signers).map(|id| (ReplicaId(id), prepare(id).signature())).collect();
+            Message::Certified(CommitCertificate { view, sequence, digest, commits })
+        };
+        let change = |votes: &[(u64, u64)]| {
+            let prepared =
+                votes.iter().map(|(view, at)| PreparedCertificate::reported_vote(View(*view), SequenceNumber(*at), digest));
+            signer(0)
+                .sign(ViewChange { view: View(1), stable: None, prepared: prepared.collect(), replica: ReplicaId(0) })
+                .into_inner()
+        };
+        let commit = signer(0).sign(Commit { view, sequence, digest, replica: ReplicaId(0) }).into_inner();
+        let new = [
+            Message::Prepare { prepare: prepare(0), pre_prepare: prepare(0).signature() },
+            certificate(4),
+            Message::ViewChange(change(&[(0, 1), (0, 2)])),
+            Message::Evidence(Evidence::HiddenPrepared(commit, Box::new(change(&[(0, 1)])))),
+        ];
+        assert_eq!(new.map(is_valid), [version == 2; 4]);
+        assert!(!is_valid(certificate(3)));
+        for votes in [&[(0, 1), (0, 1)][..], &[(0, 2), (0, 1)], &[(1, 1)], &[(0, 0)], &[(0, 100_000)]] {
+            assert!(!is_valid(Message::ViewChange(change(votes))), "{votes:?}");
+        }
+    }
 }

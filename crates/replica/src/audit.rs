@@ -35,7 +35,7 @@ impl Audit {
             Record::Commit(commit) => self.compare(Statement::Commit(commit)),
             Record::Checkpoint(checkpoint) => self.compare(Statement::Checkpoint(checkpoint)),
             Record::Prepared(certificate) => self.compare_all(certificate.statements(&genesis)),
-            Record::Committed(certificate) => self.compare_all(certificate.statements()),
+            Record::Committed(certificate) => self.compare_all(certificate.votes(&genesis)),
             Record::Stable(certificate) => self.compare_all(certificate.statements()),
             Record::ViewChange(change) => self.compare_all(change.statements(&genesis)),
             Record::NewView(new_view) => {
@@ -49,7 +49,7 @@ impl Audit {
                 self.accuse(evidence);
             }
             Record::Opened(_) | Record::Body(_) | Record::Halted(_) | Record::Learner | Record::Repair | Record::Repaired => {}
-            Record::HandOff(_) | Record::PastEvidence(..) => {}
+            Record::HandOff(_) | Record::PastEvidence(..) | Record::FastPath => {}
         }
     }
 

@@ -56,10 +56,17 @@ impl CommitLog {
         self.committed.get(&sequence).into_iter().flatten().any(|one| authenticator.verify_committed(one.clone()).is_ok())
     }
 
-    /// The batch that prepared at `sequence` in the highest view, if the log has its body.
-    pub fn prepared_batch(&self, sequence: SequenceNumber, authenticator: &Authenticator) -> Option<Ordered> {
-        let valid = self.prepared.get(&sequence)?.iter().filter(|one| authenticator.verify_prepared((*one).clone()).is_ok());
-        let digest = valid.max_by_key(|certificate| certificate.view)?.digest;
+    /// The batch that prepared at `sequence` in the highest view, or else a `candidate` from a later view, if the log has its body.
+    pub fn prepared_batch(
+        &self,
+        sequence: SequenceNumber,
+        candidate: Option<(View, Digest)>,
+        authenticator: &Authenticator,
+    ) -> Option<Ordered> {
+        let valid =
+            self.prepared.get(&sequence).into_iter().flatten().filter(|one| authenticator.verify_prepared((*one).clone()).is_ok());
+        // Of equal views the last wins, which is a certificate's (R32).
+        let (_, digest) = candidate.into_iter().chain(valid.map(|one| (one.view, one.digest))).max_by_key(|(view, _)| *view)?;
         let body = self.bodies.get(&digest).cloned();
         (body.is_some() || digest == NULL_DIGEST).then_some(Ordered { view: View(0), sequence, body })
     }
@@ -67,10 +74,20 @@ impl CommitLog {
     /// Whether a valid certificate above `sequence` holds a commit or a checkpoint of `replica`.
     pub fn has_vote_above(&self, replica: ReplicaId, sequence: SequenceNumber, authenticator: &Authenticator) -> bool {
         let has_signed = |signatures: &SignatureList| signatures.iter().any(|(signer, _)| *signer == replica);
-        let mut committed = self.committed.range(sequence.next()..).flat_map(|(_, certificates)| certificates);
+        let mut committed = self.committed_above(sequence).filter(|one| !one.is_fast(authenticator.genesis()));
         let mut stable = self.stable.range(sequence.next()..).map(|(_, certificate)| certificate);
         committed.any(|one| has_signed(&one.commits) && authenticator.verify_committed(one.clone()).is_ok())
             || stable.any(|one| has_signed(&one.checkpoints) && authenticator.verify_stable(one.clone()).is_ok())
+    }
+
+    /// Whether a valid fast certificate, which holds a prepare of every replica, lies above `sequence`.
+    pub fn has_fast_commit_above(&self, sequence: SequenceNumber, authenticator: &Authenticator) -> bool {
+        self.committed_above(sequence)
+            .any(|one| one.is_fast(authenticator.genesis()) && authenticator.verify_committed(one.clone()).is_ok())
+    }
+
+    fn committed_above(&self, sequence: SequenceNumber) -> impl Iterator<Item = &CommitCertificate> {
+        self.committed.range(sequence.next()..).flat_map(|(_, certificates)| certificates)
     }
 
     /// The highest sequence number with a valid certificate of any kind.

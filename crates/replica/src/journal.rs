@@ -118,6 +118,9 @@ impl<D: Disk> Persist for Writer<'_, D> {
             frame.push(codec::encode(record));
         }
         self.0.commit(&frame)?;
+        if records.iter().take(frame.len()).any(|record| matches!(record, Record::FastPath)) {
+            self.0.chain_large_frames_by_checksum();
+        }
         Ok(frame.len())
     }
 

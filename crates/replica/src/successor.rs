@@ -5,6 +5,7 @@
 
 mod initial_state;
 mod salvage;
+mod votes;
 mod witness;
 
 pub use initial_state::{INITIAL_STATE_FILE, InitialStateError, load_initial_state, unpack_initial_state, write_initial_state};

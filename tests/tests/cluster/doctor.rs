@@ -25,7 +25,7 @@ pub const DOCTOR: usize = 3;
 const LONG_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Runs `pbft doctor`, and returns its JSON output.
-async fn diagnosis(home: &Path) -> Value {
+pub async fn diagnosis(home: &Path) -> Value {
     let mut command = pbft();
     command.args(["doctor", "-o", "json", "--home"]).arg(home).stdin(Stdio::null()).stderr(Stdio::piped());
     let mut command = tokio::process::Command::from(command);

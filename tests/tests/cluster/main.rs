@@ -17,6 +17,7 @@ mod damage;
 mod doctor;
 mod durability;
 mod fail_points;
+mod fast_path;
 mod full_disk;
 mod hosts;
 mod http;

@@ -21,13 +21,17 @@ fn stdout(command: &mut Command) -> String {
 /// Four replicas with the newest store version that the release can run. Version 2 came with wire version 4.
 fn released_plan() -> Plan {
     let versions: serde_json::Value = serde_json::from_str(&stdout(released("pbft").args(["version", "-o", "json"]))).unwrap();
-    Plan { store_version: if versions["wire_versions"][1].as_u64().unwrap() < 4 { 1 } else { 2 }, ..Plan::of(4) }
+    Plan {
+        store_version: if versions["wire_versions"][1].as_u64().unwrap() < 4 { 1 } else { 2 },
+        protocol_version: 1,
+        ..Plan::of(4)
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the programs of a release"]
 async fn the_released_tool_and_example_work_with_this_daemon() {
-    let mut network = Network::started(&released_plan()).await;
+    let mut network = Network::started(&Plan { protocol_version: 2, ..released_plan() }).await;
     let home = network.client_home(0);
     let pbft = |arguments: &str| stdout(released("pbft").args(arguments.split(' ')).env("PBFT_HOME", &home).arg("--timeout=90s"));
 
@@ -109,7 +113,11 @@ async fn r22_the_data_of_a_released_cluster_moves_to_disk_under_load_and_crashes
         assert_eq!(network.drain(id), Some(0));
         network.start_and_wait(&observer, id).await;
     }
-    stdout(pbft().args(["change", "version", "--service", "3", "--timeout", "90s"]).env("PBFT_HOME", network.operator_home()));
+    stdout(
+        pbft()
+            .args(["change", "version", "--service", "3", "--protocol", "2", "--timeout", "90s"])
+            .env("PBFT_HOME", network.operator_home()),
+    );
     for id in network.ids() {
         network.kill(id);
         network.start_and_wait(&observer, id).await;

@@ -1,10 +1,11 @@
 //! `pbft doctor`: observes a cluster twice, and prints the findings that persist.
 
 use pbft_node::ExitCode;
-use pbft_toolkit::doctor::{Diagnosis, Finding, Severity, diagnose};
+use pbft_toolkit::doctor::{Diagnosis, FastPathUse, Finding, Severity, diagnose};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::observer::{Observer, ObserverOptions, QUERY_TIMEOUT, seen_by_note};
 use pbft_toolkit::output::{by_ok, print_stderr, print_text};
+use serde::Serialize;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
@@ -14,7 +15,8 @@ const RECHECK_DELAY: Duration = Duration::from_secs(1);
 /// Diagnose a cluster and suggest fixes.
 ///
 /// Checks for missing or lagging replicas, loss of quorum, stalled ordering, clock skew, mixed versions, low disk space, a
-/// store near its quota, evidence of misbehaviour, timers that are too short for the round trips, and wrong keys or addresses.
+/// store near its quota, evidence of misbehaviour, timers that are too short for the round trips, and wrong keys or addresses. It also
+/// says how many recent batches committed in one round of votes, and which replicas prevented that.
 ///
 /// A problem is reported only if it is still present a second later. Findings rely on the replicas' own reports, which a
 /// faulty replica can falsify. With a replica's home, only that replica is examined in full; for the others, only whether it
@@ -28,13 +30,21 @@ pub struct Doctor {
     options: ObserverOptions,
 }
 
+#[derive(Serialize)]
+struct Output {
+    #[serde(flatten)]
+    diagnosis: Diagnosis,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fast_path: Option<FastPathUse>,
+}
+
 impl Doctor {
     pub fn run(self) -> ExitCode {
         self.options.client.format.end(self.options.run(examine), show)
     }
 }
 
-async fn examine(observer: Observer) -> Result<(Diagnosis, ExitCode), Failure> {
+async fn examine(observer: Observer) -> Result<(Output, ExitCode), Failure> {
     // Continue without a quorum: that is a finding too. Slower replicas can still connect during the observation.
     let connect_time = observer.wait_for_connections().await;
     // Replicas of wire version 1 give no link report, so this wait is fixed. Connecting took more than a round trip.
@@ -51,10 +61,11 @@ async fn examine(observer: Observer) -> Result<(Diagnosis, ExitCode), Failure> {
     if let Some(replica) = observer.seen_by() {
         print_stderr(&format!("pbft: {}", seen_by_note(replica)));
     }
-    Ok(by_ok(diagnosis.ok, diagnosis))
+    let fast_path = FastPathUse::of(&observer.fast_path_reports(link_timeout).await, observer.members().replica_ids());
+    Ok(by_ok(diagnosis.ok, Output { diagnosis, fast_path }))
 }
 
-fn show(diagnosis: &Diagnosis) {
+fn show(Output { diagnosis, fast_path }: &Output) {
     if diagnosis.ok {
         print_text("no problems found: every replica answers, votes and is up to date");
     }
@@ -65,5 +76,8 @@ fn show(diagnosis: &Diagnosis) {
             Severity::Ok => "note",
         };
         print_text(&format!("{severity} {code}: {message}.\n    {action}."));
+    }
+    if let Some(fast_path) = fast_path {
+        print_text(&fast_path.to_string());
     }
 }

@@ -1,6 +1,6 @@
 //! `pbft version`: prints the program, wire format and protocol versions.
 
-use pbft_message::{PROTOCOL_VERSION, WIRE_VERSIONS};
+use pbft_message::{NEWEST_PROTOCOL, WIRE_VERSIONS};
 use pbft_node::ExitCode;
 use pbft_toolkit::output::{FormatOption, print_text};
 use serde::Serialize;
@@ -27,7 +27,7 @@ struct Output {
 impl Version {
     pub fn run(self) -> ExitCode {
         let wire_versions = [*WIRE_VERSIONS.start(), *WIRE_VERSIONS.end()];
-        let output = Output { ok: true, version: pbft_node::VERSION, wire_versions, protocol_version: PROTOCOL_VERSION };
+        let output = Output { ok: true, version: pbft_node::VERSION, wire_versions, protocol_version: NEWEST_PROTOCOL };
         self.output.format.end(Ok((output, ExitCode::Yes)), |output| {
             let Output { version, wire_versions: [first, last], protocol_version, .. } = output;
             print_text(&format!("pbft {version} (wire formats {first} to {last}, protocol {protocol_version})"));

@@ -291,5 +291,5 @@ fn every_command_has_help_with_examples() {
         assert!(help.text().contains("Example") && help.text().len() > 200, "{command:?}: {}", help.text());
     }
     let version = pbft(&["version", "-o", "json"]);
-    assert_eq!((version.code, &version.json()["protocol_version"]), (0, &json!(1)));
+    assert_eq!((version.code, &version.json()["protocol_version"]), (0, &json!(2)));
 }

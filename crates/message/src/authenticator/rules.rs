@@ -92,6 +92,10 @@ impl Authenticator {
 
     pub(super) fn committed(&self, certificate: &CommitCertificate, claims: &mut Vec<SignedDigest>) -> Check {
         let CommitCertificate { view, sequence, digest, .. } = *certificate;
+        if certificate.is_fast(&self.genesis) {
+            let prepare = |replica| self.domain.body_digest(&Prepare { view, sequence, digest, replica });
+            return self.signers(&certificate.commits, certificate.commits.len(), claims, prepare);
+        }
         self.signers(&certificate.commits, self.genesis.quorum(), claims, |replica| {
             self.domain.body_digest(&Commit { view, sequence, digest, replica })
         })
@@ -120,7 +124,7 @@ impl Authenticator {
         if low < self.chain.start() {
             return Err(Invalid::BadViewChange("a checkpoint before the start of the epoch"));
         }
-        if !change.prepared.is_sorted_by(|first, second| first.sequence < second.sequence) {
+        if !change.prepared.is_sorted_by(|first, second| first.sort_key() < second.sort_key()) {
             return Err(Invalid::BadViewChange("prepared certificates repeated or not in order"));
         }
         for certificate in &change.prepared {
@@ -129,6 +133,9 @@ impl Authenticator {
             }
             if certificate.view >= change.view {
                 return Err(Invalid::BadViewChange("a prepared certificate of the new view or a later one"));
+            }
+            if certificate.is_vote() && self.genesis.has_fast_path() {
+                continue;
             }
             self.prepared(certificate, claims)?;
         }
@@ -197,7 +204,9 @@ impl Authenticator {
                 self.signed(b, claims).map(|_| ())
             }
             Evidence::HiddenPrepared(commit, change) => {
-                if !change.hides(commit) {
+                // Earlier builds take such a vote for a certificate, and all replicas of an epoch must accept the same evidence.
+                let covers = |vote: &PreparedCertificate| vote.sequence == commit.sequence && vote.view >= commit.view;
+                if !change.hides(commit) || (!self.genesis.has_fast_path() && change.votes().any(covers)) {
                     return Err(Invalid::NoEvidence("the view change does not hide the committed batch"));
                 }
                 self.signed(commit, claims)?;

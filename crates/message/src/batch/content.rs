@@ -1,7 +1,7 @@
 //! Zero-copy decoding of batch bodies.
 
 use crate::codec::{self, DecodeError};
-use crate::{Blob, Blobs, ClientId, Request, Signed, Timestamp};
+use crate::{Blob, Body, Request, Signed};
 use pbft_crypto::Signature;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
@@ -19,15 +19,6 @@ struct Layout<'a> {
     time: u64,
     #[serde(borrow)]
     requests: Vec<(&'a Bytes, Signature)>,
-}
-
-/// The encoding of a [`Request`].
-#[derive(Serialize, Deserialize)]
-struct RequestLayout<'a> {
-    client: ClientId,
-    timestamp: Timestamp,
-    #[serde(borrow)]
-    operations: Vec<&'a Bytes>,
 }
 
 impl Content {
@@ -48,9 +39,6 @@ impl Content {
 }
 
 fn decode_request(batch: &Blob, bytes: &[u8], signature: Signature) -> Result<Signed<Request>, DecodeError> {
-    let layout: RequestLayout = codec::decode(bytes)?;
     let bytes = batch.part(bytes);
-    let operations = Blobs::end_of(&bytes, codec::encoded_size(&layout.operations));
-    let request = Request { client: layout.client, timestamp: layout.timestamp, operations };
-    Ok(Signed::received(request, bytes, signature))
+    Ok(Signed::received(Request::decode_shared(&bytes)?, bytes, signature))
 }

@@ -5,7 +5,7 @@ use super::change::{Amendment, Approval, Change, SignedChange};
 use super::error::ChangeError;
 use super::limits::MAX_EPOCH;
 use super::service_settings::{QUOTA_BYTES, ServiceSettings};
-use crate::{ClientId, Domain, Epoch, Genesis, GenesisError, PROTOCOL_VERSION, ReplicaId, Signer};
+use crate::{ClientId, Domain, Epoch, Genesis, GenesisError, ReplicaId, Signer};
 use pbft_crypto::{Digest, PublicKey};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -36,7 +36,7 @@ impl Configuration {
             digest: cluster,
             addresses: genesis.replica_ids().map(Address::Configured).collect(),
             threshold: count(genesis.operators.len() / 2).saturating_add(1),
-            protocol_version: PROTOCOL_VERSION,
+            protocol_version: genesis.protocol_version(),
             service: genesis.service_settings(),
             amended: genesis,
             previous: None,
@@ -58,8 +58,8 @@ impl Configuration {
         self.digest
     }
 
-    /// The genesis with this epoch's replicas, operators and parameters. After epoch 0 it lists no clients, and its hash is not
-    /// the cluster id.
+    /// The genesis with this epoch's replicas, operators, parameters and protocol version. After epoch 0 it lists no clients, and
+    /// its hash is not the cluster id.
     pub const fn amended(&self) -> &Arc<Genesis> {
         &self.amended
     }
@@ -217,7 +217,10 @@ impl Configuration {
                 self.threshold = threshold;
             }
             Amendment::Parameters(parameters) => amended.parameters = parameters,
-            Amendment::Versions { protocol, service } => (self.protocol_version, self.service.version) = (protocol, service),
+            Amendment::Versions { protocol, service } => {
+                (self.protocol_version, self.service.version) = (protocol, service);
+                amended.set_protocol_version(protocol);
+            }
             Amendment::Quota { bytes } => self.service.quota_bytes = bytes,
         }
         self.amended = Arc::new(amended);

@@ -8,6 +8,7 @@ mod error;
 mod file;
 mod limits;
 mod operation;
+mod protocol_version;
 mod service_settings;
 mod succession;
 

@@ -44,10 +44,10 @@ impl Genesis {
         self.name.replace_range(parse(&self.name).map_or(end..end, |(_, place)| place), &text);
     }
 
-    /// The name without the service settings.
+    /// The name without the service settings and the protocol version.
     pub fn display_name(&self) -> String {
-        let mut name = self.name.clone();
-        name.replace_range(parse(&self.name).map_or(0..0, |(_, place)| place), "");
+        let mut name = self.name_without_protocol();
+        name.replace_range(parse(&name).map_or(0..0, |(_, place)| place), "");
         name
     }
 }

@@ -108,6 +108,7 @@ impl ClientIngress {
                     context.queries.report(connection, query);
                 }
                 Ok(ClientMessage::Links { query }) => context.queries.links(connection, query),
+                Ok(ClientMessage::FastPath { query }) => context.queries.fast_path(connection, query),
                 Ok(ClientMessage::Addresses { query }) => {
                     self.charge_answer(peer, context.queries.addresses(connection, query), now)
                 }

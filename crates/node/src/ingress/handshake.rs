@@ -4,7 +4,7 @@ use crate::shared::Shared;
 use crate::shared::refusals::Source;
 use bytes::Bytes;
 use pbft_crypto::{Digest, PublicKey};
-use pbft_message::{Epoch, Genesis, Hello, HelloRefused, QUERY_VERSION, ReplicaId, Role, codec};
+use pbft_message::{Epoch, FAST_PATH_VERSION, Genesis, Hello, HelloRefused, QUERY_VERSION, ReplicaId, Role, codec};
 use pbft_network::{Class, Handshake};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +31,9 @@ impl ReplicaHandshake {
     fn check(&self, peer: &PublicKey, class: Class, hello: &[u8]) -> Result<(), HelloRefused> {
         let hello: Hello = codec::decode(hello).map_err(|_| HelloRefused::Malformed)?;
         hello.check(self.cluster)?;
-        if class == Class::Replica && hello.wire_max < self.min_replica_version {
+        // An older build would not report its votes in a view change (R32).
+        let min_version = if self.shared.roster().members().has_fast_path() { FAST_PATH_VERSION } else { self.min_replica_version };
+        if class == Class::Replica && hello.wire_max < min_version {
             return Err(HelloRefused::NoCommonVersion { min: hello.wire_min, max: hello.wire_max });
         }
         let matches = match (class, &hello.role) {

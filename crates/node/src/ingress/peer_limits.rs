@@ -4,8 +4,12 @@ use crate::ingress::context::Context;
 use crate::ingress::known_evidence::KnownEvidence;
 use crate::ingress::verify_budget::{VerifyBudget, has_requests, is_useful};
 use crate::shared::roster::Roster;
-use pbft_message::{Envelope, Evidence, Message, ReplicaId};
+use pbft_message::{
+    EPOCH_VERSION, Envelope, Evidence, FAST_PATH_VERSION, Message, ReplicaId, SequenceNumber, StatementKey, StatementKind, View,
+};
+use pbft_protocol::agreement::UnverifiedVote;
 use pbft_replica::{Route, Throttle, route};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -17,6 +21,8 @@ pub struct PeerLimits {
     max_burst_bytes: usize,
     /// The same limit in batches.
     max_burst_batches: usize,
+    /// The highest prepare and commit of each replica that the core was given unverified.
+    deferred: BTreeMap<(ReplicaId, StatementKind), (View, SequenceNumber)>,
     pub verify_budget: VerifyBudget,
     pub known_evidence: KnownEvidence,
 }
@@ -24,8 +30,15 @@ pub struct PeerLimits {
 impl PeerLimits {
     pub fn new(max_batch_bytes: usize, max_burst_batches: usize) -> Self {
         let max_burst_bytes = max_batch_bytes.saturating_mul(max_burst_batches);
-        let (throttle, known_evidence) = Default::default();
-        Self { throttle, max_burst_bytes, max_burst_batches, verify_budget: VerifyBudget::new(max_burst_bytes), known_evidence }
+        let (throttle, deferred, known_evidence) = Default::default();
+        Self {
+            throttle,
+            max_burst_bytes,
+            max_burst_batches,
+            deferred,
+            verify_budget: VerifyBudget::new(max_burst_bytes),
+            known_evidence,
+        }
     }
 
     pub fn enter_epoch(&mut self, roster: &Roster) {
@@ -38,6 +51,7 @@ impl PeerLimits {
         let is_durable =
             || context.queries.shared.durable_epoch.load(Ordering::Relaxed) >= context.verifier.authenticator.chain().epoch().0;
         match route(context.verifier.authenticator.chain(), from, envelope, &mut self.throttle, now) {
+            Route::Deliver(_) if lacks_protocol(context, from) => context.meters().ignored.add("other_epoch", 1),
             Route::Deliver(message) => return Some(message),
             Route::Answer(answer) if is_durable() => context.queries.sender.send(from, answer),
             Route::Answer(_) | Route::Ignore => context.meters().ignored.add("other_epoch", 1),
@@ -73,6 +87,21 @@ impl PeerLimits {
         self.within_budget(context, from, wasted, now)
     }
 
+    /// Returns the vote in a message if its verification may be left to the core (R33). That holds for one vote of each replica, kind
+    /// and slot, so a flood of votes never takes the core's time.
+    pub fn defer(&mut self, context: &Context, from: ReplicaId, message: &Message) -> Option<UnverifiedVote> {
+        let vote = UnverifiedVote::of(message)?;
+        let StatementKey { signer, kind, view, sequence } = vote.key();
+        let (status, window) = (context.queries.shared.status(), context.roster().members().parameters.log_window);
+        let is_in_log = status.active && view == status.view && (1..=window).contains(&sequence.above(status.stable_checkpoint));
+        let highest = self.deferred.entry((from, kind)).or_default();
+        if signer != from || !is_in_log || (view, sequence) <= *highest {
+            return None;
+        }
+        *highest = (view, sequence);
+        Some(vote)
+    }
+
     fn is_new(&self, context: &Context, evidence: &Evidence) -> bool {
         let (accused, _, view) = evidence.lie();
         let ends_view = view == context.queries.shared.status().view && accused == context.roster().members().primary(view);
@@ -87,6 +116,13 @@ impl PeerLimits {
         }
         within_budget
     }
+}
+
+/// Whether a replica follows changes of epoch, but would not report its votes in a view change (R32). The handshake refuses such a
+/// build, but its connection may be older than the epoch.
+fn lacks_protocol(context: &Context, replica: ReplicaId) -> bool {
+    (EPOCH_VERSION..FAST_PATH_VERSION).contains(&context.queries.sender.wire_version(replica))
+        && context.roster().members().has_fast_path()
 }
 
 /// Adds `more` to `taken` and returns `true` if the sum is within `max` or nothing was taken yet.

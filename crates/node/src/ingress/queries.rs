@@ -27,6 +27,11 @@ impl Queries {
         self.sender.answer(connection, &ReplicaMessage::Links { query, report: self.inspector.link_report() });
     }
 
+    /// Sends the outcomes of the most recent batches.
+    pub fn fast_path(&self, connection: ConnectionId, query: u64) {
+        self.sender.answer(connection, &ReplicaMessage::FastPath { query, report: self.inspector.fast_path_report() });
+    }
+
     /// Sends the addresses at which this replica reaches the others. Returns their size in bytes.
     pub fn addresses(&self, connection: ConnectionId, query: u64) -> usize {
         self.send(connection, &ReplicaMessage::Addresses { query, addresses: self.inspector.addresses.clone() })

@@ -15,7 +15,7 @@ use crate::telemetry::cpu::CpuClock;
 use bytes::Bytes;
 use crossbeam_channel::{SendTimeoutError, Sender};
 use pbft_crypto::PublicKey;
-use pbft_message::{Envelope, Epoch, Hello, Message, Notice, ReplicaId, Role, VerifiedMessage, codec};
+use pbft_message::{Blob, Envelope, Epoch, Hello, Message, Notice, ReplicaId, Role, VerifiedMessage, codec};
 use pbft_network::{ConnectionId, Inbound};
 use pbft_replica::ExecutorCommand;
 use std::collections::BTreeMap;
@@ -29,7 +29,7 @@ const CONNECTION_COST: usize = 1 << 20;
 /// Interval at which clients are served while the core accepts no messages from replicas.
 const BLOCKED_CLIENT_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Decodes and verifies incoming frames in bursts. The core sees only verified messages.
+/// Decodes and verifies incoming frames in bursts. The core sees only verified messages, and votes that it verifies itself.
 pub struct Ingress {
     pub context: Context,
     pub clients: ClientIngress,
@@ -82,7 +82,7 @@ impl Ingress {
                 Inbound::Frame { peer, connection, bytes, .. } => {
                     let Some(from) = self.context.roster().peer_with(&peer) else { continue };
                     self.context.queries.shared.record_message(from, now);
-                    let Ok(envelope) = Envelope::decode(&bytes) else {
+                    let Ok(envelope) = Envelope::decode_shared(&Blob(bytes.clone())) else {
                         self.context.drop_peer(connection, "malformed_message", Source::Replica(from));
                         continue;
                     };
@@ -98,6 +98,15 @@ impl Ingress {
                     }
                     #[cfg(pbft_next_wire)]
                     if message == Message::Note {
+                        continue;
+                    }
+                    if let Some(vote) = self.peer_limits.defer(&self.context, from, &message) {
+                        // Votes that overtook their proposal would make the core fetch its body.
+                        if !self.verify_and_forward(std::mem::take(&mut messages), &mut cpu)
+                            || !self.send_to_core(CoreMessage::Vote { epoch: self.context.roster().epoch(), from, vote })
+                        {
+                            return false;
+                        }
                         continue;
                     }
                     // Any other message may ask for large bodies.

@@ -5,7 +5,7 @@ use crossbeam_channel::{Sender, TrySendError};
 use pbft_crypto::PublicKey;
 use pbft_message::{Chain, ClientId, ClusterAction, Epoch, ReplicaId, Request, Signed, Timestamp, Verified, VerifiedMessage};
 use pbft_network::ConnectionId;
-use pbft_protocol::agreement::JournalPosition;
+use pbft_protocol::agreement::{JournalPosition, UnverifiedVote};
 use pbft_replica::{EpochNotice, ExecutorCommand, FromExecutor};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,6 +17,8 @@ pub const QUERY_QUEUE_CAPACITY: usize = 64;
 pub enum CoreMessage {
     /// A message from another replica, verified in `epoch`.
     Message { epoch: Epoch, from: ReplicaId, message: Box<VerifiedMessage> },
+    /// A vote from another replica in `epoch`, which the core verifies if it needs it (R33).
+    Vote { epoch: Epoch, from: ReplicaId, vote: UnverifiedVote },
     /// A verified client request. `origin` is the connection and transport key that it arrived with.
     Request { origin: (ConnectionId, PublicKey), request: Box<Verified<Signed<Request>>>, permit: Permit },
     /// A connection to another replica is up.

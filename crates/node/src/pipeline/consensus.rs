@@ -11,10 +11,10 @@ use crate::telemetry::cpu::CpuClock;
 use crate::telemetry::log::events::log_event;
 use crossbeam_channel::{Receiver, Sender, TryRecvError, TrySendError};
 use pbft_crypto::PublicKey;
-use pbft_message::{Chain, ClientId, ReplicaMessage, RequestRefusal, SequenceNumber, Timestamp, VerifiedMessage};
+use pbft_message::{Chain, ClientId, ReplicaId, ReplicaMessage, RequestRefusal, SequenceNumber, Timestamp, VerifiedMessage};
 use pbft_network::ConnectionId;
 use pbft_protocol::Now;
-use pbft_protocol::agreement::{Action, Effects, Event, Replica, Unpersisted};
+use pbft_protocol::agreement::{Action, Effects, Event, Rejection, Replica, Unpersisted};
 use pbft_protocol::execution::Ordered;
 use pbft_replica::{ExecutorCommand, executor_command};
 use std::collections::BTreeSet;
@@ -35,6 +35,8 @@ pub const SHORT_TURN_MESSAGES: usize = 8;
 const SHORT_TURN_BYTES: usize = 16 << 10;
 /// The longest sleep of the core's thread.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
+/// The longest sleep just after a batch. The next batch will set a deadline this far ahead (R31), and then need not wake the thread.
+const BUSY_PAUSE: Duration = Duration::from_millis(2);
 /// Minimum interval between refreshes of the [`StatusDetails`].
 const DETAILS_INTERVAL: Duration = Duration::from_millis(50);
 /// Time that a stopping primary may spend handing over to the next one.
@@ -78,7 +80,8 @@ impl Core {
             return None;
         }
         let now = self.clock.monotonic();
-        self.wakes_at = self.next_turn().min(now.saturating_add(MAX_PAUSE));
+        let pause = if now.saturating_sub(self.last_execution.at) < BUSY_PAUSE { BUSY_PAUSE } else { MAX_PAUSE };
+        self.wakes_at = self.next_turn().min(now.saturating_add(pause));
         Some(self.wakes_at.saturating_sub(now))
     }
 
@@ -221,7 +224,8 @@ impl Core {
     fn handle(&mut self, message: CoreMessage) {
         let now = self.clock.now();
         // The sender's id, and the keys that verified the message, may belong to the previous epoch.
-        if matches!(&message, CoreMessage::Message { epoch, .. } if *epoch != self.replica.chain().epoch()) {
+        if matches!(&message, CoreMessage::Message { epoch, .. } | CoreMessage::Vote { epoch, .. } if *epoch != self.replica.chain().epoch())
+        {
             return self.shared.meters.ignored.add("other_epoch", 1);
         }
         // Every connection begins with a status, whereas `PeerUp` is rate-limited.
@@ -229,13 +233,13 @@ impl Core {
             && matches!(**message, VerifiedMessage::Status(_))
         {
             self.replica.handle_peer_version(*from, self.sender.wire_version(*from));
+            self.replica.handle_round_trip(*from, self.sender.round_trip(*from).unwrap_or_default());
         }
         match message {
-            CoreMessage::Message { from, message, .. } => match self.replica.handle_message(now, from, *message) {
-                Ok(()) => {}
-                Err(rejection) if rejection.is_ordinary() => self.shared.meters.ignored.add(rejection.name(), 1),
-                Err(rejection) => self.shared.refusals.count(rejection.name(), Source::Replica(from)),
-            },
+            CoreMessage::Message { from, message, .. } => {
+                count_rejection(self.replica.handle_message(now, from, *message), from, &self.shared)
+            }
+            CoreMessage::Vote { from, vote, .. } => count_rejection(self.replica.handle_vote(now, from, vote), from, &self.shared),
             CoreMessage::Request { origin, request, permit } => {
                 drop(permit);
                 let (client, timestamp, view) = (request.client, request.timestamp, self.replica.view().0);
@@ -376,7 +380,17 @@ impl Core {
             peers: self.replica.peers().collect(),
             journal_waiting: self.backlog.bytes(),
             delays: *self.replica.delays(),
+            recent_fast_path: self.replica.recent_fast_path(),
+            total_fast_path: self.replica.total_fast_path(),
         });
+    }
+}
+
+fn count_rejection(result: Result<(), Rejection>, from: ReplicaId, shared: &Shared) {
+    match result {
+        Ok(()) => {}
+        Err(rejection) if rejection.is_ordinary() => shared.meters.ignored.add(rejection.name(), 1),
+        Err(rejection) => shared.refusals.count(rejection.name(), Source::Replica(from)),
     }
 }
 

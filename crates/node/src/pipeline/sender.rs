@@ -14,6 +14,7 @@ use pbft_protocol::{Outbound, Outgoing, Traffic};
 use pbft_storage::fail_point;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::time::Duration;
 
 /// Sends messages from any thread without blocking. If a peer's queue is full, the network drops and counts the message, and the
 /// peer requests it again (R23).
@@ -127,6 +128,11 @@ impl MessageSender {
     pub fn wire_version(&self, replica: ReplicaId) -> u16 {
         let versions = self.inner.versions.read().unwrap_or_else(PoisonError::into_inner);
         self.roster.others.get(&replica).and_then(|key| versions.get(key)).copied().unwrap_or(*WIRE_VERSIONS.start())
+    }
+
+    /// The shortest round trip to a connected replica.
+    pub fn round_trip(&self, replica: ReplicaId) -> Option<Duration> {
+        self.inner.endpoint.min_round_trip(self.roster.others.get(&replica)?)
     }
 
     /// Returns whether a replica understands messages of this wire version.

@@ -15,7 +15,7 @@ use crate::shared::requested_bodies::RequestedBodies;
 use crate::shared::roster::Roster;
 use crate::shared::watchdog::Watchdog;
 use pbft_crypto::Digest;
-use pbft_message::{Epoch, Evidence, Lie, ReplicaId, SequenceNumber, Status, View};
+use pbft_message::{Epoch, Evidence, FastPathReport, Lie, ReplicaId, SequenceNumber, Status, View};
 use pbft_protocol::agreement::{
     Alarm, Held, NonVotingReason, PeerProgress, Progress, ReadBarrier, RequestDelays, Retirement, Timer,
 };
@@ -111,6 +111,8 @@ pub struct StatusDetails {
     /// Bytes of records that are not yet durable.
     pub journal_waiting: usize,
     pub delays: RequestDelays,
+    pub recent_fast_path: FastPathReport,
+    pub total_fast_path: FastPathReport,
 }
 
 impl Shared {

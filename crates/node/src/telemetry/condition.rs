@@ -4,7 +4,7 @@ use crate::clock::millis;
 use crate::shared::StatusDetails;
 use crate::telemetry::inspector::Inspector;
 use pbft_crypto::Digest;
-use pbft_message::{Condition, LinkReport, PeerReport, ReplicaReport};
+use pbft_message::{Condition, FastPathReport, LinkReport, PeerReport, ReplicaReport};
 use pbft_network::{DialProblem, KEY_USED_TWICE, OWN_KEY_USED_TWICE};
 use pbft_protocol::agreement::NonVotingReason;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -44,6 +44,11 @@ impl Inspector {
             min_bandwidth: running.map_or(0, |running| running.bandwidth.bytes_per_second()),
             round_trips: self.peers().filter_map(round_trip).collect(),
         }
+    }
+
+    /// How the most recent batches were committed.
+    pub fn fast_path_report(&self) -> FastPathReport {
+        self.shared.details().as_ref().map(|details| details.recent_fast_path.clone()).unwrap_or_default()
     }
 
     /// Collects the replica's health, progress, timers and view of its peers.

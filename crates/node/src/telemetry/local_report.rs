@@ -3,9 +3,10 @@
 use crate::telemetry::healthcheck::get;
 use crate::telemetry::inspector::Inspector;
 use pbft_crypto::Digest;
-use pbft_message::{HandOff, Lie, LinkReport, ReplicaId, ReplicaReport, SequenceNumber, View};
+use pbft_message::{FastPathReport, HandOff, Lie, LinkReport, ReplicaId, ReplicaReport, SequenceNumber, View};
 use pbft_protocol::agreement::PeerProgress;
 use pbft_protocol::service::Usage;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::net::SocketAddr;
@@ -29,6 +30,14 @@ pub struct LocalReport {
     pub usage: Option<Usage>,
 }
 
+/// The whole document. [`LocalReport`] is released, and so cannot gain a field.
+#[derive(Serialize, Deserialize)]
+struct Document<T> {
+    #[serde(flatten)]
+    rest: T,
+    fast_path: FastPathReport,
+}
+
 /// The last status that a peer sent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerStatus {
@@ -50,6 +59,15 @@ pub struct PeerStatus {
 
 /// Fetches the document from the replica whose HTTP address is `address`. Blocks for a few seconds at most.
 pub fn local_report(address: SocketAddr) -> io::Result<LocalReport> {
+    fetch(address)
+}
+
+/// Fetches that replica's report on how its most recent batches were committed.
+pub fn local_fast_path_report(address: SocketAddr) -> io::Result<FastPathReport> {
+    fetch(address).map(|document: Document<()>| document.fast_path)
+}
+
+fn fetch<T: DeserializeOwned>(address: SocketAddr) -> io::Result<T> {
     match get(address, "/report")? {
         (true, body) => Ok(serde_json::from_str(&body)?),
         (false, _) => Err(io::Error::new(io::ErrorKind::Unsupported, "the server has no such page: it may be an older pbftd")),
@@ -60,7 +78,7 @@ pub fn local_report(address: SocketAddr) -> io::Result<LocalReport> {
 pub(super) fn page(inspector: &Inspector) -> String {
     let peers = inspector.shared.details().iter().flat_map(|details| &details.peers).filter_map(peer_status).collect();
     let lies = inspector.shared.lies();
-    let document = LocalReport {
+    let rest = LocalReport {
         cluster: inspector.chain().cluster_id(),
         report: inspector.report(),
         peers,
@@ -69,7 +87,8 @@ pub(super) fn page(inspector: &Inspector) -> String {
         hand_offs: inspector.chain().hand_offs().to_vec(),
         usage: inspector.shared.meters.usage.get(),
     };
-    // Serialization cannot fail: the document has no maps.
+    let document = Document { rest, fast_path: inspector.fast_path_report() };
+    // Serialization cannot fail: all keys are strings.
     serde_json::to_string(&document).unwrap_or_default() + "\n"
 }
 

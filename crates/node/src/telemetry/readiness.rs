@@ -158,7 +158,10 @@ mod tests {
         };
         let (held, bounds) = (Held::default(), Held::default());
         let delays = RequestDelays::default();
+        let (recent_fast_path, total_fast_path) = Default::default();
         StatusDetails {
+            recent_fast_path,
+            total_fast_path,
             at: NOW,
             executed_at: Duration::ZERO,
             status: Status {

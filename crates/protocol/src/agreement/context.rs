@@ -5,7 +5,7 @@ use super::config::Config;
 use super::epoch::state::Retirement;
 use super::recovery::state::{NonVotingReason, Repair, VotingState};
 use crate::{Bandwidth, Now};
-use pbft_message::{Chain, Genesis, ReplicaId, Signer, View};
+use pbft_message::{Chain, Genesis, NEWEST_PROTOCOL, ReplicaId, Signer, View};
 use std::time::Duration;
 
 /// A request of this size or more is relayed as an offer. Up to (n - 1)² relays would cost far more than its proposal.
@@ -89,6 +89,10 @@ impl Context {
 
     /// The reason why this replica does not vote, or `None` if it votes.
     pub fn non_voting_reason(&self) -> Option<NonVotingReason> {
+        // Its votes would follow the rules of an earlier version. The executor stops the replica with an explanation (R22).
+        if self.chain().head().protocol_version() > NEWEST_PROTOCOL {
+            return Some(NonVotingReason::Learner);
+        }
         match self.voting.halted {
             _ if self.voting.learner || self.retirement.is_some() => Some(NonVotingReason::Learner),
             Some(alarm) if self.voting.repair == Repair::None => Some(NonVotingReason::Halted(alarm)),

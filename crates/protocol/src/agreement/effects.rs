@@ -5,7 +5,7 @@ use super::reason::Reason;
 use super::record::Record;
 use crate::execution::Ordered;
 use pbft_message::{
-    Chain, ClientId, EvidenceKind, Message, ReplicaId, SequenceNumber, StableCertificate, Timestamp, Verified, View, codec,
+    Chain, ClientId, EvidenceKind, Invalid, Message, ReplicaId, SequenceNumber, StableCertificate, Timestamp, Verified, View, codec,
 };
 use std::collections::VecDeque;
 
@@ -82,6 +82,13 @@ pub enum Event {
     EpochEntered(Chain),
     /// The newest epoch of this chain does not have the replica's key (R22).
     Retired(Chain),
+    /// A vote that the driver passed in unverified has proved invalid (R33).
+    InvalidVote {
+        /// The sender.
+        peer: ReplicaId,
+        /// The defect.
+        reason: Invalid,
+    },
 }
 
 /// The replica's output, in order. Immediate actions can be taken out directly. The others are released only after their

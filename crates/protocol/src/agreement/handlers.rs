@@ -54,6 +54,7 @@ impl Replica {
         if self.retirement().is_some() {
             return self.on_message_in_retirement(from, &message);
         }
+        self.vote_verifier().verify_affected_by(from, &message);
         self.peers.record_votes(from, &message);
         let statement = statement_of(&message);
         if let Some(statement) = &statement {
@@ -103,7 +104,10 @@ impl Replica {
         self.context.now = now;
         while let Some(deferred) = self.output.next_durable(position) {
             match deferred {
-                Deferred::Prepare(view, sequence) => self.voter().own_prepare_durable(view, sequence),
+                Deferred::Prepare(view, sequence) => {
+                    self.voter().own_prepare_durable(view, sequence);
+                    self.count_prepares(sequence);
+                }
                 Deferred::Commit(view, sequence) => self.own_commit_durable(view, sequence),
                 Deferred::Checkpoint(sequence) => self.own_checkpoint_durable(sequence),
                 Deferred::ViewChange(view) => self.own_view_change_durable(view),
@@ -204,7 +208,8 @@ impl Replica {
         if self.retirement().is_some() {
             return None;
         }
-        let watched = self.deadlines().watched_deadline().into_iter().chain(self.switch_deadline());
+        let watched =
+            self.deadlines().watched_deadline().into_iter().chain(self.switch_deadline()).chain(self.fast_path.next_deadline());
         self.timers.next().into_iter().chain(watched).chain(self.deadlines().probe_deadline()).min()
     }
 
@@ -223,6 +228,7 @@ impl Replica {
                 self.on_primary_late(Reason::LateRequest);
             }
         }
+        self.send_delayed_commits();
         let mut expired = Vec::new();
         while let Some(timer) = self.timers.pop_expired(now.monotonic) {
             expired.push(timer);
@@ -277,6 +283,13 @@ impl Replica {
         self.context.now = now;
         self.compaction.durable_snapshot = Some(sequence);
         self.repair_durable(sequence);
+    }
+
+    /// Reports the round-trip time to `peer`. Without it, distant backups may find a correct primary slow on the fast path (R31).
+    pub fn handle_round_trip(&mut self, peer: ReplicaId, round_trip: Duration) {
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            peer.round_trip = round_trip;
+        }
     }
 
     /// Reports the highest wire version that `peer` speaks. Until then it is assumed to be 1, and the peer is sent whole bodies.

@@ -5,6 +5,7 @@ use super::evidence::accuse::Accuser;
 use super::ordering::dispatch::Dispatcher;
 use super::ordering::memory::BodyMemory;
 use super::ordering::propose::Primary;
+use super::ordering::verify::VoteVerifier;
 use super::ordering::vote::Voter;
 use super::recovery::rollback::RollbackCheck;
 use super::replica::Replica;
@@ -24,13 +25,20 @@ impl Replica {
     }
 
     pub(super) fn as_primary(&mut self) -> Primary<'_> {
-        let Self { context, ordering, view_changes, peers, epochs, log, bodies, proposer, requests, timers, output, .. } = self;
-        Primary { context, ordering, view_changes, peers, epochs, log, bodies, proposer, requests, timers, output }
+        let Self {
+            context, ordering, view_changes, peers, epochs, log, bodies, proposer, fast_path, requests, timers, output, ..
+        } = self;
+        Primary { context, ordering, view_changes, peers, epochs, log, bodies, proposer, fast_path, requests, timers, output }
     }
 
     pub(super) fn voter(&mut self) -> Voter<'_> {
-        let Self { context, ordering, log, output, .. } = self;
-        Voter { context, ordering, log, output }
+        let Self { context, ordering, log, fast_path, output, .. } = self;
+        Voter { context, ordering, log, fast_path, output }
+    }
+
+    pub(super) fn vote_verifier(&mut self) -> VoteVerifier<'_> {
+        let Self { context, log, peers, equivocation_cache, output, .. } = self;
+        VoteVerifier { context, log, peers, equivocation_cache, output }
     }
 
     pub(super) fn body_memory(&mut self) -> BodyMemory<'_> {

@@ -6,7 +6,7 @@
 //! - `requests`: a backup relays a client's request to the primary and runs a timer for it (R2, R10).
 //! - `ordering`: the primary proposes a batch with PRE-PREPARE (R4). A backup journals it and sends PREPARE (R5). With
 //!   `quorum - 1` matching prepares, a replica journals the certificate and sends COMMIT (R6). With a quorum of matching commits,
-//!   it passes the batch to the executor, in order (R7).
+//!   it passes the batch to the executor, in order (R7). If all replicas send PREPARE, it does so without the commits (R31).
 //! - `checkpoint`: a quorum of matching checkpoints advances the low watermark and frees the log below it (R9).
 //! - `view_change`: backups suspect a late or slow primary (R10, R18). Once a weak quorum does, they stop voting in the view and
 //!   send VIEW-CHANGE (R11). With a quorum of those, the next primary sends NEW-VIEW (R12), and the backups enter its view (R13).
@@ -21,7 +21,7 @@
 //!
 //! # Terms
 //!
-//! R1 to R30 are the rules in `docs/internals/protocol.md`. h and H are the low and high watermarks. With at most f faulty
+//! R1 to R33 are the rules in `docs/internals/protocol.md`. h and H are the low and high watermarks. With at most f faulty
 //! replicas, a *quorum* is 2f + 1 of 3f + 1, and a *weak quorum* is f + 1. A *body* is a batch's content, as opposed to its digest.
 //! The *frontier* is the sequence number up to which everything is committed locally.
 //!
@@ -29,13 +29,13 @@
 //!
 //! Every message is signed, as in its public-key variant. A commit certificate alone lets a replica in any view execute (R6). A
 //! view is left only when a weak quorum suspects its primary (R10). The low watermark follows certificates, not local
-//! execution (R9).
+//! execution (R9). Protocol version 2 adds the fast path (R31, R32).
 //!
 //! # Safety
 //!
 //! Any two quorums share a correct replica. A correct replica votes once per view and sequence number, never votes in a view that
 //! it has left, and remembers both across restarts (R15). So every committed batch appears among the prepared certificates of
-//! every quorum of view-changes (R11, R12).
+//! every quorum of view-changes (R11, R12) or, after a fast commit, among the votes of most of them (R32).
 
 mod alarm;
 mod checkpoint;
@@ -66,6 +66,7 @@ pub use effects::{Action, Durable, Effects, Event, JournalPosition, Persist, Unp
 pub use epoch::state::Retirement;
 pub use evidence::MAX_EVIDENCE_PER_KIND;
 pub use ordering::read_barrier::ReadBarrier;
+pub use ordering::unverified::UnverifiedVote;
 pub use reason::Reason;
 pub use record::{Record, RecoverError, VerifiedRecord, verify_records};
 pub use recovery::state::NonVotingReason;

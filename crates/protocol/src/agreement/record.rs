@@ -46,6 +46,9 @@ pub enum Record {
     HandOff(Box<HandOff>),
     /// Evidence from an earlier epoch.
     PastEvidence(Epoch, Evidence),
+    /// The epoch has the fast path (R31). An earlier build's `pbft recover` would skip its votes and fast certificates, and lose their
+    /// batches without a word. It cannot decode this record, so it refuses the journal instead.
+    FastPath,
 }
 
 /// A record whose signatures have been verified again, ready for recovery.
@@ -72,6 +75,7 @@ pub(super) enum Checked {
     Repaired,
     HandOff,
     PastEvidence(Epoch, Verified<Evidence>),
+    FastPath,
 }
 
 impl Record {
@@ -97,6 +101,7 @@ impl Record {
             Self::Halted(alarm) => Checked::Halted(alarm),
             Self::Learner => Checked::Learner,
             Self::Repair => Checked::Repair,
+            Self::FastPath => Checked::FastPath,
             Self::Repaired => Checked::Repaired,
             // The authenticator must be that of the epoch after the last hand-off.
             Self::HandOff(hand_off) if hand_off.epoch() < authenticator.domain().epoch => Checked::HandOff,

@@ -7,6 +7,7 @@ use super::context::Context;
 use super::effects::Output;
 use super::epoch::state::Epochs;
 use super::evidence::cache::EquivocationCache;
+use super::ordering::fast_path::FastPath;
 use super::ordering::log::{Bodies, Log};
 use super::ordering::state::{Ordering, Proposer};
 use super::recovery::state::NonVotingReason;
@@ -29,7 +30,8 @@ use std::collections::BTreeMap;
 /// 2. passes in each input with the current time: [`handle_message`](Self::handle_message),
 ///    [`handle_request`](Self::handle_request), [`handle_durable`](Self::handle_durable),
 ///    [`handle_executed`](Self::handle_executed), [`handle_installed`](Self::handle_installed),
-///    [`handle_snapshot`](Self::handle_snapshot), [`handle_peer_up`](Self::handle_peer_up);
+///    [`handle_snapshot`](Self::handle_snapshot), [`handle_peer_up`](Self::handle_peer_up),
+///    [`handle_vote`](Self::handle_vote), [`handle_round_trip`](Self::handle_round_trip);
 /// 3. calls [`poll_effects`](Self::poll_effects), performs the immediate actions in order, writes the rest to the journal and
 ///    reports the durable position with `handle_durable`;
 /// 4. calls [`handle_timeout`](Self::handle_timeout) by the deadline from [`poll_timeout`](Self::poll_timeout).
@@ -41,6 +43,7 @@ pub struct Replica {
     pub(super) log: Log,
     pub(super) bodies: Bodies,
     pub(super) ordering: Ordering,
+    pub(super) fast_path: FastPath,
     pub(super) proposer: Proposer,
     pub(super) requests: RequestPool,
     pub(super) monitor: PrimaryMonitor,
@@ -65,6 +68,7 @@ impl Replica {
             log: Log::new(chain.start(), genesis.parameters.log_window),
             bodies: Bodies::default(),
             ordering: Ordering::default(),
+            fast_path: FastPath::default(),
             proposer: Proposer::after(chain.start()),
             requests: RequestPool::new(genesis, config.limits.pending_requests, config.limits.pending_bytes),
             monitor: PrimaryMonitor::default(),

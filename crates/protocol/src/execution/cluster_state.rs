@@ -8,7 +8,7 @@ use super::client_table::{ClientTable, client_status, is_in_table};
 use crate::service::{Service, Snapshot};
 use pbft_crypto::Digest;
 use pbft_message::{
-    Chain, Change, ChangeError, CheckpointState, ClientId, ClusterAction, Configuration, HandOff, PROTOCOL_VERSION, SequenceNumber,
+    Chain, Change, ChangeError, CheckpointState, ClientId, ClusterAction, Configuration, HandOff, NEWEST_PROTOCOL, SequenceNumber,
     SignatureList, SignedChange, StableCertificate, View, codec,
 };
 use serde::{Deserialize, Serialize};
@@ -179,7 +179,7 @@ pub(super) fn service_version(configuration: &Configuration, service: &impl Serv
 /// Checks that this build and its service can run a configuration.
 pub(super) fn check_versions(configuration: &Configuration, service: &impl Service) -> Result<(), ChangeError> {
     let versions = [
-        ("protocol", u32::from(configuration.protocol_version()), u32::from(PROTOCOL_VERSION)),
+        ("protocol", u32::from(configuration.protocol_version()), u32::from(NEWEST_PROTOCOL)),
         ("service", service_version(configuration, service), service.max_version()),
     ];
     match versions.into_iter().find(|(_, wanted, max)| wanted > max) {

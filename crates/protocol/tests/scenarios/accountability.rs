@@ -13,6 +13,7 @@ const OBSERVER: u32 = 2;
 /// A cluster that has executed one batch, at sequence number 1 in view 0. Its certificates name replicas 0, 1 and 2.
 fn one_executed() -> (Cluster, Digest) {
     let mut cluster = Cluster::new(4);
+    cluster.prevent_fast_commits();
     cluster.submit(0, "a").unwrap();
     cluster.run(50);
     assert!(cluster.all_executed(1));
@@ -572,4 +573,14 @@ fn r17_two_view_changes_below_the_highest_are_caught() {
     let second = Message::ViewChange(view_change(&cluster, 4, vec![prepared(&cluster, 0, digest, &[2, 3])], 3));
     deliver(&mut cluster, 3, first);
     offend(cluster, 3, EvidenceKind::TwoViewChanges, second, "both are below its highest");
+}
+
+#[test]
+fn r17_a_prepare_that_contradicts_a_fast_certificate_is_caught_after_a_restart() {
+    let mut cluster = Cluster::new(4);
+    cluster.submit_batches(1);
+    restart(&mut cluster, OBSERVER);
+    let prepare = prepare(&cluster, 0, other_digest(), 0);
+    let offending = Message::Prepare { pre_prepare: prepare.signature(), prepare };
+    offend(cluster, 0, EvidenceKind::TwoPrepares, offending, "only a fast certificate holds the primary's prepare");
 }

@@ -128,7 +128,7 @@ fn r16_a_lost_prepare_halts_even_if_only_prepared_certificates_hold_it() {
 
 #[test]
 fn r16_a_lost_commit_halts_even_if_no_certificate_holds_it() {
-    let mut cluster = Cluster::new(4);
+    let mut cluster = Cluster::new(4).without_fast_path();
     cluster.delay = Box::new(|from, _, message| match message {
         Message::Commit(_) if from == 2 => MS * 5,
         _ => MS,

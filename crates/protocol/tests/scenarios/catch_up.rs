@@ -8,6 +8,11 @@ use pbft_protocol::agreement::*;
 fn adapted_to_delay(milliseconds: u32) -> Cluster {
     let mut cluster = Cluster::new(4);
     cluster.delay = Box::new(move |_, _, _| milliseconds * MS);
+    for id in 0..4 {
+        cluster.with_replica(id, |replica, _| {
+            (0..4).for_each(|peer| replica.handle_round_trip(ReplicaId(peer), 2 * milliseconds * MS))
+        });
+    }
     order_one_by_one(&mut cluster, 1..=20);
     cluster.sent.clear();
     cluster
@@ -25,7 +30,7 @@ fn r23_a_slow_network_causes_no_needless_retransmissions() {
     let mut cluster = adapted_to_delay(40);
     order_one_by_one(&mut cluster, 21..=30);
     let count = |kind| cluster.count_sent(|_, _, message| message.name() == kind);
-    assert_eq!(["pre-prepare", "prepare", "commit", "committed"].map(count), [30, 90, 120, 0]);
+    assert_eq!(["pre-prepare", "prepare", "commit", "committed"].map(count), [30, 120, 0, 0]);
 }
 
 #[test]
@@ -99,6 +104,7 @@ fn r23_a_committed_batch_is_not_served_again_while_it_may_be_in_transit() {
 #[test]
 fn r23_large_view_changes_and_new_views_are_not_sent_again_with_every_status() {
     let mut cluster = Cluster::with(10, Parameters { checkpoint_interval: 128, log_window: 256, ..Parameters::default() });
+    cluster.prevent_fast_commits();
     cluster.submit_batches(70);
     let copies = |cluster: &Cluster, link: (u32, u32), name| {
         cluster.count_sent(|from, to, message| (from, to) == link && message.name() == name)

@@ -269,7 +269,10 @@ fn r15_a_vote_is_not_sent_before_it_is_durable() {
     cluster.run(100);
     assert_eq!(prepares(&cluster), 0, "a prepare waits for the journal");
     cluster.run(1);
-    assert!(matches!(cluster.nodes[1].journal[before..], [Record::Body(_), Record::PrePrepare(_), Record::Prepare(_)]));
+    assert!(matches!(
+        cluster.nodes[1].journal[before..],
+        [Record::Body(_), Record::PrePrepare(_), Record::FastPath, Record::Prepare(_)]
+    ));
     assert!(prepares(&cluster) > 0);
 }
 

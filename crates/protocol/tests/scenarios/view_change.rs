@@ -139,6 +139,7 @@ fn r23_a_lagging_replica_catches_up_on_null_requests_too() {
 #[test]
 fn r23_lost_votes_for_a_reproposed_batch_are_retransmitted() {
     let mut cluster = Cluster::new(4);
+    cluster.prevent_fast_commits();
     cluster.drop_messages(|_, _, message| matches!(message, Message::Commit(_)));
     cluster.submit(0, "prepared").unwrap();
     cluster.run(20);
@@ -272,7 +273,7 @@ fn r17_double_votes_are_caught() {
 /// The new view re-proposes null requests, so no request timer is running.
 #[test]
 fn r10_a_view_that_never_commits_its_reproposals_is_left() {
-    let mut cluster = Cluster::new(4);
+    let mut cluster = Cluster::new(4).without_fast_path();
     cluster.submit(0, "a").unwrap();
     cluster.run(20);
     cluster.drop_messages(|_, _, message| matches!(message, Message::Commit(_)));

@@ -1,6 +1,7 @@
 //! Rebuilds the newest state of a lost cluster from the surviving journals and backups.
 
 use super::initial_state::state_root;
+use super::votes::SalvagedVotes;
 use super::witness::{Doubt, Witness, cross_check};
 use crate::backup::{BackupError, InvalidBackup, broken_chain, read_backup, read_records, replay_batch};
 use crate::commit_log::CommitLog;
@@ -17,7 +18,7 @@ use pbft_protocol::service::Service;
 use pbft_storage::{ChunkFiles, Disk, Identity, Journal, SnapshotError, SnapshotReader, Snapshots, StoredSnapshot, is_snapshot};
 use std::collections::BTreeMap;
 
-/// Collects the surviving data of a cluster. No source is trusted: every state and batch needs its certificate.
+/// Collects the surviving data of a cluster. No source is trusted: every state and batch needs its signatures.
 #[derive(Debug)]
 pub struct Salvage {
     chain: Chain,
@@ -54,7 +55,7 @@ pub struct Salvaged<S> {
 pub struct Loss {
     /// The last recovered sequence number.
     pub recovered: SequenceNumber,
-    /// The number of recovered batches that are only proven to be prepared. They may never have been acknowledged.
+    /// The number of recovered batches that are only proven to be prepared or voted for. They may never have been acknowledged.
     pub prepared_only: u64,
     /// The highest sequence number for which any source has a certificate. If it is above `recovered`, those between are lost.
     pub highest_seen: SequenceNumber,
@@ -170,8 +171,8 @@ impl Salvage {
         self.newest.is_some()
     }
 
-    /// Installs the newest certified state, and executes each later batch that has a commit certificate or, failing that, a
-    /// prepared certificate: the one from the highest view, as a view change would choose. `service` must be in its initial state.
+    /// Installs the newest certified state, and executes each later batch that has a commit certificate or, failing that, the one
+    /// that a view change would choose from the prepared certificates and votes. `service` must be in its initial state.
     pub fn finish<S: Service>(self, service: S) -> Result<Salvaged<S>, BackupError> {
         let Self { chain, newest, records, witnesses, .. } = self;
         let mut executor = BatchExecutor::new(chain.head().genesis().clone(), service);
@@ -181,16 +182,23 @@ impl Salvage {
         for epoch in (chain.after(executor.executed()).epoch().0..=chain.epoch().0).map(Epoch) {
             let Some(authenticator) = chain.up_to(epoch).map(Authenticator::for_chain) else { break };
             let mut log = CommitLog::new(records.get(&epoch).into_iter().flatten(), &authenticator);
+            let (weak_quorum, mut has_few_journals) = (authenticator.genesis().weak_quorum(), false);
             if epoch == chain.epoch() {
                 highest_seen = highest_seen.max(log.highest_certified(&authenticator));
                 doubts = cross_check(&witnesses, &chain, &records, &log);
+                has_few_journals = doubts.iter().filter(|doubt| doubt.is_none()).count() < weak_quorum;
             }
+            let votes = SalvagedVotes::new(records.get(&epoch).into_iter().flatten(), &authenticator);
             executor.enter_epoch(epoch);
             while executor.configuration().epoch() == epoch && !executor.has_ended_epoch() {
                 let next = executor.executed().next();
                 let is_committed = log.is_committed(next, &authenticator);
                 let committed = log.take_batch(next, &authenticator).map(|batch| batch.ordered());
-                let Some(ordered) = committed.or_else(|| log.prepared_batch(next, &authenticator).filter(|_| !is_committed)) else {
+                let with_votes = |needed| log.prepared_batch(next, votes.candidate(next, needed), &authenticator);
+                // A single vote may be a liar's, so it is only the last resort.
+                let prepared =
+                    || with_votes(weak_quorum).or_else(|| with_votes(1).filter(|_| has_few_journals)).filter(|_| !is_committed);
+                let Some(ordered) = committed.or_else(prepared) else {
                     break;
                 };
                 prepared_only = prepared_only.saturating_add((!is_committed).into());

@@ -44,8 +44,10 @@ pub enum Doubt {
 pub struct Witness {
     owner: PublicKey,
     epoch: Epoch,
-    /// The highest sequence number in the records of that epoch.
+    /// The highest sequence number in the records of that epoch, apart from proposals and prepares.
     reach: SequenceNumber,
+    /// The highest sequence number of a prepare in them.
+    last_prepare: SequenceNumber,
 }
 
 impl Witness {
@@ -64,7 +66,9 @@ impl Witness {
         if !journal.is_end_recorded {
             return Err(Doubt::EndUnknown);
         }
-        Ok(Self { owner, epoch, reach: records_in(records, epoch).filter_map(sequence_of).max().unwrap_or_default() })
+        let prepared = |record: &Record| if let Record::Prepare(prepare) = record { Some(prepare.sequence) } else { None };
+        let last_prepare = records_in(records, epoch).filter_map(prepared).max().unwrap_or_default();
+        Ok(Self { owner, epoch, last_prepare, reach: records_in(records, epoch).filter_map(sequence_of).max().unwrap_or_default() })
     }
 }
 
@@ -95,7 +99,10 @@ pub fn cross_check(
         if keys.iter().any(|key| liars.contains(key)) {
             return Err(Doubt::Liar);
         }
-        if log.has_vote_above(replica, witness.reach.max(chain.start()), &authenticator) {
+        let reach = witness.reach.max(chain.start());
+        if log.has_vote_above(replica, reach, &authenticator)
+            || log.has_fast_commit_above(reach.max(witness.last_prepare), &authenticator)
+        {
             return Err(Doubt::Outdated);
         }
         if counted.insert(replica) { Ok(()) } else { Err(Doubt::Duplicate) }

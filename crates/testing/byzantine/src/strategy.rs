@@ -17,7 +17,7 @@ macro_rules! strategies {
 
         impl Strategy {
             /// All strategies.
-            pub const ALL: [Self; 37] = [$(Self::$variant),*];
+            pub const ALL: [Self; 40] = [$(Self::$variant),*];
 
             /// The name on the command line.
             pub const fn name(self) -> &'static str {
@@ -72,6 +72,9 @@ strategies! {
         "answers state transfer requests with false data, tiny pieces, refusals or silence";
     Splicer, "splicer", "combines validly signed messages into invalid certificates, view changes, new-views and evidence";
     Trickler, "trickler", "offers and announces large bodies, then sends them very slowly or never";
+    VoteHider, "vote-hider", "omits its votes from its view changes";
+    VoteInventor, "vote-inventor", "reports votes that it never cast in its view changes";
+    VoteWithholder, "vote-withholder", "sends every third PREPARE to only one replica, and sends no COMMIT";
 }
 
 /// The error for an unknown strategy name.
@@ -147,6 +150,9 @@ impl Strategy {
             Self::SelectiveSender => traffic::selective_sender::outbound(context),
             Self::StateTransferPoisoner => sync::state_transfer_poisoner::outbound(context),
             Self::Trickler => sync::trickler::outbound(context),
+            Self::VoteHider => view_change::vote_hider::outbound(context),
+            Self::VoteInventor => view_change::vote_inventor::outbound(context),
+            Self::VoteWithholder => votes::vote_withholder::outbound(context),
             // Its evidence against itself is invalid, and must be sent.
             Self::Splicer => return splicer::outbound(context),
         };

@@ -75,7 +75,7 @@ impl Knowledge<'_> {
                 if !lies.votes.contains(&view.0) {
                     continue;
                 }
-                if primary != faulty {
+                if primary != faulty || self.world.has_fast_path() {
                     let prepare = signer.sign(Prepare { view, sequence, digest, replica }).into_inner();
                     let pre_prepare = self.header_signature(header).unwrap_or(Signature::from_bytes([0; 64]));
                     messages.push((faulty, Message::Prepare { prepare, pre_prepare }));
@@ -108,7 +108,9 @@ impl Knowledge<'_> {
     fn certificates(&self) -> Certificates {
         let mut votes: BTreeMap<(View, SequenceNumber, Digest), BTreeMap<ReplicaId, Signature>> = BTreeMap::new();
         for message in &self.observed {
-            if let Message::Prepare { prepare, .. } = message {
+            if let Message::Prepare { prepare, .. } = message
+                && prepare.replica.0 != self.world.primary(prepare.view)
+            {
                 let key = (prepare.view, prepare.sequence, prepare.digest);
                 votes.entry(key).or_default().insert(prepare.replica, prepare.signature());
             }
@@ -132,18 +134,24 @@ impl Knowledge<'_> {
         votes.into_iter().filter_map(certificate).collect()
     }
 
-    /// One view change for each way to choose at most one lower-view certificate per sequence number.
+    /// One view change for each way to choose at most one lower-view certificate, and one vote, per sequence number.
     fn view_changes(&self, faulty: u32, target: View) -> Vec<Signed<ViewChange>> {
         let certificates = self.certificates();
         let mut choices: Vec<Vec<PreparedCertificate>> = vec![Vec::new()];
         for sequence in (1..=self.scenario.sequences).map(SequenceNumber) {
             let known: Vec<_> =
                 certificates.values().filter(|entry| entry.sequence == sequence && entry.view < target).cloned().collect();
-            let longer = choices.iter().flat_map(|choice| {
-                known.iter().map(|entry| choice.iter().cloned().chain(std::iter::once(entry.clone())).collect())
-            });
-            let longer: Vec<Vec<PreparedCertificate>> = longer.collect();
-            choices.extend(longer);
+            let views = (0..target.0).map(View).filter(|_| self.world.has_fast_path());
+            let votes = |view| {
+                self.world.values.iter().map(move |value| PreparedCertificate::reported_vote(view, sequence, value.digest()))
+            };
+            for entries in [known, views.flat_map(votes).collect()] {
+                let longer = choices.iter().flat_map(|choice| {
+                    entries.iter().map(|entry| choice.iter().cloned().chain(std::iter::once(entry.clone())).collect())
+                });
+                let longer: Vec<Vec<PreparedCertificate>> = longer.collect();
+                choices.extend(longer);
+            }
         }
         let signer = self.world.signer(faulty);
         let change = |prepared| ViewChange { view: target, stable: None, prepared, replica: ReplicaId(faulty) };

@@ -14,6 +14,7 @@
 //! - *Byzantine replicas*: they see every message immediately and may send any message that [`Lies`] enables: proposals
 //!   and votes for both values, view changes with and without each certificate they can assemble, and new views from each
 //!   quorum, either correct or with prepared values replaced by null. A test may narrow this set after its scripted prefix.
+//!   In protocol version 2, they also report any vote from any earlier view.
 //! - *Disk*: on a replica that may crash, record groups become durable one step at a time. A crash keeps any prefix of the
 //!   pending records, so a vote may be lost, or durable but never sent. On other replicas records are durable immediately.
 //! - *Time*: a replica's clock stands still until its timers expire, and then advances by one timeout.
@@ -24,6 +25,9 @@
 //! tests start from a scripted prefix and explore a fixed number of steps; one is exhaustive. The tests assert how many
 //! states they examined: if a count changes, find out why before updating it. The checker stores 64-bit fingerprints, so
 //! a collision could hide a state, although that is unlikely at these sizes.
+//!
+//! Votes and certificates compete only after more views than that. `tests/model/new_view_rule.rs` therefore searches five views
+//! exhaustively, with abstract replicas and the real choice of re-proposals (R32).
 //!
 //! # Not modelled
 //!

@@ -107,11 +107,16 @@ impl Cache {
 }
 
 impl PbftModel {
-    /// The model of a scenario, from genesis.
+    /// The model of a scenario, from genesis, in protocol version 1.
     pub fn new(scenario: Scenario) -> Self {
+        Self::with_protocol(scenario, 1)
+    }
+
+    /// The same in any protocol version.
+    pub fn with_protocol(scenario: Scenario, version: u16) -> Self {
         let mut model = Self {
             scenario,
-            world: World::new(),
+            world: World::new(version),
             cache: Mutex::new(Cache::default()),
             initial: Vec::new(),
             examined: AtomicUsize::new(0),

@@ -1,7 +1,7 @@
 //! The safety properties, and the reachability properties which show that a test is not vacuous.
 
 use crate::model::{InternedNode, PbftModel, State, Step};
-use crate::node::Node;
+use crate::node::{Node, Promise};
 use crate::world::REPLICAS;
 use pbft_message::{SequenceNumber, View};
 use pbft_protocol::agreement::Replica;
@@ -81,16 +81,19 @@ fn nobody_halts(_: &PbftModel, state: &State) -> bool {
     nodes(state).all(|node| node.halted().is_none())
 }
 
-/// The correct replicas' commits that form a quorum together with the Byzantine replicas', with their view and sequence number.
+/// The correct replicas' votes that commit a batch together with the Byzantine replicas', with their view and sequence number.
 fn decisive_commits<'a>(model: &'a PbftModel, state: &'a State) -> impl Iterator<Item = (&'a Node, View, SequenceNumber)> {
-    let quorum = (REPLICAS - (REPLICAS - 1) / 3) as usize;
     nodes(state).flat_map(move |node| {
-        let commits = node.promises.iter().filter(|((kind, ..), _)| *kind == "commit");
-        let is_decisive = move |(promise, digests): &(_, _)| {
+        let is_decisive = move |(promise, digests): &(&Promise, _)| {
+            let needed = match promise.0 {
+                "commit" => model.world.quorum(),
+                "prepare" if model.world.has_fast_path() => REPLICAS as usize,
+                _ => return false,
+            };
             nodes(state).filter(|other| other.promises.get(*promise) == Some(*digests)).count() + model.scenario.byzantine.len()
-                >= quorum
+                >= needed
         };
-        commits.filter(is_decisive).map(move |((_, view, sequence), _)| (node, *view, *sequence))
+        node.promises.iter().filter(is_decisive).map(move |((_, view, sequence), _)| (node, *view, *sequence))
     })
 }
 

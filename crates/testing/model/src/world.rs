@@ -38,10 +38,10 @@ pub fn key(number: u64) -> SecretKey {
 }
 
 impl World {
-    pub fn new() -> Self {
+    pub fn new(protocol_version: u16) -> Self {
         let entry = |id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(1000 + id).public() };
         let client = ClientEntry { signing_key: ClientId(key(2000).public()), transport_key: key(3000).public() };
-        let genesis = Genesis {
+        let mut genesis = Genesis {
             name: "m".into(),
             test_network: true,
             parameters: Parameters { checkpoint_interval: 4, log_window: 8, requests_in_flight: 4, ..Parameters::default() },
@@ -50,6 +50,7 @@ impl World {
             operators: vec![],
             clients: vec![client],
         };
+        genesis.set_protocol_version(protocol_version);
         genesis.check().unwrap();
         let authenticator = Authenticator::new(Arc::new(genesis));
         let timing = Timing {
@@ -75,6 +76,10 @@ impl World {
 
     pub fn primary(&self, view: View) -> u32 {
         self.authenticator.genesis().primary(view).0
+    }
+
+    pub fn has_fast_path(&self) -> bool {
+        self.authenticator.genesis().has_fast_path()
     }
 
     pub fn quorum(&self) -> usize {

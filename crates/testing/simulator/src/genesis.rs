@@ -58,5 +58,6 @@ pub fn genesis(plan: &Plan) -> Arc<Genesis> {
         clients: (0..plan.clients).map(client_entry).collect(),
     };
     genesis.set_service_settings(plan.activities.store);
+    genesis.set_protocol_version(plan.activities.protocol);
     Arc::new(genesis)
 }

@@ -78,6 +78,7 @@ pub fn run_phases(world: &mut World) {
     checker.check_domain();
     checker.check_limits();
     checker.check_collusion();
+    checker.check_new_view_rule(&mut world.rng.clone());
     start_all(world);
     world.run_with_faults(world.plan.safety);
     world.heal();

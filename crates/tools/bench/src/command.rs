@@ -13,7 +13,7 @@ use crate::workload::{Grouping, Workload};
 use pbft_byzantine::Lie;
 use pbft_gateway::EtcdClient;
 use pbft_localnet::Links;
-use pbft_message::ReplicaId;
+use pbft_message::{NEWEST_PROTOCOL, ReplicaId};
 use pbft_node::ExitCode;
 use pbft_toolkit::client_home::parse_time;
 use pbft_toolkit::cluster::{keep_logs, run_until_signal};
@@ -95,6 +95,10 @@ pub struct Bench {
     /// --warmup 0s to include that in the measurement.
     #[arg(long, value_name = "ID=STRATEGY", value_parser = parse_liar)]
     byzantine: Vec<(ReplicaId, Lie)>,
+    /// The version of the protocol. The default is 2; 1 always runs the COMMIT round.
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=i64::from(NEWEST_PROTOCOL)))]
+    #[arg(conflicts_with_all = ["home", "etcd", "floor"])]
+    protocol_version: Option<u16>,
     /// Measure an existing cluster, using this client home directory. Repeat it for more clients. This permanently overwrites up
     /// to --keys keys in that cluster, starting at key-00000000.
     #[arg(long, value_name = "DIR")]
@@ -253,7 +257,17 @@ impl Bench {
             return Err(Failure::new(ExitCode::Usage, "Usage", message));
         }
         let profile = self.profile.unwrap_or(if self.wide_area { Profile::Wan } else { Profile::Lan });
-        Ok(Plan { replicas, clients, service, durability, profile, link, base_timeout, liars: liars(&self.byzantine, replicas)? })
+        Ok(Plan {
+            replicas,
+            clients,
+            service,
+            protocol_version: self.protocol_version,
+            durability,
+            profile,
+            link,
+            base_timeout,
+            liars: liars(&self.byzantine, replicas)?,
+        })
     }
 
     fn workload(&self, in_flight: usize) -> Workload {

@@ -34,6 +34,8 @@ pub struct Plan {
     pub replicas: u32,
     pub clients: u32,
     pub service: Service,
+    /// `None` chooses the newest.
+    pub protocol_version: Option<u16>,
     pub durability: Durability,
     pub profile: Profile,
     /// The link to emulate everywhere, if any.
@@ -73,7 +75,7 @@ impl Target {
         let addresses = free_ports(plan.replicas)?;
         let links = plan.link.map(|link| start_links(&addresses, &free_ports(plan.replicas)?, link)).transpose()?;
         let tuning = plan.profile.tuning().with_base_timeout(timeout);
-        let mut cluster = make_cluster(folder, addresses, links, plan.clients, plan.service, tuning)?;
+        let mut cluster = make_cluster(folder, addresses, links, plan.clients, plan.service, plan.protocol_version, tuning)?;
         let direct = start_all(&mut cluster, &plan.liars, START_TIMEOUT).await?;
         let clients =
             (0..plan.clients as usize).map(|number| configured_client(&cluster, number)).collect::<Result<Vec<_>, _>>()?;

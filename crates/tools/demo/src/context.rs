@@ -39,7 +39,7 @@ impl Context {
     pub async fn set_up(home: &Path, narrator: Narrator) -> Result<Self, Failure> {
         narrator.print(&format!("{REPLICAS} replicas, each a process with its own keys and journal, in {}", escape_path(home)));
         narrator.step("starting the replicas");
-        let mut cluster = make_cluster(home, free_ports(REPLICAS)?, None, CLIENTS, Service::Kv, Tuning::default())?;
+        let mut cluster = make_cluster(home, free_ports(REPLICAS)?, None, CLIENTS, Service::Kv, None, Tuning::default())?;
         for replica in cluster.replicas() {
             start_replica(&mut cluster, replica, None)?;
         }

@@ -54,6 +54,7 @@ pub fn make_cluster(
     links: Option<Links>,
     clients: u32,
     service: Service,
+    protocol_version: Option<u16>,
     tuning: Tuning,
 ) -> Result<Cluster, Failure> {
     let reach = links.as_ref().map_or(&addresses[..], Links::proxies);
@@ -65,7 +66,7 @@ pub fn make_cluster(
         reach: reach.clone(),
         reach_clients: reach,
         service,
-        service_options: ServiceOptions::default(),
+        service_options: ServiceOptions::with_protocol(protocol_version),
         tuning,
     };
     Cluster::new(output, testnet::make(output, &plan)?.genesis, addresses, links).map_err(Failure::io)

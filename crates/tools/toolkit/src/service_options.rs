@@ -1,15 +1,15 @@
-//! The options that set a new cluster's service version and quota.
+//! The options that set a new cluster's versions and quota.
 
 use crate::failure::Failure;
 use pbft_files::size;
-use pbft_message::{DEFAULT_QUOTA_BYTES, Genesis, QUOTA_BYTES, ServiceSettings};
+use pbft_message::{DEFAULT_QUOTA_BYTES, Genesis, NEWEST_PROTOCOL, QUOTA_BYTES, ServiceSettings};
 use pbft_node::ExitCode;
 use pbft_services::kv::NEWEST_STORE_VERSION;
 
 /// The first version of the key-value store with history, leases and a quota.
 pub const STORE_VERSION: u32 = 2;
 
-/// The service version and quota of a new cluster.
+/// The protocol version, service version and quota of a new cluster.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub struct ServiceOptions {
     /// The quota on the key-value store, such as 512MiB: from 1 KiB to 1 TiB. The default is 2GiB.
@@ -18,21 +18,41 @@ pub struct ServiceOptions {
     /// The version of the key-value store. The default is 3. The earlier ones run on older builds, and 1 has no history, leases or quota.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=i64::from(NEWEST_STORE_VERSION)))]
     service_version: Option<u32>,
+    /// The version of the protocol. 2 commits in one round of votes while all replicas take part, and 1 runs on older builds. The
+    /// default is 2, or 1 if --service-version names an earlier version.
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=i64::from(NEWEST_PROTOCOL)))]
+    protocol_version: Option<u16>,
 }
 
 impl ServiceOptions {
+    /// The defaults, apart from the protocol version.
+    pub const fn with_protocol(protocol_version: Option<u16>) -> Self {
+        Self { quota_bytes: None, service_version: None, protocol_version }
+    }
+
     /// Whether any option was given.
     pub const fn is_given(self) -> bool {
+        self.has_store_option() || self.protocol_version.is_some()
+    }
+
+    const fn has_store_option(self) -> bool {
         self.quota_bytes.is_some() || self.service_version.is_some()
     }
 
-    /// Writes the settings into the genesis of a new cluster. Only the key-value store has any.
+    /// Writes the settings into the genesis of a new cluster.
     pub fn apply(self, genesis: &mut Genesis) -> Result<(), Failure> {
+        self.apply_to_store(genesis)?;
+        let is_for_older_builds = self.service_version.is_some_and(|version| version < NEWEST_STORE_VERSION);
+        genesis.set_protocol_version(self.protocol_version.unwrap_or(if is_for_older_builds { 1 } else { NEWEST_PROTOCOL }));
+        Ok(())
+    }
+
+    fn apply_to_store(self, genesis: &mut Genesis) -> Result<(), Failure> {
         let usage = |message: String| Err(Failure::new(ExitCode::Usage, "Usage", message));
         let (service, version) = (&genesis.service.name, self.service_version.unwrap_or(NEWEST_STORE_VERSION));
         if service != "kv" {
             let message = format!("--quota-bytes and --service-version apply only to the key-value store (kv), not to {service:?}");
-            return if self.is_given() { usage(message) } else { Ok(()) };
+            return if self.has_store_option() { usage(message) } else { Ok(()) };
         }
         let quota_bytes = match self.quota_bytes {
             Some(_) if version < STORE_VERSION => {

@@ -69,7 +69,7 @@ impl Devnet {
         let proxies = addresses.split_off(replicas as usize);
         let links = link.map(|link| self.start_links(&addresses, &proxies, link)).transpose()?;
         let tuning = self.profile.unwrap_or_default().tuning();
-        make_cluster(home, addresses, links, self.clients.unwrap_or(CLIENTS), Service::Kv, tuning)
+        make_cluster(home, addresses, links, self.clients.unwrap_or(CLIENTS), Service::Kv, None, tuning)
     }
 
     fn run_in(&self, home: &Path) -> Result<ExitCode, Failure> {

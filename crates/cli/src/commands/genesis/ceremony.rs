@@ -160,6 +160,8 @@ impl Finalise {
             return Err(self.failure(hazard));
         }
         self.set_service_settings(&mut genesis, may_be_in_use)?;
+        // The protocol version affects the size of the largest message.
+        genesis.check().map_err(|error| self.failure(error))?;
         if self.accounts {
             genesis.require_accounts();
         }

@@ -18,7 +18,7 @@ pub fn view(record: &Record) -> Option<View> {
         Record::ViewChange(change) => Some(change.view),
         Record::NewView(new_view) => Some(new_view.view),
         Record::Body(_) | Record::Checkpoint(_) | Record::Stable(_) | Record::Evidence(_) => None,
-        Record::Halted(_) | Record::Learner | Record::Repair | Record::Repaired => None,
+        Record::Halted(_) | Record::FastPath | Record::Learner | Record::Repair | Record::Repaired => None,
         Record::HandOff(_) | Record::PastEvidence(..) => None,
     }
 }
@@ -40,6 +40,7 @@ pub fn line(location: Location<'_>, record: &Record) -> Value {
 fn fields(record: &Record) -> (&'static str, Value) {
     match record {
         Record::Opened(view) => ("opened", json!({ "view": view.0 })),
+        Record::FastPath => ("fast_path", json!({})),
         Record::Body(body) => ("body", json!({ "digest": batch_digest(body).to_string(), "bytes": body.len() })),
         Record::PrePrepare(header) => ("pre_prepare", vote(header.view, header.sequence, header.digest, header.replica.0)),
         Record::Prepare(prepare) => ("prepare", vote(prepare.view, prepare.sequence, prepare.digest, prepare.replica.0)),
@@ -52,9 +53,13 @@ fn fields(record: &Record) -> (&'static str, Value) {
         }
         Record::Stable(of) => ("stable", certificate(None, of.sequence, of.digest, &of.checkpoints)),
         Record::ViewChange(change) => {
-            let prepared: Vec<u64> = change.prepared.iter().map(|certificate| certificate.sequence.0).collect();
+            let prepared: Vec<u64> = change.certificates().map(|certificate| certificate.sequence.0).collect();
+            let voted: Vec<u64> = change.votes().map(|vote| vote.sequence.0).collect();
             let (view, stable) = (change.view.0, change.low_watermark().0);
-            ("view_change", json!({ "view": view, "stable": stable, "prepared": prepared, "replica": change.replica.0 }))
+            (
+                "view_change",
+                json!({ "view": view, "stable": stable, "prepared": prepared, "voted": voted, "replica": change.replica.0 }),
+            )
         }
         Record::NewView(new_view) => {
             let changes: Vec<u32> = new_view.view_changes.iter().map(|change| change.replica.0).collect();

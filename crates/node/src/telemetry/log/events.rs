@@ -1,6 +1,7 @@
 //! Turns the events of the replica state machine into log lines and metrics.
 
 use crate::shared::Shared;
+use crate::shared::refusals::Source;
 use pbft_protocol::agreement::Event;
 
 /// Logs an event and updates its counter.
@@ -59,6 +60,7 @@ pub fn log_event(event: &Event, shared: &Shared) {
             "a change has removed this replica's keys: it stops once the others have the hand-off, unless it has new keys; \
              destroy the old signing key"
         ),
+        Event::InvalidVote { peer, reason } => shared.refusals.count(reason.name(), Source::Replica(*peer)),
         Event::Alarm(alarm) => {
             meters.alarms.add(alarm.name(), 1);
             tracing::error!(event = "alarm", alarm = alarm.name(), view = in_view, "{alarm}");

@@ -18,6 +18,7 @@ pub fn write(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
         view(inspector, writer, &details)?;
         sequence_numbers(writer, &details)?;
         requests(inspector, writer, &details)?;
+        fast_path(inspector, writer, &details)?;
         timers(inspector, writer, &details)?;
         held(writer, &details)?;
     }
@@ -98,6 +99,16 @@ fn requests(inspector: &Inspector, writer: &mut Writer<'_>, details: &StatusDeta
     writer.gauge("pbft_proposed_time_ahead_seconds", "Lead of the last batch's timestamp over the local clock.", ahead)?;
     let drift = inspector.clock_drift.as_secs_f64();
     writer.gauge("pbft_clock_drift_limit_seconds", "Maximum lead of a proposal's timestamp before it is deferred.", drift)
+}
+
+fn fast_path(inspector: &Inspector, writer: &mut Writer<'_>, details: &StatusDetails) -> Result {
+    let (totals, version) = (&details.total_fast_path, u32::from(inspector.members().protocol_version()));
+    writer.gauge("pbft_protocol_version", "The protocol version of the current epoch.", version)?;
+    let paths = [("fast", totals.fast), ("ordinary", totals.ordinary)].map(|(path, count)| (vec![("path", path)], count));
+    writer.counters("pbft_batches_committed", "Batches committed in this epoch with protocol version 2, by path.", paths)?;
+    let late: Vec<(String, u64)> = totals.late.iter().map(|(replica, count)| (replica.to_string(), *count)).collect();
+    let late = late.iter().map(|(voter, count)| (vec![("voter", voter.as_str())], *count));
+    writer.counters("pbft_late_prepares", "Batches that missed the fast path, by replica whose PREPARE had not arrived.", late)
 }
 
 fn timers(inspector: &Inspector, writer: &mut Writer<'_>, details: &StatusDetails) -> Result {

@@ -79,10 +79,12 @@ impl Compactor<'_> {
         let mut bodies: BTreeSet<Digest> = replayed.iter().map(|(_, committed)| committed.certificate.digest).collect();
         for (_, slot) in self.log.slots() {
             bodies.extend(slot.accepted().map(|header| header.digest));
+            bodies.extend(slot.own_prepare.as_ref().map(|prepare| prepare.digest));
             bodies.extend(slot.prepared.as_ref().map(|certificate| certificate.digest));
         }
         records.extend(self.context.chain().hand_offs().iter().map(|hand_off| Record::HandOff(Box::new(hand_off.clone()))));
         records.extend(self.epochs.past_evidence.iter().map(|past| Record::PastEvidence(past.epoch, (*past.evidence).clone())));
+        records.extend(self.context.genesis().has_fast_path().then_some(Record::FastPath));
         let opening = self.context.is_active_primary().then_some(self.context.view);
         records.extend(opening.or(self.view_changes.opened).map(Record::Opened));
         records.extend(self.context.voting.learner.then_some(Record::Learner));

@@ -79,7 +79,7 @@ impl Accuser<'_> {
     /// Checks the prepared certificates in a view-change for contradictions.
     pub fn compare_view_change(&mut self, change: &Signed<ViewChange>) {
         let genesis = self.context.config.authenticator.genesis().clone();
-        for certificate in &change.prepared {
+        for certificate in change.certificates() {
             if self.detector().is_disputed(certificate.view, certificate.sequence, certificate.digest) {
                 self.compare(&certificate.statements(&genesis).collect::<Vec<_>>());
             }
@@ -121,7 +121,7 @@ impl Accuser<'_> {
         }
     }
 
-    fn detector(&self) -> Detector<'_> {
+    pub fn detector(&self) -> Detector<'_> {
         let Self { context, log, ordering, view_changes, evidence, equivocation_cache, .. } = self;
         Detector { context, log, ordering, view_changes, evidence, equivocation_cache }
     }

@@ -10,8 +10,8 @@ use crate::agreement::ordering::state::Ordering;
 use crate::agreement::view_change::state::ViewChanges;
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{
-    Commit, Evidence, EvidenceKind, Lie, NewView, PrePrepare, Prepare, PreparedCertificate, SequenceNumber, Signed, Statement,
-    Verified, View, ViewChange, codec,
+    Commit, Evidence, EvidenceKind, Lie, NewView, PrePrepare, Prepare, PreparedCertificate, ReplicaId, SequenceNumber, Signed,
+    Statement, Verified, View, ViewChange, codec,
 };
 
 /// Searches all that this replica holds for statements that contradict a new one.
@@ -88,19 +88,28 @@ impl Detector<'_> {
         let known = known.filter(|known| known.view == view && known.digest != digest);
         let certificates = self.certificates(view, sequence).filter(|known| known.digest != digest);
         let certified = certificates.filter_map(|certificate| certificate.prepare_of(replica));
-        known.into_iter().chain(certified).map(Statement::Prepare).collect()
+        known
+            .into_iter()
+            .chain(certified)
+            .map(Statement::Prepare)
+            .chain(self.other_committed_vote(view, sequence, digest, replica))
+            .collect()
     }
 
     fn other_commits(&self, commit: &Signed<Commit>) -> Vec<Statement> {
         let Commit { view, sequence, digest, replica } = **commit;
         let known = self.log.slot(sequence).and_then(|slot| slot.commits.get(&replica)).map(|known| (**known).clone());
         let known = known.filter(|known| known.view == view && known.digest != digest);
+        let hiding = self.held_view_changes().filter(|change| change.hides(commit));
+        let commits = known.into_iter().map(Statement::Commit).chain(self.other_committed_vote(view, sequence, digest, replica));
+        commits.chain(hiding.map(|change| Statement::ViewChange(Box::new(change.clone())))).collect()
+    }
+
+    /// The vote of `replica` in the commit certificate of another digest. It is a prepare if that certificate is fast.
+    fn other_committed_vote(&self, view: View, sequence: SequenceNumber, digest: Digest, replica: ReplicaId) -> Option<Statement> {
         let certificate = self.ordering.committed(sequence).map(|committed| &committed.certificate);
         let certificate = certificate.filter(|certificate| certificate.view == view && certificate.digest != digest);
-        let certified = certificate.and_then(|certificate| certificate.commit_of(replica));
-        let hiding = self.held_view_changes().filter(|change| change.hides(commit));
-        let commits = known.into_iter().chain(certified).map(Statement::Commit);
-        commits.chain(hiding.map(|change| Statement::ViewChange(Box::new(change.clone())))).collect()
+        certificate?.vote_of(replica, self.context.genesis())
     }
 
     fn other_view_changes(&self, change: &Signed<ViewChange>) -> Vec<Statement> {
@@ -109,7 +118,10 @@ impl Detector<'_> {
         let voted = self.log.slots().filter_map(|(_, slot)| slot.commits.get(&change.replica)).map(|commit| (**commit).clone());
         let committed = self.ordering.committed_above(change.low_watermark()).map(|(_, committed)| &committed.certificate);
         let certified = committed.filter(|certificate| certificate.view < change.view);
-        let certified = certified.filter_map(|certificate| certificate.commit_of(change.replica));
+        let certified = certified.filter_map(|certificate| match certificate.vote_of(change.replica, self.context.genesis())? {
+            Statement::Commit(commit) => Some(commit),
+            _ => None,
+        });
         let hidden = voted.chain(certified).find(|commit| change.hides(commit));
         let others = others.map(|known| Statement::ViewChange(Box::new(known.clone())));
         others.chain(hidden.map(Statement::Commit)).collect()
@@ -141,7 +153,7 @@ impl Detector<'_> {
     fn certificates(&self, view: View, sequence: SequenceNumber) -> impl Iterator<Item = &PreparedCertificate> {
         let own = self.log.slot(sequence).and_then(|slot| slot.prepared.as_deref());
         let reported = self.held_view_changes().filter_map(move |change| {
-            let index = change.prepared.binary_search_by_key(&sequence, |certificate| certificate.sequence).ok()?;
+            let index = change.prepared.binary_search_by_key(&(sequence, false), PreparedCertificate::sort_key).ok()?;
             change.prepared.get(index)
         });
         own.into_iter().chain(reported).filter(move |certificate| certificate.view == view)

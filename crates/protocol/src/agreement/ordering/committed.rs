@@ -6,7 +6,7 @@ use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
 use pbft_crypto::Digest;
-use pbft_message::{Batch, CommitCertificate, Evidence, NULL_DIGEST, Proposal, SequenceNumber, Verified};
+use pbft_message::{Batch, CommitCertificate, Evidence, NULL_DIGEST, Proposal, SequenceNumber, Statement, Verified};
 
 impl Replica {
     /// Handles a commit certificate, with or without its body, that a peer sent to help this replica catch up (R23).
@@ -16,7 +16,8 @@ impl Replica {
         body: Option<Verified<Batch>>,
     ) -> Result<(), Rejection> {
         let sequence = certificate.sequence;
-        self.accuser().compare(&certificate.statements().collect::<Vec<_>>());
+        let votes: Vec<Statement> = certificate.votes(self.context.genesis()).collect();
+        self.accuser().compare(&votes);
         if sequence <= self.ordering.frontier {
             return Err(Rejection::Stale);
         }
@@ -46,6 +47,10 @@ impl Replica {
                 self.halt(Alarm::TooManyFaults(sequence));
             }
             return;
+        }
+        self.fast_path.mark_journal(&self.context, &mut self.output);
+        if let Some(slot) = self.log.slot(sequence) {
+            self.fast_path.record(&self.context, slot, &certificate);
         }
         self.bodies.journal(&digest, &mut self.output);
         self.output.record(Record::Committed((*certificate).clone()));

@@ -1,10 +1,12 @@
 //! The message log between the watermarks, and the store of batch bodies.
 
+use super::unverified::UnverifiedVote;
 use crate::agreement::effects::Output;
 use crate::agreement::record::Record;
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{
-    Batch, Commit, NULL_DIGEST, PrePrepare, Prepare, PreparedCertificate, ReplicaId, SequenceNumber, Signed, Verified, View,
+    Batch, Commit, NULL_DIGEST, PrePrepare, Prepare, PreparedCertificate, ReplicaId, SequenceNumber, Signed, StatementKind,
+    Verified, View,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,7 +28,10 @@ pub(crate) struct Slot {
     pub prepares: BTreeMap<ReplicaId, (Verified<Signed<Prepare>>, Signature)>,
     /// Each sender's commit of the highest view.
     pub commits: BTreeMap<ReplicaId, Verified<Signed<Commit>>>,
-    /// This replica's prepare in the current view. It is added to `prepares`, and counts, only once it is durable.
+    /// The votes that wait for verification, by kind and sender. All have the same view and digest (R33).
+    pub unverified: BTreeMap<(StatementKind, ReplicaId), UnverifiedVote>,
+    /// This replica's last prepare. It is added to `prepares`, and counts, only once it is durable. With the fast path, it outlives
+    /// its view for as long as new views propose the same batch (R32).
     pub own_prepare: Option<Verified<Signed<Prepare>>>,
     /// This replica's commit in the current view. It is added to `commits`, and counts, only once it is durable.
     pub own_commit: Option<Verified<Signed<Commit>>>,
@@ -34,6 +39,8 @@ pub(crate) struct Slot {
     pub prepared: Option<Verified<PreparedCertificate>>,
     /// The time at which the pre-prepare of the current view was accepted.
     pub accepted_at: Duration,
+    /// The time at which enough prepares for a COMMIT had arrived in the current view (R31).
+    pub preparable_at: Option<Duration>,
     /// The time of this replica's latest new proposal or vote for this slot.
     pub sent_at: Duration,
 }
@@ -99,6 +106,64 @@ impl Slot {
     /// Whether this slot is prepared in `view`.
     pub fn is_prepared_in(&self, view: View) -> bool {
         self.prepared.as_ref().is_some_and(|certificate| certificate.view == view)
+    }
+
+    /// Whether this replica has signed a prepare in `view`.
+    pub fn has_voted_in(&self, view: View) -> bool {
+        self.own_prepare.as_ref().is_some_and(|prepare| prepare.view == view)
+    }
+
+    /// Whether enough prepares for a certificate have arrived. They may still prove invalid.
+    pub fn can_prepare(&self, quorum: usize) -> bool {
+        self.prepared_backups().saturating_add(1) >= quorum
+    }
+
+    /// The number of backups among the [`prepare_senders`](Self::prepare_senders).
+    pub fn prepared_backups(&self) -> usize {
+        let primary = self.accepted().map(|header| header.replica);
+        self.prepare_senders().filter(|sender| Some(*sender) != primary).count()
+    }
+
+    /// The replicas whose prepare for the accepted proposal has arrived, verified or not.
+    pub fn prepare_senders(&self) -> impl Iterator<Item = ReplicaId> {
+        self.accepted().into_iter().flat_map(|header| {
+            let verified = self.prepares.iter().filter(|(_, (vote, _))| (vote.view, vote.digest) == (header.view, header.digest));
+            verified.map(|(sender, _)| *sender).chain(self.unverified_senders(StatementKind::Prepare, header.view, header.digest))
+        })
+    }
+
+    /// The replicas whose commit for this view and digest has arrived, verified or not.
+    pub fn commit_senders(&self, view: View, digest: Digest) -> impl Iterator<Item = ReplicaId> {
+        let verified = self.commits.iter().filter(move |(_, vote)| (vote.view, vote.digest) == (view, digest));
+        verified.map(|(sender, _)| *sender).chain(self.unverified_senders(StatementKind::Commit, view, digest))
+    }
+
+    fn unverified_senders(&self, kind: StatementKind, view: View, digest: Digest) -> impl Iterator<Item = ReplicaId> {
+        let agree = self.unverified_agree_with(view, digest);
+        self.unverified.keys().filter(move |(other, _)| agree && *other == kind).map(|(_, sender)| *sender)
+    }
+
+    pub fn unverified_agree_with(&self, view: View, digest: Digest) -> bool {
+        self.unverified.values().next().is_none_or(|vote| (vote.key().view, vote.digest) == (view, digest))
+    }
+
+    /// The number of replicas from which a prepare, or a commit, has arrived for any digest.
+    pub fn sender_count(&self, kind: StatementKind) -> usize {
+        let verified = if kind == StatementKind::Commit { self.commits.len() } else { self.prepares.len() };
+        let others = self.unverified.keys().filter(|(other, sender)| *other == kind && self.verified_view(kind, *sender).is_none());
+        verified.saturating_add(others.count())
+    }
+
+    /// Whether a vote of `sender` waits for verification, or has been verified for `view` or a later one.
+    pub fn has_vote_since(&self, kind: StatementKind, sender: ReplicaId, view: View) -> bool {
+        self.verified_view(kind, sender) >= Some(view) || self.unverified.contains_key(&(kind, sender))
+    }
+
+    fn verified_view(&self, kind: StatementKind, sender: ReplicaId) -> Option<View> {
+        match kind {
+            StatementKind::Commit => self.commits.get(&sender).map(|commit| commit.view),
+            _ => self.prepares.get(&sender).map(|(prepare, _)| prepare.view),
+        }
     }
 }
 

@@ -31,7 +31,14 @@ impl BodyMemory<'_> {
     /// Whether to store a body that does not fit. The next batch may exceed the limit once; a checkpoint or a view change then
     /// frees memory. Nothing frees it for the batches that a view change carries over, so those are never refused.
     fn may_exceed_limit(&self, digest: Digest, is_next: bool) -> bool {
-        let is_cited = || self.view_changes.cited_digests(self.log.low()).any(|cited| cited == digest);
+        let is_cited = || self.view_changes.cited_digests(self.log.low(), self.context.genesis()).any(|cited| cited == digest);
+        // Candidates may add up to more than one view can prepare (R32).
+        let mut reproposals = self.view_changes.current.iter().flat_map(|new_view| &new_view.pre_prepares);
+        if self.context.genesis().has_fast_path()
+            && reproposals.any(|header| header.digest == digest && self.log.contains(header.sequence))
+        {
+            return true;
+        }
         let builds_new_view = !self.context.active && self.context.is_primary();
         (is_next && self.bodies.bytes() <= self.context.config.limits.body_bytes) || ((is_next || builds_new_view) && is_cited())
     }
@@ -92,7 +99,7 @@ impl BodyMemory<'_> {
         }
     }
 
-    /// Evicts the bodies that were only proposed, in a view that this replica has left. Any replica that prepared one keeps it.
+    /// Evicts the bodies that were only proposed, in a view that this replica has left. Any replica that reports one keeps it.
     fn evict_abandoned(&mut self) {
         let needed = self.needed_bodies(self.context.view);
         self.bodies.retain(&needed);
@@ -103,15 +110,17 @@ impl BodyMemory<'_> {
         self.bodies.retain(&needed);
     }
 
-    /// The digests that certificates, view-changes, new-views, or proposals from view `since` onwards refer to.
+    /// The digests that certificates, own votes (R32), view-changes, new-views, or proposals from view `since` onwards refer to.
     fn needed_bodies(&self, since: View) -> BTreeSet<Digest> {
+        let reports_votes = self.context.genesis().has_fast_path();
         let slots = self.log.slots().flat_map(|(_, slot)| {
             let header = slot.header.as_ref().filter(|header| header.signed.view >= since).map(|header| header.signed.digest);
             let prepared = slot.prepared.as_ref().map(|certificate| certificate.digest);
-            header.into_iter().chain(prepared)
+            let voted = slot.own_prepare.as_ref().filter(|_| reports_votes).map(|prepare| prepare.digest);
+            header.into_iter().chain(prepared).chain(voted)
         });
         let committed = self.ordering.committed_above(SequenceNumber::GENESIS).map(|(_, committed)| committed.certificate.digest);
-        let proposed = self.view_changes.cited_digests(self.log.low());
+        let proposed = self.view_changes.cited_digests(self.log.low(), self.context.genesis());
         slots.chain(committed).chain(proposed).collect()
     }
 }

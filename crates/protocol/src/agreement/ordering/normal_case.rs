@@ -9,8 +9,7 @@ use crate::agreement::replica::Replica;
 use crate::agreement::timers::{Timer, micros};
 use pbft_crypto::Signature;
 use pbft_message::{
-    Commit, CommitCertificate, Evidence, LARGE_BODY_BYTES, PrePrepare, Prepare, Proposal, SequenceNumber, Signed, Statement,
-    Verified, View,
+    Commit, Evidence, LARGE_BODY_BYTES, PrePrepare, Prepare, Proposal, SequenceNumber, Signed, Statement, Verified, View,
 };
 use std::time::Duration;
 
@@ -85,7 +84,7 @@ impl Replica {
             self.requests.proposed(batch, now);
         }
         self.voter().send_prepare(&header);
-        self.voter().try_prepared(sequence);
+        self.count_prepares(sequence);
         self.measure_proposal(sequence);
         self.track_accepted(sequence, self.bodies.size(&header.digest));
     }
@@ -132,7 +131,7 @@ impl Replica {
         if let Some((earlier, _)) = earlier {
             self.equivocation_cache.insert(Statement::Prepare(earlier.into_inner()));
         }
-        self.voter().try_prepared(sequence);
+        self.count_prepares(sequence);
         Ok(())
     }
 
@@ -141,7 +140,7 @@ impl Replica {
         let Some(slot) = self.log.slot_mut(sequence) else { return };
         let Some(commit) = slot.own_commit.clone().filter(|commit| commit.view == view) else { return };
         slot.commits.insert(id, commit.clone());
-        self.try_committed(&commit);
+        self.count_commits(&commit);
     }
 
     pub(crate) fn on_commit(&mut self, commit: Verified<Signed<Commit>>) -> Result<(), Rejection> {
@@ -157,16 +156,8 @@ impl Replica {
         if let Some(earlier) = slot.commits.insert(commit.replica, commit.clone()) {
             self.equivocation_cache.insert(Statement::Commit(earlier.into_inner()));
         }
-        self.try_committed(&commit);
+        self.count_commits(&commit);
         Ok(())
-    }
-
-    /// Commits the batch if a quorum of commits matches `vote`, whichever view this replica is in (R6).
-    fn try_committed(&mut self, vote: &Commit) {
-        let Some(slot) = self.log.slot(vote.sequence) else { return };
-        if let Some(certificate) = Verified::<CommitCertificate>::assemble(vote, slot.commits.values(), self.context.genesis()) {
-            self.learn_committed(certificate);
-        }
     }
 
     /// Records an accepted proposal of `bytes`, which other backups may still be receiving.

@@ -1,5 +1,6 @@
 //! The primary's side of ordering: batching requests and proposing them (R3, R4).
 
+use super::fast_path::FastPath;
 use super::log::{Bodies, Header, Log, Slot};
 use super::memory::{is_log_memory_full, proposed_bytes};
 use super::state::{LARGE_BATCH_DIVISOR, Ordering, Proposer};
@@ -35,6 +36,7 @@ pub(crate) struct Primary<'a> {
     pub log: &'a mut Log,
     pub bodies: &'a mut Bodies,
     pub proposer: &'a mut Proposer,
+    pub fast_path: &'a mut FastPath,
     pub requests: &'a mut RequestPool,
     pub timers: &'a mut Timers,
     pub output: &'a mut Output,
@@ -168,12 +170,11 @@ impl Primary<'_> {
             self.proposer.idle.record_batch(now, base, interval);
             self.timers.set(Timer::IdleCheckpoint, self.proposer.idle.deadline(base));
         }
-        let header = header.into_inner();
         self.sender().announce_proposal(&header, &bytes);
-        self.output.at_once(Action::Broadcast(Message::PrePrepare { header: header.clone(), body: bytes }));
+        self.output.at_once(Action::Broadcast(Message::PrePrepare { header: (*header).clone(), body: bytes }));
         self.bodies.journal(&digest, self.output);
-        self.output.record(Record::PrePrepare(header));
-        self.voter().try_prepared(sequence);
+        self.output.record(Record::PrePrepare((*header).clone()));
+        self.voter().send_prepare(&header);
     }
 
     /// Shortens the idle time before padding, because a client waits for the checkpoint.
@@ -234,7 +235,7 @@ impl Primary<'_> {
     }
 
     fn voter(&mut self) -> Voter<'_> {
-        let Self { context, ordering, log, output, .. } = self;
-        Voter { context, ordering, log, output }
+        let Self { context, ordering, log, fast_path, output, .. } = self;
+        Voter { context, ordering, log, fast_path, output }
     }
 }

@@ -3,7 +3,7 @@
 use crate::agreement::replica::Replica;
 use pbft_message::{Epoch, SequenceNumber};
 
-/// A sequence number at or above every committed batch for which this replica has sent COMMIT. Only a voting replica gives one.
+/// A sequence number at or above every committed batch whose certificate holds this replica's vote. Only a voting replica gives one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadBarrier {
     epoch: Epoch,

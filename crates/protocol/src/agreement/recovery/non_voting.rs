@@ -57,11 +57,12 @@ impl Replica {
         for sequence in known {
             self.try_accept(sequence);
             let Some(slot) = self.log.slot(sequence) else { continue };
-            let accepted = slot.accepted().filter(|header| header.view == self.context.view && slot.own_prepare.is_none()).cloned();
+            let accepted =
+                slot.accepted().filter(|header| header.view == self.context.view && !slot.has_voted_in(header.view)).cloned();
             if let Some(header) = accepted.filter(|header| self.ordering.other_committed(header).is_none()) {
                 self.voter().send_prepare(&header);
             }
-            self.voter().try_prepared(sequence);
+            self.count_prepares(sequence);
         }
     }
 

@@ -99,7 +99,7 @@ impl Replica {
             // A compaction point that was never adopted repeats earlier records.
             Checked::Evidence(evidence) if self.evidence.contains(&evidence) => {}
             Checked::Evidence(evidence) => self.evidence.push(evidence),
-            Checked::HandOff => {}
+            Checked::HandOff | Checked::FastPath => {}
             Checked::PastEvidence(epoch, evidence) => {
                 self.epochs.keep_evidence(self.context.config.authenticator.chain(), epoch, evidence)
             }
@@ -110,7 +110,9 @@ impl Replica {
         let id = self.context.id();
         let Some(slot) = self.log.slot_mut(prepare.sequence) else { return };
         slot.own_prepare = Some(prepare.clone());
-        let Some(header) = slot.accepted().map(|header| header.signature()) else { return };
+        let Some(header) = slot.accepted().filter(|header| header.view == prepare.view).map(|header| header.signature()) else {
+            return;
+        };
         slot.prepares.insert(id, (prepare, header));
     }
 

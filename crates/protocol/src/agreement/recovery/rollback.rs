@@ -12,7 +12,7 @@ use crate::agreement::context::Context;
 use crate::agreement::ordering::log::{Log, Slot};
 use crate::agreement::status::respond::Responder;
 use crate::agreement::view_change::state::ViewChanges;
-use pbft_message::{Commit, Prepare, ReplicaId, SequenceNumber, Signed, Verified, View, Votes};
+use pbft_message::{Commit, Prepare, ReplicaId, SequenceNumber, Signed, Statement, Verified, View, Votes};
 
 /// Compares the votes that peers report with those that the journal has kept.
 pub(crate) struct RollbackCheck<'a> {
@@ -67,8 +67,13 @@ impl Responder<'_> {
         let prepared = self.log.slots().filter_map(|(_, slot)| slot.prepared.as_ref()).filter_map(|one| one.prepare_of(peer));
         prepared.for_each(|prepare| votes.note_prepare(&prepare));
         let committed = self.ordering.committed_above(SequenceNumber::GENESIS);
-        let committed = committed.filter_map(|(_, committed)| committed.certificate.commit_of(peer));
-        committed.for_each(|commit| votes.note_commit(&commit));
+        for vote in committed.filter_map(|(_, committed)| committed.certificate.vote_of(peer, self.context.genesis())) {
+            match vote {
+                Statement::Prepare(prepare) => votes.note_prepare(&prepare),
+                Statement::Commit(commit) => votes.note_commit(&commit),
+                _ => {}
+            }
+        }
         // The epoch's first certificate was signed in the previous one.
         let stable = self.checkpoints.stable.as_ref().filter(|stable| stable.sequence > self.context.chain().start());
         let stable = stable.and_then(|stable| stable.checkpoint_of(peer));

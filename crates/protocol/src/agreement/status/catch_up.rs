@@ -6,7 +6,7 @@ use crate::agreement::ordering::log::Slot;
 use crate::agreement::recovery::state::Repair;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
-use pbft_message::{Message, Request, Signed, Status};
+use pbft_message::{Message, Request, Signed, StatementKind, Status};
 use std::time::Duration;
 
 /// Idle status periods between two statuses of a diverged replica.
@@ -84,7 +84,8 @@ impl Replica {
         let settled = self.ordering.frontier == self.ordering.executed && self.ordering.executed >= self.log.low();
         // A single vote may come from a faulty replica, for a sequence number that was never proposed (R19).
         let weak_quorum = self.context.genesis().weak_quorum();
-        let is_proposed = |slot: &Slot| slot.header.is_some() || slot.prepares.len().max(slot.commits.len()) >= weak_quorum;
+        let voters = |slot: &Slot| slot.sender_count(StatementKind::Prepare).max(slot.sender_count(StatementKind::Commit));
+        let is_proposed = |slot: &Slot| slot.header.is_some() || voters(slot) >= weak_quorum;
         let last = self.log.slots().rfind(|(_, slot)| is_proposed(slot)).map(|(sequence, _)| sequence);
         let settled = settled && !self.context.is_recovering();
         self.context.active

@@ -1,8 +1,9 @@
 //! The state that a replica keeps for each peer.
 
+use crate::agreement::ordering::unverified::UnverifiedVote;
 use crate::agreement::transfer::downloads::Downloads;
 use crate::agreement::view_change::stranded::Strandings;
-use pbft_message::{Genesis, ReplicaId, SequenceNumber, Status, VerifiedMessage, View, Votes};
+use pbft_message::{Genesis, ReplicaId, SequenceNumber, StatementKind, Status, VerifiedMessage, View, Votes};
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
@@ -28,6 +29,12 @@ pub(crate) struct Peer {
     pub new_view_until: Duration,
     /// Its highest votes, which are reported back to it after it restarts (R16).
     pub votes: Votes,
+    /// Its highest prepare and commit that arrived unverified. They are verified and added to `votes` when it asks for those.
+    pub unverified: BTreeMap<StatementKind, UnverifiedVote>,
+    /// Whether it has sent an invalid vote. Its votes are then verified alone, because one bad signature fails a whole group (R33).
+    pub has_forged: bool,
+    /// The round-trip time to it, or zero if the driver has not reported one.
+    pub round_trip: Duration,
     /// Whether its wire version has notices (R24).
     pub takes_notices: bool,
     /// The bodies expected from it (R24).
@@ -67,6 +74,13 @@ impl Peers {
         let mut executed: Vec<SequenceNumber> = statuses.map(|status| status.executed).collect();
         executed.sort_unstable_by(|first, second| second.cmp(first));
         executed.get(genesis.weak_quorum().saturating_sub(1)).copied().unwrap_or_default()
+    }
+
+    /// The round-trip time to the nearest peers that form a quorum with this replica.
+    pub fn quorum_round_trip(&self, genesis: &Genesis) -> Duration {
+        let mut times: Vec<Duration> = self.values().map(|peer| peer.round_trip).collect();
+        times.sort_unstable();
+        times.get(genesis.quorum().saturating_sub(2)).copied().unwrap_or_default()
     }
 
     /// Records the sender's highest votes, even if the message is then rejected (R16).

@@ -5,7 +5,7 @@ use crate::agreement::replica::Replica;
 use crate::agreement::requests::delays::RequestDelays;
 use crate::agreement::timers::Timer;
 use crate::agreement::view_change::state::Suspicion;
-use pbft_message::{Awaited, ReplicaId, SequenceNumber, Status, View};
+use pbft_message::{Awaited, FastPathReport, ReplicaId, SequenceNumber, Status, View};
 use std::time::Duration;
 
 /// A summary of a replica's progress. Cheap to compute.
@@ -95,6 +95,16 @@ impl Replica {
         self.requests.delays()
     }
 
+    /// How the last 64 batches were committed (R31). It is empty in protocol version 1.
+    pub fn recent_fast_path(&self) -> FastPathReport {
+        self.fast_path.recent()
+    }
+
+    /// The same for all batches since this replica started or entered its epoch.
+    pub fn total_fast_path(&self) -> FastPathReport {
+        self.fast_path.totals()
+    }
+
     fn awaited(&self) -> Option<Awaited> {
         if !self.context.active {
             let here = self.view_changes.received.values().filter(|change| change.view >= self.context.view).count();
@@ -117,12 +127,10 @@ impl Replica {
         if !header.accepted {
             return Some(Awaited::Time(next));
         }
-        let digest = header.signed.digest;
         if !slot.is_prepared_in(self.context.view) {
-            let prepares = slot.prepares.values().filter(|(prepare, _)| prepare.digest == digest).count();
-            return Some(Awaited::Prepares(next, prepares.saturating_add(1) as u64));
+            return Some(Awaited::Prepares(next, slot.prepared_backups().saturating_add(1) as u64));
         }
-        let commits = slot.commits.values().filter(|commit| commit.view == self.context.view && commit.digest == digest).count();
+        let commits = slot.commit_senders(self.context.view, header.signed.digest).count();
         Some(Awaited::Commits(next, commits as u64))
     }
 

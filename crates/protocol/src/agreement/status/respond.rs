@@ -13,7 +13,7 @@ use crate::agreement::transfer::send::Sender;
 use crate::agreement::view_change::monitor::PrimaryMonitor;
 use crate::agreement::view_change::state::ViewChanges;
 use crate::agreement::view_change::stranded::Follow;
-use pbft_message::{Blob, Message, NULL_DIGEST, PrePrepare, RecoveryResponse, ReplicaId, SequenceNumber, Status};
+use pbft_message::{Blob, Message, NULL_DIGEST, PrePrepare, RecoveryResponse, ReplicaId, SequenceNumber, StatementKind, Status};
 use std::time::Duration;
 
 /// Limits on one answer to a status: sequence numbers, and bytes of bodies.
@@ -203,7 +203,7 @@ impl Responder<'_> {
                 };
                 let proposed = slot.accepted().filter(|header| header.replica == id && proposes && arrives(header) <= cutoff);
                 // A peer that has sent its prepare has the proposal.
-                if let Some(header) = proposed.filter(|_| !slot.prepares.contains_key(&peer)) {
+                if let Some(header) = proposed.filter(|header| !slot.has_vote_since(StatementKind::Prepare, peer, header.view)) {
                     let body = self.bodies.get(&header.digest).map(|batch| batch.bytes().clone()).unwrap_or_default();
                     if body.len() > remaining && !messages.is_empty() {
                         break;

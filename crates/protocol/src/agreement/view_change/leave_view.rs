@@ -10,7 +10,7 @@ use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::status::peer::{Peer, Peers};
 use crate::agreement::timers::{Timer, Timers, micros};
-use pbft_message::{Message, ReplicaId, View, ViewChange};
+use pbft_message::{Message, PreparedCertificate, ReplicaId, View, ViewChange};
 use std::time::Duration;
 
 /// Counts suspicions of the primary, and leaves its view.
@@ -109,10 +109,12 @@ impl ViewChanger<'_> {
             self.timers.clear(timer);
         }
         let prepared = self.log.slots().filter_map(|(_, slot)| slot.prepared.as_ref()).map(|certificate| (**certificate).clone());
+        let mut prepared: Vec<PreparedCertificate> = prepared.chain(self.reported_votes()).collect();
+        prepared.sort_by_key(PreparedCertificate::sort_key);
         let change = self.context.signer.sign(ViewChange {
             view: target,
             stable: self.checkpoints.stable.as_ref().map(|stable| (**stable).clone()),
-            prepared: prepared.collect(),
+            prepared,
             replica: self.context.id(),
         });
         self.view_changes.own = Some(change.clone());
@@ -122,6 +124,13 @@ impl ViewChanger<'_> {
         self.output.after(Action::Broadcast(Message::ViewChange(change)));
         self.schedule_resend();
         self.output.report(Event::ViewChange { view: target, reason });
+    }
+
+    /// The last prepare that this replica signed at each sequence number. One that is not durable yet will still be sent (R32).
+    fn reported_votes(&self) -> impl Iterator<Item = PreparedCertificate> {
+        let has_fast_path = self.context.genesis().has_fast_path();
+        let votes = self.log.slots().filter_map(|(_, slot)| slot.own_prepare.as_ref()).filter(move |_| has_fast_path);
+        votes.map(|vote| PreparedCertificate::reported_vote(vote.view, vote.sequence, vote.digest))
     }
 
     /// Whether the primary has asked for a higher view, and so will never vote in this one again (R10).

@@ -46,21 +46,32 @@ impl Replica {
         self.output.after(Action::Broadcast(Message::NewView(new_view)));
     }
 
-    /// Chooses V: a quorum of view-changes, including this replica's, preferring those whose bodies are all held.
+    /// Chooses V: a quorum of view-changes, including this replica's, preferring those whose bodies are all held. A faulty replica
+    /// can make candidates of all batches that any one other voted for, so those that back the most missing ones come last (R32).
     fn choose_view_changes(&self) -> Option<Vec<Verified<Signed<ViewChange>>>> {
         let own = self.view_changes.received.get(&self.context.id()).filter(|own| own.view == self.context.view)?;
-        let lacks =
-            |change: &Signed<ViewChange>| change.prepared.iter().any(|entry| self.lacks_body(entry.sequence, &entry.digest));
+        let lacks = |change: &Signed<ViewChange>| change.certificates().any(|entry| self.lacks_body(entry.sequence, &entry.digest));
         let mut others: Vec<_> = self
             .view_changes
             .received
             .values()
             .filter(|change| change.view == self.context.view && change.replica != self.context.id())
             .collect();
-        others.sort_by_key(|change| (lacks(change), change.replica));
+        let missing = self.missing_candidates();
+        let backed =
+            |change: &Signed<ViewChange>| change.votes().filter(|vote| missing.contains(&(vote.sequence, vote.digest))).count();
+        others.sort_by_cached_key(|change| (lacks(change), backed(change), change.replica));
         let mut chosen: Vec<_> = std::iter::once(own).chain(others).take(self.context.genesis().quorum()).cloned().collect();
         chosen.sort_by_key(|change| change.replica);
         (chosen.len() == self.context.genesis().quorum()).then_some(chosen)
+    }
+
+    /// The candidates of the view-changes for this view whose bodies are missing.
+    fn missing_candidates(&self) -> BTreeSet<(SequenceNumber, Digest)> {
+        let changes =
+            self.view_changes.received.values().map(|change| &***change).filter(|change| change.view == self.context.view);
+        let candidates = NewViewPlan::candidates(changes, self.context.genesis().quorum(), self.log.low());
+        candidates.map(|vote| (vote.sequence, vote.digest)).filter(|(_, digest)| !self.bodies.holds(digest)).collect()
     }
 
     /// Whether a needed body is missing. A view-change may cite a batch at or below h, which needs no votes and may be gone.
@@ -71,9 +82,12 @@ impl Replica {
     /// Fetches the missing bodies of all view-changes, not only of V: if one is unavailable, another V may do without it (R12).
     fn want_cited_bodies(&mut self) {
         let changes = self.view_changes.received.values().filter(|change| change.view == self.context.view);
-        let cited = changes.flat_map(|change| &change.prepared);
+        let cited = changes.flat_map(|change| change.certificates());
         let missing = cited.filter(|entry| self.lacks_body(entry.sequence, &entry.digest)).map(|entry| entry.digest);
-        let missing: Vec<Digest> = missing.collect();
+        let candidates = self.missing_candidates();
+        let missing: Vec<Digest> = missing.chain(candidates.iter().map(|(_, digest)| *digest)).collect();
+        self.view_changes.fetched_candidates.extend(candidates);
+        self.view_changes.fetched_candidates.retain(|sequence, _| self.log.contains(*sequence));
         missing.into_iter().for_each(|digest| self.downloader().request_body(digest));
     }
 
@@ -126,6 +140,7 @@ impl Replica {
 
     /// Enters the new view and prepares its re-proposals (R13).
     fn enter_view(&mut self, new_view: Verified<Signed<NewView>>) {
+        self.vote_verifier().verify_all();
         self.install_new_view(&new_view);
         // Stop holding and fetching bodies that only a lower view proposed.
         self.collect_garbage();
@@ -173,6 +188,7 @@ impl Replica {
         self.view_changes.grace = None;
         self.view_changes.built = None;
         self.view_changes.own = None;
+        self.view_changes.fetched_candidates.clear();
         if let Some(left) = self.view_changes.current.replace(new_view.clone()) {
             self.equivocation_cache.insert(Statement::NewView(Box::new(left.into_inner())));
         }
@@ -200,14 +216,18 @@ impl Replica {
     fn drop_old_proposals(&mut self, new_view: &Signed<NewView>) {
         let view = self.context.view;
         let kept: BTreeSet<Digest> = new_view.pre_prepares.iter().map(|header| header.digest).collect();
+        // The batch may have committed on the fast path, and this view may end before the replica votes for it again (R32).
+        let carried = new_view.pre_prepares.iter().filter(|_| self.context.genesis().has_fast_path());
+        let carried: BTreeSet<(SequenceNumber, Digest)> = carried.map(|header| (header.sequence, header.digest)).collect();
         let mut left_out = Vec::new();
         for (_, slot) in self.log.slots_mut() {
             slot.prepares.retain(|_, (prepare, _)| prepare.view == view);
+            slot.own_prepare.take_if(|vote| vote.view != view && !carried.contains(&(vote.sequence, vote.digest)));
             if slot.header.as_ref().is_some_and(|header| header.signed.view == view) {
                 continue;
             }
             let header = slot.header.take();
-            slot.own_prepare = None;
+            slot.preparable_at = None;
             slot.own_commit = None;
             left_out.extend(header.map(|header| header.signed.digest).filter(|digest| !kept.contains(digest)));
         }

@@ -20,7 +20,7 @@ use crate::agreement::status::peer::Peers;
 use crate::agreement::timers::{Timer, Timers};
 use crate::agreement::transfer::deadlines::Deadlines;
 use crate::agreement::transfer::send::Sender;
-use pbft_message::{ClientId, LARGE_BODY_BYTES, SequenceNumber};
+use pbft_message::{ClientId, LARGE_BODY_BYTES, SequenceNumber, StatementKind};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -132,7 +132,7 @@ impl Prober<'_> {
     /// Whether the next proposal exists, and only this replica lacks it.
     fn is_next_prepared_by_others(&self) -> bool {
         let slot = self.log.slot(self.ordering.frontier.next());
-        slot.is_some_and(|slot| slot.prepares.len() >= self.context.genesis().weak_quorum())
+        slot.is_some_and(|slot| slot.sender_count(StatementKind::Prepare) >= self.context.genesis().weak_quorum())
     }
 
     /// Whether an accepted proposal says anything about the primary's speed. Only the newest proposal in flight does.
@@ -199,7 +199,9 @@ impl Prober<'_> {
         let accepted =
             self.log.slot(sequence).filter(|slot| slot.accepted().is_some_and(|header| header.view == self.context.view));
         if let Some(at) = accepted.map(|slot| slot.accepted_at).filter(|at| *at >= self.monitor.began) {
-            self.monitor.record_latency(self.context.now.monotonic.saturating_sub(at));
+            // On the fast path, a distant backup gets the proposal and all votes together. Its relays still take a round trip (R31).
+            let round_trip = self.peers.quorum_round_trip(self.context.genesis());
+            self.monitor.record_latency(self.context.now.monotonic.saturating_sub(at).max(round_trip));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::agreement::reason::Reason;
 use pbft_crypto::Digest;
-use pbft_message::{NewView, ReplicaId, SequenceNumber, Signed, Verified, View, ViewChange};
+use pbft_message::{Genesis, NewView, NewViewPlan, ReplicaId, SequenceNumber, Signed, Verified, View, ViewChange};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -17,6 +17,9 @@ pub(crate) struct ViewChanges {
     pub current: Option<Verified<Signed<NewView>>>,
     /// The new-view that this replica built as primary, until it is durable.
     pub built: Option<Verified<Signed<NewView>>>,
+    /// The candidates that this replica has fetched since it last entered a view. A faulty replica could otherwise withdraw its
+    /// votes in every other view, and make it start again (R32).
+    pub(super) fetched_candidates: BTreeMap<SequenceNumber, Digest>,
     /// The view in which this replica may propose, because its intention to do so is durable (R15).
     pub opened: Option<View>,
     /// This replica's suspicion of the current primary.
@@ -59,12 +62,16 @@ impl Suspicion {
 }
 
 impl ViewChanges {
-    /// The digests above h that the held view-changes and new-views refer to. Their bodies are still needed.
-    pub fn cited_digests(&self, low: SequenceNumber) -> impl Iterator<Item = Digest> {
+    /// The digests above h that the held view-changes and new-views refer to. Their bodies are still needed. Reported votes
+    /// count only once they form a candidate, because a faulty replica can report any digest (R32).
+    pub fn cited_digests(&self, low: SequenceNumber, genesis: &Genesis) -> impl Iterator<Item = Digest> {
         let new_views = self.built.iter().chain(&self.current).flat_map(|new_view| &new_view.pre_prepares);
         let built = new_views.map(|header| (header.sequence, header.digest));
-        let prepared = self.received.values().flat_map(|change| &change.prepared);
+        let changes = || self.received.values().map(|change| &***change);
+        let prepared =
+            changes().flat_map(ViewChange::certificates).chain(NewViewPlan::candidates(changes(), genesis.quorum(), low));
         let cited = prepared.map(|certificate| (certificate.sequence, certificate.digest)).chain(built);
+        let cited = cited.chain(self.fetched_candidates.iter().map(|(sequence, digest)| (*sequence, *digest)));
         cited.filter(move |(sequence, _)| *sequence > low).map(|(_, digest)| digest)
     }
 }

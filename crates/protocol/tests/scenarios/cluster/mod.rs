@@ -114,7 +114,7 @@ pub fn genesis(n: u64, parameters: Parameters) -> Arc<Genesis> {
     let replicas = (0..n).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(1000 + id).public() });
     let clients =
         (0..3).map(|id| ClientEntry { signing_key: ClientId(key(2000 + id).public()), transport_key: key(3000 + id).public() });
-    let genesis = Genesis {
+    let mut genesis = Genesis {
         name: "scenario".into(),
         test_network: true,
         parameters,
@@ -123,6 +123,7 @@ pub fn genesis(n: u64, parameters: Parameters) -> Arc<Genesis> {
         operators: vec![],
         clients: clients.collect(),
     };
+    genesis.set_protocol_version(NEWEST_PROTOCOL);
     genesis.check().unwrap();
     Arc::new(genesis)
 }
@@ -174,7 +175,18 @@ impl Cluster {
     }
 
     pub fn with_limits(n: u64, parameters: Parameters, limits: Limits) -> Self {
-        let genesis = genesis(n, parameters);
+        Self::start(genesis(n, parameters), limits)
+    }
+
+    /// A new cluster with the same settings in protocol version 1, which always runs the COMMIT round.
+    pub fn without_fast_path(self) -> Self {
+        let mut genesis = (*self.genesis).clone();
+        genesis.set_protocol_version(1);
+        Self::start(Arc::new(genesis), self.config.limits)
+    }
+
+    fn start(genesis: Arc<Genesis>, limits: Limits) -> Self {
+        let n = genesis.replica_count() as u64;
         let authenticator = Authenticator::with_memory(genesis.clone(), 1 << 16);
         let config = Config { authenticator, timing: Timing::default(), limits };
         let mut cluster = Self {
@@ -402,8 +414,12 @@ impl Cluster {
             return;
         }
         let message: Message = codec::decode(&codec::encode(&message)).unwrap();
-        let Ok(verified) = self.config.authenticator.verify_message(ReplicaId(from), message) else { return };
-        let result = self.with_replica(to, |replica, now| replica.handle_message(now, ReplicaId(from), verified));
+        let result = if let Some(vote) = UnverifiedVote::of(&message) {
+            self.with_replica(to, |replica, now| replica.handle_vote(now, ReplicaId(from), vote))
+        } else {
+            let Ok(verified) = self.config.authenticator.verify_message(ReplicaId(from), message) else { return };
+            self.with_replica(to, |replica, now| replica.handle_message(now, ReplicaId(from), verified))
+        };
         if let Some(Err(rejection)) = result {
             self.rejections.push((to, rejection));
         }
@@ -481,6 +497,15 @@ impl Cluster {
     /// Drops the messages for which `is_lost(from, to, message)` holds, and replaces any earlier filter.
     pub fn drop_messages(&mut self, mut is_lost: impl FnMut(u32, u32, &Message) -> bool + 'static) {
         self.filter = Box::new(move |from, to, message| if is_lost(from, to, &message) { vec![] } else { vec![message] });
+    }
+
+    /// Holds back the primary's PREPAREs, so that the backups need the COMMIT round.
+    pub fn prevent_fast_commits(&mut self) {
+        let genesis = self.genesis.clone();
+        self.delay = Box::new(move |from, _, message| match message {
+            Message::Prepare { prepare, .. } if genesis.primary(prepare.view).0 == from => Duration::from_secs(3600),
+            _ => MS,
+        });
     }
 
     /// Delivers all messages unchanged again.

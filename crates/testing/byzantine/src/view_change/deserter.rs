@@ -89,7 +89,7 @@ impl Deserter {
                 prepared.insert(sequence, PreparedCertificate { view, sequence, digest, pre_prepare, prepares });
             }
         }
-        for honest in &change.prepared {
+        for honest in change.certificates() {
             if prepared.get(&honest.sequence).is_none_or(|own| own.view <= honest.view) {
                 prepared.insert(honest.sequence, honest.clone());
             }

@@ -7,3 +7,5 @@ pub mod new_view_splitter;
 pub mod view_change_forger;
 pub mod view_change_liar;
 pub mod view_change_spammer;
+pub mod vote_hider;
+pub mod vote_inventor;

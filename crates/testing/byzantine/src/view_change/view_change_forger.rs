@@ -29,6 +29,7 @@ pub fn outbound(context: &Context) -> Outbound {
 
 fn forged(context: &Context, change: &ViewChange, turn: u64) -> ViewChange {
     let mut forged = change.clone();
+    forged.prepared.retain(|entry| !entry.is_vote());
     let mut certificate = forged.prepared.pop().unwrap_or_else(|| invented(context, change));
     match turn {
         0 => repeat_first(&mut certificate.prepares),

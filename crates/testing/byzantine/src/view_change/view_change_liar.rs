@@ -3,15 +3,16 @@
 //! It omits all or half of its prepared certificates, or reports an older stable checkpoint or none. All replicas get the same
 //! message, which it also uses in its own new-view.
 
-use crate::support::{Context, Recent, new_views};
+use crate::support::{Context, FalseViewChanges, Recent};
 use pbft_crypto::{Digest, Signature};
-use pbft_message::{Checkpoint, Message, NewView, ReplicaId, SequenceNumber, Signed, StableCertificate, View, ViewChange};
+use pbft_message::{Checkpoint, Message, ReplicaId, SequenceNumber, StableCertificate, ViewChange};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use pbft_random::Rng;
 use std::collections::BTreeMap;
 
 pub fn outbound(context: &Context) -> Outbound {
-    let mut liar = Liar { context: context.clone(), checkpoints: Recent::new(64), sent: Recent::new(64) };
+    let mut liar = Liar { context: context.clone(), checkpoints: Recent::new(64) };
+    let mut changes = FalseViewChanges::new(&context.signer);
     Box::new(move |_, traffic| match traffic {
         Traffic::Received { message, .. } => {
             liar.remember(message);
@@ -19,7 +20,7 @@ pub fn outbound(context: &Context) -> Outbound {
         }
         Traffic::Leaving { to, message } => {
             liar.remember(&message);
-            vec![Outgoing::Replica(to, liar.lie(*message))]
+            vec![Outgoing::Replica(to, changes.replace(*message, |change| liar.understate(change)))]
         }
         other => other.unchanged(),
     })
@@ -29,8 +30,6 @@ struct Liar {
     context: Context,
     /// The checkpoint votes seen, from which it builds older stable certificates.
     checkpoints: Recent<SequenceNumber, BTreeMap<ReplicaId, (Digest, Signature)>>,
-    /// The view change sent for each view.
-    sent: Recent<View, Signed<ViewChange>>,
 }
 
 impl Liar {
@@ -39,23 +38,6 @@ impl Liar {
             let Checkpoint { sequence, digest, replica } = **checkpoint;
             self.checkpoints.get_or(sequence, BTreeMap::new).insert(replica, (digest, checkpoint.signature()));
         }
-    }
-
-    fn lie(&mut self, message: Message) -> Message {
-        match message {
-            Message::ViewChange(change) => Message::ViewChange(self.sign_once(&change)),
-            Message::NewView(new_view) if new_view.replica == self.context.signer.replica() => {
-                Message::NewView(self.rebuild(&new_view).unwrap_or(new_view))
-            }
-            other => other,
-        }
-    }
-
-    /// Signs one false view change per view. A second, different one would be evidence.
-    fn sign_once(&mut self, change: &ViewChange) -> Signed<ViewChange> {
-        let lie = self.understate(change);
-        let signer = &self.context.signer;
-        self.sent.get_or(change.view, || signer.sign(lie).into_inner()).clone()
     }
 
     fn understate(&self, change: &ViewChange) -> ViewChange {
@@ -83,14 +65,5 @@ impl Liar {
         let checkpoints = same.map(|(replica, (_, signature))| (*replica, *signature)).collect();
         let certificate = StableCertificate { sequence, digest, checkpoints };
         Some(self.context.authenticator.verify_stable(certificate).ok()?.into_inner())
-    }
-
-    /// Rebuilds the new-view around this replica's false view change.
-    fn rebuild(&mut self, new_view: &NewView) -> Option<Signed<NewView>> {
-        let own = self.context.signer.replica();
-        let mut changes = new_view.view_changes.clone();
-        let mine = changes.iter_mut().find(|change| change.replica == own)?;
-        *mine = self.sign_once(mine);
-        new_views::following(&self.context.signer, new_view.view, changes)
     }
 }

@@ -6,3 +6,4 @@ pub mod checkpoint_liar;
 pub mod double_voter;
 pub mod false_witness;
 pub mod small_scope_mutator;
+pub mod vote_withholder;

@@ -246,3 +246,22 @@ fn a_deserter_abandons_its_proposal_and_later_reports_it_as_prepared() {
     assert_eq!(later.prepared.iter().map(|entry| entry.digest).collect::<Vec<_>>(), [batch.digest()]);
     assert!(world.verify(id(0), &Message::ViewChange(later)).is_ok());
 }
+
+#[test]
+fn a_vote_hider_reports_only_its_certificates() {
+    let (world, mut liar) = setup(4, Strategy::VoteHider, OWN);
+    let certified = world.view_change(1, None, &[1], OWN);
+    let mut honest = (*certified).clone();
+    honest.prepared.push(PreparedCertificate::reported_vote(View(0), SequenceNumber(2), digest("voted")));
+    assert_eq!(sent_change(&mut liar, &world.signer(OWN).sign(honest)), certified);
+}
+
+#[test]
+fn a_vote_inventor_backs_the_oldest_vote_that_it_saw_and_fills_its_log() {
+    let (world, mut liar) = setup(4, Strategy::VoteInventor, OWN);
+    liar.receives(id(3), &world.prepare(0, 1, digest("old"), id(3)));
+    liar.receives(id(3), &world.prepare(2, 1, digest("new"), id(3)));
+    let sent = sent_change(&mut liar, &world.view_change(5, None, &[], OWN));
+    assert_eq!(sent.prepared[0], PreparedCertificate::reported_vote(View(4), SequenceNumber(1), digest("old")));
+    assert_eq!(sent.votes().count() as u64, world.genesis().parameters.log_window);
+}

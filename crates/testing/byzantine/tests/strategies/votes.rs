@@ -177,3 +177,11 @@ fn r17_a_false_witness_sends_only_invalid_evidence_and_forged_votes() {
     assert_eq!((kinds.len(), stale), (8, 199), "{kinds:?}");
     assert!(invented > 25, "{invented}");
 }
+
+#[test]
+fn a_vote_withholder_sends_every_third_prepare_to_one_peer_and_no_commit() {
+    let (world, mut liar) = setup(4, Strategy::VoteWithholder, id(3));
+    let mut receivers = |message: Message| (0..3).filter(|to| !liar.sends_to(id(*to), &message).is_empty()).count();
+    assert_eq!([1, 2, 3].map(|sequence| receivers(world.prepare(0, sequence, digest("batch"), id(3)))), [3, 3, 1]);
+    assert_eq!(receivers(world.commit(0, 1, digest("batch"), id(3))), 0);
+}

@@ -3,6 +3,8 @@
 mod crash;
 mod deep;
 mod epoch;
+mod fast_path;
 mod mutants;
+mod new_view_rule;
 mod view_change;
 mod view_zero;

@@ -16,7 +16,7 @@ fn committed_at_one(scenario: Scenario) -> PbftModel {
 }
 
 /// Replicas 2 and 3 time out and leave view 0.
-fn left_by_two(model: PbftModel) -> PbftModel {
+pub fn left_by_two(model: PbftModel) -> PbftModel {
     model.timeout(2).timeout(3).deliver(3, 2, "suspect").deliver(2, 3, "suspect").deliver(2, 0, "view-change").deliver(
         3,
         0,
@@ -33,7 +33,7 @@ fn lying_new_primary() -> Scenario {
     Scenario { lies: first_lies(), timeouts: 1, highest_view: 1, suspicion: true, ..Scenario::new([1]) }
 }
 
-fn explore(name: &str, model: PbftModel, depth: Option<usize>, reached: &[&str], states: usize) {
+pub fn explore(name: &str, model: PbftModel, depth: Option<usize>, reached: &[&str], states: usize) {
     let outcome = model.explore(depth);
     println!("{}", outcome.report(name));
     outcome.assert_safe(reached);

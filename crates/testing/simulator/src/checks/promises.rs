@@ -14,6 +14,9 @@ pub struct Promises {
     pub votes: BTreeSet<Vote>,
     /// The pre-prepares that it accepted or proposed.
     pub accepted: BTreeSet<(View, SequenceNumber, Digest)>,
+    /// Its last prepare at each sequence number, unless a later new-view has omitted that batch (R32).
+    last_votes: BTreeMap<SequenceNumber, (View, Digest)>,
+    has_fast_path: bool,
     /// All prepared certificates.
     pub prepared: BTreeSet<(SequenceNumber, View, Digest)>,
     /// The digests that have a commit certificate.
@@ -41,7 +44,8 @@ impl Promises {
 
     /// The promises of a replica that has just entered the newest epoch of `chain`.
     pub fn at_start(chain: &Chain) -> Self {
-        Self { entered: chain.first_view(), last_view: chain.first_view(), stable: chain.start(), ..Self::default() }
+        let has_fast_path = chain.head().protocol_version() >= 2;
+        Self { has_fast_path, entered: chain.first_view(), last_view: chain.first_view(), stable: chain.start(), ..Self::default() }
     }
 
     pub fn extend(&mut self, id: u32, records: &[Record]) {
@@ -59,6 +63,7 @@ impl Promises {
                 }
             }
             Record::Prepare(prepare) => {
+                self.last_votes.insert(prepare.sequence, (prepare.view, prepare.digest));
                 self.votes.insert(Vote::new(VoteKind::Prepare, prepare.view, prepare.sequence, prepare.digest));
             }
             Record::Prepared(certificate) => {
@@ -80,6 +85,9 @@ impl Promises {
             Record::NewView(new_view) => {
                 self.entered = self.entered.max(new_view.view);
                 self.last_view = new_view.view;
+                let proposed: BTreeSet<_> = new_view.pre_prepares.iter().map(|header| (header.sequence, header.digest)).collect();
+                self.last_votes
+                    .retain(|sequence, (view, digest)| *view >= new_view.view || proposed.contains(&(*sequence, *digest)));
                 for header in &new_view.pre_prepares {
                     self.accepted.insert((header.view, header.sequence, header.digest));
                     if header.replica.0 == id {
@@ -94,7 +102,7 @@ impl Promises {
             Record::Halted(_) => self.halted = true,
             Record::Repaired => self.halted = false,
             Record::Learner => self.learner = true,
-            Record::Repair | Record::HandOff(_) | Record::PastEvidence(..) => {}
+            Record::Repair | Record::HandOff(_) | Record::PastEvidence(..) | Record::FastPath => {}
         }
     }
 
@@ -116,6 +124,11 @@ impl Promises {
             highest.insert(*sequence, (*view, *digest));
         }
         highest
+    }
+
+    /// The votes above `low` that a view change must report (R32).
+    pub fn last_votes_above(&self, low: SequenceNumber) -> BTreeMap<SequenceNumber, (View, Digest)> {
+        self.last_votes.range(low.next()..).filter(|_| self.has_fast_path).map(|(sequence, vote)| (*sequence, *vote)).collect()
     }
 
     /// Describes a promise that is still binding but missing from `later`, which replaces these records.
@@ -143,6 +156,12 @@ impl Promises {
             let binding = |vote: &&Vote| vote.view == view && vote.sequence > low && vote.is_agreement();
             if let Some(vote) = self.votes.iter().filter(binding).find(|vote| !later.votes.contains(vote)) {
                 return Some(format!("its vote {vote:?} is forgotten"));
+            }
+        }
+        for (sequence, (view, digest)) in self.last_votes_above(low).into_iter().filter(|_| later.entered == self.entered) {
+            let has_body = digest == NULL_DIGEST || later.bodies.contains(&digest);
+            if !has_body || later.last_votes.get(&sequence).is_none_or(|kept| kept.0 < view) {
+                return Some(format!("its last vote at {sequence}, from view {view}, or that body is forgotten"));
             }
         }
         let is_state = |vote: &&Vote| vote.kind == VoteKind::Checkpoint && vote.sequence > low;

@@ -15,8 +15,8 @@ use crate::world::World;
 use crate::world::event::Event;
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    Address, Amendment, Blob, ClusterAction, ClusterOperation, Configuration, DEFAULT_QUOTA_BYTES, Parameters, ReplicaId,
-    SignatureList, WIRE_VERSIONS,
+    Address, Amendment, Blob, ClusterAction, ClusterOperation, Configuration, DEFAULT_QUOTA_BYTES, NEWEST_PROTOCOL, Parameters,
+    ReplicaId, SignatureList, WIRE_VERSIONS,
 };
 use pbft_services::kv::NEWEST_STORE_VERSION;
 
@@ -114,7 +114,8 @@ impl World {
         let version = current.service_version();
         if version < NEWEST_STORE_VERSION && (self.operators.changes_left == 1 || self.rng.percent(60)) {
             let service = self.rng.between((version + 1).into(), NEWEST_STORE_VERSION.into()) as u32;
-            return Amendment::Versions { protocol: current.protocol_version(), service };
+            let protocol = if self.rng.percent(70) { NEWEST_PROTOCOL } else { current.protocol_version() };
+            return Amendment::Versions { protocol, service };
         }
         match self.rng.below(10) {
             0 | 1 => Amendment::Parameters(self.draw_parameters(&current.amended().parameters)),

@@ -1,6 +1,6 @@
 //! The part of a plan that says what clients and operators do besides ordinary requests.
 
-use pbft_message::{DEFAULT_QUOTA_BYTES, ServiceSettings};
+use pbft_message::{DEFAULT_QUOTA_BYTES, NEWEST_PROTOCOL, ServiceSettings};
 use pbft_services::kv::NEWEST_STORE_VERSION;
 use std::ops::Range;
 use std::time::Duration;
@@ -26,6 +26,8 @@ pub enum Workload {
 pub struct Activities {
     /// The store's version and quota in the genesis.
     pub store: ServiceSettings,
+    /// The protocol version in the genesis.
+    pub protocol: u16,
     /// The number of changes that the operators make (R22).
     pub changes: u64,
     /// Whether clients also read without ordering (R21) and ask for receipts (R27).
@@ -45,9 +47,10 @@ pub struct Activities {
 }
 
 impl Activities {
-    /// Only ordinary requests, on the newest store.
+    /// Only ordinary requests, on the newest store and protocol.
     pub const NONE: Self = Self {
         store: ServiceSettings { version: NEWEST_STORE_VERSION, quota_bytes: DEFAULT_QUOTA_BYTES },
+        protocol: NEWEST_PROTOCOL,
         changes: 0,
         has_queries: false,
         coalesces: false,

@@ -4,7 +4,7 @@ use super::activities::{APPROVERS, Activities, SMALL_QUOTAS, Workload};
 use super::{NetworkConditions, Plan, TimeLie, wide_area};
 use crate::options::{Fault, Options};
 use pbft_byzantine::{Lie, Strategy};
-use pbft_message::{DEFAULT_QUOTA_BYTES, ServiceSettings};
+use pbft_message::{DEFAULT_QUOTA_BYTES, NEWEST_PROTOCOL, ServiceSettings};
 use pbft_random::Rng;
 use pbft_services::kv::NEWEST_STORE_VERSION;
 use std::time::Duration;
@@ -48,6 +48,8 @@ fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: W
     let calm_time = Duration::from_secs(if workload == Workload::Store { 9 } else { rng.pick(&[1, 3, 5]) });
     plan.activities = Activities {
         store: ServiceSettings { version, quota_bytes },
+        // Clusters with an earlier store were started by a release that has only the first protocol.
+        protocol: if version < NEWEST_STORE_VERSION { 1 } else { NEWEST_PROTOCOL },
         changes,
         has_queries: workload != Workload::Any || rng.percent(if changes > 0 { 60 } else { 25 }),
         coalesces: !plan.is_wide_area && rng.percent(40),

@@ -84,7 +84,9 @@ impl World {
                 votes.push((primary, proposed));
                 votes
             }
-            Record::Committed(entry) => each(&entry.commits, Vote::new(VoteKind::Commit, entry.view, entry.sequence, entry.digest)),
+            Record::Committed(entry) => {
+                each(&entry.commits, Vote::new(checker.votes_needed_by(entry).0, entry.view, entry.sequence, entry.digest))
+            }
             _ => Vec::new(),
         }
     }

@@ -247,7 +247,12 @@ impl World {
         let others = self.backups_of(primary);
         let max = self.timeouts(&others).1;
         self.restrict_client(client, &[primary]);
-        self.drop_messages(|_, message| matches!(message, Message::Commit(_)));
+        // Each replica also misses one PREPARE, or the batch would commit on the fast path.
+        let count = self.replica_count();
+        self.drop_messages(move |to, message| match message {
+            Message::Prepare { prepare, .. } => prepare.replica.0 == (to + 1) % count,
+            other => matches!(other, Message::Commit(_)),
+        });
         self.submit_one(client);
         self.run_until(self.now + CLIENT_RETRY + AGREEMENT_TIME / 4);
         self.isolate(primary);
@@ -289,6 +294,8 @@ impl World {
         let alone = *self.rng.choose(&rest).expect("the list is not empty");
         let client = self.honest_client();
         self.drop_messages(move |to, message| match message {
+            // One vote is always missing, or that replica would commit on the fast path.
+            Message::Prepare { prepare, .. } if prepare.replica.0 == second => true,
             Message::Prepare { prepare, .. } => to != if prepare.view == view { alone } else { third },
             Message::Commit(_) => true,
             _ => false,

@@ -12,7 +12,7 @@ use crate::world::seat::Seat;
 use crate::world::transport::lane;
 use pbft_crypto::PublicKey;
 use pbft_message::{Envelope, Message, Notice, ReplicaId, ReplicaMessage, VerifiedMessage};
-use pbft_protocol::agreement::Rejection;
+use pbft_protocol::agreement::{Rejection, UnverifiedVote};
 use pbft_protocol::{Outgoing, Traffic};
 use pbft_replica::{ExecutorCommand, Route, route};
 use std::rc::Rc;
@@ -148,8 +148,19 @@ impl World {
             Err(invalid) => {
                 self.checkers.of(seat.epoch()).refused(sender, message, &invalid);
                 self.expect_valid(from, || format!("{}: {invalid}", message.name()));
+                self.deliver_unverified(sender, to, message);
             }
         }
+    }
+
+    /// Passes most votes to the core without verifying them, as the daemon does (R33). Returns the core's verdict on such a vote.
+    fn deliver_unverified(&mut self, from: ReplicaId, to: u32, message: &Message) -> Option<Result<(), Rejection>> {
+        let vote = UnverifiedVote::of(message).filter(|_| !self.now.as_micros().is_multiple_of(7))?;
+        let node = &mut self.processes[to as usize];
+        let local = node.now(self.now);
+        let result = node.running.as_mut()?.replica.handle_vote(local, from, vote);
+        self.drain_effects(to);
+        Some(result)
     }
 
     /// Delivers a verified message, and checks that a correct recipient notices every lie that it proves.
@@ -173,7 +184,7 @@ impl World {
         if let (Message::Witness(witness), None) = (message, running.replica.retirement()) {
             checker.recovery_response_received(id, sender.0, witness);
         }
-        let result = self.deliver((from, sender), to, verified);
+        let result = self.deliver_unverified(sender, to, message).unwrap_or_else(|| self.deliver((from, sender), to, verified));
         let checker = self.checkers.of(epoch);
         if let Some(replica) = self.processes[to as usize].replica().filter(|replica| is_observed && checker.is_current(replica)) {
             checker.expect_accused(id, &lies, replica);
@@ -205,6 +216,7 @@ impl World {
             message => {
                 if matches!(message, VerifiedMessage::Status(_)) {
                     running.replica.handle_peer_version(from, version);
+                    running.replica.handle_round_trip(from, self.network.round_trip());
                 }
                 let result = running.replica.handle_message(local, from, message);
                 if let Err(rejection) = result {

@@ -27,7 +27,7 @@ pub fn sent_message(time: u64, to: ReplicaId, message: &Message) -> Option<Sent>
         },
         Message::Prepare { pre_prepare, .. } => json!({ "primary_signature": signature_hex(*pre_prepare) }),
         Message::ViewChange(change) => {
-            json!({ "stable_checkpoint": change.low_watermark(), "prepared_certificates": change.prepared.len() })
+            json!({ "stable_checkpoint": change.low_watermark(), "prepared_certificates": change.certificates().count(), "reported_votes": change.votes().count() })
         }
         Message::NewView(new_view) => {
             let signers: Vec<String> = new_view.view_changes.iter().map(|change| change.replica.to_string()).collect();

@@ -5,6 +5,7 @@ mod availability;
 mod clocks;
 mod evidence;
 mod execution;
+mod fast_path;
 mod finding;
 pub mod fixture;
 mod hosts;
@@ -16,6 +17,7 @@ mod quota;
 mod round_trips;
 mod voting;
 
+pub use fast_path::FastPathUse;
 pub use finding::{Diagnosis, Finding, Severity};
 
 use crate::observer::Observer;

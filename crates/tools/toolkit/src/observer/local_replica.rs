@@ -4,8 +4,8 @@ use crate::client_home::{known_chain, local_chain, read_toml};
 use crate::failure::Failure;
 use pbft_crypto::Digest;
 use pbft_files::Limit;
-use pbft_message::{Chain, Condition, Epoch, ReplicaId, ReplicaReport};
-use pbft_node::{ExitCode, LocalReport, PeerStatus, ReplicaConfig, local_report};
+use pbft_message::{Chain, Condition, Epoch, FastPathReport, ReplicaId, ReplicaReport};
+use pbft_node::{ExitCode, LocalReport, PeerStatus, ReplicaConfig, local_fast_path_report, local_report};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -55,6 +55,12 @@ impl LocalReplica {
             && (local.report.replica == self.config.replica || !local.hand_offs.is_empty());
         let chain = self.chain().extend(&local.hand_offs).ok().and_then(|chain| chain.up_to(Epoch(local.hand_offs.len() as u64)));
         chain.filter(|_| is_own).map(|chain| self.place.replace((chain, local.report.replica))).is_some()
+    }
+
+    /// Fetches the replica's report on how recent batches were committed.
+    pub async fn fetch_fast_path(&self) -> Option<FastPathReport> {
+        let address = self.config.http?;
+        tokio::task::spawn_blocking(move || local_fast_path_report(address)).await.ok()?.ok()
     }
 
     /// Fetches the replica's document, and checks that it comes from this replica.

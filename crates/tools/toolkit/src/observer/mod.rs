@@ -9,7 +9,7 @@ use crate::evidence::Proof;
 use crate::failure::Failure;
 use local_replica::LocalReplica;
 use pbft_client::{Client, ClientHome, HomeError};
-use pbft_message::{Address, Chain, Genesis, Lie, LinkReport, ReplicaId, codec};
+use pbft_message::{Address, Chain, FastPathReport, Genesis, Lie, LinkReport, ReplicaId, codec};
 use pbft_network::DialProblem;
 use pbft_node::ExitCode;
 use pbft_protocol::service::Usage;
@@ -202,6 +202,15 @@ impl Observer {
             Source::Replica(replica) => {
                 replica.fetch().await.into_iter().map(|local| (local.report.replica, local.links)).collect()
             }
+        }
+    }
+
+    /// Collects the reports on how recent batches were committed.
+    pub async fn fast_path_reports(&self, time: Duration) -> Vec<FastPathReport> {
+        match &self.source {
+            _ if !self.members().has_fast_path() => Vec::new(),
+            Source::Client(client) => client.fast_path_reports(time).await.into_values().collect(),
+            Source::Replica(replica) => replica.fetch_fast_path().await.into_iter().collect(),
         }
     }
 

@@ -58,6 +58,9 @@ impl Checker {
     /// Checks that a correctly signed proposal is not refused during verification, even if its body is invalid. The replica needs
     /// it as evidence (R4).
     pub fn refused(&mut self, sender: ReplicaId, message: &Message, invalid: &Invalid) {
+        if matches!(message, Message::Prepare { .. } | Message::Commit(_)) {
+            self.forgers.insert(sender.0);
+        }
         let Message::PrePrepare { header, body } = message else { return };
         let is_own = header.replica == sender && batch_digest(body) == header.digest;
         let is_signed = is_own && self.authenticator.verify_header(**header, header.signature()).is_ok();
@@ -91,15 +94,20 @@ impl Checker {
         again.map(|(signer, vote)| twice(signer, &vote)).collect()
     }
 
-    /// The lies proved by commits in a certificate that conflict with commits that the replica holds.
+    /// The lies proved by votes in a commit certificate that conflict with votes that the replica holds.
     fn conflicting_commits_in(&self, id: u32, certificate: &CommitCertificate, replica: &Replica) -> Vec<Lie> {
         let CommitCertificate { view, sequence, digest, commits } = certificate;
+        let (kind, _) = self.votes_needed_by(certificate);
+        // Entering a view drops the prepares of earlier ones.
+        if kind == VoteKind::Prepare && *view != replica.view() {
+            return Vec::new();
+        }
         let differs = |signer: &ReplicaId| {
-            let known = self.observed.votes.get(&(id, signer.0, VoteKind::Commit, *sequence));
+            let known = self.observed.votes.get(&(id, signer.0, kind, *sequence));
             *sequence > replica.low_watermark() && known.is_some_and(|known| known.0 == *view && known.1 != *digest)
         };
         let again = commits.iter().map(|(signer, _)| *signer).filter(differs);
-        again.map(|signer| (signer, EvidenceKind::TwoCommits, *view)).collect()
+        again.map(|signer| (signer, kind.equivocation(), *view)).collect()
     }
 
     /// Two checkpoints of one signer at one sequence number are not evidence of a lie, but must raise an alarm.
@@ -152,7 +160,7 @@ impl Checker {
         let second = second.then_some((change.replica, EvidenceKind::TwoViewChanges, change.view));
         let low = change.stable.as_ref().map_or(SequenceNumber::GENESIS, |stable| stable.sequence);
         let hidden = self.observed.commits_of(id, change.replica.0).find(|(sequence, view)| {
-            let reported = change.prepared.iter().any(|prepared| prepared.sequence == *sequence && prepared.view >= *view);
+            let reported = change.certificates().any(|prepared| prepared.sequence == *sequence && prepared.view >= *view);
             change.view > *view && low.max(replica.low_watermark()) < *sequence && !reported
         });
         let hidden = hidden.map(|(_, view)| (change.replica, EvidenceKind::HiddenPrepared, view));
@@ -162,7 +170,7 @@ impl Checker {
     /// Compares a view-change message's certificates with the votes from the last view that the replica entered.
     fn conflicting_votes_in(&self, id: u32, change: &ViewChange, replica: &Replica) -> Vec<Lie> {
         let (entered, low) = (self.replicas[id as usize].known.entered, replica.low_watermark());
-        let compared = change.prepared.iter().filter(|certificate| certificate.view == entered && certificate.sequence > low);
+        let compared = change.certificates().filter(|certificate| certificate.view == entered && certificate.sequence > low);
         let lies = compared.flat_map(|certificate| {
             let differs = |signer: ReplicaId, kind: VoteKind| {
                 let known = self.observed.votes.get(&(id, signer.0, kind, certificate.sequence));
@@ -310,6 +318,6 @@ const fn twice(signer: u32, vote: &Vote) -> Lie {
 /// Whether a view-change message omits a batch for which its sender signed `commit`.
 pub(super) fn hides(change: &ViewChange, commit: &Commit) -> bool {
     let low = change.stable.as_ref().map_or(SequenceNumber::GENESIS, |stable| stable.sequence);
-    let reported = change.prepared.iter().any(|prepared| prepared.sequence == commit.sequence && prepared.view >= commit.view);
+    let reported = change.certificates().any(|prepared| prepared.sequence == commit.sequence && prepared.view >= commit.view);
     change.view > commit.view && low < commit.sequence && !reported
 }

@@ -63,9 +63,16 @@ impl Checker {
         });
     }
 
+    /// The kind of the votes in a commit certificate, and the number that it needs (R6, R31).
+    pub fn votes_needed_by(&self, certificate: &CommitCertificate) -> (VoteKind, usize) {
+        let is_fast = self.has_fast_path() && certificate.commits.len() == self.replicas.len();
+        if is_fast { (VoteKind::Prepare, self.replicas.len()) } else { (VoteKind::Commit, self.genesis.quorum()) }
+    }
+
     pub(super) fn check_committed(&mut self, id: u32, certificate: &CommitCertificate) {
         let CommitCertificate { view, sequence, digest, commits } = certificate;
-        self.check_signers(VoteKind::Commit, (*view, *sequence, *digest), commits, self.genesis.quorum());
+        let (kind, needed) = self.votes_needed_by(certificate);
+        self.check_signers(kind, (*view, *sequence, *digest), commits, needed);
         self.check_signatures(self.authenticator.verify_committed(certificate.clone()).is_ok(), "commit", *sequence);
         self.agreed(id, *sequence, *digest);
         let lowest = self.committed_in.entry(*sequence).or_insert(*view);

@@ -7,6 +7,7 @@ mod collusion;
 mod execution;
 mod inspection;
 mod journal;
+mod new_view_rule;
 mod own_votes;
 mod proposals;
 mod rate_limits;
@@ -85,6 +86,8 @@ pub struct Checker {
     certified: HighestVotes,
     /// The nonces that each replica has used in recovery queries. Each start must use a new one.
     recovery_nonces: BTreeSet<(u32, u64)>,
+    /// The replicas that have sent an invalid vote. It may hide their valid ones from a recovery response (R33).
+    forgers: BTreeSet<u32>,
     pub authenticator: Authenticator,
     verdict: Verdict,
 }
@@ -144,6 +147,7 @@ impl Checker {
             received: BTreeMap::new(),
             certified: BTreeMap::new(),
             recovery_nonces: BTreeSet::new(),
+            forgers: BTreeSet::new(),
             authenticator,
             verdict,
         };
@@ -153,6 +157,10 @@ impl Checker {
 
     pub const fn chain(&self) -> &Chain {
         self.authenticator.chain()
+    }
+
+    fn has_fast_path(&self) -> bool {
+        self.chain().head().protocol_version() >= 2
     }
 
     pub fn is_correct(&self, id: u32) -> bool {

@@ -111,7 +111,8 @@ impl Checker {
             }
             Record::Committed(certificate) => {
                 self.check_committed(id, certificate);
-                self.check_own_vote_durable(id, VoteKind::Commit, &certificate.commits, certificate.view, certificate.sequence);
+                let (kind, _) = self.votes_needed_by(certificate);
+                self.check_own_vote_durable(id, kind, &certificate.commits, certificate.view, certificate.sequence);
             }
             Record::Stable(certificate) if self.is_start(certificate.sequence) => self.check_stable(certificate),
             Record::Stable(certificate) => {

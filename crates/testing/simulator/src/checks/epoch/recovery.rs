@@ -58,7 +58,8 @@ impl Checker {
                     certified.insert((certificate.sequence, VoteKind::Prepare), (vote, &certificate.prepares));
                 }
                 Record::Committed(certificate) if certificate.sequence > replica.executed() => {
-                    let vote = Vote::new(VoteKind::Commit, certificate.view, certificate.sequence, certificate.digest);
+                    let vote =
+                        Vote::new(self.votes_needed_by(certificate).0, certificate.view, certificate.sequence, certificate.digest);
                     certified.entry((certificate.sequence, VoteKind::Commit)).or_insert((vote, &certificate.commits));
                 }
                 _ => {}
@@ -101,7 +102,7 @@ impl Checker {
                 reported.kind == received.kind && (reported.view, reported.sequence) >= (received.view, received.sequence)
             })
         };
-        if let Some(hidden) = received.map(|(_, vote)| *vote).find(|vote| !is_reported(vote)) {
+        if let Some(hidden) = received.map(|(_, vote)| *vote).find(|vote| !is_reported(vote) && !self.forgers.contains(&to)) {
             self.fail(Invariant::WitnessesTellAll, || format!("the response of replica {id} to replica {to} omits {hidden:?}"));
         }
     }

@@ -49,7 +49,7 @@ impl Checker {
                 sent_by(header.replica).and(matches_body(header.digest, body)).and(self.valid_header(header))
             }
             Message::Prepare { prepare, .. } => {
-                require(prepare.replica != self.genesis.primary(prepare.view), "the primary signed it")?;
+                require(prepare.replica != self.genesis.primary(prepare.view) || self.has_fast_path(), "the primary signed it")?;
                 sent_by(prepare.replica).and(self.all_signed([Statement::Prepare(prepare.clone())]))
             }
             Message::Commit(commit) => sent_by(commit.replica).and(self.all_signed([Statement::Commit(commit.clone())])),
@@ -81,7 +81,7 @@ impl Checker {
     }
 
     fn valid_committed(&self, certificate: &CommitCertificate) -> Validity {
-        signers(&certificate.commits, self.genesis.quorum()).and(self.all_signed(certificate.statements()))
+        signers(&certificate.commits, self.votes_needed_by(certificate).1).and(self.all_signed(certificate.votes(&self.genesis)))
     }
 
     fn valid_stable(&self, certificate: &StableCertificate) -> Validity {
@@ -105,15 +105,18 @@ impl Checker {
     fn valid_view_change(&self, change: &Signed<ViewChange>) -> Validity {
         self.all_signed([Statement::ViewChange(Box::new(change.clone()))])?;
         change.stable.iter().try_for_each(|stable| self.valid_stable(stable))?;
-        let mut previous = change.low_watermark();
-        require(previous >= self.chain().start(), "its low watermark is before the epoch")?;
-        let high = previous.plus(self.genesis.parameters.log_window);
+        let low = change.low_watermark();
+        require(low >= self.chain().start(), "its low watermark is before the epoch")?;
+        let (mut previous, high) = ((low, true), low.plus(self.genesis.parameters.log_window));
         for certificate in &change.prepared {
-            require(previous < certificate.sequence, "a certificate is repeated, unsorted or not above the low watermark")?;
+            let is_vote = self.has_fast_path() && certificate.prepares.is_empty();
+            require(previous < (certificate.sequence, is_vote), "an entry is repeated, unsorted or not above the low watermark")?;
             require(certificate.sequence <= high, "a certificate is above the high watermark")?;
             require(certificate.view < change.view, "a certificate is not from an earlier view")?;
-            self.valid_prepared(certificate)?;
-            previous = certificate.sequence;
+            if !is_vote {
+                self.valid_prepared(certificate)?;
+            }
+            previous = (certificate.sequence, is_vote);
         }
         Ok(())
     }

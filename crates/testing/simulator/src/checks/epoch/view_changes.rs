@@ -15,9 +15,14 @@ impl Checker {
         let known = &self.replicas[id as usize].known;
         let stale = known.stable > low;
         let reported: BTreeMap<SequenceNumber, (View, Digest)> =
-            change.prepared.iter().map(|certificate| (certificate.sequence, (certificate.view, certificate.digest))).collect();
+            change.certificates().map(|certificate| (certificate.sequence, (certificate.view, certificate.digest))).collect();
         let best = known.highest_prepared(low);
         let omitted = best.iter().find(|(sequence, best)| reported.get(*sequence) != Some(*best)).map(|(sequence, _)| *sequence);
+        let votes: BTreeMap<_, _> = change.votes().map(|vote| (vote.sequence, (vote.view, vote.digest))).collect();
+        let expected = known.last_votes_above(low);
+        self.expect(votes == expected, Invariant::ViewChangeTellsAll, || {
+            format!("replica {id} reports the votes {votes:?} for view {}, but its journal holds {expected:?}", change.view)
+        });
         self.expect(!stale, Invariant::ViewChangeTellsAll, || format!("replica {id} reports h {low}, which is not its newest"));
         if let Some(sequence) = omitted {
             self.fail(Invariant::ViewChangeTellsAll, || {
@@ -58,7 +63,7 @@ impl Checker {
             self.expect(!forged, Invariant::NewViewFollows, || {
                 format!("replica {id} enters view {view} with a view-change that replica {} did not sign", change.replica)
             });
-            for certificate in &change.prepared {
+            for certificate in change.certificates() {
                 self.check_prepared(certificate);
             }
             if let Some(stable) = &change.stable {
@@ -122,16 +127,27 @@ impl Checker {
 
 /// Computes min-s and the proposals O that a new-view message must contain, in the PBFT paper's terms (R12).
 pub(super) fn expected_proposals(new_view: &NewView) -> (SequenceNumber, BTreeMap<SequenceNumber, Digest>) {
-    let min = new_view.view_changes.iter().map(|change| change.low_watermark()).max().unwrap_or_default();
-    let mut best: BTreeMap<SequenceNumber, &PreparedCertificate> = BTreeMap::new();
-    for certificate in new_view.view_changes.iter().flat_map(|change| &change.prepared) {
-        let known = best.entry(certificate.sequence).or_insert(certificate);
-        if certificate.view > known.view {
-            *known = certificate;
-        }
+    proposals_after(&new_view.view_changes.iter().map(|change| &**change).collect::<Vec<_>>())
+}
+
+/// The same for a quorum of view changes.
+pub(super) fn proposals_after(changes: &[&ViewChange]) -> (SequenceNumber, BTreeMap<SequenceNumber, Digest>) {
+    let min = changes.iter().map(|change| change.low_watermark()).max().unwrap_or_default();
+    let mut entries: BTreeMap<SequenceNumber, Vec<&PreparedCertificate>> = BTreeMap::new();
+    for entry in changes.iter().flat_map(|change| &change.prepared).filter(|entry| entry.sequence > min) {
+        entries.entry(entry.sequence).or_default().push(entry);
     }
-    best.retain(|sequence, _| *sequence > min);
+    let best: BTreeMap<SequenceNumber, Digest> =
+        entries.iter().filter_map(|(sequence, entries)| Some((*sequence, choose(entries, changes.len())?))).collect();
     let max = best.keys().next_back().copied().unwrap_or(min);
-    let digest = |sequence| best.get(&sequence).map_or(NULL_DIGEST, |certificate| certificate.digest);
+    let digest = |sequence| best.get(&sequence).copied().unwrap_or(NULL_DIGEST);
     (min, (min.0 + 1..=max.0).map(SequenceNumber).map(|sequence| (sequence, digest(sequence))).collect())
+}
+
+/// The digest that most of a quorum voted for after the last certificate's view, or else that certificate's (R32).
+fn choose(entries: &[&PreparedCertificate], quorum: usize) -> Option<Digest> {
+    let certificate = entries.iter().filter(|entry| !entry.prepares.is_empty()).max_by_key(|entry| entry.view);
+    let later = || entries.iter().filter(|entry| certificate.is_none_or(|certificate| entry.view > certificate.view));
+    let voted = later().find(|vote| later().filter(|other| other.digest == vote.digest).count() * 2 > quorum);
+    voted.or(certificate).map(|entry| entry.digest)
 }

@@ -1,0 +1,121 @@
+//! The record of how recent batches were committed, from which a replica decides whether to try the fast path (R31).
+//!
+//! Trying has two costs: the primary's PREPARE, and the wait for the last vote. A replica pays each only while it has usually helped,
+//! so a cluster with a dead or distant replica runs the three phases and nothing more. Safety never depends on these decisions.
+
+use super::log::Slot;
+use crate::agreement::context::Context;
+use crate::agreement::effects::Output;
+use crate::agreement::record::Record;
+use pbft_message::{CommitCertificate, FastPathReport, NULL_DIGEST, ReplicaId, SequenceNumber};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The longest time for which a replica that could send COMMIT waits for the remaining prepares.
+const MAX_WAIT: Duration = Duration::from_millis(2);
+
+/// The outcomes of recent batches, and the COMMITs that are being delayed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FastPath {
+    fast: History,
+    ordinary: History,
+    /// The fast commits that came within [`MAX_WAIT`].
+    timely: History,
+    /// The batches that were committed before the prepares of all backups had arrived.
+    incomplete: History,
+    /// For each replica, the batches that were committed before its prepare had arrived.
+    late: BTreeMap<ReplicaId, History>,
+    /// The time at which each delayed COMMIT is due.
+    deadlines: BTreeMap<SequenceNumber, Duration>,
+    is_journal_marked: bool,
+}
+
+/// The batches that had some outcome.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct History {
+    /// One bit for each of the last 64 batches. The newest is the lowest.
+    recent: u64,
+    total: u64,
+}
+
+impl History {
+    fn push(&mut self, has_outcome: bool) {
+        self.recent = self.recent << 1 | u64::from(has_outcome);
+        self.total = self.total.saturating_add(has_outcome.into());
+    }
+
+    /// Whether most of the last eight batches had the outcome.
+    const fn is_usual(self) -> bool {
+        (self.recent & 0xFF).count_ones() > 4
+    }
+}
+
+impl FastPath {
+    /// Journals [`Record::FastPath`] once. It must precede the first vote and the first commit certificate.
+    pub fn mark_journal(&mut self, context: &Context, output: &mut Output) {
+        if !self.is_journal_marked && context.genesis().has_fast_path() {
+            self.is_journal_marked = true;
+            output.record(Record::FastPath);
+        }
+    }
+
+    /// Whether the primary's PREPARE is likely to complete a fast certificate.
+    pub const fn is_within_reach(&self) -> bool {
+        !self.incomplete.is_usual()
+    }
+
+    /// Starts or continues the wait for the last prepares, which begins at `since`. Returns false if it is over or unlikely to help.
+    pub fn wait(&mut self, sequence: SequenceNumber, since: Duration, now: Duration) -> bool {
+        let deadline = since.saturating_add(MAX_WAIT);
+        let waits = self.timely.is_usual() && now < deadline;
+        if waits {
+            self.deadlines.insert(sequence, deadline);
+        }
+        waits
+    }
+
+    pub fn next_deadline(&self) -> Option<Duration> {
+        self.deadlines.values().min().copied()
+    }
+
+    pub fn take_expired(&mut self, now: Duration) -> Vec<SequenceNumber> {
+        self.deadlines.extract_if(.., |_, deadline| *deadline <= now).map(|(sequence, _)| sequence).collect()
+    }
+
+    /// Records how a slot's batch was committed. Null requests come in bursts, and say little about the batches of clients.
+    pub fn record(&mut self, context: &Context, slot: &Slot, certificate: &CommitCertificate) {
+        self.deadlines.remove(&certificate.sequence);
+        let genesis = context.genesis();
+        let Some(header) = slot.accepted().filter(|header| header.view == certificate.view) else { return };
+        if !genesis.has_fast_path() || certificate.digest == NULL_DIGEST {
+            return;
+        }
+        let (is_fast, voters) = (certificate.is_fast(genesis), slot.prepare_senders().collect::<BTreeSet<_>>());
+        let is_missing = |replica: ReplicaId| !is_fast && !voters.contains(&replica);
+        let is_incomplete = genesis.replica_ids().any(|replica| replica != header.replica && is_missing(replica));
+        let waited = slot.preparable_at.map_or(Duration::ZERO, |since| context.now.monotonic.saturating_sub(since));
+        self.fast.push(is_fast);
+        self.ordinary.push(!is_fast);
+        self.timely.push(is_fast && waited <= MAX_WAIT);
+        // A primary that saves its vote because a backup's is missing is not the cause.
+        let is_primary_excused = is_incomplete || !self.is_within_reach();
+        self.incomplete.push(is_incomplete);
+        for replica in genesis.replica_ids() {
+            self.late.entry(replica).or_default().push(is_missing(replica) && !(replica == header.replica && is_primary_excused));
+        }
+    }
+
+    /// The outcomes of the last 64 batches.
+    pub fn recent(&self) -> FastPathReport {
+        self.report(|history| history.recent.count_ones().into())
+    }
+
+    pub fn totals(&self) -> FastPathReport {
+        self.report(|history| history.total)
+    }
+
+    fn report(&self, count: fn(History) -> u64) -> FastPathReport {
+        let late = self.late.iter().map(|(replica, history)| (*replica, count(*history))).collect();
+        FastPathReport { fast: count(self.fast), ordinary: count(self.ordinary), late }
+    }
+}
