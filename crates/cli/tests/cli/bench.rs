@@ -79,6 +79,16 @@ fn a_byzantine_replica_is_labelled_and_ops_per_request_and_latency_are_respected
 }
 
 #[test]
+fn an_impaired_replica_is_dead_or_needed_from_afar() {
+    let dead = figures(&["--clients", "1", "--impair", "dead"]);
+    check_answers(&dead);
+    assert_eq!(dead["unreachable"], serde_json::json!([3]));
+    // With another replica mute, every quorum needs the distant one.
+    let far = figures(&["--clients", "1", "--impair", "far", "--byzantine", "2=mute"]);
+    assert!(far["latency_ms"]["p50"].as_f64().unwrap() >= 49.9, "{far}");
+}
+
+#[test]
 fn an_existing_cluster_is_measured_at_a_fixed_rate() {
     let mut network = Network::start(None);
     // With a replica down, each status query takes seconds. That time must not count towards the measurement.

@@ -2,6 +2,7 @@
 
 use crate::etcd::EtcdReport;
 use crate::folder::Durability;
+use crate::impairment::Impairment;
 use crate::machine::Machine;
 use crate::plot::PLOT;
 use crate::report::Report;
@@ -12,7 +13,7 @@ use crate::wide_area::{WideArea, cases};
 use crate::workload::{Grouping, Workload};
 use pbft_byzantine::Lie;
 use pbft_gateway::EtcdClient;
-use pbft_localnet::Links;
+use pbft_localnet::{Link, Links};
 use pbft_message::{NEWEST_PROTOCOL, ReplicaId};
 use pbft_node::ExitCode;
 use pbft_toolkit::client_home::parse_time;
@@ -95,6 +96,9 @@ pub struct Bench {
     /// --warmup 0s to include that in the measurement.
     #[arg(long, value_name = "ID=STRATEGY", value_parser = parse_liar)]
     byzantine: Vec<(ReplicaId, Lie)>,
+    /// Give the last replica a fault.
+    #[arg(long, value_enum, value_name = "FAULT", conflicts_with_all = ["home", "etcd", "floor", "wide_area"])]
+    impair: Option<Impairment>,
     /// The version of the protocol. The default is 2; 1 always runs the COMMIT round.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=i64::from(NEWEST_PROTOCOL)))]
     #[arg(conflicts_with_all = ["home", "etcd", "floor"])]
@@ -153,6 +157,7 @@ fn after_help() -> String {
   pbft bench --fill --keys 250000 --payload 4KiB
   pbft bench --etcd http://127.0.0.1:2379 --reads 90 --keys 1000
   pbft bench --replicas 7 --byzantine 5=mute --byzantine 6=equivocate
+  pbft bench --impair far --protocol-version 1
   pbft bench --sweep --plot curve.svg
   pbft bench --home net/client-0 --home net/client-1
   pbft bench --profile wan --latency 150ms --loss 0.5 --bandwidth 100Mbit
@@ -251,7 +256,8 @@ impl Bench {
 
     fn plan(&self) -> Result<Plan, Failure> {
         let Self { clients, service, durability, base_timeout, .. } = *self;
-        let (replicas, link) = (self.replicas.unwrap_or(DEFAULT_REPLICAS), self.links.link());
+        let replicas = self.replicas.unwrap_or(DEFAULT_REPLICAS);
+        let link = self.links.link().or_else(|| (self.impair == Some(Impairment::Far)).then(Link::default));
         if link.is_some() && clients as usize > Links::MAX_CLIENTS {
             let message = format!("--clients can be {} at most with emulated links", Links::MAX_CLIENTS);
             return Err(Failure::new(ExitCode::Usage, "Usage", message));
@@ -267,6 +273,7 @@ impl Bench {
             link,
             base_timeout,
             liars: liars(&self.byzantine, replicas)?,
+            impairment: self.impair,
         })
     }
 

@@ -1,7 +1,7 @@
 //! The implementation of `pbft bench`: puts a cluster under load and reports throughput, latency and cost per operation.
 //!
 //! - `command` has the options. `run` drives one measurement, and `etcd` one through etcd's API.
-//! - `target`, `folder` and `timers` start a cluster or connect to one.
+//! - `target`, `folder` and `timers` start a cluster or connect to one. `impairment` gives one of its replicas a fault.
 //! - `workload` and `operations` define the load; `load`, `worker`, `submitter` and `schedule` generate it, after `fill` has
 //!   written the keys.
 //! - `meter`, `process` and `metrics` collect data from the clients, the operating system and the replicas.
@@ -17,6 +17,7 @@ mod figures;
 mod fill;
 mod floor;
 mod folder;
+mod impairment;
 mod load;
 mod machine;
 mod meter;

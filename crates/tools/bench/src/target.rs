@@ -2,6 +2,7 @@
 
 use super::floor::cores;
 use super::folder::Durability;
+use super::impairment::Impairment;
 use super::process::ResourceUsage;
 use super::timers::suitable_timeout;
 use clap::ValueEnum;
@@ -44,6 +45,8 @@ pub struct Plan {
     pub base_timeout: Option<Duration>,
     /// The Byzantine replicas and their strategies.
     pub liars: BTreeMap<ReplicaId, Lie>,
+    /// The fault of the last replica.
+    pub impairment: Option<Impairment>,
 }
 
 /// The cluster under measurement and its clients.
@@ -64,6 +67,8 @@ pub struct Target {
     pub liars: BTreeMap<ReplicaId, Lie>,
     /// The client that sends the status queries: the first one, or a connection of its own that bypasses emulated links.
     status_client: Client,
+    /// The task that pauses a slow replica. It must end before that process does.
+    pauses: JoinSet<()>,
     /// The replica processes, if the benchmark started them.
     own: Option<Cluster>,
 }
@@ -81,6 +86,10 @@ impl Target {
             (0..plan.clients as usize).map(|number| configured_client(&cluster, number)).collect::<Result<Vec<_>, _>>()?;
         let status_client = clients.first().filter(|_| plan.link.is_none()).cloned().unwrap_or(direct);
         wait_for_quorum(&clients).await?;
+        let mut pauses: JoinSet<()> = JoinSet::new();
+        if let Some((impairment, last)) = plan.impairment.zip(cluster.replicas().last()) {
+            impairment.apply(&mut cluster, last, plan.link.unwrap_or_default(), &mut pauses);
+        }
         Ok(Self {
             genesis: cluster.genesis.clone(),
             service: plan.service,
@@ -91,6 +100,7 @@ impl Target {
             clients,
             liars: plan.liars.clone(),
             status_client,
+            pauses,
             own: Some(cluster),
         })
     }
@@ -125,6 +135,7 @@ impl Target {
             clients,
             liars: BTreeMap::new(),
             status_client,
+            pauses: JoinSet::new(),
             own: None,
         })
     }
@@ -162,7 +173,7 @@ impl Target {
 
     /// The status reports of the honest replicas that answer.
     pub async fn reports(&self) -> BTreeMap<ReplicaId, ReplicaReport> {
-        let reports = self.status_client.reports(STATUS_TIMEOUT).await;
+        let reports = self.status_client.prompt_reports(STATUS_TIMEOUT).await;
         let honest = reports.into_iter().filter(|(replica, _)| !self.liars.contains_key(replica));
         honest.filter_map(|(replica, report)| Some((replica, report?))).collect()
     }
@@ -176,7 +187,8 @@ impl Target {
     }
 
     /// Closes the clients and stops the replicas that the benchmark started.
-    pub async fn stop(self) {
+    pub async fn stop(mut self) {
+        self.pauses.shutdown().await;
         self.clients.into_iter().map(Client::close).collect::<JoinSet<()>>().join_all().await;
         if let Some(mut cluster) = self.own {
             cluster.stop_all().await;

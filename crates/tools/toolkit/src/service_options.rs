@@ -18,7 +18,7 @@ pub struct ServiceOptions {
     /// The version of the key-value store. The default is 3. The earlier ones run on older builds, and 1 has no history, leases or quota.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=i64::from(NEWEST_STORE_VERSION)))]
     service_version: Option<u32>,
-    /// The version of the protocol. 2 commits in one round of votes while all replicas take part, and 1 runs on older builds. The
+    /// The version of the protocol. 2 commits in one round of votes while all replicas take part, and 1 always takes two. The
     /// default is 2, or 1 if --service-version names an earlier version.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=i64::from(NEWEST_PROTOCOL)))]
     protocol_version: Option<u16>,
@@ -28,6 +28,11 @@ impl ServiceOptions {
     /// The defaults, apart from the protocol version.
     pub const fn with_protocol(protocol_version: Option<u16>) -> Self {
         Self { quota_bytes: None, service_version: None, protocol_version }
+    }
+
+    /// The protocol version, if it is the only option that was given.
+    pub fn protocol_alone(self) -> Option<u16> {
+        self.protocol_version.filter(|_| !self.has_store_option())
     }
 
     /// Whether any option was given.

@@ -77,9 +77,14 @@ impl Links {
         self.set_where(link, |_| true);
     }
 
+    /// Sets both directions of all links of a replica.
+    pub fn set_around(&self, replica: ReplicaId, link: Link) {
+        self.set_where(link, |ends| ends.contains(&Site::Replica(replica)));
+    }
+
     /// Cuts all links of a replica.
     pub fn isolate(&self, replica: ReplicaId) {
-        self.set_where(Link::CUT, |ends| ends.contains(&Site::Replica(replica)));
+        self.set_around(replica, Link::CUT);
     }
 
     /// Makes every link perfect.
