@@ -147,8 +147,8 @@ mod tests {
     use super::*;
     use pbft_crypto::{Digest, SecretKey};
     use pbft_message::{
-        Checkpoint, Commit, CommitCertificate, EvidenceKind, Genesis, Parameters, ReplicaEntry, ServiceParameters, Signed, Signer,
-        ViewChange,
+        Checkpoint, Commit, CommitCertificate, EvidenceKind, Genesis, NEWEST_PROTOCOL, Parameters, Prepare, ReplicaEntry,
+        ServiceParameters, Signed, Signer, ViewChange,
     };
     use std::sync::Arc;
 
@@ -158,7 +158,7 @@ mod tests {
 
     fn authenticator() -> Authenticator {
         let replica = |number: u8| ReplicaEntry { signing_key: key(number).public(), transport_key: key(number | 128).public() };
-        let genesis = Genesis {
+        let mut genesis = Genesis {
             name: "audit".into(),
             test_network: true,
             parameters: Parameters::default(),
@@ -167,6 +167,7 @@ mod tests {
             operators: vec![],
             clients: vec![],
         };
+        genesis.set_protocol_version(NEWEST_PROTOCOL);
         Authenticator::new(Arc::new(genesis))
     }
 
@@ -213,6 +214,18 @@ mod tests {
         let all = [Record::Commit(forged), Record::Commit(first), certified];
         assert_eq!(kinds(&audited(all.clone())), [EvidenceKind::TwoCommits]);
         assert_eq!(kinds(&audited(all.into_iter().rev())), [EvidenceKind::TwoCommits]);
+    }
+
+    #[test]
+    fn r31_a_fast_certificate_holds_prepares_and_no_commits() {
+        let (view, sequence) = (View(0), SequenceNumber(5));
+        let prepare = |id: u8, name| {
+            let replica = ReplicaId(id.into());
+            authenticator().signer(replica, key(id)).sign(Prepare { view, sequence, digest: digest(name), replica }).into_inner()
+        };
+        let commits = (0..4).map(|id| prepare(id, "a")).map(|vote| (vote.replica, vote.signature())).collect();
+        let fast = Record::Committed(CommitCertificate { view, sequence, digest: digest("a"), commits });
+        assert_eq!(kinds(&audited([fast, Record::Prepare(prepare(3, "b")), hiding_view_change()])), [EvidenceKind::TwoPrepares]);
     }
 
     #[test]

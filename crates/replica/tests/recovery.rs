@@ -41,7 +41,7 @@ fn key(number: u8) -> SecretKey {
 }
 
 fn genesis() -> Arc<Genesis> {
-    Arc::new(Genesis {
+    let mut genesis = Genesis {
         name: "test".into(),
         test_network: true,
         parameters: Parameters { checkpoint_interval: 4, log_window: 8, ..Parameters::default() },
@@ -49,7 +49,9 @@ fn genesis() -> Arc<Genesis> {
         replicas: (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(100 + id).public() }).collect(),
         operators: vec![ClientEntry { signing_key: ClientId(key(210).public()), transport_key: key(211).public() }],
         clients: vec![ClientEntry { signing_key: ClientId(key(200).public()), transport_key: key(201).public() }],
-    })
+    };
+    genesis.set_protocol_version(NEWEST_PROTOCOL);
+    Arc::new(genesis)
 }
 
 fn identity() -> Identity {

@@ -9,7 +9,7 @@ use crate::epoch_log::{EpochCursor, extend_chain, hand_off_in};
 use crate::needed_snapshot::NeededSnapshot;
 use crate::snapshots::choose_with;
 use pbft_message::{
-    Authenticator, Chain, ClientEntry, ClientId, ClientRole, ClientStatus, Epoch, Genesis, ReplicaEntry, SequenceNumber,
+    Authenticator, Chain, ClientEntry, ClientId, ClientRole, ClientStatus, Epoch, Genesis, ReplicaEntry, ReplicaId, SequenceNumber,
     Succession, codec,
 };
 use pbft_protocol::agreement::Record;
@@ -182,11 +182,12 @@ impl Salvage {
         for epoch in (chain.after(executor.executed()).epoch().0..=chain.epoch().0).map(Epoch) {
             let Some(authenticator) = chain.up_to(epoch).map(Authenticator::for_chain) else { break };
             let mut log = CommitLog::new(records.get(&epoch).into_iter().flatten(), &authenticator);
-            let (weak_quorum, mut has_few_journals) = (authenticator.genesis().weak_quorum(), false);
+            let mut counted: Vec<ReplicaId> = Vec::new();
             if epoch == chain.epoch() {
                 highest_seen = highest_seen.max(log.highest_certified(&authenticator));
-                doubts = cross_check(&witnesses, &chain, &records, &log);
-                has_few_journals = doubts.iter().filter(|doubt| doubt.is_none()).count() < weak_quorum;
+                let checked = cross_check(&witnesses, &chain, &records, &log);
+                doubts = checked.iter().map(|journal| journal.err()).collect();
+                counted.extend(checked.into_iter().flatten());
             }
             let votes = SalvagedVotes::new(records.get(&epoch).into_iter().flatten(), &authenticator);
             executor.enter_epoch(epoch);
@@ -194,10 +195,7 @@ impl Salvage {
                 let next = executor.executed().next();
                 let is_committed = log.is_committed(next, &authenticator);
                 let committed = log.take_batch(next, &authenticator).map(|batch| batch.ordered());
-                let with_votes = |needed| log.prepared_batch(next, votes.candidate(next, needed), &authenticator);
-                // A single vote may be a liar's, so it is only the last resort.
-                let prepared =
-                    || with_votes(weak_quorum).or_else(|| with_votes(1).filter(|_| has_few_journals)).filter(|_| !is_committed);
+                let prepared = || votes.choose_batch(&log, next, &counted).filter(|_| !is_committed);
                 let Some(ordered) = committed.or_else(prepared) else {
                     break;
                 };

@@ -83,13 +83,14 @@ fn sequence_of(record: &Record) -> Option<SequenceNumber> {
     }
 }
 
-/// Compares each journal with all sources. `records` are theirs by epoch, and `log` is that of the newest epoch.
+/// Compares each journal with all sources, and returns its replica if it counts. `records` are those of the sources by epoch, and
+/// `log` is that of the newest epoch.
 pub fn cross_check(
     witnesses: &[Result<Witness, Doubt>],
     chain: &Chain,
     records: &BTreeMap<Epoch, Vec<Record>>,
     log: &CommitLog,
-) -> Vec<Option<Doubt>> {
+) -> Vec<Result<ReplicaId, Doubt>> {
     let (authenticator, liars) = (Authenticator::for_chain(chain.clone()), proven_liars(chain, records));
     let mut counted = BTreeSet::<ReplicaId>::new();
     let mut check = |witness: Witness| {
@@ -105,9 +106,9 @@ pub fn cross_check(
         {
             return Err(Doubt::Outdated);
         }
-        if counted.insert(replica) { Ok(()) } else { Err(Doubt::Duplicate) }
+        if counted.insert(replica) { Ok(replica) } else { Err(Doubt::Duplicate) }
     };
-    witnesses.iter().map(|witness| witness.and_then(&mut check).err()).collect()
+    witnesses.iter().map(|witness| witness.and_then(&mut check)).collect()
 }
 
 /// The signing keys that valid evidence in the records accuses.
