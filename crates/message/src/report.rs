@@ -136,7 +136,7 @@ impl LinkReport {
     }
 }
 
-/// How the batches that a replica accepted were committed (R31). Null requests are not counted.
+/// Counts the batches that a replica accepted, by the path on which they committed (R31). Null requests are not counted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FastPathReport {
     /// The number of batches that the prepares of all replicas committed.

@@ -22,6 +22,9 @@ async fn r31_a_change_turns_the_fast_path_on_and_the_doctor_names_who_prevents_i
     network.kill(replica(3));
     let expected = json!({ "percent": 0, "late": [{ "replica": 3, "percent": 100 }] });
     eventually("only replica 3 is named", async || (fast_path().await == expected).then_some(())).await;
+    assert_eq!(network.metrics(replica(1)).await.of("pbft_protocol_version"), 2.0);
+    let local = async || (diagnosis(&network.home(replica(1))).await["fast_path"] == expected).then_some(());
+    eventually("a replica's own report names it too", local).await;
     network.check_history(&observer, load.finish().await).await;
     network.audit_journals();
 }

@@ -46,7 +46,7 @@ impl Inspector {
         }
     }
 
-    /// How the most recent batches were committed.
+    /// The paths on which the most recent batches committed.
     pub fn fast_path_report(&self) -> FastPathReport {
         self.shared.details().as_ref().map(|details| details.recent_fast_path.clone()).unwrap_or_default()
     }

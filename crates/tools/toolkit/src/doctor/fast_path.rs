@@ -2,6 +2,7 @@
 
 use pbft_message::{FastPathReport, ReplicaId};
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// A replica is named if it is late for at least this percentage of the batches.
@@ -20,25 +21,37 @@ struct LateReplica {
     replica: ReplicaId,
     /// The percentage of batches that were committed before its PREPARE had arrived.
     percent: u64,
+    /// The other replicas that are late according to its own report alone. A primary saves its vote while it misses theirs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    blames: Vec<ReplicaId>,
 }
 
 impl FastPathUse {
     /// `None` if no replica has counted a batch.
-    pub fn of(reports: &[FastPathReport], replicas: impl Iterator<Item = ReplicaId>) -> Option<Self> {
-        let lateness = |replica: ReplicaId| {
-            let count = |report: &FastPathReport| report.late.iter().find(|(id, _)| *id == replica).map_or(0, |(_, count)| *count);
-            median_percent(reports, count)
-                .filter(|percent| *percent >= NAMED_PERCENT)
-                .map(|percent| LateReplica { replica, percent })
+    pub fn of(reports: &BTreeMap<ReplicaId, FastPathReport>, replicas: impl Iterator<Item = ReplicaId>) -> Option<Self> {
+        let (late, timely): (Vec<ReplicaId>, Vec<ReplicaId>) = replicas.partition(|id| lateness(reports.values(), *id).is_some());
+        let describe = |replica: ReplicaId| {
+            let blames = timely.iter().copied().filter(|other| lateness(reports.get(&replica), *other).is_some()).collect();
+            Some(LateReplica { replica, percent: lateness(reports.values(), replica)?, blames })
         };
-        Some(Self { percent: median_percent(reports, |report| report.fast)?, late: replicas.filter_map(lateness).collect() })
+        let late = late.into_iter().filter_map(describe).collect();
+        Some(Self { percent: median_percent(reports.values(), |report| report.fast)?, late })
     }
 }
 
-fn median_percent(reports: &[FastPathReport], count: impl Fn(&FastPathReport) -> u64) -> Option<u64> {
+/// The percentage of batches for which a replica was late, if it is high enough to name it.
+fn lateness<'a>(reports: impl IntoIterator<Item = &'a FastPathReport>, replica: ReplicaId) -> Option<u64> {
+    let count = |report: &FastPathReport| report.late.iter().find(|(id, _)| *id == replica).map_or(0, |(_, count)| *count);
+    median_percent(reports, count).filter(|percent| *percent >= NAMED_PERCENT)
+}
+
+fn median_percent<'a>(
+    reports: impl IntoIterator<Item = &'a FastPathReport>,
+    count: impl Fn(&FastPathReport) -> u64,
+) -> Option<u64> {
     let percent =
         |report: &FastPathReport| count(report).saturating_mul(100).checked_div(report.fast.saturating_add(report.ordinary));
-    let mut percents: Vec<u64> = reports.iter().filter_map(percent).collect();
+    let mut percents: Vec<u64> = reports.into_iter().filter_map(percent).collect();
     percents.sort_unstable();
     percents.get(percents.len().checked_sub(1)? / 2).map(|percent| 100.min(*percent))
 }
@@ -46,10 +59,11 @@ fn median_percent(reports: &[FastPathReport], count: impl Fn(&FastPathReport) ->
 impl fmt::Display for FastPathUse {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "fast path: {} % of recent batches committed in one round of votes", self.percent)?;
-        let mut late = self.late.iter();
-        late.try_for_each(|late| {
-            write!(formatter, "; the vote of replica {} was late or missing for {} %", late.replica, late.percent)
-        })
+        for LateReplica { replica, percent, blames } in &self.late {
+            write!(formatter, "; the vote of replica {replica} was late or missing for {percent} %")?;
+            blames.iter().try_for_each(|other| write!(formatter, ", and it says that it misses the votes of replica {other}"))?;
+        }
+        Ok(())
     }
 }
 
@@ -57,9 +71,20 @@ impl fmt::Display for FastPathUse {
 mod tests {
     use super::*;
 
+    fn summary(reports: &[FastPathReport]) -> Option<String> {
+        let ids = (0..4).map(ReplicaId);
+        FastPathUse::of(&ids.clone().zip(reports.iter().cloned()).collect(), ids).map(|summary| summary.to_string())
+    }
+
+    #[test]
+    fn a_backup_that_is_late_only_for_the_primary_is_named_too() {
+        let reports = [3, 0, 0, 0].map(|id| FastPathReport { fast: 0, ordinary: 64, late: vec![(ReplicaId(id), 64)] });
+        let expected = "the vote of replica 0 was late or missing for 100 %, and it says that it misses the votes of replica 3";
+        assert_eq!(summary(&reports).unwrap().split_once("; ").unwrap().1, expected);
+    }
+
     #[test]
     fn the_late_replica_is_named_whatever_a_liar_reports() {
-        let summary = |reports: &[_]| FastPathUse::of(reports, (0..4).map(ReplicaId)).map(|summary| summary.to_string());
         let honest = FastPathReport { fast: 16, ordinary: 48, late: vec![(ReplicaId(0), 2), (ReplicaId(3), 48)] };
         let lie = FastPathReport { fast: 0, ordinary: 1, late: vec![(ReplicaId(1), u64::MAX), (ReplicaId(9), 1)] };
         assert_eq!(

@@ -59,7 +59,7 @@ impl LocalReplica {
 
     /// Fetches the replica's report on how recent batches were committed.
     pub async fn fetch_fast_path(&self) -> Option<FastPathReport> {
-        let address = self.config.http?;
+        let address = self.config.http_address();
         tokio::task::spawn_blocking(move || local_fast_path_report(address)).await.ok()?.ok()
     }
 

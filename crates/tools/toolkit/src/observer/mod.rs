@@ -206,11 +206,11 @@ impl Observer {
     }
 
     /// Collects the reports on how recent batches were committed.
-    pub async fn fast_path_reports(&self, time: Duration) -> Vec<FastPathReport> {
+    pub async fn fast_path_reports(&self, time: Duration) -> BTreeMap<ReplicaId, FastPathReport> {
         match &self.source {
-            _ if !self.members().has_fast_path() => Vec::new(),
-            Source::Client(client) => client.fast_path_reports(time).await.into_values().collect(),
-            Source::Replica(replica) => replica.fetch_fast_path().await.into_iter().collect(),
+            _ if !self.members().has_fast_path() => BTreeMap::new(),
+            Source::Client(client) => client.fast_path_reports(time).await,
+            Source::Replica(replica) => replica.fetch_fast_path().await.map(|report| (replica.id(), report)).into_iter().collect(),
         }
     }
 
