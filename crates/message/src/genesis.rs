@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Genesis {
-    /// A display name. A suffix such as `(store 3, quota 2147483648)` holds the key-value store's first version and quota.
+    /// A display name. Suffixes such as `(store 3, quota 2147483648)` hold the first store version, quota and protocol version.
     pub name: String,
     /// Marks a test cluster, which allows development keys and Byzantine replicas.
     pub test_network: bool,

@@ -37,7 +37,11 @@ fn testnet_sets_the_version_and_the_quota() {
         let shown = testnet(options).unwrap();
         assert_eq!((settings(&shown), &shown["name"]), (expected, &json!("testnet")), "{options}");
     }
+    for (options, expected) in [("--service kv", 2), ("--protocol-version 1", 1), ("--service-version=2", 1)] {
+        assert_eq!(testnet(options).unwrap()["protocol_version"], expected, "{options}");
+    }
     for options in [
+        "--protocol-version 3",
         "--quota-bytes 1023",
         "--quota-bytes 2TiB",
         "--quota-bytes 5M",
@@ -72,6 +76,8 @@ fn the_ceremony_makes_version_3_and_a_finalised_genesis_keeps_its_id() {
     let kept = finalise("released", "kept", &[]);
     assert_eq!(kept.json(), pbft_json(&["genesis", "show", &file("released")]).1);
     assert!(kept.stderr.contains("--service-version 3"), "{kept:?}");
+    let faster = finalise("released", "faster", &["--protocol-version", "2"]).json();
+    assert_eq!((settings(&faster), &faster["protocol_version"]), (json!([1, null]), &json!(2)));
 
     fs::write(file("custom"), draft.replace("\"kv\"", "\"counter\"")).unwrap();
     assert_eq!(settings(&finalise("custom", "counter", &[]).json()), json!([1, null]));

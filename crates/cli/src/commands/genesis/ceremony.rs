@@ -182,6 +182,10 @@ impl Finalise {
     /// Sets the service version and the quota. A file that a cluster may depend on keeps its id, unless an option is given.
     fn set_service_settings(&self, genesis: &mut Genesis, may_be_in_use: bool) -> Result<(), Failure> {
         let path = self.draft.display();
+        if may_be_in_use && let Some(version) = self.service_options.protocol_alone() {
+            genesis.set_protocol_version(version);
+            return Ok(());
+        }
         if self.service_options.is_given() || !may_be_in_use {
             return self.service_options.apply(genesis);
         }

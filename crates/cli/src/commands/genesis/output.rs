@@ -15,6 +15,7 @@ pub(super) struct Output {
     n: usize,
     f: usize,
     quorum: usize,
+    protocol_version: u16,
     pub(super) service: String,
     service_version: u32,
     /// `None` if the service has no quota.
@@ -36,6 +37,7 @@ impl From<&Genesis> for Output {
             n: genesis.replica_count(),
             f: genesis.max_faulty(),
             quorum: genesis.quorum(),
+            protocol_version: genesis.protocol_version(),
             service: genesis.service.name.clone(),
             service_version: genesis.service_settings().version,
             quota_bytes: enforced_quota(genesis, genesis.service_settings()),
@@ -56,6 +58,7 @@ pub(super) fn print(output: &Output) {
     print_text(&format!("cluster id  {}", grouped(&output.cluster_id.to_string())));
     print_text(&format!("name        {}, {network}", name.escape_debug()));
     print_text(&format!("replicas    n = {n}, f = {f} may be faulty, a quorum is {quorum}"));
+    print_text(&format!("protocol    version {}", output.protocol_version));
     print_text(&format!(
         "service     {}, {}",
         service.escape_debug(),

@@ -30,7 +30,7 @@ enum JournalSubcommand {
     /// exit code is 1.
     #[command(after_help = "Examples:\
             \n  pbft journal dump net/replica-0\
-            \n  pbft journal dump net/replica-0 | jq 'select(.kind == \"commit\")'")]
+            \n  pbft journal dump net/replica-0 | jq 'select(.kind == \"committed\")'")]
     Dump(dump::Dump),
 }
 
