@@ -28,6 +28,8 @@ pub const SEGMENT_SIZE: u64 = 16 << 20;
 
 /// Space is reserved, and zeros are written, in pieces of this size.
 const ZERO_FILL_BYTES: usize = 1 << 20;
+/// Zeros are written ahead of the frames only while their mean size is below this.
+const MAX_ZEROED_FRAME_BYTES: u64 = 64 << 10;
 
 /// An append-only log of opaque records, stored in the segment files `journal-00000001.log` and so on.
 ///
@@ -290,8 +292,8 @@ impl<D: Disk> Journal<D> {
     /// Writes a piece of zeros after the next frame, which ends at `end`, so that the syncs of later frames need not update metadata.
     /// That would double the bytes written for large frames, and they need few syncs.
     fn zero_ahead(&mut self, end: u64) -> Result<(), DiskError> {
-        let has_room = end.saturating_add(frame::LARGE_BYTES as u64) <= self.segment.size;
-        if end <= self.zeroed || !has_room || self.mean_frame_bytes >= frame::LARGE_BYTES as u64 {
+        let has_room = end.saturating_add(MAX_ZEROED_FRAME_BYTES) <= self.segment.size;
+        if end <= self.zeroed || !has_room || self.mean_frame_bytes >= MAX_ZEROED_FRAME_BYTES {
             return Ok(());
         }
         self.zeroed = end.saturating_add(ZERO_FILL_BYTES as u64).min(self.segment.size);

@@ -301,10 +301,11 @@ impl Disk for FileDisk {
     #[cfg(target_os = "linux")]
     fn reserve(&mut self, file: &str, offset: u64, length: usize) -> Result<(), DiskError> {
         use rustix::fs::{FallocateFlags, fallocate};
-        let reserved = self.handle(file).and_then(|handle| {
+        let reserved = injected_error("write", file).and_then(|()| self.handle(file)).and_then(|handle| {
             handle.needs_sync = true;
             Ok(fallocate(&handle.file, FallocateFlags::empty(), offset, length as u64)?)
         });
+        fail_point("write", file);
         match reserved {
             Err(error) if matches!(error.kind(), io::ErrorKind::Unsupported | io::ErrorKind::Interrupted) => {
                 self.write_at(file, offset, &vec![0; length]).and_then(|()| self.sync(file))

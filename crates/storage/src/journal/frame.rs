@@ -22,7 +22,7 @@ use pbft_crypto::Digest;
 pub const SECTOR: usize = 512;
 
 /// A payload of this size or more is large.
-pub const LARGE_BYTES: usize = 64 << 10;
+const LARGE_BYTES: usize = 4 << 10;
 
 pub const HEADER: usize = 72;
 const LENGTH_PREFIX: usize = 4;
