@@ -22,7 +22,8 @@ pub fn run(data: &[u8]) {
             check_prepared(PreparedCertificate { view, sequence, digest, pre_prepare, prepares });
         }
         1 => {
-            let commits = signatures(&mut input, view, sequence, digest, 2);
+            // Odd views get prepares, which may form a fast certificate.
+            let commits = signatures(&mut input, view, sequence, digest, 2 - (view.0 % 2) as u8);
             check_committed(CommitCertificate { view, sequence, digest, commits });
         }
         2 => {

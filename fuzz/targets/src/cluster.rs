@@ -2,10 +2,10 @@
 
 use pbft_crypto::{Digest, SecretKey, Signature};
 use pbft_message::{
-    Authenticator, Batch, Blob, Blobs, Checkpoint, ClientEntry, ClientId, Commit, CommitCertificate, Genesis, NULL_DIGEST, NewView,
-    NewViewPlan, Parameters, PrePrepare, Prepare, PreparedCertificate, ReplicaEntry, ReplicaId, Request, SequenceNumber,
-    ServiceParameters, ServiceSettings, SignatureList, Signed, Signer, StableCertificate, Timestamp, Verified, View, ViewChange,
-    sign_request,
+    Authenticator, Batch, Blob, Blobs, Checkpoint, ClientEntry, ClientId, Commit, CommitCertificate, Genesis, NEWEST_PROTOCOL,
+    NULL_DIGEST, NewView, NewViewPlan, Parameters, PrePrepare, Prepare, PreparedCertificate, ReplicaEntry, ReplicaId, Request,
+    SequenceNumber, ServiceParameters, ServiceSettings, SignatureList, Signed, Signer, StableCertificate, Timestamp, Verified,
+    View, ViewChange, sign_request,
 };
 use pbft_protocol::service::Service;
 use pbft_services::kv::KeyValueStore;
@@ -42,7 +42,7 @@ pub fn client_key(number: u64) -> SecretKey {
     key(200 + number)
 }
 
-/// Like the genesis that `pbft testnet` writes, it starts at the newest store version.
+/// Like the genesis that `pbft testnet` writes, it starts at the newest store and protocol versions.
 fn genesis() -> Genesis {
     let replica = |id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(100 + id).public() };
     let client =
@@ -58,6 +58,7 @@ fn genesis() -> Genesis {
     };
     let version = KeyValueStore::new(&genesis.service).max_version();
     genesis.set_service_settings(ServiceSettings { version, ..ServiceSettings::default() });
+    genesis.set_protocol_version(NEWEST_PROTOCOL);
     genesis
 }
 

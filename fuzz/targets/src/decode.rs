@@ -3,9 +3,10 @@
 use crate::allocation::within;
 use crate::cluster::cluster;
 use pbft_message::{
-    Batch, Blob, Checkpoint, CheckpointState, ClientMessage, ClusterOperation, Commit, CommitCertificate, Evidence, FetchState,
-    Genesis, HandOff, Hello, Message, NULL_DIGEST, NewView, PrePrepare, Prepare, PreparedCertificate, Proposal, Receipt,
-    ReplicaMessage, ReplicaReport, Reply, Request, Signed, StableCertificate, StateReply, Status, ViewChange, batch_digest, codec,
+    Batch, Blob, Checkpoint, CheckpointState, ClientMessage, ClusterOperation, Commit, CommitCertificate, Envelope, Evidence,
+    FetchState, Genesis, HandOff, Hello, Message, NULL_DIGEST, NewView, PrePrepare, Prepare, PreparedCertificate, Proposal,
+    Receipt, ReplicaMessage, ReplicaReport, Reply, Request, Signed, StableCertificate, StateReply, Status, ViewChange,
+    batch_digest, codec,
 };
 use pbft_protocol::agreement::Record;
 use pbft_services::kv::{Command, EventPage, KvResult, Operation, Query, Response, StoreError};
@@ -17,7 +18,7 @@ const BASE_MEMORY: usize = 4 << 20;
 const MEMORY_PER_BYTE: usize = 64;
 
 pub fn run(data: &[u8]) {
-    let decoders: [fn(&[u8]); 33] = [
+    let decoders: [fn(&[u8]); 34] = [
         canonical::<Message>,
         canonical::<ClientMessage>,
         canonical::<ReplicaMessage>,
@@ -46,6 +47,7 @@ pub fn run(data: &[u8]) {
         canonical::<Query>,
         canonical::<EventPage>,
         canonical::<Result<Response, StoreError>>,
+        envelope,
         cluster_operation,
         command,
         operation,
@@ -61,6 +63,10 @@ fn canonical<T: Serialize + DeserializeOwned>(data: &[u8]) {
     if let Ok(value) = codec::decode::<T>(data) {
         assert_eq!(codec::encode(&value), data, "two encodings of one {}", std::any::type_name::<T>());
     }
+}
+
+fn envelope(data: &[u8]) {
+    assert_eq!(Envelope::decode_shared(&Blob::from(data)).ok(), Envelope::decode(data).ok());
 }
 
 fn cluster_operation(data: &[u8]) {

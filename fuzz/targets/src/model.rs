@@ -1,4 +1,4 @@
-//! A simple reference model of the validity rules for certificates, view changes and new views (R5, R6, R9, R11, R12).
+//! A simple reference model of the validity rules for certificates, view changes and new views (R5, R6, R9, R11, R12, R31, R32).
 //! The targets compare the authenticator's results with it.
 
 use crate::cluster::{LOG_WINDOW, cluster};
@@ -35,7 +35,8 @@ pub fn prepared(certificate: &PreparedCertificate) -> bool {
 pub fn committed(certificate: &CommitCertificate) -> bool {
     let CommitCertificate { view, sequence, digest, .. } = *certificate;
     let signed = |replica, signature| signed_by(replica, &Commit { view, sequence, digest, replica }, signature);
-    list_holds(&certificate.commits, 3, signed)
+    let voted = |replica, signature| signed_by(replica, &Prepare { view, sequence, digest, replica }, signature);
+    list_holds(&certificate.commits, 3, signed) || list_holds(&certificate.commits, 4, voted)
 }
 
 pub fn stable(certificate: &StableCertificate) -> bool {
@@ -46,14 +47,15 @@ pub fn stable(certificate: &StableCertificate) -> bool {
 
 pub fn view_change(change: &Signed<ViewChange>) -> bool {
     let low = change.stable.as_ref().map_or(0, |stable| stable.sequence.0);
-    let ascending = change.prepared.windows(2).all(|pair| pair[0].sequence < pair[1].sequence);
+    let ascending =
+        change.prepared.windows(2).all(|pair| (pair[0].sequence, pair[0].is_vote()) < (pair[1].sequence, pair[1].is_vote()));
     let in_window = |certificate: &PreparedCertificate| {
         certificate.sequence.0 > low && certificate.sequence.0 - low <= LOG_WINDOW && certificate.view < change.view
     };
     signed_by(change.replica, &**change, change.signature())
         && change.stable.as_ref().is_none_or(|certificate| certificate.sequence.0 > 0 && stable(certificate))
         && ascending
-        && change.prepared.iter().all(|certificate| in_window(certificate) && prepared(certificate))
+        && change.prepared.iter().all(|certificate| in_window(certificate) && (certificate.is_vote() || prepared(certificate)))
 }
 
 /// Checks all of R12 except that the pre-prepares follow from the view changes.
@@ -80,13 +82,22 @@ pub fn follows(new_view: &NewView) -> Option<bool> {
     let changes = &new_view.view_changes;
     let min = changes.iter().map(|change| change.low_watermark().0).max().unwrap_or(0);
     let mut best: BTreeMap<u64, (View, Digest)> = BTreeMap::new();
-    for certificate in changes.iter().flat_map(|change| &change.prepared).filter(|certificate| certificate.sequence.0 > min) {
+    let entries = changes.iter().flat_map(|change| &change.prepared).filter(|entry| entry.sequence.0 > min);
+    let (votes, certificates): (Vec<&PreparedCertificate>, Vec<_>) = entries.partition(|entry| entry.is_vote());
+    for certificate in certificates {
         let found = (certificate.view, certificate.digest);
         let known = best.entry(certificate.sequence.0).or_insert(found);
         if known.0 == found.0 && known.1 != found.1 {
             return None;
         }
         *known = if found.0 > known.0 { found } else { *known };
+    }
+    for vote in &votes {
+        let backers =
+            votes.iter().filter(|other| (other.sequence, other.digest) == (vote.sequence, vote.digest) && other.view >= vote.view);
+        if backers.count() >= 2 && best.get(&vote.sequence.0).is_none_or(|(view, _)| vote.view > *view) {
+            best.insert(vote.sequence.0, (vote.view, vote.digest));
+        }
     }
     let max = best.keys().last().copied().unwrap_or(min);
     let demanded = (min + 1..=max).map(|sequence| (sequence, best.get(&sequence).map_or(NULL_DIGEST, |(_, digest)| *digest)));

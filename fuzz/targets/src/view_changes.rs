@@ -4,7 +4,9 @@ use crate::cluster::cluster;
 use crate::input::Input;
 use crate::model;
 use pbft_crypto::Digest;
-use pbft_message::{Evidence, NULL_DIGEST, NewView, ReplicaId, SequenceNumber, Signed, View, ViewChange, codec};
+use pbft_message::{
+    Evidence, NULL_DIGEST, NewView, PreparedCertificate, ReplicaId, SequenceNumber, Signed, View, ViewChange, codec,
+};
 
 pub fn run(data: &[u8]) {
     let mut input = Input(data);
@@ -74,7 +76,11 @@ fn view_change(input: &mut Input<'_>, view: View, replica: ReplicaId) -> Signed<
     for _ in 0..input.byte() % 4 {
         sequence += 1 + u64::from(input.byte() % 6);
         let older = View(u64::from(input.byte()) % view.0);
-        prepared.push(cluster().prepared(older, SequenceNumber(sequence), cluster().digest(input.below(4))));
+        let (sequence, choice) = (SequenceNumber(sequence), input.below(8));
+        prepared.push(match choice {
+            0..4 => cluster().prepared(older, sequence, cluster().digest(choice)),
+            _ => PreparedCertificate::reported_vote(older, sequence, cluster().digest(choice % 2)),
+        });
     }
     let mut body = ViewChange { view, stable, prepared, replica };
     match input.byte() {

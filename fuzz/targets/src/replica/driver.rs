@@ -7,7 +7,9 @@ use pbft_message::{
     Verified, View, Votes, codec,
 };
 use pbft_protocol::Now;
-use pbft_protocol::agreement::{Action, Config, Limits, Persist, Record, Replica, Timing, Unpersisted, verify_records};
+use pbft_protocol::agreement::{
+    Action, Config, Limits, Persist, Record, Replica, Timing, Unpersisted, UnverifiedVote, verify_records,
+};
 use pbft_protocol::execution::{Ordered, RequestWindow};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
@@ -191,6 +193,10 @@ impl Driver {
     /// Delivers a message. As in a real node, it is dropped if it fails verification.
     pub fn deliver(&mut self, from: ReplicaId, message: Message) {
         let message: Message = codec::decode(&codec::encode(&message)).expect("an encoded message decodes");
+        if let Some(vote) = UnverifiedVote::of(&message).filter(|_| from != self.id) {
+            let _ = self.replica.handle_vote(self.clock(), from, vote);
+            return self.settle();
+        }
         let Ok(verified) = cluster().authenticator.verify_message(from, message) else { return };
         if from != self.id {
             let _ = self.replica.handle_message(self.clock(), from, verified);
