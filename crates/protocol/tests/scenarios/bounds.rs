@@ -8,12 +8,12 @@ use pbft_protocol::agreement::Limits;
 /// A limit that holds four batches of one `large` request each.
 const BODY_BYTES: usize = 40 << 10;
 
-fn large(text: &str) -> String {
+pub fn large(text: &str) -> String {
     format!("{text}{}", "x".repeat(8 << 10))
 }
 
 /// A cluster in which `replicas` are limited to `BODY_BYTES`. No checkpoint frees memory before sequence number 64.
-fn with_little_memory(replicas: &[u32]) -> Cluster {
+pub fn with_little_memory(replicas: &[u32]) -> Cluster {
     let mut cluster =
         Cluster::with(4, Parameters { max_request_bytes: 9 << 10, max_batch_bytes: 16 << 10, ..Parameters::default() });
     cluster.config.limits.body_bytes = BODY_BYTES;

@@ -1,10 +1,12 @@
 //! A batch that committed on the fast path survives view changes, although nobody holds a prepared certificate (R32).
 
-use crate::cluster::signed::other_digest;
+use crate::bounds::{large, with_little_memory};
+use crate::cluster::signed::{new_view, other_digest, view_change};
 use crate::cluster::{Cluster, save_snapshot};
 use crate::fast_path::warm;
 use pbft_crypto::Digest;
 use pbft_message::*;
+use pbft_protocol::agreement::Record;
 
 const NINE: SequenceNumber = SequenceNumber(9);
 
@@ -106,4 +108,44 @@ fn r32_a_liar_that_backs_every_lone_vote_is_left_out_of_the_new_view() {
         _ => None,
     });
     assert_eq!(senders, Some(vec![1, 2, 3]));
+}
+
+/// Large batches that nobody has proposed, and reports of votes for them from sequence number 1 on.
+fn candidates(cluster: &mut Cluster, count: u64) -> (Vec<Message>, Vec<PreparedCertificate>) {
+    let candidate = |sequence| {
+        let batch = Batch::of_verified(7, vec![cluster.request(0, &large(""))]);
+        let vote = PreparedCertificate::reported_vote(View(0), SequenceNumber(sequence), batch.digest());
+        (Message::Body(batch.bytes().clone()), vote)
+    };
+    (1..=count).map(candidate).unzip()
+}
+
+#[test]
+fn r32_a_backup_votes_for_all_candidates_although_they_exceed_its_memory_limit() {
+    let mut cluster = with_little_memory(&[3]);
+    cluster.isolate(3, true);
+    let (bodies, votes) = candidates(&mut cluster, 7);
+    let changes = (0..3).map(|id| view_change(&cluster, 1, votes.clone(), id)).collect();
+    for message in std::iter::once(Message::NewView(new_view(&cluster, 1, changes))).chain(bodies) {
+        cluster.inject(1, 3, message);
+        cluster.run(5);
+    }
+    assert_eq!(cluster.nodes[3].journal.iter().filter(|record| matches!(record, Record::Prepare(_))).count(), 7);
+}
+
+#[test]
+fn r32_a_fetched_candidate_is_kept_while_a_liar_withdraws_its_vote() {
+    let mut cluster = Cluster::new(4);
+    cluster.isolate(1, true);
+    let (bodies, votes) = candidates(&mut cluster, 2);
+    // Replica 1 is the primary of views 1 and 5, and each has time for one body.
+    for (view, liars_votes, body) in [(1, votes.clone(), bodies.first()), (2, vec![], None), (5, votes.clone(), bodies.last())] {
+        assert_eq!(cluster.replica(1).is_active(), view == 1);
+        cluster.inject(3, 1, Message::ViewChange(view_change(&cluster, view, liars_votes, 3)));
+        cluster.inject(2, 1, Message::ViewChange(view_change(&cluster, view, votes.clone(), 2)));
+        cluster.run(5);
+        body.into_iter().for_each(|body| cluster.inject(2, 1, body.clone()));
+        cluster.run(5);
+    }
+    assert!(cluster.entered([1], 5), "{}", cluster.describe());
 }

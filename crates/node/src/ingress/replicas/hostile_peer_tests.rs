@@ -3,6 +3,7 @@
 use super::*;
 use crate::clock::Clock;
 use crate::ingress::clients::QUERIES_PER_SECOND;
+use crate::ingress::handshake::ReplicaHandshake;
 use crate::ingress::queries::Queries;
 use crate::ingress::rate_limit::ClientRateLimiter;
 use crate::ingress::verifier::Verifier;
@@ -32,7 +33,7 @@ fn genesis() -> Arc<Genesis> {
     let replica = |id: u8| ReplicaEntry { signing_key: secret(2 * id + 1).public(), transport_key: secret(2 * id + 2).public() };
     let client =
         |number| ClientEntry { signing_key: ClientId(secret(number).public()), transport_key: secret(number + 1).public() };
-    Arc::new(Genesis {
+    let mut genesis = Genesis {
         name: "test".into(),
         test_network: true,
         parameters: Parameters::default(),
@@ -40,7 +41,9 @@ fn genesis() -> Arc<Genesis> {
         replicas: (0..4).map(replica).collect(),
         operators: vec![],
         clients: vec![client(100), client(102)],
-    })
+    };
+    genesis.set_protocol_version(NEWEST_PROTOCOL);
+    Arc::new(genesis)
 }
 
 struct AnyHello;
@@ -317,4 +320,36 @@ async fn r19_replica_reconnects_are_budgeted() {
     }
     let passed = fixture.core.try_iter().count();
     assert!((10..1000).contains(&passed), "{passed}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r33_only_a_new_vote_for_the_log_is_left_to_the_core_and_it_stays_behind_its_proposal() {
+    let mut fixture = Fixture::new().await;
+    fixture.ingress.context.queries.shared.status().active = true;
+    let (header, body) = invalid_batch(&fixture, 0, 1);
+    let commit = |view, sequence| {
+        let vote = Commit { view: View(view), sequence: SequenceNumber(sequence), digest: Digest::ZERO, replica: ReplicaId(0) };
+        Message::Commit(fixture.signer(0).sign(vote).into_inner())
+    };
+    let messages =
+        [Message::PrePrepare { header, body }, commit(0, 1), commit(0, 1), commit(1, 2), commit(0, 1 << 40), commit(0, 2)];
+    let (peer, connection) = (secret(2).public(), fixture.connection);
+    let frames =
+        messages.map(|message| Inbound::Frame { peer, connection, lane: Lane::Votes, bytes: codec::encode(&message).into() });
+    assert!(fixture.ingress.handle_replica_burst(frames.to_vec()));
+    let is_deferred: Vec<_> = fixture.core.try_iter().map(|message| matches!(message, CoreMessage::Vote { .. })).collect();
+    assert_eq!(is_deferred, [false, true, false, false, false, true]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r32_a_build_that_would_not_report_its_votes_is_refused_and_ignored() {
+    let mut fixture = Fixture::new().await;
+    let handshake = ReplicaHandshake::new(secret(8).public(), &genesis(), fixture.ingress.context.queries.shared.clone());
+    for (wire_max, is_accepted) in [(FAST_PATH_VERSION - 1, false), (FAST_PATH_VERSION, true)] {
+        let (peer, role) = (secret(2).public(), Role::Replica { replica: ReplicaId(0), status: None });
+        let hello = codec::encode(&Hello { wire_max, ..Hello::new(fixture.domain.cluster, role) });
+        assert_eq!(handshake.accept_greeting(&peer, Class::Replica, &hello).is_ok(), is_accepted);
+        fixture.ingress.handle_hello(ReplicaId(0), peer, &hello.into());
+        assert_eq!(fixture.replica_sends(0, &Message::Heartbeat { view: View(0), counter: 1 }, 1), usize::from(is_accepted));
+    }
 }

@@ -95,7 +95,7 @@ impl Replica {
         self.requests.delays()
     }
 
-    /// How the last 64 batches were committed (R31). It is empty in protocol version 1.
+    /// The paths on which the last 64 batches committed (R31). The report is empty in protocol version 1.
     pub fn recent_fast_path(&self) -> FastPathReport {
         self.fast_path.recent()
     }

@@ -1,13 +1,15 @@
 //! The test harness: a cluster of replicas with a fake clock, network, disk and executor. After every event it checks that no two
 //! replicas have executed different batches at the same sequence number.
 
+mod executor;
 pub mod signed;
 
-use pbft_crypto::{Digest, SecretKey};
+pub use executor::ChainExecutor;
+
+use pbft_crypto::SecretKey;
 use pbft_message::*;
 use pbft_protocol::Now;
 use pbft_protocol::agreement::*;
-use pbft_protocol::execution::{Ordered, RequestWindow};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,20 +55,6 @@ pub struct Node {
     pub wall_offset: i64,
     /// The time that its disk takes to make records durable.
     pub sync: Duration,
-}
-
-/// A fake executor whose state is a hash chain over the executed batches.
-#[derive(Clone)]
-pub struct ChainExecutor {
-    pub executed: Vec<Digest>,
-    pub state: Digest,
-    windows: BTreeMap<ClientId, RequestWindow>,
-    /// A copy of the executor at each checkpoint.
-    saved: BTreeMap<u64, Self>,
-    /// While set, batches queue up and state transfers do not complete.
-    pub stalled: bool,
-    waiting: Vec<Ordered>,
-    pub requests: Vec<(ClientId, Timestamp)>,
 }
 
 enum Scheduled {
@@ -126,43 +114,6 @@ pub fn genesis(n: u64, parameters: Parameters) -> Arc<Genesis> {
     genesis.set_protocol_version(NEWEST_PROTOCOL);
     genesis.check().unwrap();
     Arc::new(genesis)
-}
-
-impl ChainExecutor {
-    fn new(genesis: &Genesis) -> Self {
-        let windows = genesis
-            .clients
-            .iter()
-            .map(|client| (client.signing_key, RequestWindow::new(genesis.parameters.requests_in_flight)))
-            .collect();
-        Self {
-            executed: vec![],
-            state: Digest::ZERO,
-            windows,
-            saved: BTreeMap::new(),
-            stalled: false,
-            waiting: vec![],
-            requests: vec![],
-        }
-    }
-
-    fn execute(&mut self, ordered: &Ordered, interval: u64) -> Option<Digest> {
-        assert_eq!(ordered.sequence.0, self.executed.len() as u64 + 1, "execution must have no gaps or repetitions");
-        let digest = ordered.body.as_ref().map_or(NULL_DIGEST, |batch| batch.digest());
-        self.executed.push(digest);
-        self.state = Digest::of("chain", &[self.state.as_bytes(), digest.as_bytes()]);
-        for request in ordered.body.iter().flat_map(|batch| batch.requests()) {
-            self.windows.get_mut(&request.client).unwrap().insert(request.timestamp);
-            self.requests.push((request.client, request.timestamp));
-        }
-        if !ordered.sequence.0.is_multiple_of(interval) {
-            return None;
-        }
-        let mut saved = std::mem::take(&mut self.saved);
-        saved.insert(ordered.sequence.0, self.clone());
-        self.saved = saved;
-        Some(self.state)
-    }
 }
 
 impl Cluster {
