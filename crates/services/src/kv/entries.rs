@@ -41,7 +41,8 @@ pub(super) struct StoredEntry(Arc<[u8]>);
 
 impl StoredEntry {
     pub(super) fn new(entry: &Entry) -> Self {
-        Self(codec::encode(entry).into())
+        let Entry { key, value, create_revision, mod_revision, version, lease } = entry;
+        Self::from_parts(key, value, &codec::encode(&(create_revision, mod_revision, version, lease)))
     }
 
     pub(super) fn encoding(&self) -> &[u8] {
@@ -181,7 +182,7 @@ mod tests {
         let entry = stored("a", 7);
         let metadata = Metadata { create_revision: 2, mod_revision: 3, version: 7, lease: 0 };
         assert_eq!((entry.value(), entry.metadata(), entry.encoding().len()), (&b"value"[..], metadata, ENTRY_FIXED_BYTES + 6));
-        assert_eq!(StoredEntry::from_parts(b"a", b"value", entry.encoded_metadata()).encoding(), entry.encoding());
+        assert_eq!(codec::encode(&entry.to_entry()), entry.encoding());
     }
 
     #[test]
