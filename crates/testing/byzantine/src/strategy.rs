@@ -42,7 +42,7 @@ strategies! {
     Censor, "censor", "drops one client's requests";
     HoleMaker, "hole-maker", "as primary, skips sequence numbers";
     WindowRacer, "window-racer", "as primary, proposes at the high watermark, beyond it, and at the maximum sequence number";
-    Usurper, "usurper", "proposes and starts views as a backup, and sends prepares as the primary";
+    Usurper, "usurper", "proposes and starts views as a backup, and as the primary votes before its proposal is durable";
     BodyWithholder, "body-withholder", "as primary, proposes to at most f + 1 backups and serves no batch bodies";
     PoisonBatch, "poison-batch", "as primary, puts one bad client signature into each batch";
     MalformedBatch, "malformed-batch",

@@ -1,7 +1,7 @@
 //! The `usurper` strategy: acts in the wrong role.
 //!
 //! As a backup, it proposes each batch that it receives again at the next sequence number, and sends new-views, under its own id.
-//! As the primary, it sends prepares for its own proposals.
+//! As the primary, it sends a prepare with each proposal, which must never count towards a prepared certificate.
 
 use crate::support::{Context, Recent, new_views, send_to};
 use pbft_message::{Message, PrePrepare, Prepare, ReplicaId, Signed, View, ViewChange};

@@ -51,7 +51,7 @@ invariants! {
     NewViewFollows, "new-view-follows",
         "the proposals of a new-view follow from its view-change messages and span at most the log window";
     ViewChangeTellsAll, "view-change-tells-all",
-        "a view-change holds the latest prepared certificate for each sequence number above the low watermark";
+        "a view-change holds the latest prepared certificate and vote for each sequence number above the low watermark";
     ExecutedOnceInOrder, "executed-once-in-order", "execution has no gaps, and each request takes effect once";
     SameState, "same-state", "all correct replicas have the same state and client table at each sequence number";
     StableWasComputed, "stable-was-computed",
