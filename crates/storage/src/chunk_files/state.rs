@@ -128,14 +128,20 @@ impl State {
     /// because it may be the last copy.
     pub fn fail(&mut self, digest: &Digest, error: DiskError) -> Error {
         let unreadable = Error::Unreadable(error.to_string());
-        let is_missing = error.source.kind() == ErrorKind::NotFound;
         let file = format::name(digest);
-        let is_gone =
-            is_missing || (error.is_damage() && self.disk.rename(&file, &format!("{file}{}", format::DAMAGED_SUFFIX)).is_ok());
-        if is_gone {
+        let gone = if error.source.kind() == ErrorKind::NotFound {
+            Ok(())
+        } else if error.is_damage() {
+            let renamed = self.disk.rename(&file, &format!("{file}{}", format::DAMAGED_SUFFIX));
+            // The failed rename, and not the damage, is what keeps the replica from repairing itself.
+            renamed.map_err(|cause| DiskError::new("set aside the damaged file", &file, io::Error::other(cause.source)))
+        } else {
+            Err(copy(&error))
+        };
+        if gone.is_ok() {
             self.written.remove(digest);
         }
-        self.failure.get_or_insert(if is_gone { lost(digest, error.source.to_string()) } else { error });
+        self.failure.get_or_insert(gone.err().unwrap_or_else(|| lost(digest, error.source.to_string())));
         unreadable
     }
 

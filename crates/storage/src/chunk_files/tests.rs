@@ -142,6 +142,19 @@ fn a_page_from_another_place_is_found_and_the_file_is_set_aside() {
 }
 
 #[test]
+fn the_failure_to_set_a_damaged_file_aside_is_reported() {
+    let bytes = content(0, 100);
+    let (disk, files, chunk) = written(&bytes);
+    disk.get().damage(&name(&bytes), |file| file[0] ^= 1);
+    let next = disk.get().operations();
+    disk.get().fail_at(next);
+    assert!(chunk.read(0..1).is_err());
+    let error = files.check().unwrap_err();
+    assert_eq!(error.to_string(), format!("cannot set aside the damaged file {}: injected failure", name(&bytes)));
+    assert!(!error.is_lost_chunk());
+}
+
+#[test]
 fn an_unreadable_or_missing_file_is_lost_but_an_error_that_may_pass_leaves_the_file_alone() {
     let bytes = content(0, 100);
     // EIO, and EMFILE.
