@@ -4,7 +4,7 @@ use crate::setup::config::{ReplicaConfig, StorageConfig};
 use crate::setup::home_error::{HomeError, read_error};
 use crate::setup::keys::read_keys;
 use pbft_crypto::{Digest, PublicKey, SecretKey};
-use pbft_files::{Limit, create_directory, parse_toml, read_text, read_toml};
+use pbft_files::{Limit, Overrides, create_directory, parse_toml, read_text, read_toml};
 use pbft_message::Genesis;
 use pbft_network::NetworkConfig;
 use pbft_storage::{END_FILE, FileDisk, Identity, Journal, SEGMENT_SIZE, is_segment, is_snapshot};
@@ -44,7 +44,7 @@ impl Home {
         genesis.check().map_err(|source| HomeError::Genesis { path: genesis_path, source })?;
         let config = Self::read_config(path)?;
         let keys = read_keys(path, &genesis, config.replica);
-        let invalid = |reason| HomeError::Config { path: path.join("config.toml"), reason };
+        let invalid = |reason| HomeError::Config { path: path.join("config.toml"), reason: overrides().mention_in(reason) };
         // A mistake in the settings may be the reason why the keys do not match.
         let [signing_key, transport_key] = keys.map_err(|error| config.problem(&genesis).map_or(error, invalid))?;
         let home = Self { path: path.to_owned(), config, genesis: Arc::new(genesis), signing_key, transport_key };
@@ -61,7 +61,7 @@ impl Home {
             let reason = "it has no listen setting, so this may be a client's folder; pass the home of a replica".to_owned();
             return Err(HomeError::Config { path, reason });
         }
-        parse_toml(&text).map_err(invalid)
+        overrides().parse(&text).map_err(invalid)
     }
 
     /// Reads the `[network]` table of `config.toml`. A home that a program built without that file has the defaults.
@@ -79,7 +79,7 @@ impl Home {
         if !path.exists() {
             return Ok(ExtraTables::default());
         }
-        read_toml(&path, Limit::CONFIG).map_err(|error| read_error(&path, error))
+        read_text(&path, Limit::CONFIG).and_then(|text| overrides().parse(&text)).map_err(|error| read_error(&path, error))
     }
 
     /// The directory that holds the journal and the snapshots.
@@ -114,6 +114,11 @@ impl Home {
     pub(crate) fn identity(&self) -> Identity {
         Identity { cluster: self.genesis.cluster_id(), owner: self.signing_key.public() }
     }
+}
+
+/// The environment variables that override `config.toml`.
+fn overrides() -> Overrides {
+    Overrides::from_environment("PBFT_CONFIG_")
 }
 
 /// Creates `data/` with an empty journal for a new replica.
