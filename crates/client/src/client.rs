@@ -15,7 +15,7 @@ use crate::driver::{AnswerSender, Command, Driver, QueuedRequest, ReceiptOrder, 
 use crate::handshake::ClientHandshake;
 use crate::members::Members;
 use crate::query_wait::QueryWait;
-use crate::{Accepted, ClientConfig, ClientError, Executed};
+use crate::{Accepted, ClientConfig, ClientError, Executed, ExternalSigner};
 use pbft_message::{
     Authenticator, Blob, CHECKPOINT_QUERY, Chain, ClientId, ClientMessage, Evidence, FastPathReport, LinkReport, ReplicaId,
     ReplicaMessage, ReplicaReport, Request, RequestRefusal, RequestState, Signed, Timestamp,
@@ -75,18 +75,19 @@ impl Client {
 
     /// Like [`connect`](Self::connect), for links that differ from the defaults, such as those to distant sites.
     pub fn connect_with(config: ClientConfig, network: NetworkConfig) -> Result<Self, ClientError> {
-        Self::start(config, network, Clock::new(None), None)
+        Self::start(config, None, network, Clock::new(None), None)
     }
 
     /// Like [`connect_with`](Self::connect_with), starting in the newest epoch of `chain` instead of the genesis. The chain must
     /// be that of `config.genesis`. The keys of earlier replicas are then never trusted (R22).
     pub fn connect_in(chain: Chain, config: ClientConfig, network: NetworkConfig) -> Result<Self, ClientError> {
-        Self::start(config, network, Clock::new(None), Some((chain, None)))
+        Self::start(config, None, network, Clock::new(None), Some((chain, None)))
     }
 
     /// `stored` is a known chain, and the file in which to keep longer ones.
     pub(crate) fn start(
         config: ClientConfig,
+        signer: Option<ExternalSigner>,
         network: NetworkConfig,
         clock: Clock,
         stored: Option<(Chain, Option<PathBuf>)>,
@@ -100,7 +101,11 @@ impl Client {
         let endpoint = Endpoint::bind(config.network(chain.head().amended()), directory.clone(), Arc::new(handshake), channels)?;
         endpoint.set_min_bandwidth(network.min_bandwidth);
 
-        let mut session = Session::new(Authenticator::for_chain(chain.clone()), config.signing_key.clone());
+        let authenticator = Authenticator::for_chain(chain.clone());
+        let mut session = match &signer {
+            Some(signer) => Session::without_key(authenticator, signer.client),
+            None => Session::new(authenticator, config.signing_key.clone()),
+        };
         session.set_min_bandwidth(Bandwidth::new(network.min_bandwidth));
         chain.head().amended().replica_ids().for_each(|replica| session.handle_disconnected(replica));
         let (timeout, mut members) = (config.timeout, Members::new(config, directory, file));
@@ -109,7 +114,7 @@ impl Client {
         let (connected_sender, connected) = watch::channel(BTreeSet::new());
         let (chain_sender, chain) = watch::channel(chain);
         let (id, clock) = (session.client(), Arc::new(clock));
-        let driver = Driver::new(session, clock.clone(), endpoint.clone(), members, connected_sender, chain_sender);
+        let driver = Driver::new(session, signer, clock.clone(), endpoint.clone(), members, connected_sender, chain_sender);
         tokio::spawn(driver.run(commands_receiver, inbound));
         let (last_query, floor_queried) = (Arc::default(), Arc::default());
         Ok(Self { id, chain, timeout, endpoint, commands, connected, last_query, clock, floor_queried })

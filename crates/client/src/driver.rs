@@ -12,7 +12,7 @@ use crate::coalesce::{Caller, ResultSender, send_results};
 use crate::legacy::answer_of_older_build;
 use crate::members::Members;
 use crate::reads::Reads;
-use crate::{Accepted, ClientError};
+use crate::{Accepted, ClientError, ExternalSigner};
 use pace::Pace;
 use pbft_crypto::PublicKey;
 use pbft_message::{Blob, Chain, ClientId, ClientMessage, Epoch, Hello, READ_VERSION, ReplicaId, ReplicaMessage, Timestamp, codec};
@@ -56,6 +56,8 @@ struct Connection {
 
 pub(crate) struct Driver {
     session: Session,
+    /// Set if the session has no key.
+    signer: Option<ExternalSigner>,
     clock: Arc<Clock>,
     started: Instant,
     endpoint: Endpoint,
@@ -82,6 +84,7 @@ pub(crate) struct Driver {
 impl Driver {
     pub fn new(
         session: Session,
+        signer: Option<ExternalSigner>,
         clock: Arc<Clock>,
         endpoint: Endpoint,
         members: Members,
@@ -90,6 +93,7 @@ impl Driver {
     ) -> Self {
         Self {
             session,
+            signer,
             clock,
             started: Instant::now(),
             endpoint,
@@ -239,21 +243,31 @@ impl Driver {
         if bytes.is_empty() {
             return;
         }
-        match self.session.submit(self.now(), wall, bytes) {
+        match self.sign_and_submit(wall, bytes) {
             Ok(timestamp) => _ = self.coalesced.insert((self.session.client(), timestamp), waiting),
             // Only an operation that is sent alone can exceed the limits.
             Err(error) => waiting.into_iter().for_each(|done| drop(done.send(Err(error.clone().into())))),
         }
     }
 
+    fn sign_and_submit(&mut self, wall_micros: u64, operations: Vec<Blob>) -> Result<Timestamp, SubmitError> {
+        let Some(signer) = &self.signer else { return self.session.submit(self.now(), wall_micros, operations) };
+        let timestamp = self.session.next_timestamp(wall_micros).ok_or(SubmitError::NoTimestampLeft)?;
+        let request = signer.sign(&self.session, timestamp, &operations)?;
+        self.session.resubmit(self.now(), request).map(|()| timestamp)
+    }
+
     fn submit_to_session(&mut self, submission: Submission) -> Result<(ClientId, Timestamp), SubmitError> {
         let now = self.now();
         let request = match submission {
             Submission::New(operations) => {
-                let timestamp = self.session.submit(now, self.clock.now(), operations)?;
+                let timestamp = self.sign_and_submit(self.clock.now(), operations)?;
                 return Ok((self.session.client(), timestamp));
             }
-            Submission::Retry(timestamp, operations) => self.session.sign(timestamp, operations)?,
+            Submission::Retry(timestamp, operations) => match &self.signer {
+                Some(signer) => signer.sign(&self.session, timestamp, &operations)?,
+                None => self.session.sign(timestamp, operations)?,
+            },
             Submission::Raw(request) => request,
         };
         let id = (request.client, request.timestamp);

@@ -1,9 +1,9 @@
 //! Loads a client's home directory.
 
 use crate::clock::Clock;
-use crate::{Client, ClientConfig, ClientError, SaveError, hand_offs_file};
+use crate::{Client, ClientConfig, ClientError, ExternalSigner, SaveError, hand_offs_file};
 use pbft_crypto::{KeyFileError, SecretKey, key_path, read_secret_key};
-use pbft_files::{Limit, is_host_and_port, parse_toml, read_text, read_toml};
+use pbft_files::{Limit, Overrides, is_host_and_port, parse_toml, read_text, read_toml};
 use pbft_message::{Chain, Genesis};
 use pbft_network::NetworkConfig;
 use serde::Deserialize;
@@ -20,6 +20,7 @@ pub struct ClientHome {
     /// The `[network]` table of `config.toml`.
     pub network: NetworkConfig,
     chain: Chain,
+    signer: Option<ExternalSigner>,
     /// The directory of the files that the client writes.
     state_directory: PathBuf,
 }
@@ -73,6 +74,12 @@ impl Client {
 impl ClientHome {
     /// Reads and validates a client's home directory.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, HomeError> {
+        Self::load_with_signer(path, None)
+    }
+
+    /// Like [`load`](Self::load). With a `signer`, `keys/signing.key` is not read, and `config.signing_key` is a random placeholder
+    /// that [`connect`](Self::connect) ignores.
+    pub fn load_with_signer(path: impl AsRef<Path>, signer: Option<ExternalSigner>) -> Result<Self, HomeError> {
         let path = path.as_ref();
         if !path.join("config.toml").exists() && path.join("client-0").is_dir() {
             let problem =
@@ -81,7 +88,11 @@ impl ClientHome {
         }
         let genesis = read_genesis(&path.join("genesis.toml"))?;
         let ConfigFile { replicas, state_directory, network } = read_config(path, &genesis)?;
-        let (signing_key, transport_key) = (read_key(path, "signing.key", &genesis)?, read_key(path, "transport.key", &genesis)?);
+        let signing_key = match signer {
+            Some(_) => SecretKey::generate().map_err(|error| invalid(path, error))?,
+            None => read_key(path, "signing.key", &genesis)?,
+        };
+        let transport_key = read_key(path, "transport.key", &genesis)?;
         let (genesis, state_directory) = (Arc::new(genesis), state_directory.map(|directory| path.join(directory)));
         let mut chain = Chain::new(genesis.clone());
         // The owner of a read-only home may have put a newer file there than the client has saved.
@@ -90,6 +101,7 @@ impl ClientHome {
         }
         Ok(Self {
             chain,
+            signer,
             config: ClientConfig::new(genesis, signing_key, transport_key, replicas),
             network,
             state_directory: state_directory.unwrap_or_else(|| path.to_owned()),
@@ -104,7 +116,7 @@ impl ClientHome {
         let clock = Clock::new(Some(self.state_directory.join("timestamp-floor")));
         let is_own = Arc::ptr_eq(&self.config.genesis, self.chain.head().genesis());
         let stored = is_own.then(|| (self.chain.clone(), Some(self.hand_offs_file())));
-        Client::start(self.config.clone(), self.network, clock, stored)
+        Client::start(self.config.clone(), self.signer.clone(), self.network, clock, stored)
     }
 
     /// The verified hand-offs in the `hand-offs` files of the home and the state directory, when the home was loaded.
@@ -147,13 +159,15 @@ fn read_config(home: &Path, genesis: &Genesis) -> Result<ConfigFile, HomeError> 
     if parse_toml::<toml::Table>(&text).is_ok_and(|settings| settings.contains_key("listen")) {
         return Err(HomeError::ReplicaHome(home.to_owned()));
     }
-    let config: ConfigFile = parse_toml(&text).map_err(|error| invalid(&path, error))?;
+    let overrides = Overrides::from_environment("PBFT_CLIENT_CONFIG_");
+    let config: ConfigFile = overrides.parse(&text).map_err(|error| invalid(&path, error))?;
+    let refused = |problem: String| invalid(&path, overrides.mention_in(problem));
     let (found, expected) = (config.replicas.len(), genesis.replica_count());
     if found != expected {
-        return Err(invalid(&path, format!("replicas lists {found} addresses, the genesis has {expected} replicas")));
+        return Err(refused(format!("replicas lists {found} addresses, the genesis has {expected} replicas")));
     }
     if let Some(address) = config.replicas.iter().find(|address| !is_host_and_port(address)) {
-        return Err(invalid(&path, format!("{address:?} in replicas is not host:port, such as \"alpha.example.org:7100\"")));
+        return Err(refused(format!("{address:?} in replicas is not host:port, such as \"alpha.example.org:7100\"")));
     }
     Ok(config)
 }

@@ -29,6 +29,7 @@ mod legacy;
 mod members;
 mod query_wait;
 mod reads;
+mod signer;
 #[cfg(test)]
 mod tests;
 
@@ -41,3 +42,4 @@ pub use home::{ClientHome, HomeError};
 pub use pbft_message::Receipt;
 pub use pbft_network::NetworkConfig;
 pub use pbft_protocol::session::Accepted;
+pub use signer::ExternalSigner;

@@ -67,11 +67,7 @@ pub fn read_secret_key(path: &Path) -> Result<SecretKey, KeyFileError> {
         ReadError::Io(source) => io_error(source),
         error => invalid(error.to_string()),
     })?);
-    let metadata = fs::metadata(path).map_err(io_error)?;
-    let mode = metadata.mode() & 0o7777;
-    if !is_private(mode, metadata.uid(), geteuid().as_raw(), is_member(metadata.gid())) {
-        return Err(KeyFileError::TooOpen { path: path.to_owned(), mode });
-    }
+    check_key_permissions(path)?;
     let text = Zeroizing::new(decode_text(&bytes).unwrap_or_default());
     if let Some(key) = pem::decode(&text) {
         return key.map_err(unsupported);
@@ -80,6 +76,16 @@ pub fn read_secret_key(path: &Path) -> Result<SecretKey, KeyFileError> {
         Some(found) => unsupported(found),
         None => KeyFileError::Malformed { path: path.to_owned() },
     })
+}
+
+/// Checks that a key file is as private as [`read_secret_key`] requires.
+pub fn check_key_permissions(path: &Path) -> Result<(), KeyFileError> {
+    let metadata = fs::metadata(path).map_err(|source| KeyFileError::Io { path: path.to_owned(), source })?;
+    let mode = metadata.mode() & 0o7777;
+    if !is_private(mode, metadata.uid(), geteuid().as_raw(), is_member(metadata.gid())) {
+        return Err(KeyFileError::TooOpen { path: path.to_owned(), mode });
+    }
+    Ok(())
 }
 
 /// Kubernetes (`fsGroup`) and systemd (an ACL, which shows as group bits) hand a secret to a service as a file that root owns

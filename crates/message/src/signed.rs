@@ -95,6 +95,11 @@ impl<T: Body> Signed<T> {
 }
 
 impl Signed<Request> {
+    /// Signs a request with a key that another program holds. `sign` gets the digest, and returns `None` if it cannot sign.
+    pub fn sign_with(request: Request, domain: &Domain, sign: impl FnOnce(&Digest) -> Option<Signature>) -> Option<Self> {
+        sign(&domain.body_digest(&request)).map(|signature| Self::from_parts(request, signature))
+    }
+
     /// A copy that owns its bytes. A request inside a batch shares the batch's buffer and would keep it in memory.
     pub(crate) fn detached(&self) -> Self {
         let bytes = Blob::from(&*self.0.bytes);

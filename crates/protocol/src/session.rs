@@ -79,7 +79,8 @@ pub struct Session {
     genesis: Arc<Genesis>,
     authenticator: Authenticator,
     client: ClientId,
-    key: SecretKey,
+    /// `None` if the caller signs the requests.
+    key: Option<SecretKey>,
     last_timestamp: Timestamp,
     /// The time of the last sample.
     last_sample: Option<Duration>,
@@ -183,11 +184,17 @@ pub enum SubmitError {
 impl Session {
     /// Creates a session for the client with this signing key, in the authenticator's cluster and epoch.
     pub fn new(authenticator: Authenticator, key: SecretKey) -> Self {
+        let session = Self::without_key(authenticator, ClientId(key.public()));
+        Self { key: Some(key), ..session }
+    }
+
+    /// Creates a session that cannot sign. The caller signs each request, and passes it to [`resubmit`](Self::resubmit).
+    pub fn without_key(authenticator: Authenticator, client: ClientId) -> Self {
         Self {
             genesis: authenticator.genesis().clone(),
             authenticator,
-            client: ClientId(key.public()),
-            key,
+            client,
+            key: None,
             last_timestamp: Timestamp(0),
             last_sample: None,
             used_timestamps: BTreeSet::new(),
@@ -235,9 +242,9 @@ impl Session {
     /// Signs a request with a timestamp of the caller's choice, for [`resubmit`](Self::resubmit).
     /// Fails with [`SubmitError::Refused`] if it exceeds the limits of every epoch so far.
     pub fn sign(&self, timestamp: Timestamp, operations: Vec<Blob>) -> Result<Signed<Request>, SubmitError> {
-        let request = self
-            .authenticator
-            .sign_request(Request { client: self.client, timestamp, operations: Blobs::new(&operations) }, &self.key);
+        let key = self.key.as_ref().ok_or(SubmitError::Refused(RequestRefusal::BadSignature))?;
+        let request =
+            self.authenticator.sign_request(Request { client: self.client, timestamp, operations: Blobs::new(&operations) }, key);
         self.chain().check_request(&request).map_err(SubmitError::Refused)?;
         Ok(request)
     }

@@ -310,7 +310,7 @@ fn r02_an_unanswered_request_is_rebroadcast_with_backoff() {
 fn r02_a_client_whose_requests_are_large_gives_the_primary_more_time() {
     let mut large = session(4);
     let request = Request { client: large.client, timestamp: Timestamp(1), operations: Blobs::new(&[vec![0; 1 << 20]]) };
-    large.resubmit(ms(0), sign_request(request, large.authenticator.domain(), &large.key)).unwrap();
+    large.resubmit(ms(0), sign_request(request, large.authenticator.domain(), large.key.as_ref().unwrap())).unwrap();
     let due = large.poll_timeout().unwrap();
     assert!(due > ms(800) * 3 / 4 && due <= ms(801), "half a second more for a MiB: {due:?}");
 }
